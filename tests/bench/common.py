@@ -40,3 +40,38 @@ def run_wrk(row, ports, connections, seconds, keys, value_bytes, scheme="http", 
          "-s", os.path.join(HERE, "requests.lua"), f"{scheme}://127.0.0.1:{ports[0]}/"],
         env=environment, check=True, capture_output=True, text=True).stdout
     return json.loads([line for line in out.splitlines() if line.startswith("RESULT ")][0][7:])
+
+
+class Nginx:
+    """Answers 200 to everything, with one worker."""
+
+    def __init__(self, directory, certs=None):
+        self.scheme = "https" if certs else "http"
+        self.headers = ""
+        self.port = harness.free_port()
+        tls = f"ssl_certificate {certs}/127.0.0.1.crt; ssl_certificate_key {certs}/127.0.0.1.key;" if certs else ""
+        path = os.path.join(directory, f"nginx-{self.scheme}")
+        os.makedirs(path)
+        with open(f"{path}/nginx.conf", "w", encoding="ascii") as file:
+            file.write(f"""daemon off; worker_processes 1; pid {path}/pid; error_log {path}/error;
+                events {{}}
+                http {{ access_log off; keepalive_requests 100000000; client_body_temp_path {path}/body;
+                  proxy_temp_path {path}/proxy; fastcgi_temp_path {path}/fcgi; uwsgi_temp_path {path}/uwsgi;
+                  scgi_temp_path {path}/scgi;
+                  server {{ listen 127.0.0.1:{self.port} {"ssl" if certs else ""}; {tls} return 200 "{"x" * 64}"; }} }}""")
+        # pylint: disable=consider-using-with
+        self.process = subprocess.Popen(["nginx", "-c", f"{path}/nginx.conf"], preexec_fn=harness.die_with_parent)
+
+    def row(self, kind):
+        return None if kind == "put" else "cairn get"
+
+    def ports(self):
+        return [self.port]
+
+    def pids(self):
+        """Of the worker."""
+        return subprocess.run(["pgrep", "-P", str(self.process.pid)], capture_output=True, text=True, check=True).stdout.split()
+
+    def stop(self):
+        self.process.terminate()
+        self.process.wait()
