@@ -54,25 +54,28 @@ void append_command(std::string_view name, bool create_only, const Idempotency& 
                     const std::string& before, std::string_view value, const std::string& after,
                     std::string& out) {
     using server::v1::ValueCommand;
-    ValueCommand first;
-    first.set_name(name.data(), name.size());
-    ValueCommand last;
-    last.set_create_only(create_only);
-    last.set_idempotency_key(idempotency.key.data(), idempotency.key.size());
-    last.set_idempotency_fingerprint(idempotency.fingerprint);
+    std::string tail = after;
+    if (create_only || !idempotency.key.empty() || idempotency.fingerprint != 0) {
+        ValueCommand last;
+        last.set_create_only(create_only);
+        last.set_idempotency_key(idempotency.key.data(), idempotency.key.size());
+        last.set_idempotency_fingerprint(idempotency.fingerprint);
+        last.AppendToString(&tail);
+    }
+    const std::string name_header =
+        name.empty() ? "" : field_header(ValueCommand::kNameFieldNumber, name.size());
     const std::string head =
-        first.SerializeAsString() +
         field_header(ValueCommand::kInputFieldNumber, before.size() + value.size() + after.size()) +
         before;
-    const std::string tail = after + last.SerializeAsString();
-    const std::string header = field_header(server::v1::Command::kValueFieldNumber,
-                                            head.size() + value.size() + tail.size());
-    const std::size_t end = out.size() + header.size() + head.size() + value.size() + tail.size();
+    const std::size_t size =
+        name_header.size() + name.size() + head.size() + value.size() + tail.size();
+    const std::string header = field_header(server::v1::Command::kValueFieldNumber, size);
+    const std::size_t end = out.size() + header.size() + size;
     if (out.capacity() < end) {
         // At least twice, so that many commands appended to one string don't copy it each time.
         out.reserve(std::max(end, out.capacity() * 2));
     }
-    out.append(header).append(head).append(value).append(tail);
+    out.append(header).append(name_header).append(name).append(head).append(value).append(tail);
 }
 
 // `input` is a SetInput or an UpdateInput without its value, which is the first field of both.

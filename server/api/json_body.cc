@@ -9,6 +9,7 @@
 #include "fsm/text.h"
 #include "server/base/base64.h"
 #include "server/base/duration.h"
+#include "server/base/find_byte.h"
 #include "server/http/problem.h"
 
 namespace cairn::server {
@@ -160,10 +161,7 @@ bool parse_plain_body(std::string_view body, std::string& value) {
         return false;
     }
     body.remove_prefix(1);
-    const auto end = std::find_if(body.begin(), body.end(), [](char c) {
-        return c == '"' || c == '\\' || static_cast<unsigned char>(c) < 0x20;
-    });
-    const auto text = body.substr(0, static_cast<std::size_t>(end - body.begin()));
+    const auto text = body.substr(0, find_json_escape(body));
     body.remove_prefix(text.size());
     if (!take(body, "\"") || !take(body, "}") || !body.empty()) {
         return false;

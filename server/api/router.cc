@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <iterator>
 
-#include <spdlog/fmt/fmt.h>
-
 #include "server/api/cluster_api.h"
 #include "server/api/dashboard_page.h"
 #include "server/api/gateway_statistics.h"
@@ -374,9 +372,12 @@ void append_standard_headers(const NodeView& view, HttpResponse& response) {
 void append_server_timing(const WriteTiming& timing, std::int64_t now_ns, std::string& out) {
     const auto append = [&out](std::string_view name, std::int64_t ns) {
         // Hundredths of a millisecond, cut.
-        const std::int64_t hundredths = std::max<std::int64_t>(ns, 0) / 10'000;
-        fmt::format_to(std::back_inserter(out), "{}{};dur={}.{:02}", out.empty() ? "" : ", ", name,
-                       hundredths / 100, hundredths % 100);
+        const auto hundredths = static_cast<std::uint64_t>(std::max<std::int64_t>(ns, 0) / 10'000);
+        out.append(out.empty() ? "" : ", ").append(name).append(";dur=");
+        append_number(hundredths / 100, out);
+        out += '.';
+        out += static_cast<char>('0' + hundredths / 10 % 10);
+        out += static_cast<char>('0' + hundredths % 10);
     };
     if (timing.started_ns != 0) {
         append("queue", timing.started_ns - timing.received_ns);

@@ -2,13 +2,10 @@
 
 #include "fsm/text.h"
 #include "server/base/base64.h"
+#include "server/base/find_byte.h"
 
 namespace cairn::server {
 namespace {
-
-bool needs_escape(char c) {
-    return static_cast<unsigned char>(c) < 0x20 || c == '"' || c == '\\';
-}
 
 void append_escape(char c, std::string& out) {
     constexpr std::string_view digits = "0123456789abcdef";
@@ -37,15 +34,12 @@ void append_escape(char c, std::string& out) {
 
 // `text` is UTF-8.
 void append_escaped(std::string_view text, std::string& out) {
-    std::size_t begin = 0;
-    for (std::size_t i = 0; i < text.size(); ++i) {
-        if (needs_escape(text[i])) {
-            out.append(text, begin, i - begin);
-            append_escape(text[i], out);
-            begin = i + 1;
-        }
+    for (std::size_t at = 0; (at = find_json_escape(text)) < text.size();) {
+        out.append(text.data(), at);
+        append_escape(text[at], out);
+        text.remove_prefix(at + 1);
     }
-    out.append(text, begin, text.size() - begin);
+    out += text;
 }
 
 }  // namespace

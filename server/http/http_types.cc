@@ -4,6 +4,7 @@
 #include <charconv>
 #include <ctime>
 
+#include "server/base/find_byte.h"
 #include "server/base/optional_whitespace.h"
 
 namespace cairn::server {
@@ -46,19 +47,18 @@ char lower(char c) {
     return c >= 'A' && c <= 'Z' ? static_cast<char>(c + ('a' - 'A')) : c;
 }
 
-// A line end in a value would let it add headers or a whole response.
-void append_header_value(std::string_view value, std::string& out) {
-    for (char c : value) {
-        const auto byte = static_cast<unsigned char>(c);
-        out += (byte < 0x20 && c != '\t') || byte == 0x7f ? ' ' : c;
-    }
-}
-
 void append_header(std::string_view name, std::string_view value, std::string& out) {
-    out += name;
-    out += ": ";
-    append_header_value(value, out);
-    out += "\r\n";
+    const std::size_t begin = out.size();
+    out.resize(begin + name.size() + value.size() + 4);
+    char* next = std::ranges::copy(name, out.data() + begin).out;
+    *next++ = ':';
+    *next++ = ' ';
+    // A line end in a value would let it add headers or a whole response.
+    for (const char c : value) {
+        *next++ = is_control_character(static_cast<unsigned char>(c)) ? ' ' : c;
+    }
+    *next++ = '\r';
+    *next = '\n';
 }
 
 void append_status_line(int status, std::string& out) {
@@ -97,8 +97,7 @@ int parse_weight(std::string_view text) {
 }  // namespace
 
 bool equal_ignoring_case(std::string_view a, std::string_view b) {
-    return a.size() == b.size() && std::equal(a.begin(), a.end(), b.begin(),
-                                              [](char x, char y) { return lower(x) == lower(y); });
+    return std::ranges::equal(a, b, [](char x, char y) { return x == y || lower(x) == lower(y); });
 }
 
 std::string_view HttpRequest::header(std::string_view name) const {
@@ -200,7 +199,7 @@ std::string_view http_date() {
 void append_number(std::uint64_t number, std::string& out) {
     char digits[20];
     const auto end = std::to_chars(digits, digits + sizeof digits, number).ptr;
-    out.append(digits, end);
+    out.append(digits, static_cast<std::size_t>(end - digits));
 }
 
 void append_response(const HttpResponse& response, bool keep_alive, std::string& out) {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "server/base/base64.h"
+#include "server/base/find_byte.h"
 #include "server/base/optional_whitespace.h"
 
 namespace cairn::server {
@@ -51,7 +52,7 @@ bool is_alphanumeric(char c) {
 bool is_token(std::string_view text) {
     constexpr std::string_view symbols = "!#$%&'*+-.^_`|~";
     return !text.empty() && std::ranges::all_of(text, [&](char c) {
-        return is_alphanumeric(c) || symbols.find(c) != std::string_view::npos;
+        return is_alphanumeric(c) || c == '-' || symbols.find(c) != std::string_view::npos;
     });
 }
 
@@ -286,11 +287,6 @@ MaybeRefusal take_header(std::string_view line, HttpRequest& request) {
     return std::nullopt;
 }
 
-// Control characters other than CR, LF and tab.
-bool is_forbidden_byte(unsigned char byte) {
-    return (byte < 0x20 && byte != '\r' && byte != '\n' && byte != '\t') || byte == 0x7f;
-}
-
 // Removes a line from the front of `rest`; `line` is without its CRLF.
 MaybeRefusal take_line(std::string_view& rest, std::string_view& line) {
     const auto end = rest.find('\n');
@@ -299,9 +295,7 @@ MaybeRefusal take_line(std::string_view& rest, std::string_view& line) {
     }
     line = rest.substr(0, end - 1);
     rest.remove_prefix(end + 1);
-    if (std::ranges::any_of(line, [](char c) {
-            return c == '\r' || is_forbidden_byte(static_cast<unsigned char>(c));
-        })) {
+    if (find_byte(line, is_control_character) < line.size()) {
         return refuse(control_character);
     }
     return std::nullopt;
@@ -314,11 +308,15 @@ HeadScan refused(Refusal refusal) {
 // Finds the end of the head, or an error before it.
 HeadScan scan_bytes(std::string_view buffered, std::size_t& scanned) {
     for (std::size_t i = scanned; i < buffered.size(); ++i) {
+        const bool after_cr = i > 0 && buffered[i - 1] == '\r';
+        i += after_cr ? 0 : find_byte(buffered.substr(i), is_control_character);
+        if (i == buffered.size()) {
+            break;
+        }
         const char c = buffered[i];
-        if (is_forbidden_byte(static_cast<unsigned char>(c))) {
+        if (is_control_character(static_cast<unsigned char>(c)) && c != '\r' && c != '\n') {
             return refused(refuse(control_character));
         }
-        const bool after_cr = i > 0 && buffered[i - 1] == '\r';
         if (after_cr != (c == '\n')) {
             return refused(refuse(wrong_line_end));
         }
