@@ -27,6 +27,7 @@ raft_io_library = static_library(
     'base/private_file.cc',
     'disk/data_directory.cc',
     'disk/disk_thread.cc',
+    'disk/file_disposer.cc',
     'disk/file_system.cc',
     'disk/recovered_log.cc',
     'disk/shared_lock.cc',

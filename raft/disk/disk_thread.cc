@@ -17,7 +17,7 @@ using std::chrono::steady_clock;
 // The size of one append, roughly, so that no batch waits for too much.
 constexpr std::uint64_t append_bytes_max = 16U << 20;
 // A reserve is filled in steps, so that a new batch waits for one step at most.
-constexpr std::uint64_t reserve_step_bytes = 2U << 20;
+constexpr std::uint64_t reserve_step_bytes = 512U << 10;
 // Under load, this much of a reserve is filled for every appended byte.
 constexpr std::uint64_t reserve_bytes_per_byte = 2;
 constexpr auto disk_full_retry = std::chrono::milliseconds(200);

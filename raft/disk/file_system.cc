@@ -4,6 +4,7 @@
 #include <array>
 #include <cerrno>
 #include <cstdio>
+#include <cstring>
 #include <filesystem>
 #include <system_error>
 #include <utility>
@@ -13,6 +14,8 @@
 #include <sys/statvfs.h>
 #include <sys/uio.h>
 #include <unistd.h>
+
+#include "raft/disk/file_disposer.h"
 
 namespace cairn::raft {
 namespace {
@@ -51,6 +54,7 @@ class Descriptor {
     }
     int number() const { return number_; }
     bool is_open() const { return number_ >= 0; }
+    int release() { return std::exchange(number_, -1); }
 
  private:
     int number_;
@@ -62,6 +66,9 @@ class PosixFile final : public File {
 
     IoResult<void> write_at(std::uint64_t offset,
                             std::span<const std::string_view> parts) override {
+        if (blocks_ != nullptr) {
+            return write_blocks(offset, parts);
+        }
         std::array<iovec, 512> vectors;  // below IOV_MAX, and small enough for the stack
         while (!parts.empty()) {
             const auto some = parts.first(std::min(parts.size(), vectors.size()));
@@ -104,11 +111,72 @@ class PosixFile final : public File {
         return static_cast<std::uint64_t>(status.st_size);
     }
 
+    void write_whole_blocks() override {
+        blocks_ = std::make_unique_for_overwrite<Blocks>();
+        is_direct_ = ::fcntl(descriptor_.number(), F_SETFL, O_DIRECT) == 0;
+    }
+
  private:
+    static constexpr std::size_t block_bytes = 4096;
+    // Aligned as O_DIRECT requires. Between writes, it begins with the last incomplete block.
+    struct alignas(block_bytes) Blocks : std::array<char, 256 * block_bytes> {};
+
+    IoResult<void> write_blocks(std::uint64_t offset, std::span<const std::string_view> parts) {
+        char* const buffer = blocks_->data();
+        std::size_t filled = offset % block_bytes;
+        const bool continues = std::exchange(written_to_, 0) == offset;
+        offset -= filled;
+        if (filled != 0 && !continues) {
+            RAFT_RETURN_IF_FAILED(read_block(offset));
+        }
+        for (std::string_view part : parts) {
+            while (!part.empty()) {
+                const std::size_t copied = part.copy(buffer + filled, blocks_->size() - filled);
+                part.remove_prefix(copied);
+                filled += copied;
+                if (filled == blocks_->size()) {
+                    iovec all{buffer, std::exchange(filled, 0)};
+                    RAFT_RETURN_IF_FAILED(write_all(offset, {&all, 1}));
+                }
+            }
+        }
+        const std::uint64_t end = offset + filled;
+        const std::size_t incomplete = filled % block_bytes;
+        const std::size_t padding = (block_bytes - incomplete) % block_bytes;
+        std::memset(buffer + filled, 0, padding);
+        iovec rest{buffer, filled + padding};
+        RAFT_RETURN_IF_FAILED(write_all(offset, {&rest, 1}));
+        std::memmove(buffer, buffer + filled - incomplete, incomplete);
+        written_to_ = end;
+        return {};
+    }
+
+    IoResult<void> read_block(std::uint64_t offset) {
+        const ssize_t count = transfer([&] {
+            return ::pread(descriptor_.number(), blocks_->data(), block_bytes,
+                           static_cast<off_t>(offset));
+        });
+        if (count < 0) {
+            return last_error();
+        }
+        return count == block_bytes
+                   ? IoResult<void>()
+                   : boost::system::errc::make_error_code(boost::system::errc::io_error);
+    }
+
+    // Some file systems accept O_DIRECT but need larger blocks. They use the page cache instead.
+    template <class Call>
+    ssize_t transfer(Call call) {
+        const ssize_t result = uninterrupted(call);
+        const bool retries = result < 0 && errno == EINVAL && std::exchange(is_direct_, false) &&
+                             ::fcntl(descriptor_.number(), F_SETFL, 0) == 0;
+        return retries ? uninterrupted(call) : result;
+    }
+
     // Writes all of `left` and advances `offset`.
     IoResult<void> write_all(std::uint64_t& offset, std::span<iovec> left) {
         while (!left.empty()) {
-            const ssize_t result = uninterrupted([&] {
+            const ssize_t result = transfer([&] {
                 return ::pwritev(descriptor_.number(), left.data(), static_cast<int>(left.size()),
                                  static_cast<off_t>(offset));
             });
@@ -133,6 +201,9 @@ class PosixFile final : public File {
     }
 
     Descriptor descriptor_;
+    std::unique_ptr<Blocks> blocks_;  // null until write_whole_blocks()
+    std::uint64_t written_to_ = 0;    // the end of the last write; 0 if it failed
+    bool is_direct_ = false;
 };
 
 // "/a/b" -> "/a", "b" -> ".", "/a" -> "/".
@@ -142,6 +213,10 @@ std::string parent_of(const std::string& path) {
         return ".";
     }
     return slash == 0 ? "/" : path.substr(0, slash);
+}
+
+int open_directory(const std::string& path) {
+    return uninterrupted([&] { return ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC); });
 }
 
 class PosixFileSystem final : public FileSystem {
@@ -191,7 +266,16 @@ class PosixFileSystem final : public FileSystem {
     }
 
     IoResult<void> remove(const std::string& path) override {
-        return result_of(::unlink(path.c_str()));
+        struct stat status{};
+        const bool is_large =
+            ::lstat(path.c_str(), &status) == 0 && status.st_size > FileDisposer::step_bytes;
+        Descriptor file(is_large ? ::open(path.c_str(), O_WRONLY | O_CLOEXEC) : -1);
+        RAFT_RETURN_IF_FAILED(result_of(::unlink(path.c_str())));
+        Descriptor directory(file.is_open() ? open_directory(parent_of(path)) : -1);
+        if (directory.is_open()) {
+            disposer_.dispose(file.release(), directory.release());
+        }
+        return {};
     }
 
     IoResult<bool> exists(const std::string& path) override {
@@ -220,8 +304,7 @@ class PosixFileSystem final : public FileSystem {
     }
 
     IoResult<void> sync_directory(const std::string& directory) override {
-        const Descriptor descriptor(uninterrupted(
-            [&] { return ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC); }));
+        const Descriptor descriptor(open_directory(directory));
         if (!descriptor.is_open()) {
             return last_error();
         }
@@ -237,6 +320,9 @@ class PosixFileSystem final : public FileSystem {
         }
         return std::uint64_t{status.f_bavail} * status.f_frsize;
     }
+
+ private:
+    FileDisposer disposer_;
 };
 
 }  // namespace

@@ -41,6 +41,10 @@ class File {
     // Makes data, and the size when it changed, durable (fdatasync).
     virtual IoResult<void> sync() = 0;
     virtual IoResult<std::uint64_t> size() = 0;
+    // For a log: from now on the file isn't read, and a write may also fill the rest of its last
+    // block of 4096 bytes with zeros. Writes can then bypass the page cache, which would have to
+    // read an evicted block from the disk before it changes a part of it.
+    virtual void write_whole_blocks() {}
 };
 
 class FileSystem {
@@ -54,6 +58,7 @@ class FileSystem {
     // Makes `path` and its parents with mode 0700, durably; it may exist.
     virtual IoResult<void> create_directories(const std::string& path) = 0;
     virtual IoResult<void> rename(const std::string& from, const std::string& to) = 0;
+    // The space of a large file may become free a little later.
     virtual IoResult<void> remove(const std::string& path) = 0;
     virtual IoResult<bool> exists(const std::string& path) = 0;
     // Names (not paths) of the entries of a directory, sorted; without "." and "..".

@@ -38,6 +38,11 @@ WalRecordHeader hard_state_record(GroupId group, const HardState& state) {
             .index = state.voted_for};
 }
 
+std::uint64_t in_whole_blocks(std::uint64_t bytes) {
+    constexpr std::uint64_t block = wal_segment_header_bytes;
+    return (bytes + block - 1) / block * block;
+}
+
 std::string check_options(const WalOptions& options) {
     if (options.segment_bytes <= wal_segment_header_bytes) {
         return "segment_bytes must be more than " + std::to_string(wal_segment_header_bytes);
@@ -60,7 +65,11 @@ class WalImpl final : public Wal {
           options_(options),
           segment_bytes_(options.segment_bytes),
           salts_(options.salt + state.epoch),
-          log_(std::move(state)) {}
+          log_(std::move(state)) {
+        if (log_.file != nullptr) {
+            bypass_cache(*log_.file);
+        }
+    }
 
     bool failed() const override { return failed_; }
 
@@ -140,6 +149,12 @@ class WalImpl final : public Wal {
  private:
     std::string path_of(const std::string& name) const { return directory_ + "/" + name; }
 
+    // Without syncs, the page cache is faster.
+    void bypass_cache(File& file) const {
+        if (options_.sync) {
+            file.write_whole_blocks();
+        }
+    }
     IoResult<void> sync_file(File& file) { return options_.sync ? file.sync() : IoResult<void>(); }
     IoResult<void> sync_directory() {
         return options_.sync ? files_.sync_directory(directory_) : IoResult<void>();
@@ -324,6 +339,7 @@ class WalImpl final : public Wal {
         IoResult<std::unique_ptr<File>> file =
             files_.open(reserve, FileSystem::OpenMode::read_write);
         RAFT_RETURN_IF_FAILED(file);
+        bypass_cache(**file);
         const std::string block = encode_wal_segment_header(header);
         const std::string_view part = block;
         RAFT_RETURN_IF_FAILED((*file)->write_at(0, {&part, 1}));
@@ -353,7 +369,8 @@ class WalImpl final : public Wal {
         const WalSegmentContent& oldest = log_.segments.front();
         const std::string path = path_of(wal_segment_name(oldest.number));
         const std::size_t reserves = log_.reserves.size() + (filling_ == nullptr ? 0 : 1);
-        const bool keep = oldest.segment_bytes == segment_bytes_ && reserves < wal_reserves_max;
+        const bool keep =
+            oldest.segment_bytes == segment_bytes_ && reserves < options_.reserves_max;
         const std::string reserve = wal_reserve_name(++log_.reserve_number);
         RAFT_RETURN_IF_FAILED(keep ? files_.rename(path, path_of(reserve)) : files_.remove(path));
         RAFT_RETURN_IF_FAILED(sync_directory());
@@ -381,11 +398,13 @@ class WalImpl final : public Wal {
                 files_.open(path_of(filling_name_), FileSystem::OpenMode::create_new);
             RAFT_RETURN_IF_FAILED(file);
             filling_ = std::move(*file);
+            bypass_cache(*filling_);
             filled_bytes_ = 0;
         }
         const std::string zeros(zero_fill_piece_bytes, '\0');
         const std::uint64_t left = segment_bytes_ - filled_bytes_;
-        const std::uint64_t stop = filled_bytes_ + std::min(left, bytes_max);
+        // In whole blocks: padding must not make an incomplete reserve look complete.
+        const std::uint64_t stop = filled_bytes_ + in_whole_blocks(std::min(left, bytes_max));
         while (filled_bytes_ < stop) {
             const std::string_view piece =
                 std::string_view(zeros).substr(0, static_cast<std::size_t>(std::min<std::uint64_t>(
@@ -414,9 +433,7 @@ class WalImpl final : public Wal {
     // For a record of `record_bytes`, until the log is opened again. Existing reserves are too
     // small; the next start removes those that can't be removed now.
     void make_larger_segments(std::uint64_t record_bytes) {
-        const std::uint64_t needed = overhead_bytes() + record_bytes;
-        constexpr std::uint64_t block = wal_segment_header_bytes;
-        segment_bytes_ = (needed + block - 1) / block * block;
+        segment_bytes_ = in_whole_blocks(overhead_bytes() + record_bytes);
         drop_half_filled();
         for (const std::string& reserve : log_.reserves) {
             static_cast<void>(files_.remove(path_of(reserve)));

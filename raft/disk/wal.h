@@ -32,7 +32,8 @@
 namespace cairn::raft {
 
 struct WalOptions {
-    std::uint64_t segment_bytes = 64U << 20;  // a multiple of 4096
+    std::uint64_t segment_bytes = 16U << 20;  // a multiple of 4096
+    std::size_t reserves_max = 2;             // released segments that are kept for reuse
     std::uint64_t record_bytes_max = 8U << 20;
     std::uint64_t cluster_id = 0;  // a segment of another cluster or node is refused
     NodeId node_id = 0;

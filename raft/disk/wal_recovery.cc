@@ -116,7 +116,7 @@ class Recovery {
             state_.reserve_number = std::max(state_.reserve_number, *parse_wal_reserve_name(name));
             const IoResult<bool> usable = examine_reserve();
             RAFT_RETURN_IF_FAILED(usable);
-            if (*usable && state_.reserves.size() < wal_reserves_max) {
+            if (*usable && state_.reserves.size() < options_.reserves_max) {
                 state_.reserves.push_back(name);
                 continue;
             }

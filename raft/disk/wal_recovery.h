@@ -43,9 +43,6 @@ struct WalState {
     void note(const WalRecordHeader& record);
 };
 
-// At most this many reserves are kept.
-inline constexpr std::size_t wal_reserves_max = 2;
-
 // Reads and repairs the log in `directory`. Returns whether it succeeded, else fills `failure`.
 bool recover_wal(FileSystem& files, const std::string& directory, const WalOptions& options,
                  WalState& state, std::map<GroupId, WalGroupState>& groups,

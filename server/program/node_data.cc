@@ -184,6 +184,9 @@ std::optional<StartRefusal> NodeData::open_log(const ServeOptions& serve, std::s
     options.segment_bytes = std::max<std::uint64_t>(
         options.segment_bytes,
         rounded_up(4 * serve.max_value_bytes, raft::wal_segment_header_bytes));
+    // The segments that one snapshot releases are needed again before the next.
+    options.reserves_max = std::max<std::size_t>(
+        options.reserves_max, SnapshotLimits().log_bytes_max / options.segment_bytes);
     options.salt = random_number();
     options.sync = !serve.unsafe_no_fsync;
     std::map<raft::GroupId, raft::WalGroupState> recovered;

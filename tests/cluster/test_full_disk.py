@@ -65,7 +65,7 @@ def check_full_disk(cluster, node, disk, name):
     for i in range(20):
         assert client.put(f"{name}/{i}", "x").status == 201
     wait_until(lambda: any(f.startswith("reserve-") for f in os.listdir(os.path.join(node.data_dir, "wal")))
-               and free_bytes(disk) < 172 * MEBIBYTE, 20 * harness.slowness, "the next segment is made ahead")
+               and free_bytes(disk) < 268 * MEBIBYTE, 20 * harness.slowness, "the next segment is made ahead")
     disk.fill()
     # What is there is used first; the first refusal comes when the last segment is begun, not when it is used up.
     big = "v" * (MEBIBYTE - 100)
@@ -76,8 +76,8 @@ def check_full_disk(cluster, node, disk, name):
             break
         assert answer.status in (200, 201), answer
         written += 1
-        assert written < 110, "no refusal although the segments must be full by now"
-    assert written > 30, f"refused after {written} MiB"
+        assert written < 28, "no refusal although the segments must be full by now"
+    assert written > 7, f"refused after {written} MiB"
     assert answer.json["code"] == "DISK_FULL" and answer.json["outcome"] == "not_applied", answer
     assert int(answer.headers["Retry-After"]) > 0
     check_degraded(node, name)

@@ -15,6 +15,7 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
     '../../raft/peers/codec.cc',
     '../../raft/core/configuration.cc',
     '../../raft/base/crc32c.cc',
+    '../../raft/disk/file_disposer.cc',
     '../../raft/disk/file_system.cc',
     '../../raft/peers/frame_reader.cc',
     '../../raft/peers/handshake.cc',

@@ -1,20 +1,26 @@
-// The operating system may write or read less than it was asked to, or be interrupted: the real
-// files go on where it stopped. The calls are put in place of the C library's, for all of this
-// program; they do as they are asked but when a case says otherwise.
+// Real files. The operating system may write or read less than requested, or be interrupted. To
+// test that, this file replaces two functions of the C library for the whole test program.
+#include "raft/disk/file_system.h"
+
 #include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstdlib>
+#include <random>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include <doctest/doctest.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/inotify.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "raft/disk/file_system.h"
+#include "raft/disk/file_disposer.h"
 
 namespace {
 
@@ -97,9 +103,10 @@ class TemporaryFile {
     }
     File& operator*() { return *file_; }
     File* operator->() { return file_.get(); }
+    std::string path() const { return directory_ + "/file"; }
+    void close() { file_.reset(); }
 
  private:
-    std::string path() const { return directory_ + "/file"; }
     std::string directory_;
     std::unique_ptr<File> file_;
 };
@@ -111,6 +118,26 @@ std::vector<std::string> some_parts() {
         parts.emplace_back(i % 5 == 0 ? 0 : i % 23, static_cast<char>('a' + i % 26));
     }
     return parts;
+}
+
+void write_text(File& file, std::uint64_t offset, std::string_view text) {
+    const std::array parts{text.substr(0, text.size() / 3), text.substr(text.size() / 3)};
+    REQUIRE(file.write_at(offset, parts));
+}
+
+// Removes the file and waits until the disposer has closed it. Returns the size that it had then.
+off_t size_when_disposed(const std::string& path) {
+    const int handle = ::open(path.c_str(), O_PATH);  // doesn't count as having it open
+    pollfd closed{::inotify_init1(IN_CLOEXEC), POLLIN, 0};
+    REQUIRE(::inotify_add_watch(closed.fd, path.c_str(), IN_CLOSE_WRITE) >= 0);
+    REQUIRE(posix_file_system().remove(path));
+    CHECK(::access(path.c_str(), F_OK) != 0);
+    CHECK(::poll(&closed, 1, 60'000) == 1);
+    struct stat status{};
+    CHECK(::fstat(handle, &status) == 0);
+    ::close(closed.fd);
+    ::close(handle);
+    return status.st_size;
 }
 
 }  // namespace
@@ -153,4 +180,53 @@ TEST_CASE("file system: a write that gets nowhere ends") {
     limits = &nothing;
     const std::string_view bytes = "bytes";
     CHECK(!file->write_at(0, {&bytes, 1}));
+}
+
+TEST_CASE("file system: writes in whole blocks keep what is before them") {
+    TemporaryFile file;
+    std::string expected(4U << 20, 'o');
+    write_text(*file, 0, expected);
+    file->write_whole_blocks();
+    Limits unaligned{.bytes_max = 100'001};
+    SUBCASE("directly") {}
+    SUBCASE("if the file system refuses direct writes") {
+        limits = &unaligned;
+    }
+    std::mt19937 random(1);
+    std::size_t offset = 0;
+    for (const std::size_t gap : {100, 5000}) {
+        offset += gap;
+        for (const std::size_t bytes : {8, 3988, 4096, 1, 0, 9000, (1 << 20) + 77, 56}) {
+            std::string text(bytes, 0);
+            std::ranges::generate(text, [&] { return static_cast<char>(random()); });
+            write_text(*file, offset, text);
+            text.append((4096 - (offset + bytes) % 4096) % 4096, '\0');
+            expected.replace(offset, text.size(), text);
+            offset += bytes;
+        }
+    }
+    limits = nullptr;
+    std::string found;
+    const auto reader = posix_file_system().open(file.path(), FileSystem::OpenMode::read);
+    REQUIRE(reader.value()->read_at(0, expected.size() + 1, found));
+    CHECK((found == expected));
+}
+
+TEST_CASE("file system: a large file is freed in steps, unless it is still in use") {
+    constexpr off_t bytes = 3 * FileDisposer::step_bytes + 1;
+    TemporaryFile file;
+    write_text(*file, bytes - 1, "x");
+    file.close();
+    SUBCASE("unused") {
+        CHECK(size_when_disposed(file.path()) == 1);
+    }
+    SUBCASE("being read, as by a backup") {
+        const auto reader = posix_file_system().open(file.path(), FileSystem::OpenMode::read);
+        CHECK(size_when_disposed(file.path()) == bytes);
+    }
+    SUBCASE("with a hard link") {
+        const std::string other = file.path() + "-link";
+        REQUIRE(::link(file.path().c_str(), other.c_str()) == 0);
+        CHECK(size_when_disposed(other) == bytes);
+    }
 }
