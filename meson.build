@@ -64,6 +64,8 @@ isal = dependency('libisal', include_type: 'system')
 openssl = dependency('openssl', version: '>=3.0', include_type: 'system')
 # Only its data types and their text; nothing of it runs between scrapes.
 prometheus = dependency('prometheus-cpp-core', include_type: 'system')
+# Faster than glibc's allocator, without its pauses and its 8 bytes per allocation. Sanitizers bring their own.
+jemalloc = get_option('b_sanitize') == 'none' ? dependency('jemalloc') : declare_dependency()
 boost_headers = dependency('boost', version: '>=1.81', include_type: 'system')
 
 # Asio and Beast are compiled once each (raft/peers/asio_source.cc, server/gateway/beast_source.cc).

@@ -205,4 +205,4 @@ server = declare_dependency(
   dependencies: [raft_io, fsm, boost_asio, proto, nlohmann_json, cli11, prometheus, spdlog],
 )
 
-executable('cairn', 'program/main.cc', dependencies: server, install: true)
+executable('cairn', 'program/main.cc', dependencies: [jemalloc, server], install: true)

@@ -174,7 +174,7 @@ executable(
 )
 
 # For the nemesis, which changes the clocks of nodes.
-shared_library('real_timers', 'nemesis/real_timers.cc')
+shared_library('shifted_clock', 'nemesis/shifted_clock.cc')
 
 subdir('checker')
 subdir('sim')

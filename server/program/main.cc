@@ -8,14 +8,17 @@
 #include <thread>
 #include <vector>
 
-#include <malloc.h>
-
 #include "fsm/name_hash.h"
 #include "server/base/random_number.h"
 #include "server/client/run.h"
 #include "server/program/app.h"
 #include "server/program/command_line.h"
 #include "server/tools/tools.h"
+
+// Options for jemalloc: a background thread returns unused memory to the system within a second.
+extern "C" {
+const char* malloc_conf = "background_thread:true,max_background_threads:1,dirty_decay_ms:1000";
+}
 
 int main(int argc, char** argv) {
     using cairn::server::CommandLineResult;
@@ -47,9 +50,6 @@ int main(int argc, char** argv) {
         case CommandLineResult::Action::serve:
             break;
     }
-    // Otherwise glibc collects small freed blocks and merges them all at once: after many values
-    // have expired, that takes a tenth of a second.
-    mallopt(M_MXFAST, 0);
     // A client that closes its socket is an error code of the write, not the end of the process.
     std::signal(SIGPIPE, SIG_IGN);
     return cairn::server::serve(result.options);

@@ -1,6 +1,4 @@
 """The cluster that is tormented: nodes with a disk, a clock and a program of their own."""
-import contextlib
-import glob
 import os
 import shutil
 import subprocess
@@ -14,25 +12,20 @@ SMALL_DISK_MEBIBYTES = 300
 
 
 class Clocks:
-    """Wall clocks that can jump while a node runs: libfaketime, told by a file for each node."""
+    """Wall clocks that can jump while a node runs: shifted_clock.cc reads a file for each node."""
 
     def __init__(self, program):
         self.unavailable = None
-        found = sorted(glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1"))
         # Built beside the program, as checker.program() is.
-        timers = os.path.join(os.path.dirname(os.path.dirname(program)), "tests", "libreal_timers.so")
-        self.libraries = f"{timers}:{found[0]}" if found else None
-        if self.libraries is None:
-            self.unavailable = "libfaketime is not installed"
-        elif _is_sanitized(program):
+        self.library = os.path.join(os.path.dirname(os.path.dirname(program)), "tests", "libshifted_clock.so")
+        if _is_sanitized(program):
             self.unavailable = "a sanitizer's build takes no preloaded library"
         elif not self._works():
-            self.unavailable = "libfaketime is there and changes no clock"
+            self.unavailable = f"{self.library} is missing or doesn't change the clock"
 
     def environment(self, path):
         """The wall clock only: timers and log time go by clocks that nobody sets."""
-        return {"LD_PRELOAD": self.libraries, "FAKETIME_TIMESTAMP_FILE": path, "FAKETIME_DONT_FAKE_MONOTONIC": "1",
-                "FAKETIME_CACHE_DURATION": "1"}
+        return {"LD_PRELOAD": self.library, "CLOCK_SHIFT_FILE": path}
 
     def _works(self):
         path = f"/tmp/cairn-nemesis-clock-{os.getpid()}"
@@ -66,7 +59,6 @@ class Machine(harness.Node):
         self.clock_path = os.path.join(cluster.directory, f"clock-{node_id}")
         self.is_old = False
         self.options = []
-        self.started = []  # process ids
         if cluster.clocks.unavailable is None:
             set_clock(self.clock_path, 0)
             self.environment = cluster.clocks.environment(self.clock_path)
@@ -74,14 +66,6 @@ class Machine(harness.Node):
     def start(self, *options, **more):
         self.program = self.cluster.programs[1 if self.is_old else 0]
         super().start(*self.options, *options, **more)
-        self.started.append(self.process.pid)
-
-    def remove_clock_memory(self):
-        """What libfaketime shares between processes and a killed one has no time to remove."""
-        for pid in self.started:
-            for name in (f"faketime_shm_{pid}", f"sem.faketime_sem_{pid}"):
-                with contextlib.suppress(FileNotFoundError):
-                    os.unlink(f"/dev/shm/{name}")
 
 
 class TormentedCluster(harness.Cluster):
@@ -145,7 +129,6 @@ class TormentedCluster(harness.Cluster):
             super().stop()
         finally:
             for node in self.nodes + self.removed:
-                node.remove_clock_memory()
                 if node.disk is not None:
                     node.disk.unmount()
             self.network.end()
