@@ -42,6 +42,9 @@ class Bytes {
     explicit operator bool() const { return block_ != nullptr; }
     friend bool operator==(const Bytes& bytes, std::nullptr_t) { return bytes.block_ == nullptr; }
 
+    // Starts to load the size and the first bytes into the CPU's cache.
+    void prefetch() const { __builtin_prefetch(block_); }
+
     // Not for null.
     const char* data() const { return reinterpret_cast<const char*>(block_ + 1); }
     std::size_t size() const { return block_->size; }

@@ -6,17 +6,18 @@ namespace cairn::fsm {
 
 const DeletedValue* DeletedValues::find(std::string_view name) const {
     const auto* const found = by_name_.find(name);
-    return found == nullptr ? nullptr : &(*found)->second;
+    return found == nullptr ? nullptr : &found->second;
 }
 
 void DeletedValues::add(DeletedValue deleted) {
     const auto added = in_order_.emplace_hint(in_order_.end(), ++last_number_, std::move(deleted));
-    by_name_.insert(added);
+    by_name_.insert(*added);
 }
 
 std::optional<DeletedValue> DeletedValues::take(std::string_view name, PinnedDeletions* pinned) {
     const auto* const found = by_name_.find(name);
-    return found == nullptr ? std::nullopt : std::optional(take(*found, pinned));
+    return found == nullptr ? std::nullopt
+                            : std::optional(take(in_order_.find(found->first), pinned));
 }
 
 DeletedValue DeletedValues::take_oldest(PinnedDeletions* pinned) {
@@ -24,7 +25,7 @@ DeletedValue DeletedValues::take_oldest(PinnedDeletions* pinned) {
 }
 
 DeletedValue DeletedValues::take(DeletedInOrder::iterator found, PinnedDeletions* pinned) {
-    by_name_.erase(found->second.name);
+    by_name_.erase(*found);
     auto taken = in_order_.extract(found);
     if (pinned != nullptr && pinned->read < taken.key() && taken.key() <= pinned->last) {
         pinned->taken.emplace(taken.key(), taken.mapped());

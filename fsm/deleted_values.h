@@ -6,7 +6,6 @@
 
 #include <cstdint>
 #include <map>
-#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -19,7 +18,7 @@ namespace cairn::fsm {
 struct DeletedValue {
     std::string name;
     PastValue deletion;  // without bytes
-    std::shared_ptr<Past> past = {};
+    Past past = {};
 };
 
 // By a number that grows with each deletion.
@@ -48,15 +47,15 @@ class DeletedValues {
 
  private:
     struct NameOf {
-        std::string_view operator()(DeletedInOrder::iterator deleted) const {
-            return deleted->second.name;
+        std::string_view operator()(const DeletedInOrder::value_type& deleted) const {
+            return deleted.second.name;
         }
     };
     DeletedValue take(DeletedInOrder::iterator found, PinnedDeletions* pinned);
 
     DeletedInOrder in_order_;
     std::uint64_t last_number_ = 0;  // never used again, or a snapshot would take it for its own
-    NameTable<DeletedInOrder::iterator, NameOf> by_name_;
+    NameTable<const DeletedInOrder::value_type, NameOf> by_name_;
 };
 
 }  // namespace cairn::fsm

@@ -11,6 +11,8 @@ namespace cairn::fsm {
 
 namespace {
 
+constexpr std::size_t prefetch_distance = 4;  // in events
+
 std::size_t bytes_of(const Event& event) {
     std::size_t bytes = sizeof(Event) + event.name.size() + event.value.bytes.size();
     if (event.prev_value) {
@@ -78,6 +80,9 @@ void History::append(std::span<const Event> events) {
 void History::drop_excess() {
     while (!events_.empty() &&
            (events_.size() > options_.events_max || bytes_ > options_.bytes_max)) {
+        if (events_.size() > 2 * prefetch_distance) {
+            prefetch(prefetch_distance, 2 * prefetch_distance);
+        }
         const Event& event = events_.front();
         // Not Cursor::after(), because a cursor for the last event of an entry can have either
         // form.
@@ -88,9 +93,27 @@ void History::drop_excess() {
     }
 }
 
-const Event* History::last_before(const Cursor& place) const {
-    const auto next = first_after(place);
-    return next == events_.begin() ? nullptr : &*std::prev(next);
+const Event* History::from_newest(std::size_t age) const {
+    if (age >= events_.size()) {
+        return nullptr;
+    }
+    const std::size_t at = events_.size() - 1 - age;
+    if (at >= 2 * prefetch_distance) {
+        prefetch(at - prefetch_distance, at - 2 * prefetch_distance);
+    }
+    return &events_[at];
+}
+
+// Old events are no longer in the CPU's cache. Loads the one at `far`, and the values of the one at
+// `near`, which an earlier call has loaded.
+void History::prefetch(std::size_t near, std::size_t far) const {
+    __builtin_prefetch(&events_[far]);
+    __builtin_prefetch(&events_[far].prev_value);
+    const Event& event = events_[near];
+    event.value.bytes.prefetch();
+    if (event.prev_value) {
+        event.prev_value->bytes.prefetch();
+    }
 }
 
 bool History::restore(Event event, std::int64_t overdue_ns) {

@@ -70,8 +70,8 @@ class History {
     std::int64_t overdue_time_ns(Index index) const;
 
     // Snapshots have the events from the newest to the oldest, so that those that are dropped
-    // meanwhile are missing at the end. The last event before a place, or null:
-    const Event* last_before(const Cursor& place) const;
+    // meanwhile are missing at the end. The event with `age` newer ones, or null:
+    const Event* from_newest(std::size_t age) const;
     // Adds an event before all others, and at the end the place from which they are complete.
     // `overdue_ns` is 0 or, for the last event of an entry, its time as in note_overdue(). False,
     // and nothing changes, if that can't be or exceeds a limit.
@@ -97,6 +97,7 @@ class History {
 
  private:
     void drop_excess();
+    void prefetch(std::size_t near, std::size_t far) const;
     std::deque<Event>::const_iterator first_after(Cursor place) const;
 
     HistoryOptions options_;

@@ -30,10 +30,10 @@ std::int64_t idempotency_deadline_ns(std::int64_t time_ns) {
 
 const KeptOutcome* IdempotencyTable::find(std::string_view key, std::int64_t time_ns) const {
     const auto* const found = by_key_.find(key);
-    if (found == nullptr || (*found)->second.deadline_ns <= time_ns) {
+    if (found == nullptr || found->second.deadline_ns <= time_ns) {
         return nullptr;
     }
-    return &(*found)->second;
+    return &found->second;
 }
 
 void IdempotencyTable::keep(Index index, std::int64_t time_ns, std::string key,
@@ -41,8 +41,8 @@ void IdempotencyTable::keep(Index index, std::int64_t time_ns, std::string key,
                             PinnedOutcomes* pinned) {
     // An old outcome that expire() hasn't removed yet.
     if (const auto* const old = by_key_.find(key)) {
-        FSM_INVARIANT((*old)->second.deadline_ns <= time_ns);
-        forget(*old, pinned);
+        FSM_INVARIANT(old->second.deadline_ns <= time_ns);
+        forget(outcomes_.find(old->first), pinned);
     }
     KeptOutcome outcome{.key = std::move(key), .fingerprint = fingerprint, .output = output};
     outcome.deadline_ns = idempotency_deadline_ns(time_ns);
@@ -76,12 +76,12 @@ void IdempotencyTable::insert(Index index, KeptOutcome outcome) {
     FSM_INVARIANT(outcomes_.empty() || outcomes_.rbegin()->first < index);
     bytes_ += bytes_of(outcome);
     const auto inserted = outcomes_.emplace_hint(outcomes_.end(), index, std::move(outcome));
-    by_key_.insert(inserted);
+    by_key_.insert(*inserted);
 }
 
 void IdempotencyTable::forget(KeptOutcomes::iterator found, PinnedOutcomes* pinned) {
     bytes_ -= bytes_of(found->second);
-    by_key_.erase(found->second.key);
+    by_key_.erase(*found);
     const Index index = found->first;
     auto forgotten = outcomes_.extract(found);
     if (pinned != nullptr && pinned->read < index && index <= pinned->last) {

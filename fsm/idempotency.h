@@ -71,8 +71,8 @@ class IdempotencyTable {
 
  private:
     struct KeyOf {
-        std::string_view operator()(KeptOutcomes::iterator outcome) const {
-            return outcome->second.key;
+        std::string_view operator()(const KeptOutcomes::value_type& outcome) const {
+            return outcome.second.key;
         }
     };
     void insert(Index index, KeptOutcome outcome);
@@ -81,7 +81,7 @@ class IdempotencyTable {
 
     IdempotencyLimits limits_;
     KeptOutcomes outcomes_;
-    NameTable<KeptOutcomes::iterator, KeyOf> by_key_;
+    NameTable<const KeptOutcomes::value_type, KeyOf> by_key_;
     std::size_t bytes_ = 0;
 };
 

@@ -226,16 +226,16 @@ Output StateMachine::Interpreter::run(StateMachine& machine, const ValueInput& i
         }
         output.created = true;
         output.index = machine.applied_index_;
-        machine.create(std::string(input.name), StoredValue{std::move(*value)}, events);
+        machine.create(input.name, StoredValue{std::move(*value)}, events);
         return output;
     }
-    output.index = found->value.index;
-    if (input.prev_index != 0 && input.prev_index != found->value.index) {
+    output.index = found->index();
+    if (input.prev_index != 0 && input.prev_index != found->index()) {
         output.status = Status::conflict;
     } else if (input.create_only) {
         output.status = Status::already_exists;
     } else if (kind == Output::Kind::get) {
-        output.value = found->value;
+        output.value = found->value();
     } else if (kind == Output::Kind::remove) {
         output.value = machine.remove(*found, false, events);
     } else {

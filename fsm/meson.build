@@ -12,6 +12,7 @@ fsm_sources = files(
   'snapshot.cc',
   'snapshot_format.cc',
   'state_machine.cc',
+  'stored.cc',
   'stored_values.cc',
   'text.cc',
   'token_command.cc',

@@ -1,17 +1,18 @@
-// A hash table that finds objects by name. The objects live elsewhere: `Item` is a pointer or an
-// iterator, and `NameOf` returns the name, which must not change while the item is in the table.
+// A hash table that finds objects by name. The objects live elsewhere. `NameOf` returns the name of
+// an `Item`; neither the name nor the address may change while it is in the table.
 //
-// It grows without a pause: it consists of many small tables, and each grows by itself. Rehashing
-// one large table of a million names would take a tenth of a second.
+// It grows without a pause: it consists of many small tables, which grow separately. They use
+// linear probing and keep a part of each hash, so a lookup reads one place in memory, and growing
+// doesn't read the objects at all.
 //
 // Not thread-safe. Iterated nowhere: the order differs between nodes (name_hash.h).
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <string_view>
+#include <utility>
 #include <vector>
-
-#include <boost/unordered/unordered_flat_set.hpp>
 
 #include "fsm/invariant.h"
 #include "fsm/name_hash.h"
@@ -21,58 +22,116 @@ namespace cairn::fsm {
 template <class Item, class NameOf>
 class NameTable {
  public:
-    // Null if there is none. Valid until the next change.
-    const Item* find(std::string_view name) const {
-        const Hashed key{name, hash_(name)};
-        const Part& part = parts_[part_of(key)];
-        const auto found = part.find(key);
-        return found == part.end() ? nullptr : &*found;
+    // A name with its hash.
+    struct Key {
+        std::string_view name;
+        std::uint32_t part = 0;
+        std::uint32_t tag = 0;  // never 0
+    };
+    // Also starts to load its place into the CPU's cache. Making several keys before using them is
+    // therefore faster than one lookup after the other.
+    Key key_of(std::string_view name) const {
+        const std::uint64_t hash = hash_(name);
+        const Key key{name, static_cast<std::uint32_t>((hash >> 32U) % part_count),
+                      static_cast<std::uint32_t>(hash) | 1U};
+        const Part& part = parts_[key.part];
+        __builtin_prefetch(part.slots.data() + part.home_of(key.tag));
+        return key;
     }
+
+    // Null if there is none.
+    Item* find(std::string_view name) const {
+        return find(key_of(name), [name](const Item* item) { return NameOf()(*item) == name; });
+    }
+    // Doesn't read the object, so the result may have another name. For prefetching.
+    Item* guess(const Key& key) const {
+        return find(key, [](const Item*) { return true; });
+    }
+
     // The name must be new.
-    void insert(Item item) {
-        const std::string_view name = NameOf()(item);
-        const bool is_new = parts_[part_of({name, hash_(name)})].insert(std::move(item)).second;
-        FSM_INVARIANT(is_new);
+    void insert(Item& item) { insert(key_of(NameOf()(item)), item); }
+    void insert(const Key& key, Item& item) {
+        Part& part = parts_[key.part];
+        if (slots_for(++part.size) > part.slots.size()) {
+            part.resize(slots_for(part.size + part.size / 2));
+        }
+        Slot& slot = part.slots[part.search(
+            key.tag, [&key](const Item* other) { return NameOf()(*other) == key.name; })];
+        FSM_INVARIANT(slot.tag == 0);
+        slot = {&item, key.tag};
         ++size_;
     }
-    // The name must be there.
-    void erase(std::string_view name) {
-        const Hashed key{name, hash_(name)};
-        Part& part = parts_[part_of(key)];
-        part.erase(part.find(key));
+    // It must be in the table.
+    void erase(const Item& item) {
+        const Key key = key_of(NameOf()(item));
+        Part& part = parts_[key.part];
+        FSM_INVARIANT(part.size > 0);
+        part.erase(part.search(key.tag, [&item](const Item* other) { return other == &item; }));
         --size_;
     }
 
     std::size_t size() const { return size_; }
+    // For an empty table. Some parts get more than their share.
     void reserve(std::size_t count) {
+        FSM_INVARIANT(size_ == 0);
         for (Part& part : parts_) {
-            part.reserve(count / part_count);
+            part.resize(slots_for((count + count / 10) / part_count));
         }
     }
 
  private:
-    struct Hashed {
-        std::string_view name;
-        std::size_t hash;
-    };
-    struct Hash {
-        using is_transparent = void;
-        using is_avalanching = void;
-        std::size_t operator()(const Hashed& key) const { return key.hash; }
-        std::size_t operator()(const Item& item) const { return hash(NameOf()(item)); }
-        NameHash hash;
-    };
-    struct HasName {
-        using is_transparent = void;
-        bool operator()(const Item& a, const Item& b) const { return NameOf()(a) == NameOf()(b); }
-        bool operator()(const Hashed& a, const Item& b) const { return a.name == NameOf()(b); }
-        bool operator()(const Item& a, const Hashed& b) const { return NameOf()(a) == b.name; }
-    };
-    using Part = boost::unordered_flat_set<Item, Hash, HasName>;
-    static constexpr std::size_t part_count = 1024;
+    static constexpr std::size_t part_count = 256;
 
-    // The parts use the highest and the lowest bits of the same hash.
-    static std::size_t part_of(const Hashed& key) { return (key.hash >> 10U) % part_count; }
+    struct [[gnu::packed]] Slot {
+        Item* item = nullptr;
+        std::uint32_t tag = 0;  // 0: free
+    };
+    struct Part {
+        std::vector<Slot> slots;  // none, or at least one is free
+        std::size_t size = 0;
+
+        std::size_t home_of(std::uint32_t tag) const {
+            return static_cast<std::size_t>(std::uint64_t{tag} * slots.size() >> 32U);
+        }
+        std::size_t after(std::size_t at) const { return at + 1 == slots.size() ? 0 : at + 1; }
+
+        // The slot that matches, or the free one where the search ends.
+        std::size_t search(std::uint32_t tag, auto matches) const {
+            std::size_t at = home_of(tag);
+            while (slots[at].tag != 0 && (slots[at].tag != tag || !matches(slots[at].item))) {
+                at = after(at);
+            }
+            return at;
+        }
+        void resize(std::size_t count) {
+            for (const Slot& slot : std::exchange(slots, std::vector<Slot>(count))) {
+                if (slot.tag != 0) {
+                    slots[search(slot.tag, [](const Item*) { return false; })] = slot;
+                }
+            }
+        }
+        // Later items move into the gap if a search for them would end there (Knuth, 6.4 R).
+        void erase(std::size_t gap) {
+            FSM_INVARIANT(slots[gap].tag != 0);
+            for (std::size_t at = after(gap); slots[at].tag != 0; at = after(at)) {
+                const std::size_t home = home_of(slots[at].tag);
+                const bool stays = gap < at ? gap < home && home <= at : gap < home || home <= at;
+                if (!stays) {
+                    slots[std::exchange(gap, at)] = slots[at];
+                }
+            }
+            slots[gap] = {};
+            --size;
+        }
+    };
+
+    // A fifth stays free.
+    static std::size_t slots_for(std::size_t items) { return items + items / 4 + 1; }
+
+    Item* find(const Key& key, auto matches) const {
+        const Part& part = parts_[key.part];
+        return part.size == 0 ? nullptr : part.slots[part.search(key.tag, matches)].item;
+    }
 
     NameHash hash_;
     std::vector<Part> parts_{part_count};

@@ -37,7 +37,7 @@ std::optional<std::vector<ListItem>> list_at(const StateMachine& machine, Index 
     }
     // Values that were past their deadline but had not expired yet were not listed.
     const std::int64_t time_ns = history.overdue_time_ns(at);
-    std::map<std::string_view, const Value*> found;  // the first `limit` names and one more
+    std::map<std::string_view, Value> found;  // the first `limit` names and one more
     const auto is_full = [&] { return found.size() > limit; };
     const auto add = [&](std::string_view name, const Value& value) {
         const bool overdue = value.deadline_ns != 0 && value.deadline_ns <= time_ns;
@@ -47,13 +47,13 @@ std::optional<std::vector<ListItem>> list_at(const StateMachine& machine, Index 
         if (is_full()) {
             found.erase(std::prev(found.end()));
         }
-        found.emplace(name, &value);
+        found.emplace(name, value);
     };
     std::size_t passed_over = 0;
-    machine.for_each_stored(prefix, after, [&](std::string_view name, const Value& value) {
+    machine.for_each_stored(prefix, after, [&](const Stored& stored) {
         ++looked_at;
-        if (value.index <= at) {
-            add(name, value);
+        if (stored.index() <= at) {
+            add(stored.name(), stored.value());
         } else {
             ++passed_over;
         }
@@ -73,7 +73,7 @@ std::optional<std::vector<ListItem>> list_at(const StateMachine& machine, Index 
     std::vector<ListItem> items;
     for (const auto& [name, value] : found) {
         if (items.size() < limit) {
-            items.push_back({std::string(name), *value});
+            items.push_back({std::string(name), value});
         }
     }
     return items;

@@ -27,11 +27,13 @@ StateMachine::PinnedState::PinnedState(const StateMachine& machine)
     deletions_.last = deleted.empty() ? 0 : deleted.rbegin()->first;
 }
 
-void StateMachine::PinnedState::preserve(std::string_view name, const StoredValue& value) {
-    const bool pinned = value.index <= header_.applied_index;
-    const bool unread = phase_ <= Phase::values && name > read_name_;
-    if (pinned && unread) {
-        changed_.emplace(name, value);
+void StateMachine::PinnedState::preserve(const Stored& stored) {
+    const bool pinned = stored.index() <= header_.applied_index;
+    const bool unread = phase_ <= Phase::values && stored.name() > read_name_;
+    if (pinned && unread && !changed_.contains(stored.name())) {
+        std::unique_ptr<Stored> copy = stored.copy();
+        const std::string_view name = copy->name();
+        changed_.emplace(name, std::move(copy));
     }
 }
 
@@ -80,13 +82,12 @@ void StateMachine::PinnedState::read_values(const StateMachine& machine, Part& p
             phase_ = Phase::deletions;
             return;
         }
-        if (live_left && !changed_.empty() && live->name == changed_.begin()->first) {
+        if (live_left && !changed_.empty() && live->name() == changed_.begin()->first) {
             ++live;  // written as it was
-        } else if (changed_.empty() || (live_left && live->name < changed_.begin()->first)) {
-            const auto& [name, value] = *live;
-            read_name_ = record_name_ = name;
-            if (value.index <= header_.applied_index) {
-                snapshot::take_apart(value, header_.version, records_);
+        } else if (changed_.empty() || (live_left && live->name() < changed_.begin()->first)) {
+            read_name_ = record_name_ = live->name();
+            if (live->index() <= header_.applied_index) {
+                snapshot::take_apart(*live, header_.version, records_);
             } else {
                 part.spend(skipped_name_bytes);
             }
@@ -94,7 +95,7 @@ void StateMachine::PinnedState::read_values(const StateMachine& machine, Part& p
         } else {
             const auto changed = changed_.extract(changed_.begin());
             read_name_ = record_name_ = changed.key();
-            snapshot::take_apart(changed.mapped(), header_.version, records_);
+            snapshot::take_apart(*changed.mapped(), header_.version, records_);
         }
     }
 }
@@ -167,13 +168,14 @@ void StateMachine::PinnedState::read_tokens(Part& part) {
 }
 
 void StateMachine::PinnedState::read_events(const StateMachine& machine, Part& part) {
+    const History& history = machine.history_;
+    std::size_t age = history.size_after(event_);
     while (part.bytes_left > 0) {
         if (bytes_ != nullptr) {
             write_bytes(part);
             continue;
         }
-        const History& history = machine.history_;
-        const Event* const next = history.last_before(event_);
+        const Event* const next = history.from_newest(age++);
         const Event* const event = event_bytes_ < event_bytes_max ? next : nullptr;
         const std::size_t before = part.out.size();
         if (event != nullptr) {

@@ -10,8 +10,8 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -27,8 +27,8 @@ class StateMachine::PinnedState {
  public:
     explicit PinnedState(const StateMachine& machine);
 
-    // `value` is about to be replaced or removed.
-    void preserve(std::string_view name, const StoredValue& value);
+    // Its value is about to be replaced or removed.
+    void preserve(const Stored& stored);
     PinnedOutcomes* outcomes() { return &outcomes_; }
     PinnedDeletions* deletions() { return &deletions_; }
 
@@ -71,7 +71,7 @@ class StateMachine::PinnedState {
     Digest digest_;
     Phase phase_ = Phase::header;
     std::string read_name_;  // all names up to this one are read
-    std::map<std::string, StoredValue, std::less<>> changed_;
+    std::map<std::string_view, std::unique_ptr<Stored>> changed_;  // by their own names
     PinnedDeletions deletions_;
     std::string record_name_;
     std::vector<snapshot::Record> records_;  // of this name, to be written from the back

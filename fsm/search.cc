@@ -41,7 +41,8 @@ std::vector<ListItem> search(const StateMachine& machine, std::string_view words
     std::size_t names = 0;
     std::size_t bytes = 0;
     bool has_more = false;
-    machine.for_each_stored(prefix, after, [&](std::string_view name, const StoredValue& value) {
+    machine.for_each_stored(prefix, after, [&](const Stored& stored) {
+        const std::string_view name = stored.name();
         if (items.size() == limit || names == search_names_max || bytes >= search_bytes_max) {
             has_more = true;
             return false;
@@ -49,16 +50,15 @@ std::vector<ListItem> search(const StateMachine& machine, std::string_view words
         last = name;
         ++names;
         // No word has a space in it, so none is found across the two.
-        text.assign(name).append(" ").append((*value.bytes).substr(0, searched_part_bytes));
+        text.assign(name).append(" ").append((*stored.bytes()).substr(0, searched_part_bytes));
         std::ranges::transform(text, text.begin(), lower);
         bytes += text.size();
         const bool matches = std::ranges::all_of(wanted, [&](const std::string& word) {
             bytes += text.size();
             return contains(text, word);
         });
-        if (matches && !machine.is_overdue(value)) {
-            const Value& content = value;
-            items.push_back({std::string(name), content});
+        if (matches && !machine.is_overdue(stored)) {
+            items.push_back({std::string(name), stored.value()});
         }
         return true;
     });

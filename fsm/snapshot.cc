@@ -11,14 +11,7 @@
 
 namespace cairn::fsm {
 
-namespace {
-
 static_assert(value_bytes_max <= UINT32_MAX);
-
-// Memory reserved for the values that a header announces, which may be wrong.
-constexpr std::uint64_t reserved_values_max = std::uint64_t{1} << 20;
-
-}  // namespace
 
 std::string newer_version_text(Version version) {
     return "the data has cluster version " + std::to_string(version) +
@@ -27,12 +20,21 @@ std::string newer_version_text(Version version) {
 }
 
 bool SnapshotLoader::feed(std::string_view bytes) {
+    record_ = carried_;
     while (failure_.text.empty()) {
         const std::size_t taken = std::min(bytes.size(), wanted_ - record_.size());
-        record_ += bytes.substr(0, taken);
+        if (carried_.empty()) {
+            record_ = {bytes.data() - record_.size(), record_.size() + taken};
+        } else {
+            record_ = carried_.append(bytes.substr(0, taken));
+        }
         bytes.remove_prefix(taken);
         bytes_taken_ += taken;
         if (record_.size() < wanted_) {
+            carried_.reserve(wanted_);
+            if (carried_.empty()) {
+                carried_ = record_;
+            }
             return true;
         }
         (this->*step_)();
@@ -54,12 +56,12 @@ std::optional<StateMachine> SnapshotLoader::finish(LoadFailure& failure) {
 
 void SnapshotLoader::expect(std::size_t bytes, Step step) {
     wanted_ = record_.size() + bytes;
-    record_.reserve(wanted_);
     step_ = step;
 }
 
 void SnapshotLoader::wait_for_tag() {
-    record_.clear();
+    record_ = {};
+    carried_.clear();
     expect(1, &SnapshotLoader::on_tag);
 }
 
@@ -88,7 +90,6 @@ void SnapshotLoader::on_header() {
     machine_.applied_index_ = header_.applied_index;
     machine_.time_ns_ = header_.time_ns;
     machine_.utc_offset_ns_ = header_.utc_offset_ns;
-    machine_.values_.reserve(std::min(header_.values, reserved_values_max));
     machine_.history_.reset(header_.applied_index);
     tokens_left_ = header_.version >= tokens_version;
     events_left_ = header_.version >= transactions_version;
@@ -109,7 +110,7 @@ void SnapshotLoader::on_tag() {
     if (has_notes && !next_.has_notes && may_be_notes && record_[0] == snapshot::notes_tag) {
         return expect(snapshot::notes_head_bytes - 1, &SnapshotLoader::on_notes_head);
     }
-    if (has_notes && (next_.has_notes || values_left || past_)) {
+    if (has_notes && (next_.has_notes || values_left || past_.exists())) {
         return next_.has_notes && record_[0] == snapshot::value_tag
                    ? expect(snapshot::value_head_bytes - 1, &SnapshotLoader::on_value_head)
                    : fail("unexpected record type");
@@ -151,9 +152,12 @@ void SnapshotLoader::on_notes_head() {
 }
 
 void SnapshotLoader::on_notes() {
-    const std::string_view texts = std::string_view(record_).substr(snapshot::notes_head_bytes);
+    const std::string_view texts = record_.substr(snapshot::notes_head_bytes);
     const auto shared = [](std::string_view text) { return text.empty() ? nullptr : Bytes(text); };
-    next_.notes.by = shared(texts.substr(0, by_bytes_));
+    if (!last_author_ || *last_author_ != texts.substr(0, by_bytes_)) {
+        last_author_ = shared(texts.substr(0, by_bytes_));
+    }
+    next_.notes.by = last_author_;
     next_.lease = shared(texts.substr(by_bytes_));
     if ((next_.lease && !valid_name(*next_.lease)) ||
         (next_.notes.by && !valid_name(*next_.notes.by))) {
@@ -175,7 +179,7 @@ void SnapshotLoader::on_value_head() {
 }
 
 void SnapshotLoader::on_name() {
-    const std::string_view name = std::string_view(record_).substr(snapshot::value_head_bytes);
+    const std::string_view name = record_.substr(snapshot::value_head_bytes);
     if (!is_name_in_order(name)) {
         return fail("names are not sorted");
     }
@@ -188,7 +192,7 @@ void SnapshotLoader::on_name() {
 
 // Deleted names are in the order of their deletion.
 bool SnapshotLoader::is_name_in_order(std::string_view name) const {
-    if (past_) {
+    if (past_.exists()) {
         return name == last_name_;
     }
     return values_ < header_.values
@@ -231,7 +235,7 @@ void SnapshotLoader::on_tokens_head() {
 }
 
 void SnapshotLoader::on_tokens() {
-    const std::string_view bytes = std::string_view(record_).substr(snapshot::tokens_head_bytes);
+    const std::string_view bytes = record_.substr(snapshot::tokens_head_bytes);
     std::optional<TokenTable> tokens = TokenTable::decode(bytes);
     const auto fits = [this](const auto& entry) {
         const Token& token = entry.second;
@@ -286,7 +290,7 @@ void SnapshotLoader::on_event() {
                 .expired = event_.expired,
                 .at_index = event_.at_index,
                 .at_position = event_.at_position,
-                .name = record_.substr(snapshot::event_head_bytes, event_.name_bytes),
+                .name = std::string(all.substr(snapshot::event_head_bytes, event_.name_bytes)),
                 .value = value_of(event_.value, value_at)};
     digest_.add(all.substr(0, value_at));
     digest_.add_part(*event.value.bytes);
@@ -332,8 +336,7 @@ void SnapshotLoader::on_value() {
     snapshot::Record record = std::exchange(next_, {});
     const bool is_deletion = std::exchange(is_deletion_, false);
     if (!is_deletion) {
-        record.bytes =
-            Bytes(std::string_view(record_).substr(snapshot::value_head_bytes + value_.name_bytes));
+        record.bytes = Bytes(record_.substr(snapshot::value_head_bytes + value_.name_bytes));
     } else if (value_.bytes != 0 || value_.deadline_ns != 0) {
         return fail("a deletion with a value");
     }
@@ -346,39 +349,38 @@ void SnapshotLoader::on_value() {
     digest_.add_part(snapshot::bytes_in(record));
     // The oldest says whether there were older ones.
     const bool is_truncated = std::exchange(record.notes.is_truncated, false);
-    if (is_truncated && past_) {
+    if (is_truncated && past_.exists()) {
         return fail("truncated in the middle");
     }
-    if (record.is_older || is_truncated) {
-        past_ = past_ ? past_ : std::make_shared<Past>();
-        past_->is_truncated = past_->is_truncated || is_truncated;
-    }
-    PastValue version{record.bytes, record.index, std::move(record.notes)};
+    past_.is_truncated = past_.is_truncated || is_truncated;
+    PastValue version{std::move(record.bytes), record.index, std::move(record.notes)};
     if (record.is_older) {
         machine_.history_bytes_ += StateMachine::size_of(version);
-        if (past_->add(std::move(version))) {
+        if (past_.add(std::move(version))) {
             return fail("too many versions of a value");
         }
     } else if (is_deletion) {
-        DeletedValue deleted{last_name_, std::move(version), std::exchange(past_, nullptr)};
-        if (!deleted.past) {
+        DeletedValue deleted{last_name_, std::move(version), std::exchange(past_, {})};
+        if (!deleted.past.exists()) {
             return fail("a deletion of nothing");
         }
         machine_.history_bytes_ += StateMachine::size_of(deleted);
         machine_.deleted_.add(std::move(deleted));
     } else {
-        StoredValue value{{record.bytes, record.index, record.deadline_ns},
-                          std::move(record.lease),
-                          std::move(version.notes),
-                          std::exchange(past_, nullptr)};
-        machine_.insert(last_name_, std::move(value));
-        ++values_;
+        machine_.track(machine_.values_.load(
+            last_name_, {{std::move(version.bytes), record.index, record.deadline_ns},
+                         std::move(record.lease),
+                         std::move(version.notes),
+                         std::exchange(past_, {})}));
+        if (++values_ == header_.values) {
+            machine_.values_.finish_loading();
+        }
     }
     wait_for_tag();
 }
 
 void SnapshotLoader::on_outcome() {
-    KeptOutcome kept{record_.substr(snapshot::outcome_head_bytes, outcome_.key_bytes),
+    KeptOutcome kept{std::string(record_.substr(snapshot::outcome_head_bytes, outcome_.key_bytes)),
                      outcome_.fingerprint,
                      outcome_.deadline_ns,
                      {.status = static_cast<Status>(outcome_.status),
@@ -390,8 +392,7 @@ void SnapshotLoader::on_outcome() {
     Output& output = kept.output;
     if (outcome_.value_index != 0) {
         (output.kind == Output::Kind::update ? output.prev_value : output.value) =
-            Value{Bytes(std::string_view(record_).substr(snapshot::outcome_head_bytes +
-                                                         outcome_.key_bytes)),
+            Value{Bytes(record_.substr(snapshot::outcome_head_bytes + outcome_.key_bytes)),
                   outcome_.value_index, outcome_.value_deadline_ns};
     }
     if (!is_output(output)) {

@@ -8,7 +8,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -67,7 +66,8 @@ class SnapshotLoader {
     bool is_output(const Output& output) const;
     bool is_event(const snapshot::EventHead& head) const;
 
-    std::string record_;  // the part of the current one that has been read
+    std::string_view record_;  // the part of the current one that has been read
+    std::string carried_;      // holds it if it began in an earlier feed(); otherwise empty
     std::size_t wanted_ = snapshot::header_bytes;
     Step step_ = &SnapshotLoader::on_header;
 
@@ -78,8 +78,9 @@ class SnapshotLoader {
     snapshot::Record next_;     // of the next value, once there are notes
     std::size_t by_bytes_ = 0;  // of its notes
     bool is_deletion_ = false;
-    std::shared_ptr<Past> past_;  // of the same name
+    Past past_;  // of the same name
     std::string last_name_;
+    Bytes last_author_;  // shared by the values that one token wrote
     Index last_entry_index_ = 0;
     std::int64_t last_deadline_ns_ = 0;
     std::uint64_t values_ = 0;

@@ -1,6 +1,5 @@
 #include "fsm/snapshot_format.h"
 
-#include <memory>
 #include <utility>
 
 #include "fsm/invariant.h"
@@ -40,16 +39,19 @@ std::string_view text_of(const Bytes& text) {
     return text ? std::string_view(*text) : std::string_view();
 }
 
-void take_older(const std::shared_ptr<Past>& past, std::vector<Record>& records) {
-    for (std::size_t age = 0; past && age < past->size(); ++age) {
-        const PastValue& older = past->at(age);
+void take_older(const Past& past, std::vector<Record>& records) {
+    for (std::size_t age = 0; age < past.size(); ++age) {
+        past.at(age).bytes.prefetch();
+    }
+    for (std::size_t age = 0; age < past.size(); ++age) {
+        const PastValue& older = past.at(age);
         records.push_back({.bytes = older.bytes,
                            .index = older.index,
                            .has_notes = true,
                            .is_older = true,
                            .notes = older.notes});
     }
-    records.back().notes.is_truncated = past && past->is_truncated;
+    records.back().notes.is_truncated = past.is_truncated;
 }
 
 // Reads numbers from the front.
@@ -85,15 +87,14 @@ void append_header(const Header& header, std::string& out) {
     append<8>(header.outcomes, out);
 }
 
-void take_apart(const StoredValue& value, Version version, std::vector<Record>& records) {
-    const bool has_notes = version >= transactions_version;
-    records.push_back({.bytes = value.bytes,
-                       .index = value.index,
-                       .deadline_ns = value.deadline_ns,
-                       .has_notes = has_notes,
-                       .lease = value.lease,
-                       .notes = value.notes});
-    take_older(value.past, records);
+void take_apart(const Stored& stored, Version version, std::vector<Record>& records) {
+    records.push_back({.bytes = stored.bytes(),
+                       .index = stored.index(),
+                       .deadline_ns = stored.deadline_ns(),
+                       .has_notes = version >= transactions_version,
+                       .lease = stored.lease(),
+                       .notes = stored.notes()});
+    take_older(stored.past(), records);
 }
 
 void take_apart(const DeletedValue& deleted, std::vector<Record>& records) {

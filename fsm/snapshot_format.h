@@ -33,6 +33,7 @@
 #include "fsm/deleted_values.h"
 #include "fsm/history.h"
 #include "fsm/idempotency.h"
+#include "fsm/stored.h"
 #include "fsm/types.h"
 
 namespace cairn::fsm {
@@ -170,7 +171,7 @@ struct Footer {
 
 void append_header(const Header& header, std::string& out);
 // The records of a name, in reverse: the first is the last to write.
-void take_apart(const StoredValue& value, Version version, std::vector<Record>& records);
+void take_apart(const Stored& stored, Version version, std::vector<Record>& records);
 void take_apart(const DeletedValue& deleted, std::vector<Record>& records);
 inline std::string_view bytes_in(const Record& record) {
     return record.bytes ? std::string_view(*record.bytes) : std::string_view();

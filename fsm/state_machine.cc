@@ -59,6 +59,17 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
     return output;
 }
 
+void StateMachine::prefetch(std::span<const std::string_view> commands) const {
+    std::array<std::string_view, prefetched_max> names;
+    std::size_t count = 0;
+    for (const std::string_view command : commands) {
+        if (const std::optional<PlainSet> set = read_plain_set(command)) {
+            names.at(count++) = set->name;
+        }
+    }
+    values_.prefetch(std::span(names).first(count));
+}
+
 void StateMachine::expire_overdue(std::vector<Event>& events) {
     const std::size_t events_max = events.size() + expiry_limits(version_).values;
     while (events.size() < events_max && !deadlines_.empty()) {
@@ -82,46 +93,46 @@ void StateMachine::expire_tokens() {
 
 Stored* StateMachine::find_for_command(std::string_view name, std::vector<Event>& events) {
     Stored* const found = values_.find(name);
-    if (found == nullptr || !is_overdue(found->value)) {
+    if (found == nullptr || !is_overdue(*found)) {
         return found;
     }
     remove(*found, true, events);
     return nullptr;
 }
 
-bool StateMachine::is_overdue(const StoredValue& value) const {
-    const auto has_passed = [this](std::int64_t deadline_ns) {
-        return deadline_ns != 0 && deadline_ns <= time_ns_;
+const Stored* StateMachine::find_readable(std::string_view name) const {
+    const Stored* const found = values_.find(name);
+    return found == nullptr || is_overdue(*found) ? nullptr : found;
+}
+
+bool StateMachine::is_overdue(const Stored& stored) const {
+    const auto has_passed = [this](const Stored* each) {
+        return each != nullptr && each->deadline_ns() != 0 && each->deadline_ns() <= time_ns_;
     };
-    if (has_passed(value.deadline_ns) || !value.lease) {
-        return has_passed(value.deadline_ns);
-    }
-    const Stored* const lease = values_.find(*value.lease);
-    return lease != nullptr && has_passed(lease->value.deadline_ns);
+    return has_passed(&stored) || (stored.lease() && has_passed(values_.find(*stored.lease())));
 }
 
 void StateMachine::tie(const Stored& stored) {
-    if (const Bytes& lease = stored.value.lease) {
+    if (const Bytes& lease = stored.lease()) {
         tied_[std::string(*lease)].insert(&stored);
     }
 }
 
 void StateMachine::untie(const Stored& stored) {
-    const Bytes& lease = stored.value.lease;
+    const Bytes& lease = stored.lease();
     const auto found = lease ? tied_.find(*lease) : tied_.end();
     if (found != tied_.end() && found->second.erase(&stored) > 0 && found->second.empty()) {
         tied_.erase(found);
     }
 }
 
-void StateMachine::insert(std::string name, StoredValue value) {
-    const Stored& created = values_.insert(std::move(name), std::move(value));
-    tie(created);
-    bytes_ += size_of(created);
-    move_deadline(created, 0, created.value.deadline_ns);
+void StateMachine::track(const Stored& stored) {
+    tie(stored);
+    bytes_ += size_of(stored);
+    move_deadline(stored, 0, stored.deadline_ns());
 }
 
-void StateMachine::create(std::string name, StoredValue value, std::vector<Event>& events) {
+void StateMachine::create(std::string_view name, StoredValue value, std::vector<Event>& events) {
     if (keeps_versions()) {
         std::optional<DeletedValue> deleted =
             deleted_.empty() ? std::nullopt : deleted_.take(name, pinned_deletions());
@@ -132,51 +143,54 @@ void StateMachine::create(std::string name, StoredValue value, std::vector<Event
         }
         value.notes = notes();
     }
-    events.push_back({.kind = Event::Kind::created, .name = name, .value = content_of(value)});
-    insert(std::move(name), std::move(value));
+    events.push_back(
+        {.kind = Event::Kind::created, .name = std::string(name), .value = content_of(value)});
+    track(values_.insert(name, std::move(value)));
 }
 
 void StateMachine::replace(Stored& stored, StoredValue value, std::vector<Event>& events) {
     if (pinned_) {
-        pinned_->preserve(stored.name, stored.value);
+        pinned_->preserve(stored);
     }
-    events.push_back(
-        {.kind = Event::Kind::updated, .name = stored.name, .value = content_of(value)});
-    move_deadline(stored, stored.value.deadline_ns, value.deadline_ns);
+    events.push_back({.kind = Event::Kind::updated,
+                      .name = std::string(stored.name()),
+                      .value = content_of(value)});
+    move_deadline(stored, stored.deadline_ns(), value.deadline_ns);
     bytes_ -= size_of(stored);
     untie(stored);
-    StoredValue old = std::exchange(stored.value, std::move(value));
-    tie(stored);
-    bytes_ += size_of(stored);
+    StoredValue old = stored.take();
     events.back().prev_value = content_of(old);
     if (keeps_versions()) {
-        stored.value.notes = notes();
-        stored.value.past = std::move(old.past);
-        remember({std::move(old.bytes), old.index, std::move(old.notes)}, stored.value.past);
+        value.notes = notes();
+        value.past = std::move(old.past);
+        remember({std::move(old.bytes), old.index, std::move(old.notes)}, value.past);
     }
+    stored.put(std::move(value));
+    tie(stored);
+    bytes_ += size_of(stored);
 }
 
 Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event>& events) {
     if (pinned_) {
-        pinned_->preserve(stored.name, stored.value);
+        pinned_->preserve(stored);
     }
     untie(stored);
     bytes_ -= size_of(stored);
-    move_deadline(stored, stored.value.deadline_ns, 0);
-    const auto tied = tied_.empty() ? tied_.end() : tied_.find(stored.name);
+    move_deadline(stored, stored.deadline_ns(), 0);
+    const auto tied = tied_.empty() ? tied_.end() : tied_.find(stored.name());
     std::set<const Stored*, NameOrder> ending;
     if (tied != tied_.end()) {
         ending = std::move(tied->second);
         tied_.erase(tied);
     }
-    const std::unique_ptr<Stored> removed = values_.extract(stored.name);
-    Value value = content_of(removed->value);
+    const std::unique_ptr<Stored> removed = values_.extract(stored.name());
+    Value value = removed->value();
     if (keeps_versions()) {
-        keep_deletion(removed->name, std::move(removed->value), expired);
+        keep_deletion(std::string(removed->name()), removed->take(), expired);
     }
     events.push_back({.kind = Event::Kind::deleted,
                       .expired = expired,
-                      .name = std::move(removed->name),
+                      .name = std::string(removed->name()),
                       .value = value});
     for (const Stored* const other : ending) {
         remove(*other, expired, events);
@@ -186,10 +200,12 @@ Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event
 
 void StateMachine::set_deadline(Stored& stored, std::int64_t deadline_ns) {
     if (pinned_) {
-        pinned_->preserve(stored.name, stored.value);
+        pinned_->preserve(stored);
     }
-    move_deadline(stored, stored.value.deadline_ns, deadline_ns);
-    stored.value.deadline_ns = deadline_ns;
+    move_deadline(stored, stored.deadline_ns(), deadline_ns);
+    StoredValue value = stored.take();
+    value.deadline_ns = deadline_ns;
+    stored.put(std::move(value));
 }
 
 std::int64_t StateMachine::deadline_after(const google::protobuf::Duration& ttl) const {
@@ -214,22 +230,22 @@ void StateMachine::move_deadline(const Stored& stored, std::int64_t from_ns, std
     }
 }
 
-const Value* StateMachine::get(std::string_view name) const {
-    const Stored* const found = values_.find(name);
-    return found == nullptr || is_overdue(found->value) ? nullptr : &found->value;
+std::optional<Value> StateMachine::get(std::string_view name) const {
+    const Stored* const found = find_readable(name);
+    return found == nullptr ? std::nullopt : std::optional(found->value());
 }
 
 std::vector<ListItem> StateMachine::list(std::string_view prefix, std::string_view after,
                                          std::size_t limit, bool& more) const {
     std::vector<ListItem> items;
     more = false;
-    for_each_stored(prefix, after, [&](std::string_view name, const StoredValue& value) {
-        if (is_overdue(value)) {
+    for_each_stored(prefix, after, [&](const Stored& stored) {
+        if (is_overdue(stored)) {
             return true;
         }
         more = items.size() == limit;
         if (!more) {
-            items.push_back({std::string(name), content_of(value)});
+            items.push_back({std::string(stored.name()), stored.value()});
         }
         return !more;
     });
@@ -249,9 +265,9 @@ std::vector<ListItem> StateMachine::list_level(std::string_view prefix, char del
     if (after.size() > prefix.size() && after.back() == delimiter) {
         next = first_behind(std::string(after));
     }
-    while (next != values_.end() && next->name.starts_with(prefix)) {
-        const auto& [name, value] = *next;
-        if (is_overdue(value)) {
+    while (next != values_.end() && next->name().starts_with(prefix)) {
+        const std::string_view name = next->name();
+        if (is_overdue(*next)) {
             ++next;
             continue;
         }
@@ -261,10 +277,10 @@ std::vector<ListItem> StateMachine::list_level(std::string_view prefix, char del
         }
         const std::size_t end = name.find(delimiter, prefix.size());
         if (end == std::string::npos) {
-            items.push_back({name, content_of(value)});
+            items.push_back({std::string(name), next->value()});
             ++next;
         } else {
-            items.push_back({name.substr(0, end + 1), {}});
+            items.push_back({std::string(name.substr(0, end + 1)), {}});
             next = first_behind(items.back().name);
         }
     }
@@ -290,8 +306,8 @@ std::uint64_t StateMachine::digest() const {
         }
     };
     for (const Stored& stored : values_) {
-        snapshot::take_apart(stored.value, version_, records);
-        add_all(stored.name);
+        snapshot::take_apart(stored, version_, records);
+        add_all(stored.name());
     }
     for (const auto& [number, deleted] : deleted_.in_order()) {
         snapshot::take_apart(deleted, records);

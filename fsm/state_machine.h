@@ -31,6 +31,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -73,8 +74,12 @@ class StateMachine {
     Output apply(Index index, std::int64_t stamp_ns, std::string_view command,
                  std::vector<Event>& events);
 
-    // The value of `name`, or null. Valid until the next apply().
-    const Value* get(std::string_view name) const;
+    // Makes apply() faster for these commands, at most prefetched_max, and changes nothing. Most of
+    // its time is waiting for memory, which this does for all of them at once.
+    static constexpr std::size_t prefetched_max = StoredValues::prefetched_max;
+    void prefetch(std::span<const std::string_view> commands) const;
+
+    std::optional<Value> get(std::string_view name) const;
 
     // The versions of a name, newest first; the first can be a deletion.
     std::vector<PastValue> versions(std::string_view name) const;
@@ -88,18 +93,16 @@ class StateMachine {
     std::vector<ListItem> list_level(std::string_view prefix, char delimiter,
                                      std::string_view after, std::size_t limit, bool& more) const;
 
-    // Calls `use(name, value)` for the same values and those that are overdue, until it returns
-    // false.
+    // Calls `use(stored)` for the same values and those that are overdue, until it returns false.
     template <typename Use>
     void for_each_stored(std::string_view prefix, std::string_view after, Use use) const {
         auto next = after < prefix ? values_.lower_bound(prefix) : values_.upper_bound(after);
-        while (next != values_.end() && next->name.starts_with(prefix) &&
-               use(std::string_view(next->name), next->value)) {
+        while (next != values_.end() && next->name().starts_with(prefix) && use(*next)) {
             ++next;
         }
     }
     // Such a value is past its deadline, or its lease is, but no entry has ended it yet.
-    bool is_overdue(const StoredValue& value) const;
+    bool is_overdue(const Stored& stored) const;
 
     Index applied_index() const { return applied_index_; }
     std::int64_t time_ns() const { return time_ns_; }
@@ -151,7 +154,7 @@ class StateMachine {
     class TransactionRun;  // see transaction.h
 
     struct NameOrder {
-        bool operator()(const Stored* a, const Stored* b) const { return a->name < b->name; }
+        bool operator()(const Stored* a, const Stored* b) const { return a->name() < b->name(); }
     };
     struct Deadline {
         std::int64_t at_ns = 0;
@@ -159,19 +162,22 @@ class StateMachine {
     };
     struct DeadlineOrder {
         bool operator()(const Deadline& a, const Deadline& b) const {
-            return a.at_ns != b.at_ns ? a.at_ns < b.at_ns : a.stored->name < b.stored->name;
+            return a.at_ns != b.at_ns ? a.at_ns < b.at_ns : a.stored->name() < b.stored->name();
         }
     };
 
     static std::uint64_t size_of(const Stored& stored) {
-        return stored.name.size() + stored.value.bytes.size();
+        return stored.name().size() + stored.bytes().size();
     }
     void expire_overdue(std::vector<Event>& events);
     void expire_tokens();
+    // Null if there is none, or it is overdue.
+    const Stored* find_readable(std::string_view name) const;
     // The value for a command on `name`, or null; an overdue one expires here.
     Stored* find_for_command(std::string_view name, std::vector<Event>& events);
-    void insert(std::string name, StoredValue value);
-    void create(std::string name, StoredValue value, std::vector<Event>& events);
+    // Records the size, deadline and lease of a new value.
+    void track(const Stored& stored);
+    void create(std::string_view name, StoredValue value, std::vector<Event>& events);
     void replace(Stored& stored, StoredValue value, std::vector<Event>& events);
     // Returns what was removed.
     Value remove(const Stored& stored, bool expired, std::vector<Event>& events);
@@ -188,7 +194,7 @@ class StateMachine {
     // Of what the current entry writes.
     ValueNotes notes() const { return {.time_ns = time_ns_, .by = author_}; }
     // `old` is the version before the current one, `past` what came before that.
-    void remember(PastValue old, std::shared_ptr<Past>& past);
+    void remember(PastValue old, Past& past);
     void keep_deletion(std::string name, StoredValue removed, bool expired);
     static std::uint64_t size_of(const PastValue& version);
     static std::uint64_t size_of(const DeletedValue& deleted);

@@ -7,19 +7,14 @@
 #include <algorithm>
 #include <cstddef>
 #include <memory>
-#include <string>
+#include <span>
 #include <string_view>
 #include <vector>
 
 #include "fsm/name_table.h"
-#include "fsm/types.h"
+#include "fsm/stored.h"
 
 namespace cairn::fsm {
-
-struct Stored {
-    std::string name;
-    StoredValue value;
-};
 
 class StoredValues {
     using Block = std::vector<std::unique_ptr<Stored>>;  // never empty
@@ -46,15 +41,17 @@ class StoredValues {
     };
 
     // Null if there is none.
-    Stored* find(std::string_view name) {
-        Stored* const* const found = by_name_.find(name);
-        return found == nullptr ? nullptr : *found;
-    }
-    const Stored* find(std::string_view name) const {
-        return const_cast<StoredValues*>(this)->find(name);  // changes nothing
-    }
+    Stored* find(std::string_view name) { return by_name_.find(name); }
+    const Stored* find(std::string_view name) const { return by_name_.find(name); }
+    // Loads what writes to these names will change into the CPU's cache, all at the same time.
+    static constexpr std::size_t prefetched_max = 16;
+    void prefetch(std::span<const std::string_view> names) const;
+
     // The name must be new.
-    Stored& insert(std::string name, StoredValue value);
+    Stored& insert(std::string_view name, StoredValue value);
+    // Fills an empty container faster. Nothing else may be called before finish_loading().
+    Stored& load(std::string_view name, StoredValue value);
+    void finish_loading();
     // The name must be there.
     std::unique_ptr<Stored> extract(std::string_view name);
 
@@ -62,21 +59,21 @@ class StoredValues {
     Iterator end() const { return {blocks_.data() + blocks_.size(), 0}; }
     // The first whose name isn't before `name`; the first whose name is after it.
     Iterator lower_bound(std::string_view name) const {
-        return first_not([name](const Stored& stored) { return stored.name < name; });
+        return first_not([name](const Stored& stored) { return stored.name() < name; });
     }
     Iterator upper_bound(std::string_view name) const {
-        return first_not([name](const Stored& stored) { return stored.name <= name; });
+        return first_not([name](const Stored& stored) { return stored.name() <= name; });
     }
 
     std::size_t size() const { return by_name_.size(); }
-    void reserve(std::size_t count) { by_name_.reserve(count); }
 
  private:
     static constexpr std::size_t block_size_max = 512;
 
     struct NameOf {
-        std::string_view operator()(const Stored* stored) const { return stored->name; }
+        std::string_view operator()(const Stored& stored) const { return stored.name(); }
     };
+    using Table = NameTable<Stored, NameOf>;
 
     template <typename Predicate>
     Iterator first_not(Predicate is_before) const {
@@ -91,7 +88,7 @@ class StoredValues {
     }
     void put_in_order(std::unique_ptr<Stored> stored);
 
-    NameTable<Stored*, NameOf> by_name_;
+    Table by_name_;
     std::vector<Block> blocks_;
 };
 

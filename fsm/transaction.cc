@@ -136,8 +136,8 @@ Output StateMachine::TransactionRun::run() {
 }
 
 Index StateMachine::TransactionRun::index_of(std::string_view name) const {
-    const Value* const value = machine_.get(name);
-    return value == nullptr ? 0 : value->index;
+    const Stored* const value = machine_.find_readable(name);
+    return value == nullptr ? 0 : value->index();
 }
 
 void StateMachine::TransactionRun::fail(int number, std::string_view name, Failure::Reason reason) {
@@ -149,8 +149,8 @@ void StateMachine::TransactionRun::fail(int number, std::string_view name, Failu
 }
 
 void StateMachine::TransactionRun::expect_value(std::string_view name) {
-    const Value* const value = machine_.get(name);
-    result_bytes_ += value == nullptr ? 0 : value->bytes.size();
+    const Stored* const value = machine_.find_readable(name);
+    result_bytes_ += value == nullptr ? 0 : value->bytes().size();
 }
 
 void StateMachine::TransactionRun::check(int number) {
@@ -188,9 +188,8 @@ void StateMachine::TransactionRun::check(int number) {
             break;
         case Operation::kDeletePrefix: {
             std::size_t count = 0;
-            machine_.for_each_stored(name, {}, [&count](std::string_view, const Value&) {
-                return ++count <= deleted_together_max;
-            });
+            machine_.for_each_stored(
+                name, {}, [&count](const Stored&) { return ++count <= deleted_together_max; });
             if (count > deleted_together_max) {
                 fail(number, name, Failure::TOO_MANY);
             }
@@ -210,13 +209,9 @@ void StateMachine::TransactionRun::check_lease(int number, const Put& put) {
     if (lease.empty()) {
         return;
     }
-    const auto find = [this](std::string_view name) {
-        const Stored* const stored = machine_.values_.find(name);
-        return stored == nullptr || machine_.is_overdue(stored->value) ? nullptr : &stored->value;
-    };
-    const StoredValue* const value = find(lease);
+    const Stored* const value = machine_.find_readable(lease);
     bool exists = value != nullptr;
-    bool is_tied = exists && value->lease != nullptr;
+    bool is_tied = exists && value->lease() != nullptr;
     const auto tied = machine_.tied_.find(lease);
     std::size_t count = tied == machine_.tied_.end() ? 0 : tied->second.size();
     bool is_lease = machine_.tied_.contains(put.name());
@@ -227,8 +222,8 @@ void StateMachine::TransactionRun::check_lease(int number, const Put& put) {
             is_tied = !other.put().lease().empty();
         }
         if (other.put().lease() == lease) {
-            const StoredValue* const before = find(name_of(other));
-            const bool was_tied = before != nullptr && before->lease && *before->lease == lease;
+            const Stored* const before = machine_.find_readable(name_of(other));
+            const bool was_tied = before != nullptr && before->lease() && *before->lease() == lease;
             count += was_tied ? 0 : 1;
         }
         is_lease = is_lease || other.put().lease() == put.name();
@@ -252,14 +247,14 @@ void StateMachine::TransactionRun::apply(const Operation& operation, Result& res
             break;
         case Operation::kGet:
             result.mutable_get();
-            if (const Value* const value = machine_.get(operation.get().name())) {
+            if (const std::optional<Value> value = machine_.get(operation.get().name())) {
                 set_value(*value, *result.mutable_get()->mutable_value());
             }
             break;
         case Operation::kTouch: {
             Stored* const stored = machine_.values_.find(operation.touch().name());
             machine_.set_deadline(*stored, machine_.deadline_after(operation.touch().ttl()));
-            result.mutable_put()->set_index(stored->value.index);
+            result.mutable_put()->set_index(stored->index());
             break;
         }
         case Operation::kDeletePrefix:
@@ -291,7 +286,7 @@ void StateMachine::TransactionRun::apply_put(const Put& put, Result::Put& result
         return;
     }
     if (put.has_prev_index()) {
-        set_value(found->value, *result.mutable_prev_value());
+        set_value(found->value(), *result.mutable_prev_value());
     }
     machine_.replace(*found, std::move(value), events_);
 }
@@ -306,8 +301,8 @@ bool StateMachine::TransactionRun::remove(std::string_view name) {
 
 std::size_t StateMachine::TransactionRun::remove_prefix(std::string_view prefix) {
     std::vector<std::string> names;
-    machine_.for_each_stored(prefix, {}, [&names](std::string_view name, const Value&) {
-        names.emplace_back(name);
+    machine_.for_each_stored(prefix, {}, [&names](const Stored& stored) {
+        names.emplace_back(stored.name());
         return true;
     });
     std::size_t count = 0;

@@ -63,20 +63,22 @@ class Past {
     std::size_t size() const { return ring_.size(); }
     // 0: the newest.
     const PastValue& at(std::size_t age) const {
-        return ring_[(next_ + 2 * ring_.size() - 1 - age) % ring_.size()];
+        return ring_[(age < next_ ? next_ : next_ + ring_.size()) - 1 - age];
     }
+    // Whether the name had earlier versions, kept or not.
+    bool exists() const { return is_truncated || !ring_.empty(); }
     // Whether there were older ones.
     bool is_truncated = false;
 
  private:
+    std::uint8_t next_ = 0;  // where the next one goes once the ring is full
     std::vector<PastValue> ring_;
-    std::size_t next_ = 0;  // where the next one goes once the ring is full
 };
 
 struct StoredValue : Value {
     Bytes lease = {};  // the name of the value that this one ends with; null: none
     ValueNotes notes = {};
-    std::shared_ptr<Past> past = {};  // null: there is none
+    Past past = {};
 };
 
 // Of all earlier versions and deleted names.

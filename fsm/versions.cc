@@ -1,5 +1,5 @@
 // The earlier versions of values, also of deleted ones.
-#include <memory>
+#include <algorithm>
 #include <utility>
 
 #include "fsm/state_machine.h"
@@ -8,12 +8,15 @@ namespace cairn::fsm {
 
 std::optional<PastValue> Past::add(PastValue version) {
     if (ring_.size() < versions_max) {
+        if (ring_.size() == ring_.capacity()) {
+            ring_.reserve(std::min(2 * ring_.size(), versions_max));
+        }
         ring_.push_back(std::move(version));
         return std::nullopt;
     }
     is_truncated = true;
     std::optional<PastValue> oldest(std::exchange(ring_[next_], std::move(version)));
-    next_ = (next_ + 1) % ring_.size();
+    next_ = static_cast<std::uint8_t>((next_ + 1U) % versions_max);
     return oldest;
 }
 
@@ -23,14 +26,9 @@ void Past::clear() {
     next_ = 0;
 }
 
-void StateMachine::remember(PastValue old, std::shared_ptr<Past>& past) {
-    if (!past) {
-        past = std::make_shared<Past>();
-    } else if (past.use_count() > 1) {  // a snapshot has to write it as it was
-        past = std::make_shared<Past>(*past);
-    }
+void StateMachine::remember(PastValue old, Past& past) {
     history_bytes_ += size_of(old);
-    if (const std::optional<PastValue> oldest = past->add(std::move(old))) {
+    if (const std::optional<PastValue> oldest = past.add(std::move(old))) {
         history_bytes_ -= size_of(*oldest);
     }
     constexpr int forgotten_max = 100;  // with one write
@@ -38,15 +36,15 @@ void StateMachine::remember(PastValue old, std::shared_ptr<Past>& past) {
          ++i) {
         const DeletedValue oldest = deleted_.take_oldest(pinned_deletions());
         history_bytes_ -= size_of(oldest);
-        for (std::size_t age = 0; age < oldest.past->size(); ++age) {
-            history_bytes_ -= size_of(oldest.past->at(age));
+        for (std::size_t age = 0; age < oldest.past.size(); ++age) {
+            history_bytes_ -= size_of(oldest.past.at(age));
         }
     }
     if (history_bytes_ > history_bytes_max) {
-        for (std::size_t age = 0; age < past->size(); ++age) {
-            history_bytes_ -= size_of(past->at(age));
+        for (std::size_t age = 0; age < past.size(); ++age) {
+            history_bytes_ -= size_of(past.at(age));
         }
-        past->clear();
+        past.clear();
     }
 }
 
@@ -75,13 +73,13 @@ std::uint64_t StateMachine::size_of(const DeletedValue& deleted) {
 
 std::vector<PastValue> StateMachine::versions(std::string_view name) const {
     std::vector<PastValue> found;
-    std::shared_ptr<const Past> past;
+    const Past* past = nullptr;
     if (const Stored* const stored = values_.find(name)) {
-        found.push_back({stored->value.bytes, stored->value.index, stored->value.notes});
-        past = stored->value.past;
+        found.push_back({stored->bytes(), stored->index(), stored->notes()});
+        past = &stored->past();
     } else if (const DeletedValue* const deleted = deleted_.find(name)) {
         found.push_back(deleted->deletion);
-        past = deleted->past;
+        past = &deleted->past;
     }
     for (std::size_t age = 0; past && age < past->size(); ++age) {
         found.push_back(past->at(age));

@@ -152,6 +152,7 @@ node_tests = executable(
     'unit/server/websocket_frame_test.cc',
     'unit/server/websocket_rules_test.cc',
     'unit/server/websocket_session_test.cc',
+    'unit/server/write_pacing_test.cc',
     'unit/server/write_queue_test.cc',
   ),
   cpp_pch: 'support/precompiled.h',

@@ -142,6 +142,9 @@ class Core {
     // Whether this node may start elections. The driver forbids it while the disk is stalled: a
     // candidate whose vote doesn't become durable can't send anything.
     void set_may_campaign(bool may_campaign);
+    // While it is held, a new commit index gets no message of its own. Followers learn it with the
+    // next entries, read round or heartbeat.
+    void hold_commit_index(bool is_held) { holds_commit_index_ = is_held; }
     // The batch `sequence` and all before it are durable.
     void persisted(Sequence sequence);
     // A durable snapshot includes everything up to `index`: drops the log before it. Returns the
@@ -338,6 +341,7 @@ class Core {
     int election_elapsed_ = 0;
     int randomized_timeout_ = 0;
     bool disk_allows_campaign_ = true;
+    bool holds_commit_index_ = false;
     Random random_;
     std::int64_t clock_ns_ = 0;
     std::int64_t steady_ns_ = 0;

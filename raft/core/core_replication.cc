@@ -28,7 +28,8 @@ void Core::send_appends(Leader& leading) {
         }
         // A read round or a new commit index doesn't wait for the heartbeat.
         const bool round_waits = !leading.reads.empty() && progress.sent_read_id < leading.round;
-        const bool commit_waits = progress.state == Progress::State::replicate &&
+        const bool commit_waits = !holds_commit_index_ &&
+                                  progress.state == Progress::State::replicate &&
                                   progress.sent_commit_index < commit_index_;
         if (round_waits || commit_waits) {
             send_append(leading, progress, true);
@@ -61,6 +62,8 @@ bool Core::send_append(Leader& leading, Progress& progress, bool even_if_empty) 
     append.prev_log_term = *prev_term;
     std::size_t bytes = 0;
     if (!held_back && !gets_snapshot) {
+        append.entries.reserve(std::min<std::size_t>(log_.last_index() - append.prev_log_index,
+                                                     options_.append_entries_max));
         for (Index index = progress.next_index; index <= log_.last_index(); ++index) {
             const Entry& entry = log_.at(index);
             const bool fits = bytes + entry.payload.size() <= options_.append_bytes_max;

@@ -36,7 +36,7 @@ struct CoreOptions {
     // Reads that wait for a round; beyond it read_index() returns 0.
     std::size_t pending_reads_max = 4096;
     // Limits for one take_ready(): entries to apply, and payload to write.
-    std::size_t committed_entries_max = 2048;
+    std::size_t committed_entries_max = 500;
     std::size_t persist_bytes_max = 8U << 20;
 
     // After every append, this node promises the leader not to vote for another node for this long.

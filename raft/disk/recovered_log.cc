@@ -47,8 +47,8 @@ std::optional<RecoveredLog> recover_log(const LogPosition& base, const Configura
         }
     }
     if (matches) {
-        start.entries.assign(std::make_move_iterator(after),
-                             std::make_move_iterator(entries.end()));
+        entries.erase(entries.begin(), after);
+        start.entries = std::move(entries);
     } else {
         recovered.log_replaced = true;
     }

@@ -54,6 +54,8 @@ WalSegmentScan scan_wal_segment(std::string_view bytes, const WalSegmentHeader& 
     scan.next_sequence = header.append_sequence_base;
     std::uint64_t offset = scan.end_offset;
     std::size_t complete = 0;  // records
+    // Growing would copy them several times. Memory that stays unused costs nothing.
+    scan.records.reserve(std::min<std::size_t>(bytes.size() / wal_record_header_bytes, 1U << 18));
     while (!scan.ended) {
         const std::optional<WalRecord> record = read_record(bytes, seed, offset);
         if (!record || record->header.append_sequence != scan.next_sequence) {
@@ -114,7 +116,7 @@ std::string WalReplay::apply(const WalRecord& record) {
                        .term = header.term,
                        .stamp_ns = header.stamp_ns,
                        .kind = header.kind,
-                       .payload = Payload::copy_of(record.payload)});
+                       .payload = payloads_.copy_of(record.payload)});
     state.next_index = header.index + 1;
     return {};
 }
@@ -254,6 +256,7 @@ WalReader::Step WalReader::judge_header(std::uint64_t number) {
 }
 
 WalReader::Step WalReader::judge_records() {
+    scan_ = {};  // the next one can reuse its memory
     scan_ = scan_wal_segment(bytes_, header_, is_newest());
     has_segment_ = true;
     next_sequence_ = scan_.next_sequence;

@@ -59,6 +59,9 @@ class WalReplay {
     void forget_entries();
 
     std::map<GroupId, WalGroupState> groups;
+
+ private:
+    PayloadBlocks payloads_;
 };
 
 struct WalFault {

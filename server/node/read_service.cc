@@ -172,13 +172,13 @@ void ReadService::serve_get(Read& read) {
 
 // Fills in the current value; returns whether it is another than the client knows.
 bool ReadService::look_up(Operation& operation) const {
-    const fsm::Value* value = state_machine_.get(operation.name);
+    std::optional<fsm::Value> value = state_machine_.get(operation.name);
     operation.output = fsm::Output{};
     operation.output.kind = fsm::Output::Kind::get;
-    operation.output.status = value != nullptr ? fsm::Status::ok : fsm::Status::not_found;
-    if (value != nullptr) {
+    operation.output.status = value ? fsm::Status::ok : fsm::Status::not_found;
+    if (value) {
         operation.output.index = value->index;
-        operation.output.value = *value;
+        operation.output.value = std::move(value);
     }
     operation.served_index = state_machine_.applied_index();
     operation.utc_offset_ns = state_machine_.utc_offset_ns();
@@ -249,7 +249,7 @@ void ReadService::serve_open(StreamOpen& open) {
     if (open.prefix) {
         open.present = state_machine_.list(open.name, *open.listed, open.items_max, open.more);
         looked_at_ += open.present.size();
-    } else if (const fsm::Value* value = state_machine_.get(open.name)) {
+    } else if (const std::optional<fsm::Value> value = state_machine_.get(open.name)) {
         open.gap = open.gap && !is_unchanged_since(*value, {*open.after_index, open.after_position},
                                                    open.applied_index);
         if (open.gap || !open.after_index) {

@@ -1,6 +1,7 @@
 #include "server/node/replica.h"
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 
 #include <spdlog/spdlog.h>
@@ -174,6 +175,7 @@ void Replica::turn() {
 void Replica::tick() {
     steady_ns_ = clock_.steady_ns();
     watch_disk();
+    snapshots_.tick(is_cpu_scarce_);
     node_.on_tick(steady_ns_);
     const bool is_due = links_.is_due(steady_ns_);
     if (is_due) {
@@ -270,11 +272,25 @@ void Replica::note_version() {
     transport_.set_cluster_version(version_);
 }
 
+void Replica::prefetch_from(raft::Index first) {
+    const raft::Core& core = node_.core();
+    std::array<std::string_view, fsm::StateMachine::prefetched_max> commands;
+    prefetched_index_ = std::min(core.commit_index(), first + commands.size() - 1);
+    std::size_t count = 0;
+    for (raft::Index index = first; index <= prefetched_index_; ++index) {
+        commands[count++] = core.log().at(index).payload.view();
+    }
+    state_machine_.prefetch(std::span(commands).first(count));
+}
+
 bool Replica::on_committed(const raft::Entry& entry) {
     if (apply_began_ns_ == 0) {
         apply_began_ns_ = clock_.steady_ns();
     }
     ++statistics_.applied_entries;
+    if (entry.index > prefetched_index_) {
+        prefetch_from(entry.index);
+    }
     const bool command = entry.kind == raft::EntryKind::command;
     const std::size_t events_before = events_.size();
     const fsm::Output output = state_machine_.apply(

@@ -93,6 +93,7 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     void tick();
     // Whether other threads of this machine wait for a CPU.
     void set_cpu_scarce(bool is_scarce) {
+        is_cpu_scarce_ = is_scarce;
         writes_.set_cpu_scarce(is_scarce && options_.request_turn_at);
     }
     void on_persisted(raft::Sequence sequence);
@@ -160,6 +161,7 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     void maybe_propose_clock();
     void maybe_raise_version(bool all_had_time);
     bool may_propose() const;
+    void prefetch_from(raft::Index first);
     void note_version();
     void recover_tokens();
     void note_tokens();
@@ -223,6 +225,8 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     std::int64_t leader_since_utc_ns_ = 0;
     std::int64_t apply_began_ns_ = 0;  // in this turn; 0: nothing was applied
     std::size_t applied_ = 0;          // in this turn, see ReplicaOptions::applied_per_turn_max
+    raft::Index prefetched_index_ = 0;
+    bool is_cpu_scarce_ = false;
     Statistics statistics_;
     bool removal_told_ = false;
     bool stopped_ = false;

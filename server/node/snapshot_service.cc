@@ -45,6 +45,15 @@ void SnapshotService::turn(std::int64_t now_ns) {
     trim_log();
 }
 
+void SnapshotService::tick(bool is_cpu_scarce) {
+    const raft::Index applied = state_machine_.applied_index();
+    const bool has_writes = std::exchange(applied_at_tick_, applied) != applied ||
+                            node_.core().log().last_index() > applied;
+    // The log grows until the snapshot is complete.
+    const bool is_urgent = node_.core().log().bytes() > 2 * log_bytes_due_;
+    slices_left_ = is_cpu_scarce && has_writes && !is_urgent ? limits_.slices_per_tick : SIZE_MAX;
+}
+
 void SnapshotService::take(Taken done) {
     if (state_machine_.applied_index() == last_index_) {
         done(last_index_, {});  // nothing has changed since
@@ -149,9 +158,11 @@ void SnapshotService::write_slices() {
         finish_taking(taking_->error);
         return;
     }
-    if (taking_->read_all || taking_->unwritten_bytes > limits_.unwritten_bytes_max) {
-        return;  // a job that ends requests another turn
+    if (taking_->read_all || taking_->unwritten_bytes > limits_.unwritten_bytes_max ||
+        slices_left_ == 0) {
+        return;  // a job that ends requests another turn, and so does a tick
     }
+    --slices_left_;
     auto slice = std::make_shared<std::string>();
     slice->reserve(limits_.slice_bytes + 4096);  // it may become a little longer
     const bool more = state_machine_.read_snapshot(limits_.slice_bytes, *slice);

@@ -42,10 +42,10 @@ Failure failure_of(v1::ForwardReply::Outcome outcome) {
 }
 
 // Copying a small command costs less than keeping its memory.
-raft::Payload payload_of(std::string& command) {
+raft::Payload payload_of(std::string& command, raft::PayloadBlocks& blocks) {
     constexpr std::size_t copied_bytes_max = 4096;
     if (command.size() <= copied_bytes_max) {
-        return raft::Payload::copy_of(command);
+        return blocks.copy_of(command);
     }
     return raft::Payload::taken_from(std::move(command));
 }
@@ -92,14 +92,58 @@ void WriteQueue::admit(Write write) {
     queued_.push_back(std::move(write));
 }
 
-void WriteQueue::release_bytes(Write& write) {
-    held_bytes_ -= std::exchange(write.held_bytes, 0);
-    large_bytes_ -= std::exchange(write.large_bytes, 0);
-}
-
 void WriteQueue::start_turn(std::int64_t now_ns, bool disk_full) {
     now_ns_ = now_ns;
     send_held_replies();
+    release_large_entries();
+    start_queued(disk_full);
+    hold_commit_index();
+}
+
+// The clients that this turn answers are likely to write again, and their entries then carry the
+// commit index. That halves the messages between the nodes.
+void WriteQueue::hold_commit_index() {
+    const raft::Core& core = node_.core();
+    if (is_answering() && is_cpu_scarce_ && commit_held_until_ns_ == 0) {
+        commit_held_until_ns_ = now_ns_ + limits_.gather_ns;
+    }
+    if (now_ns_ >= commit_held_until_ns_ || last_urgent_index_ > core.handed_out_commit()) {
+        commit_held_until_ns_ = 0;
+    }
+    node_.hold_commit_index(commit_held_until_ns_ != 0);
+}
+
+void WriteQueue::release_large_entries() {
+    while (!large_entries_.empty() && !is_replicating(large_entries_.front())) {
+        large_bytes_ -= large_entries_.front().bytes;
+        last_large_index_ = large_entries_.front().index;
+        large_entries_.pop_front();
+    }
+}
+
+// Members that still lack the previous large entry don't count: they must not slow down the others.
+bool WriteQueue::is_replicating(LargeEntry& entry) {
+    const raft::Core& core = node_.core();
+    if (!core.is_leader() || core.term() != entry.term) {
+        return false;
+    }
+    if (core.commit_index() < entry.index) {
+        return true;
+    }
+    if (entry.committed_ns == 0) {
+        entry.committed_ns = now_ns_;
+    }
+    return now_ns_ - entry.committed_ns < limits_.straggler_ns &&
+           std::ranges::any_of(
+               core.progress(),
+               [&](const raft::Progress& member) {
+                   return member.state == raft::Progress::State::replicate &&
+                          member.match_index >= last_large_index_ &&
+                          member.match_index < entry.index;
+               });
+}
+
+void WriteQueue::start_queued(bool disk_full) {
     if (queued_.empty()) {
         gathering_since_ns_ = 0;
         return;
@@ -154,57 +198,65 @@ bool WriteQueue::gather() {
 }
 
 std::int64_t WriteQueue::gathers_until_ns() const {
-    const std::int64_t longest_ns = gathering_since_ns_ + limits_.gather_ns;
     if (!is_cpu_scarce_) {
         return 0;
     }
-    if (!committing_.empty()) {
-        return longest_ns;  // unless it is committed earlier, which asks for a turn
+    const std::int64_t longest_ns = gathering_since_ns_ + limits_.gather_ns;
+    if (is_answering()) {
+        return longest_ns;
     }
-    const bool are_all_back = queued_.size() >= answered_;
+    if (!committing_.empty()) {
+        return gathering_since_ns_ + limits_.commit_wait_ns;  // an earlier commit asks for a turn
+    }
+    const bool are_all_back = queued_.size() >= expected_;
     return are_all_back ? 0 : std::min(longest_ns, last_gathered_ns_ + limits_.next_write_ns);
 }
 
-bool WriteQueue::has_room_for(const Write& write) const {
+// Whether writes are committed that this turn will answer.
+bool WriteQueue::is_answering() const {
+    return !committing_.empty() && committing_.front().index <= node_.core().commit_index();
+}
+
+bool WriteQueue::has_room_for(const Write& write, std::size_t large_bytes) const {
     const std::size_t bytes = write.bytes().size();
-    return !is_large(bytes) || large_bytes_ == 0 || large_bytes_ + bytes <= limits_.large_bytes_max;
+    return !is_large(bytes) || large_bytes == 0 || large_bytes + bytes <= limits_.large_bytes_max;
 }
 
 std::int64_t WriteQueue::next_turn_ns() const {
+    const std::int64_t held_ns = commit_held_until_ns_ != 0 ? commit_held_until_ns_ : INT64_MAX;
     if (gathering_since_ns_ != 0) {
-        return gathers_until_ns();
+        return std::min(held_ns, gathers_until_ns());
     }
     const raft::Core& core = node_.core();
-    const bool can_propose = core.is_leader() && !core.is_transferring();
-    return can_propose && !queued_.empty() && has_room_for(queued_.front()) ? now_ns_ : INT64_MAX;
+    const bool can_propose = core.is_leader() && !core.is_transferring() && !queued_.empty() &&
+                             has_room_for(queued_.front(), large_bytes_);
+    return can_propose ? now_ns_ : held_ns;
 }
 
 // Proposes as many writes as the core takes now and refuses the rest, which would only wait. Large
 // ones wait for their turn.
 void WriteQueue::propose_queued() {
-    answered_ = 0;
+    expected_ = 0;
+    commit_held_until_ns_ = 0;
+    std::size_t large_bytes = large_bytes_;
     std::swap(starting_, queued_);
-    std::erase_if(starting_, [this](Write& write) {
+    std::erase_if(starting_, [&](Write& write) {
         const std::size_t bytes = write.bytes().size();
-        if (!has_room_for(write)) {
+        if (!has_room_for(write, large_bytes)) {
             queued_.push_back(std::move(write));
             return true;
         }
-        if (is_large(bytes)) {
-            write.large_bytes = bytes;
-            large_bytes_ += bytes;
-        }
+        large_bytes += is_large(bytes) ? bytes : 0;
         return false;
     });
     payloads_.clear();
     for (Write& write : starting_) {
         // From here on the command isn't needed again: it is proposed or refused.
-        payloads_.push_back(payload_of(write.bytes()));
+        payloads_.push_back(payload_of(write.bytes(), payload_blocks_));
     }
     payloads_.resize(node_.core().proposable(payloads_));
     const raft::ProposeResult proposed = node_.propose(payloads_, now_ns_);
     const std::size_t taken = proposed.error == raft::ProposeError::none ? payloads_.size() : 0;
-    payloads_.clear();
     for (std::size_t i = 0; i < starting_.size(); ++i) {
         Write& write = starting_[i];
         if (i >= taken) {
@@ -216,8 +268,17 @@ void WriteQueue::propose_queued() {
         write.started_ns = now_ns_;
         write.index = proposed.first_index + i;
         write.term = proposed.term;
+        if (is_large(payloads_[i].size())) {
+            large_entries_.push_back({write.index, write.term, payloads_[i].size()});
+            large_bytes_ += payloads_[i].size();
+        }
+        // A follower's own writes, expiry and changes of tokens.
+        if (!write.operation || write.operation->kind == Operation::Kind::change_tokens) {
+            last_urgent_index_ = write.index;
+        }
         committing_.push_back(std::move(write));
     }
+    payloads_.clear();
     starting_.clear();
 }
 
@@ -324,7 +385,8 @@ void WriteQueue::on_committed(const raft::Entry& entry, const fsm::Output& outpu
             write.commit_ns = now_ns_ - write.started_ns;
             statistics_.commit.observe(write.commit_ns);
             finish(write, Failure::none, &output, entry.index);
-            ++answered_;
+            expected_ = std::max(expected_, queued_.size()) + 1;
+            gathered_ = 0;  // the wait for the next write begins after the answers are sent
         } else {
             finish(write, Failure::dropped);
         }
@@ -388,7 +450,7 @@ void WriteQueue::finish(Write& write, Failure failure, const fsm::Output* output
     if (write.is_answered()) {
         return;
     }
-    release_bytes(write);
+    held_bytes_ -= std::exchange(write.held_bytes, 0);
     if (write.origin != 0) {
         ++statistics_.for_peers;
         if (on_peers_write) {

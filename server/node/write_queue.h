@@ -36,14 +36,18 @@ struct WriteLimits {
     std::size_t forwarded_max = 65536;     // at the leader, without an answer
     std::int64_t hold_ns = 1'500'000'000;  // how long a write waits for a leader
     std::int64_t pause_ns = 5'000'000;     // before a node that refused is asked again
-    // While the CPU is scarce: how long the leader waits for the next write of the clients that it
-    // has just answered, and for the previous proposal to be committed.
+    // While the CPU is scarce: how long the leader waits for the previous proposal to be committed,
+    // for the next write of the clients that it has just answered, and in total.
+    std::int64_t commit_wait_ns = 1'000'000;
     std::int64_t next_write_ns = 150'000;
-    std::int64_t gather_ns = 1'000'000;
-    // Proposed and not committed, of commands from large_bytes_min on. Small commands and replies
+    std::int64_t gather_ns = 3'000'000;
+    // Proposed and not replicated, of commands from large_bytes_min on. Small commands and replies
     // don't wait for more; they overtake large ones on the way to the leader and back, too.
     std::size_t large_bytes_max = std::size_t{1} << 20U;
     std::size_t large_bytes_min = std::size_t{64} << 10U;
+    // Once a large command is committed, the next waits this long for the remaining members.
+    // Otherwise one of them would fall behind, and reads on it would wait until it has caught up.
+    std::int64_t straggler_ns = 50'000'000;
     // How long to wait for the answer of a leader after another one was elected.
     std::int64_t outlived_ns = 500'000'000;
 };
@@ -65,8 +69,8 @@ class WriteQueue {
 
     // While the CPU is scarce, few large proposals serve more clients than many small ones.
     void set_cpu_scarce(bool is_scarce) { is_cpu_scarce_ = is_scarce; }
-    // When the next start_turn() is due for what is queued at the leader, unless something is
-    // committed before. INT64_MAX: not until then.
+    // When the next start_turn() is due on the leader. INT64_MAX: not before the next message
+    // or tick.
     std::int64_t next_turn_ns() const;
 
     // Proposes or forwards what is queued. With `disk_full` a leader proposes only commands that
@@ -119,8 +123,7 @@ class WriteQueue {
         std::int64_t held_since_ns = 0;
         std::int64_t started_ns = 0;  // when it was proposed or forwarded; 0: not yet
         std::int64_t commit_ns = 0;
-        std::size_t held_bytes = 0;   // its part of held_bytes_
-        std::size_t large_bytes = 0;  // its part of large_bytes_
+        std::size_t held_bytes = 0;  // its part of held_bytes_
         // Proposed.
         raft::Index index = 0;
         raft::Term term = 0;
@@ -134,12 +137,23 @@ class WriteQueue {
         const std::string& bytes() const { return operation ? operation->command : command; }
     };
 
+    struct LargeEntry {
+        raft::Index index = 0;
+        raft::Term term = 0;
+        std::size_t bytes = 0;
+        std::int64_t committed_ns = 0;  // 0: not yet
+    };
+
     void admit(Write write);
-    void release_bytes(Write& write);
+    void start_queued(bool disk_full);
+    void hold_commit_index();
+    void release_large_entries();
+    bool is_replicating(LargeEntry& entry);
     bool gather();
+    bool is_answering() const;
     std::int64_t gathers_until_ns() const;
     bool is_large(std::size_t bytes) const { return bytes >= limits_.large_bytes_min; }
-    bool has_room_for(const Write& write) const;
+    bool has_room_for(const Write& write, std::size_t large_bytes) const;
     void propose_queued();
     void forward_queued();
     bool send_forward(Write& write, raft::NodeId leader);
@@ -161,12 +175,14 @@ class WriteQueue {
     std::vector<Write> queued_;
     std::vector<Write> starting_;  // used by propose_queued(); keeps its memory
     bool is_cpu_scarce_ = false;
-    std::size_t answered_ = 0;             // writes committed since the last proposal
+    std::size_t expected_ = 0;             // of queued_, once the answered clients write again
     std::size_t gathered_ = 0;             // of queued_, as last seen
     std::int64_t gathering_since_ns_ = 0;  // 0: not gathering
     std::int64_t last_gathered_ns_ = 0;
-    std::deque<Write> committing_;  // by term, then index
-    std::deque<Write> forwarded_;   // by forward_id
+    std::int64_t commit_held_until_ns_ = 0;  // 0: not held
+    raft::Index last_urgent_index_ = 0;      // followers must learn at once that it is committed
+    std::deque<Write> committing_;           // by term, then index
+    std::deque<Write> forwarded_;            // by forward_id
     struct HeldReply {
         std::string bytes;
         std::int64_t deadline_ns = 0;
@@ -174,11 +190,14 @@ class WriteQueue {
     // Replies that the connection to a peer has no room for yet, in order; large ones apart.
     std::map<std::pair<raft::NodeId, bool>, std::deque<HeldReply>> held_replies_;
     std::size_t held_bytes_ = 0;
-    std::size_t large_bytes_ = 0;  // see WriteLimits::large_bytes_max
+    std::deque<LargeEntry> large_entries_;  // being replicated; see WriteLimits::large_bytes_max
+    std::size_t large_bytes_ = 0;           // of these
+    raft::Index last_large_index_ = 0;      // of the one before these
     std::uint64_t next_forward_id_;
     raft::NodeId refused_by_ = 0;  // the last node that refused; not asked again before:
     std::int64_t ask_again_ns_ = 0;
     std::vector<raft::Payload> payloads_;
+    raft::PayloadBlocks payload_blocks_;
     v1::PeerNote note_;
     std::string note_bytes_;
     Statistics statistics_;

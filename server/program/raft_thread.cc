@@ -97,15 +97,7 @@ RaftThread::RaftThread(const RaftThreadOptions& options, Data data, raft::DataDi
             },
             [] {});
     };
-    options_.replica.request_turn_at = [this](std::int64_t at_ns) {
-        turn_timer_.expires_at(
-            std::chrono::steady_clock::time_point(std::chrono::nanoseconds(at_ns)));
-        turn_timer_.async_wait([this](const boost::system::error_code& error) {
-            if (!error) {
-                request_turn();
-            }
-        });
-    };
+    options_.replica.request_turn_at = [this](std::int64_t at_ns) { request_turn_at(at_ns); };
     options_.replica.on_metrics = [this](std::shared_ptr<Operation> operation) {
         make_metrics(std::move(operation));
     };
@@ -178,6 +170,21 @@ void RaftThread::request_turn() {
         turn_requested_ = false;
         if (!stopped_) {
             replica_->turn();
+        }
+    });
+}
+
+// Setting a timer costs more than a turn that comes too early and asks again.
+void RaftThread::request_turn_at(std::int64_t at_ns) {
+    if (at_ns >= turn_at_ns_) {
+        return;
+    }
+    turn_at_ns_ = at_ns;
+    turn_timer_.expires_at(std::chrono::steady_clock::time_point(std::chrono::nanoseconds(at_ns)));
+    turn_timer_.async_wait([this](const boost::system::error_code& error) {
+        if (!error) {
+            turn_at_ns_ = INT64_MAX;
+            request_turn();
         }
     });
 }

@@ -67,6 +67,7 @@ class RaftThread {
 
     void make_metrics(std::shared_ptr<Operation> operation);
     void request_turn();
+    void request_turn_at(std::int64_t at_ns);
     void schedule_tick();
     void observe_delay();
     void observe_cpus();
@@ -87,6 +88,7 @@ class RaftThread {
     std::int64_t cpu_ns_ = 0;  // that the thread had used at the last tick
     long preemptions_ = 0;     // of the thread, until the last tick
     double preemptions_per_tick_ = 0;
+    std::int64_t turn_at_ns_ = INT64_MAX;  // while turn_timer_ runs
     bool turn_requested_ = false;
     bool stopped_ = false;
     std::function<void()> handed_over_;

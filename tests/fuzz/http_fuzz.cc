@@ -314,7 +314,7 @@ class HttpConnection {
                 operation_.output = {};
                 operation_.output.kind = fsm::Output::Kind::get;
                 operation_.output.status = fsm::Status::not_found;
-                if (const fsm::Value* value = machine_.get(operation_.name)) {
+                if (const auto value = machine_.get(operation_.name)) {
                     operation_.output.status = fsm::Status::ok;
                     operation_.output.index = value->index;
                     operation_.output.value = *value;

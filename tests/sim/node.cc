@@ -91,6 +91,7 @@ void SimNode::arm_tick() {
         tick_due_ns_ = now_ns + interval_ns;
     }
     schedule(tick_due_ns_ - now_ns, [this] {
+        replica_->set_cpu_scarce(random_.chance(world_.swarm.scarce_of_10000));
         replica_->tick();
         arm_tick();
     });
@@ -100,8 +101,17 @@ void SimNode::request_turn() {
     if (!std::exchange(turn_requested_, true)) {
         schedule(random_.between(0, 30 * us), [this] {
             turn_requested_ = false;
+            applied_in_turn_ = 0;
             replica_->turn();
         });
+    }
+}
+
+void SimNode::request_turn_at(std::int64_t at_ns) {
+    world_.trace.sometimes("leader waited for more writes");
+    if (std::exchange(turn_at_ns_, at_ns) != at_ns) {
+        const std::int64_t delay_ns = (at_ns - steady_ns()) * 1000 / (1000 + drift_per_mille_);
+        schedule(delay_ns + 1 * us, [this] { request_turn(); });
     }
 }
 
@@ -147,6 +157,9 @@ server::ReplicaOptions SimNode::replica_options() {
     options.writes.held_max = swarm.writes_held_max;
     options.writes.held_bytes_max = swarm.writes_held_bytes_max;
     options.writes.forwarded_max = swarm.writes_forwarded_max;
+    options.writes.large_bytes_min = swarm.large_write_bytes;
+    options.writes.large_bytes_max = 4 * swarm.large_write_bytes;
+    options.request_turn_at = [this](std::int64_t at_ns) { request_turn_at(at_ns); };
     options.reads.waiting_max = swarm.reads_waiting_max;
     options.history.events_max = swarm.history_events_max;
     options.history.bytes_max = swarm.history_bytes_max;
@@ -167,6 +180,9 @@ server::ReplicaOptions SimNode::replica_options() {
     options.membership.disk_id = identity_.disk_id;
     options.on_members = [this](const auto& members) { note_members(members); };
     options.on_applied = [this](const auto& entry, const auto& output, auto events) {
+        require(applied_in_turn_ < world_.swarm.applied_per_turn_max, "node ", id_,
+                " applies too much in one turn");
+        applied_in_turn_ += 1 + events.size();
         if (replica_->state_machine().version() > 1) {
             world_.trace.sometimes("cluster version raised");
         }

@@ -126,6 +126,7 @@ class SimNode final : public Host,
     void run(const std::function<void()>& action);
     void arm_tick();
     void request_turn();
+    void request_turn_at(std::int64_t at_ns);
     Found open_data(Data& data, std::string& detail);
     void begin_afresh(const std::string& detail);
     void build(Data data);
@@ -162,6 +163,8 @@ class SimNode final : public Host,
     std::deque<std::function<void()>> deferred_;
     std::int64_t tick_due_ns_ = 0;
     bool turn_requested_ = false;
+    std::int64_t turn_at_ns_ = 0;      // the last steady time for which a turn was scheduled
+    std::size_t applied_in_turn_ = 0;  // entries and events
     std::vector<std::function<void()>> answers_;
 
     server::NodeView view_;

@@ -57,6 +57,7 @@ struct Options {
 const char* const wanted[] = {
     "leader elected",
     "leader stepped down",
+    "leader waited for more writes",
     "log truncated",
     "snapshot installed",
     "torn tail cut",

@@ -196,7 +196,7 @@ TEST_CASE("history: begins where it is told") {
 TEST_CASE("history: restored from its end") {
     const auto restore = [](const History& from, History& to) {
         Cursor place{9};
-        while (const Event* const next = from.last_before(place)) {
+        while (const Event* const next = from.from_newest(from.size_after(place))) {
             place = {next->at_index, next->at_position};
             const bool is_overdue = next->last_of_index && next->at_index == 5;
             REQUIRE(to.restore(*next, is_overdue ? from.overdue_time_ns(5) : 0));

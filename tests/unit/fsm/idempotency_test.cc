@@ -302,7 +302,7 @@ TEST_CASE("idempotency: a replay still moves time, and what expires then is its 
     REQUIRE(m.events.size() == 1);
     CHECK(m.events[0].expired);
     CHECK(m.events[0].last_of_index);
-    CHECK(m.machine.get("a") == nullptr);
+    CHECK(m.machine.get("a") == std::nullopt);
     CHECK(m.machine.next_deadline_ns() == 0);  // the kept outcome's is no reason for an entry
 }
 

@@ -150,8 +150,8 @@ void check_state(const StateMachine& machine, const ValueModel& model, Generator
     std::uint64_t bytes = 0;
     std::vector<std::string> expected;
     for (const auto& [name, value] : model.values) {
-        const Value* found = machine.get(name);
-        REQUIRE(found != nullptr);
+        const auto found = machine.get(name);
+        REQUIRE(found != std::nullopt);
         CHECK(text(*found) == value.text());
         CHECK(texts(machine.versions(name)) == model.versions(name));
         bytes += name.size() + found->bytes.size();

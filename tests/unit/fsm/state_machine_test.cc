@@ -114,7 +114,7 @@ TEST_CASE("state machine: set writes whatever was there") {
     CHECK(output.index == 2);
     CHECK(text(m.events) == "2.0! updated a ''#2@0 was 'x'#1@0\n");
     CHECK(text(*m.machine.get("a")) == "''#2@0");
-    CHECK(m.machine.get("b") == nullptr);
+    CHECK(m.machine.get("b") == std::nullopt);
 }
 
 TEST_CASE("state machine: create-only refuses what is there and changes nothing") {
@@ -171,7 +171,7 @@ TEST_CASE("state machine: delete answers what it deleted; a recreated value has 
     CHECK(output.index == 3);
     CHECK(text(*output.value) == "'x'#3@1500");
     CHECK(text(m.events) == "5.0! deleted a 'x'#3@1500\n");
-    CHECK(m.machine.get("a") == nullptr);
+    CHECK(m.machine.get("a") == std::nullopt);
     CHECK(m.machine.next_deadline_ns() == 0);
     m.set("a", "x");
     CHECK(m.update("a", "y", 3).status == Status::conflict);
@@ -304,7 +304,7 @@ TEST_CASE("state machine: writing anew moves, sets or clears the deadline") {
     m.set("a", "1", 100);
     m.set("a", "2", 300);
     m.at(1'299);
-    CHECK(m.machine.get("a") != nullptr);
+    CHECK(m.machine.get("a") != std::nullopt);
     m.update("a", "3");
     CHECK(m.machine.next_deadline_ns() == 0);
     m.at(9'000);
@@ -381,7 +381,7 @@ TEST_CASE("state machine: expiry is bounded, and what is left is gone all the sa
 
     CHECK(m.machine.next_deadline_ns() == 1'100);  // due at once
     CHECK(m.machine.next_deadline_ns() <= m.machine.time_ns());
-    CHECK(m.machine.get(name_of(count - 2)) == nullptr);
+    CHECK(m.machine.get(name_of(count - 2)) == std::nullopt);
     CHECK(names(m.machine) == "z ");
     CHECK(names(m.machine, "", "", 1) == "z ");
 

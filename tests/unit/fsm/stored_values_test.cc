@@ -18,14 +18,14 @@ struct Pair {
     }
     void extract(const std::string& name) {
         const std::unique_ptr<Stored> stored = values.extract(name);
-        CHECK(stored->name == name);
-        CHECK(stored->value.index == model.at(name));
+        CHECK(stored->name() == name);
+        CHECK(stored->index() == model.at(name));
         model.erase(name);
     }
     bool has_same_order() const {
         auto next = values.begin();
         for (const auto& [name, index] : model) {
-            if (next == values.end() || next->name != name || next->value.index != index) {
+            if (next == values.end() || next->name() != name || next->index() != index) {
                 return false;
             }
             ++next;
@@ -34,14 +34,14 @@ struct Pair {
     }
     bool has_same_neighbours(const std::string& name) const {
         const auto is_same = [this](StoredValues::Iterator ours, auto theirs) {
-            return theirs == model.end() ? ours == values.end() : ours->name == theirs->first;
+            return theirs == model.end() ? ours == values.end() : ours->name() == theirs->first;
         };
         const Stored* const found = values.find(name);
         const auto known = model.find(name);
         return is_same(values.lower_bound(name), model.lower_bound(name)) &&
                is_same(values.upper_bound(name), model.upper_bound(name)) &&
                (known == model.end() ? found == nullptr
-                                     : found != nullptr && found->value.index == known->second);
+                                     : found != nullptr && found->index() == known->second);
     }
 
     StoredValues values;
@@ -92,6 +92,40 @@ TEST_CASE("stored values: in any order, beside a map") {
         CHECK((i % 1000 != 0 || pair.has_same_order()));
     }
     CHECK(pair.has_same_order());
+}
+
+TEST_CASE("stored values: loaded ones are found like inserted ones") {
+    Pair pair;
+    for (std::uint32_t i = 0; i < 5000; i += 2) {
+        pair.values.load(name_of(i), StoredValue{{.index = i}});
+        pair.model.emplace(name_of(i), i);
+    }
+    pair.values.finish_loading();
+    pair.insert(name_of(7));
+    pair.extract(name_of(8));
+    CHECK(pair.has_same_order());
+    for (std::uint32_t i = 0; i < 5000; ++i) {
+        CHECK(pair.has_same_neighbours(name_of(i)));
+    }
+}
+
+TEST_CASE("stored values: one keeps its author when it gets a deadline, and frees it in the end") {
+    const Bytes author("ci");
+    const std::string name(512, 'n');
+    auto plain = Stored::create(name, {{Bytes("x"), 4}, {}, {.time_ns = 9, .by = author}});
+    auto expiring = plain->copy();
+    StoredValue value = expiring->take();
+    value.deadline_ns = 20;
+    expiring->put(std::move(value));
+    CHECK(plain->deadline_ns() == 0);
+    CHECK(expiring->deadline_ns() == 20);
+    for (auto* stored : {&plain, &expiring}) {
+        CHECK((*stored)->name() == name);
+        CHECK(*(*stored)->notes().by == "ci");
+        CHECK((*stored)->notes().time_ns == 9);
+        stored->reset();
+    }
+    CHECK_FALSE(author.is_shared());
 }
 
 TEST_CASE("stored values: one stays where it is while others come and go") {

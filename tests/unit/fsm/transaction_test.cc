@@ -293,7 +293,7 @@ TEST_CASE("lease: many that expire together are gone at once, even if they are r
     CHECK(m.machine.has_overdue());
     CHECK(m.events.size() < 200);
     CHECK(m.names().empty());
-    CHECK(m.machine.get("v1299") == nullptr);
+    CHECK(m.machine.get("v1299") == std::nullopt);
     CHECK(m.put("v1299", "new") != 0);
     m.pass(0);
     m.pass(0);

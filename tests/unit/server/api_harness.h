@@ -92,8 +92,8 @@ class ApiHarness {
 
     // The text stored under a name, or "(none)".
     std::string stored(std::string_view name) const {
-        const fsm::Value* value = machine.get(name);
-        return std::string(value == nullptr ? "(none)" : *value->bytes);
+        const auto value = machine.get(name);
+        return std::string(value == std::nullopt ? "(none)" : *value->bytes);
     }
 
  private:
@@ -121,7 +121,7 @@ class ApiHarness {
             case Operation::Kind::get:
                 operation.output.kind = fsm::Output::Kind::get;
                 operation.output.status = fsm::Status::not_found;
-                if (const fsm::Value* value = machine.get(operation.name)) {
+                if (const auto value = machine.get(operation.name)) {
                     operation.output.status = fsm::Status::ok;
                     operation.output.index = value->index;
                     operation.output.value = *value;

@@ -155,8 +155,8 @@ TEST_CASE("backup: the bytes are a snapshot of all that was applied, whatever ha
     CHECK(reader->meta().last_included_index == index);
     const auto state = load_state_machine(*reader, load_failure);
     REQUIRE_MESSAGE(state.has_value(), load_failure.text);
-    CHECK(state->get("name29") != nullptr);
-    CHECK(state->get("later") == nullptr);
+    CHECK(state->get("name29") != std::nullopt);
+    CHECK(state->get("later") == std::nullopt);
 }
 
 TEST_CASE("backup: a snapshot that had begun before is too old") {

@@ -104,7 +104,7 @@ void check_recovered(MemoryFileSystem& files, const SampleData& data, std::uint6
     CHECK(verified.state.size() == data.state.size());
     for (int i = 0; i < 4; ++i) {
         const std::string name = "name/" + std::to_string(i);
-        REQUIRE(verified.state.get(name) != nullptr);
+        REQUIRE(verified.state.get(name) != std::nullopt);
         CHECK(*verified.state.get(name)->bytes == *data.state.get(name)->bytes);
         CHECK(verified.state.get(name)->index == data.state.get(name)->index);
     }

@@ -60,11 +60,11 @@ TEST_CASE("replica: a value goes when its ttl has passed on an idle node, and ne
     const std::int64_t written_ns = rig.clock.steady;
     while (rig.clock.steady < written_ns + 500 * ms - 10 * ms) {
         rig.pass(10 * ms);
-        REQUIRE(rig.replica.state_machine().get("n") != nullptr);
+        REQUIRE(rig.replica.state_machine().get("n") != std::nullopt);
     }
     const raft::Index before = rig.replica.state_machine().applied_index();
     rig.pass(20 * ms);
-    CHECK(rig.replica.state_machine().get("n") == nullptr);
+    CHECK(rig.replica.state_machine().get("n") == std::nullopt);
     CHECK(rig.replica.state_machine().applied_index() == before + 1);
     rig.pass(5000 * ms);  // then nothing more is said
     CHECK(rig.replica.state_machine().applied_index() == before + 1);
@@ -82,7 +82,7 @@ TEST_CASE("replica: the wall clock may jump: people's time follows, deadlines do
     rig.clock.utc += 3'600'000 * ms;
     rig.pass(20 * ms);
     CHECK(rig.replica.state_machine().utc_offset_ns() == offset_ns + 3'600'400 * ms);
-    REQUIRE(rig.replica.state_machine().get("n") != nullptr);
+    REQUIRE(rig.replica.state_machine().get("n") != std::nullopt);
     CHECK(rig.replica.state_machine().get("n")->deadline_ns == deadline_ns);
 }
 

@@ -245,7 +245,7 @@ TEST_CASE("scenario 7: a leader without room takes deletes, reads and expiry, an
     CHECK(read->failure == Failure::none);
     CHECK(read->output.status == fsm::Status::not_found);
     group.pass(600 * ms);
-    CHECK(lead.replica.state_machine().get("short") == nullptr);
+    CHECK(lead.replica.state_machine().get("short") == std::nullopt);
     CHECK(group.leader() == &lead);
 
     lead.storage.full = false;

@@ -34,7 +34,7 @@ class MachineBackend : public Backend {
         } else if (failure == Failure::none) {
             operation.output.kind = fsm::Output::Kind::get;
             operation.output.status = fsm::Status::not_found;
-            if (const fsm::Value* value = machine.get(operation.name)) {
+            if (const auto value = machine.get(operation.name)) {
                 operation.output.status = fsm::Status::ok;
                 operation.output.index = value->index;
                 operation.output.value = *value;
@@ -53,7 +53,7 @@ class MachineBackend : public Backend {
         open->applied_index = machine.applied_index();
         bool more = false;
         open->present = machine.list(open->name, "", open->prefix ? 100 : 1, more);
-        if (!open->prefix && machine.get(open->name) == nullptr) {
+        if (!open->prefix && machine.get(open->name) == std::nullopt) {
             open->present.clear();
         }
         open->on_done();

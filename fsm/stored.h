@@ -1,0 +1,71 @@
+// A name with its current value, in as little memory as possible: a state can have millions.
+//
+// One allocation holds the name and what every value has. A deadline, a lease and earlier versions
+// are in a second one, which most small values don't need. Owned by StoredValues.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string_view>
+
+#include "fsm/types.h"
+
+namespace cairn::fsm {
+
+class Stored {
+ public:
+    // `name` has at most 65,535 bytes.
+    static std::unique_ptr<Stored> create(std::string_view name, StoredValue value);
+    ~Stored();
+    Stored(const Stored&) = delete;
+    Stored& operator=(const Stored&) = delete;
+    // Without a size: the allocation is larger than the class.
+    static void operator delete(void* memory) { ::operator delete(memory); }
+
+    std::string_view name() const { return {&name_, name_bytes_}; }
+    const Bytes& bytes() const { return bytes_; }
+    Index index() const { return index_; }
+    std::int64_t deadline_ns() const { return details().deadline_ns; }
+    const Bytes& lease() const { return details().lease; }
+    const Past& past() const { return details().past; }
+    ValueNotes notes() const {
+        return {.time_ns = time_ns_, .by = has_details_ ? details_->by : by_};
+    }
+    // What readers get.
+    Value value() const { return {bytes_, index_, deadline_ns()}; }
+    std::unique_ptr<Stored> copy() const;
+
+    // Moves the value out. Only the name can be used until put() is called.
+    StoredValue take();
+    void put(StoredValue value);
+
+    // Starts to load what a write will change into the CPU's cache. Each step, from 0, follows the
+    // pointers that the step before has loaded.
+    static constexpr int prefetch_steps = 4;
+    void prefetch(int step) const;
+
+ private:
+    struct Details {
+        std::int64_t deadline_ns = 0;
+        Bytes lease;
+        Bytes by;
+        Past past;
+    };
+    static const Details no_details;
+
+    Stored() : by_() {}
+    const Details& details() const { return has_details_ ? *details_ : no_details; }
+
+    Bytes bytes_;
+    Index index_ = 0;
+    std::int64_t time_ns_ = 0;
+    union {  // std::variant would add 8 bytes
+        Bytes by_;
+        Details* details_;  // owned
+    };
+    std::uint16_t name_bytes_ = 0;
+    bool has_details_ = false;
+    char name_ = 0;  // its first byte; the others follow
+};
+
+}  // namespace cairn::fsm

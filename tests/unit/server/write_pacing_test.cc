@@ -1,0 +1,191 @@
+// When the write queue proposes, and when followers learn the commit index.
+#include <string>
+#include <utility>
+
+#include <doctest/doctest.h>
+
+#include "server/node/write_queue.h"
+#include "tests/unit/server/write_rig.h"
+
+namespace {
+
+using namespace cairn;
+using namespace cairn::server;
+using namespace cairn::server::test;
+using Rig = WriteRig;
+
+// The leader of three, with both followers up to date. Its turns are in the replica's order.
+struct Leader : Rig {
+    Leader() : Rig({1, 2, 3}) {
+        node.lead();
+        acknowledge(2);
+        acknowledge(3);
+    }
+    void turn(std::int64_t after_ns = 0) {
+        queue.start_turn(time_ns += after_ns);
+        node.settle();
+    }
+    void acknowledge(raft::NodeId follower) {
+        raft::AppendEntriesReply reply;
+        reply.header = node.from(follower, node.node.core().term());
+        reply.match_index = node.node.core().log().last_index();
+        node.node.on_message(reply, now);
+        turn();
+    }
+    bool has_sent_commit_index() const {
+        for (const raft::Message& message : node.transport.messages) {
+            const auto* append = std::get_if<raft::AppendEntries>(&message);
+            if (append != nullptr && append->leader_commit == node.node.core().commit_index()) {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    const WriteLimits limits;
+    std::int64_t time_ns = now;
+};
+
+TEST_CASE("writes: small ones pass large ones, which wait for each other") {
+    WriteLimits limits;
+    limits.large_bytes_min = 10;
+    limits.large_bytes_max = 25;
+    Rig rig({1}, limits);
+    rig.node.lead();
+    const std::string large(10, 'x');
+    for (const std::string& command :
+         {large + "1", large + "2", large + "3", std::string("small")}) {
+        rig.submit(command);
+    }
+    rig.queue.start_turn(now);
+    CHECK(rig.queue.committing() == 3);
+    CHECK(rig.queue.queued() == 1);
+    CHECK(rig.queue.next_turn_ns() == INT64_MAX);  // when the others are committed
+    rig.node.settle();
+    CHECK(rig.port.done.size() == 3);
+    rig.queue.start_turn(now);
+    rig.node.settle();
+    REQUIRE(rig.port.done.size() == 4);
+    CHECK(rig.port.done[3]->command == large + "3");
+    CHECK(rig.queue.idle());
+}
+
+TEST_CASE("writes: nothing asks for turns while writes wait for a new leader, or are gone") {
+    Rig rig({1, 2, 3});
+    rig.node.lead();
+    rig.node.acknowledge_all();
+    REQUIRE(rig.node.node.transfer_leadership(2));
+    rig.submit("a");
+    rig.queue.start_turn(now);
+    CHECK(rig.queue.queued() == 1);
+    CHECK(rig.queue.next_turn_ns() == INT64_MAX);
+
+    Rig gathering({1, 2, 3});
+    gathering.node.lead();
+    gathering.queue.set_cpu_scarce(true);
+    gathering.submit("a");
+    gathering.queue.start_turn(now);
+    gathering.submit("b", 1);
+    gathering.queue.start_turn(now);
+    REQUIRE(gathering.queue.queued() == 1);
+    gathering.queue.sweep(now + 2 * ms, 0);
+    gathering.queue.start_turn(now + 2 * ms);
+    CHECK(gathering.queue.next_turn_ns() == INT64_MAX);
+}
+
+TEST_CASE("writes: large ones wait for the slower follower, unless it has fallen behind") {
+    Leader rig;
+    for (int i = 0; i < 4; ++i) {
+        rig.submit(std::string(rig.limits.large_bytes_max, 'x'));
+    }
+    rig.turn();
+    rig.acknowledge(2);
+    CHECK(rig.port.done.size() == 1);  // the answer doesn't wait
+    CHECK(rig.queue.queued() == 3);
+    rig.acknowledge(3);
+    CHECK(rig.queue.queued() == 2);
+    rig.acknowledge(2);
+    rig.turn(rig.limits.straggler_ns - 1);
+    CHECK(rig.queue.queued() == 2);
+    rig.turn(1);
+    CHECK(rig.queue.queued() == 1);
+    rig.acknowledge(2);
+    CHECK(rig.queue.queued() == 0);
+}
+
+TEST_CASE("writes: with little CPU, a proposal waits for the last one and for the same clients") {
+    Leader rig;
+    rig.queue.set_cpu_scarce(true);
+    rig.submit("a");
+    rig.submit("b");
+    rig.turn();
+    CHECK(rig.queue.committing() == 2);  // nobody was answered before
+    rig.submit("c");
+    rig.turn();
+    CHECK(rig.queue.queued() == 1);
+    CHECK(rig.queue.next_turn_ns() == now + rig.limits.commit_wait_ns);
+    SUBCASE("not for a slow commit") {
+        rig.turn(rig.limits.commit_wait_ns);
+    }
+    SUBCASE("not with enough CPU") {
+        rig.queue.set_cpu_scarce(false);
+        rig.turn();
+    }
+    SUBCASE("after the commit") {
+        rig.acknowledge(2);
+        CHECK(rig.port.done.size() == 2);
+        rig.turn(rig.limits.commit_wait_ns);  // sending the answers took long
+        rig.submit("a again");
+        rig.turn();
+        CHECK(rig.queue.queued() == 2);
+        SUBCASE("until both clients are back") {
+            rig.submit("b again");
+            rig.turn();
+        }
+        SUBCASE("until no more writes come") {
+            CHECK(rig.queue.next_turn_ns() == rig.time_ns + rig.limits.next_write_ns);
+            rig.turn(rig.limits.next_write_ns);
+        }
+    }
+    CHECK(rig.queue.queued() == 0);
+}
+
+TEST_CASE("writes: with little CPU, the commit index waits for the next message") {
+    Leader rig;
+    rig.queue.set_cpu_scarce(true);
+    rig.submit("a");
+    rig.turn();
+    rig.acknowledge(2);
+    CHECK(rig.port.done.size() == 1);
+    CHECK_FALSE(rig.has_sent_commit_index());
+    SUBCASE("with entries") {
+        rig.submit("b");
+        rig.turn();
+    }
+    SUBCASE("for a read on a follower") {
+        rig.node.step(raft::ReadIndexRequest{rig.node.from(3, rig.node.node.core().term()), 7});
+    }
+    SUBCASE("but not for long") {
+        CHECK(rig.queue.next_turn_ns() == now + rig.limits.gather_ns);
+        rig.turn(rig.limits.gather_ns);
+        CHECK(rig.queue.next_turn_ns() == INT64_MAX);
+    }
+    CHECK(rig.has_sent_commit_index());
+}
+
+TEST_CASE("writes: the commit index is sent at once") {
+    Leader rig;
+    SUBCASE("with enough CPU") {
+        rig.submit("a");
+    }
+    SUBCASE("for the write of a follower") {
+        rig.queue.set_cpu_scarce(true);
+        rig.forwarded_from(3, 1);
+    }
+    rig.turn();
+    rig.acknowledge(2);
+    CHECK(rig.queue.idle());
+    CHECK(rig.has_sent_commit_index());
+}
+
+}  // namespace
