@@ -161,7 +161,7 @@ bool parse_plain_body(std::string_view body, std::string& value) {
         return false;
     }
     body.remove_prefix(1);
-    const auto text = body.substr(0, find_json_escape(body));
+    const auto text = body.substr(0, find_byte(body, needs_json_escape));
     body.remove_prefix(text.size());
     if (!take(body, "\"") || !take(body, "}") || !body.empty()) {
         return false;

@@ -32,9 +32,9 @@ inline constexpr auto is_control_character = [](unsigned char c) {
     return (c < 0x20 && c != '\t') != (c == 0x7f);
 };
 
-// Finds what must be escaped in a JSON string (RFC 8259 §7).
-inline std::size_t find_json_escape(std::string_view text) {
-    return find_byte(text, [](unsigned char c) { return (c < 0x20) + (c == '"') + (c == '\\'); });
-}
+// RFC 8259 §7. A sum needs no branches.
+inline constexpr auto needs_json_escape = [](unsigned char c) {
+    return (c < 0x20) + (c == '"') + (c == '\\') != 0;
+};
 
 }  // namespace cairn::server

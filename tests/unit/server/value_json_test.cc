@@ -65,6 +65,16 @@ TEST_CASE("value json: every byte comes back") {
     CHECK(back == all);
 }
 
+TEST_CASE("value json: escapes at any distance from each other") {
+    for (std::size_t distance = 0; distance < 300; ++distance) {
+        const std::string plain(distance, 'x');
+        const std::string text = plain + '"' + plain + "\\\n" + std::string(distance, '\1') + plain;
+        std::string escaped;
+        append_json_string(text, escaped);
+        CHECK(escaped == nlohmann::json(text).dump());
+    }
+}
+
 TEST_CASE("value json: written") {
     std::string out;
     append_written_json("a", 9, nullptr, out);
