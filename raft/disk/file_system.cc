@@ -266,10 +266,7 @@ class PosixFileSystem final : public FileSystem {
     }
 
     IoResult<void> remove(const std::string& path) override {
-        struct stat status{};
-        const bool is_large =
-            ::lstat(path.c_str(), &status) == 0 && status.st_size > FileDisposer::step_bytes;
-        Descriptor file(is_large ? ::open(path.c_str(), O_WRONLY | O_CLOEXEC) : -1);
+        Descriptor file(is_freed_in_steps(path) ? ::open(path.c_str(), O_WRONLY | O_CLOEXEC) : -1);
         RAFT_RETURN_IF_FAILED(result_of(::unlink(path.c_str())));
         Descriptor directory(file.is_open() ? open_directory(parent_of(path)) : -1);
         if (directory.is_open()) {
@@ -322,6 +319,15 @@ class PosixFileSystem final : public FileSystem {
     }
 
  private:
+    // On a nearly full disk, the caller may need the space at once.
+    bool is_freed_in_steps(const std::string& path) {
+        constexpr std::uint64_t spare_bytes = 256U << 20;
+        struct stat status{};
+        return ::lstat(path.c_str(), &status) == 0 && status.st_size > FileDisposer::step_bytes &&
+               free_bytes(parent_of(path)) >
+                   static_cast<std::uint64_t>(status.st_size) + spare_bytes;
+    }
+
     FileDisposer disposer_;
 };
 

@@ -58,7 +58,7 @@ class FileSystem {
     // Makes `path` and its parents with mode 0700, durably; it may exist.
     virtual IoResult<void> create_directories(const std::string& path) = 0;
     virtual IoResult<void> rename(const std::string& from, const std::string& to) = 0;
-    // The space of a large file may become free a little later.
+    // The space of a large file may become free a little later, unless the disk is nearly full.
     virtual IoResult<void> remove(const std::string& path) = 0;
     virtual IoResult<bool> exists(const std::string& path) = 0;
     // Names (not paths) of the entries of a directory, sorted; without "." and "..".

@@ -133,7 +133,10 @@ bool WriteQueue::is_replicating(LargeEntry& entry) {
     if (entry.committed_ns == 0) {
         entry.committed_ns = now_ns_;
     }
-    return now_ns_ - entry.committed_ns < limits_.straggler_ns &&
+    // Queued writes must not time out because of a member that the quorum doesn't need.
+    const bool has_time =
+        queued_.empty() || now_ns_ - queued_.front().held_since_ns < limits_.hold_ns / 2;
+    return has_time && now_ns_ - entry.committed_ns < limits_.straggler_ns &&
            std::ranges::any_of(
                core.progress(),
                [&](const raft::Progress& member) {

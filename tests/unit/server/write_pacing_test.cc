@@ -113,6 +113,23 @@ TEST_CASE("writes: large ones wait for the slower follower, unless it has fallen
     CHECK(rig.queue.queued() == 0);
 }
 
+TEST_CASE("writes: none is refused because a follower is always a little slower") {
+    Leader rig;
+    for (int i = 0; i < 50; ++i) {
+        rig.submit(std::string(rig.limits.large_bytes_max, 'x'));
+    }
+    rig.turn();
+    for (int i = 0; i < 50; ++i) {
+        rig.acknowledge(2);
+        if (rig.queue.committing() == 0) {
+            rig.turn(rig.limits.straggler_ns - 1);
+            rig.acknowledge(3);
+        }
+        rig.queue.sweep(rig.time_ns, 0);
+    }
+    CHECK(rig.queue.statistics().finished[static_cast<std::size_t>(Failure::none)] == 50);
+}
+
 TEST_CASE("writes: with little CPU, a proposal waits for the last one and for the same clients") {
     Leader rig;
     rig.queue.set_cpu_scarce(true);
