@@ -8,8 +8,9 @@ namespace cairn::fsm {
 
 namespace {
 
-// Skipping a value counts as much as writing a small one, so that the time for a part is limited.
-constexpr std::size_t skipped_name_bytes = 64;
+// Looking at a record takes at least as long as copying this many bytes. It counts like them, so
+// that the time for a part is limited, also with many small or skipped values.
+constexpr std::size_t record_cost_bytes = 128;
 
 // Snapshots of large values would otherwise be written mostly for events.
 constexpr std::size_t event_bytes_max = std::size_t{16} << 20;
@@ -89,7 +90,7 @@ void StateMachine::PinnedState::read_values(const StateMachine& machine, Part& p
             if (live->index() <= header_.applied_index) {
                 snapshot::take_apart(*live, header_.version, records_);
             } else {
-                part.spend(skipped_name_bytes);
+                part.spend(record_cost_bytes);
             }
             ++live;
         } else {
@@ -213,7 +214,7 @@ bool StateMachine::PinnedState::write_record(Part& part) {
     const std::size_t before = part.out.size();
     snapshot::append_record(record_name_, record, part.out);
     snapshot::add_record(record_name_, record, digest_);
-    part.spend(part.out.size() - before);
+    part.spend(part.out.size() - before + record_cost_bytes);
     bytes_ = record.bytes;
     records_.pop_back();
     return true;

@@ -25,6 +25,8 @@ namespace {
 
 // The pause after an error of accept, which mostly means that no file descriptors are left.
 constexpr std::chrono::milliseconds accept_pause{100};
+constexpr std::size_t large_read_bytes_min = 16U << 10;
+constexpr std::size_t read_bytes_per_turn = 1U << 20;
 constexpr std::size_t logged_refusals_max = 256;
 // Strangers' TLS handshakes get a tenth of the thread's time, and this much in advance.
 constexpr int tls_time_share = 10;
@@ -439,11 +441,38 @@ net::awaitable<void> PeerAcceptor::receive_frames(ConnectionPointer connection) 
         if (error || !connection->is_open) {
             co_return;
         }
-        connection->reader.commit(bytes_read);
-        transport_.on_bytes_received(connection->hello.from, bytes_read);
-        const bool good = deliver(*connection);
+        const bool good = take_bytes(*connection, bytes_read);
         if (!good) {
             co_return;
+        }
+    }
+}
+
+// Delivers what was read. After a large read it goes on with what else has arrived: with one read
+// per turn of a busy event loop, small messages would wait for many turns behind a large one.
+// Returns false when the connection must be closed.
+bool PeerAcceptor::take_bytes(Connection& connection, std::size_t bytes_read) {
+    for (std::size_t total = bytes_read;; total += bytes_read) {
+        connection.reader.commit(bytes_read);
+        transport_.on_bytes_received(connection.hello.from, bytes_read);
+        if (!deliver(connection)) {
+            return false;
+        }
+        if (total < large_read_bytes_min || total >= read_bytes_per_turn) {
+            return true;
+        }
+        std::span<char> space = connection.reader.prepare();
+        space = space.first(std::min(space.size(), read_bytes_per_turn));
+        error_code error;
+        connection.socket.non_blocking(true, error);
+        if (!error) {
+            bytes_read =
+                connection.tls != nullptr
+                    ? connection.tls->read(space, error)
+                    : connection.socket.read_some(net::buffer(space.data(), space.size()), error);
+        }
+        if (error) {
+            return error == net::error::would_block;
         }
     }
 }

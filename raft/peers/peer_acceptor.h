@@ -68,6 +68,7 @@ class PeerAcceptor : public std::enable_shared_from_this<PeerAcceptor> {
     void remove(const ConnectionPointer& connection);
     void remove_connection_of(NodeId peer);
     HandshakeExpectation expectation() const;
+    bool take_bytes(Connection& connection, std::size_t bytes_read);
     bool deliver(Connection& connection);
     FrameFault deliver_frame(const Frame& frame, NodeId peer);
     void refuse(const Connection& connection, std::string_view reason);

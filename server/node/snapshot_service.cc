@@ -46,9 +46,9 @@ void SnapshotService::turn(std::int64_t now_ns) {
 }
 
 void SnapshotService::tick(bool is_cpu_scarce) {
-    const raft::Index applied = state_machine_.applied_index();
-    const bool has_writes = std::exchange(applied_at_tick_, applied) != applied ||
-                            node_.core().log().last_index() > applied;
+    constexpr std::int64_t recent_ns = 250'000'000;
+    const bool has_writes =
+        node_.core().clock_ns() - node_.core().log().last_stamp_ns() < recent_ns;
     // The log grows until the snapshot is complete.
     const bool is_urgent = node_.core().log().bytes() > 2 * log_bytes_due_;
     slices_left_ = is_cpu_scarce && has_writes && !is_urgent ? limits_.slices_per_tick : SIZE_MAX;

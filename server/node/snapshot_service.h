@@ -178,7 +178,6 @@ class SnapshotService {
     std::optional<raft::Index> trim_to_;
     Statistics statistics_;
     std::uint64_t written_slices_ = 0;
-    raft::Index applied_at_tick_ = 0;
     std::size_t slices_left_ = SIZE_MAX;  // until the next tick
     std::shared_ptr<Taking> taking_;
     std::vector<Taken> waiting_;

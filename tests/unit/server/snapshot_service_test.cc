@@ -53,6 +53,8 @@ TEST_CASE("snapshots: few slices per tick while clients write and the CPU is sca
         CHECK(rig.service.written_slices() == slices);
     }
     SUBCASE("the writes end") {
+        rig.pass(1000 * ms);
+        rig.beat();
         rig.service.tick(true);
     }
     SUBCASE("the CPU is free again") {
