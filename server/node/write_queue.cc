@@ -496,6 +496,16 @@ void WriteQueue::reply_to_peer(const Write& write, Failure failure, const fsm::O
     }
 }
 
+std::size_t WriteQueue::held_reply_bytes() const {
+    std::size_t bytes = 0;
+    for (const auto& [peer_and_size, held] : held_replies_) {
+        for (const HeldReply& reply : held) {
+            bytes += reply.bytes.size();
+        }
+    }
+    return bytes;
+}
+
 void WriteQueue::send_held_replies() {
     for (auto& [peer_and_size, held] : held_replies_) {
         const raft::NodeId peer = peer_and_size.first;

@@ -91,6 +91,9 @@ class WriteQueue {
     std::size_t committing() const { return committing_.size(); }
     std::size_t forwarded() const { return forwarded_.size(); }
     std::size_t held_bytes() const { return held_bytes_; }
+    // A part of held_bytes(). It can exceed the limit: replies to accepted writes are never dropped
+    // for lack of room.
+    std::size_t held_reply_bytes() const;
     const WriteLimits& limits() const { return limits_; }
 
     struct Statistics {

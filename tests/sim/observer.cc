@@ -253,12 +253,15 @@ void Observer::check_bounds(const server::Replica& replica) {
     require(writes.forwarded() <= swarm_.writes_forwarded_max, "too many writes were passed on");
     require(writes.queued() <= swarm_.writes_held_max + swarm_.writes_forwarded_max + 1,
             "too many writes wait");
-    // Refusals that a connection has no room for come on top: a few for each client.
-    const std::size_t refusals_bytes_max = 64 * static_cast<std::size_t>(swarm_.clients + 1);
+    const std::size_t reply_bytes = writes.held_reply_bytes();
+    const std::size_t command_bytes = writes.held_bytes() - reply_bytes;
+    require(command_bytes <= std::max(swarm_.writes_held_bytes_max, swarm_.command_bytes_max()),
+            "the writes that wait are too large: ", command_bytes, " bytes");
+    // Beyond the limit, each client can have the reply to an accepted write and a few refusals.
+    const auto clients = static_cast<std::size_t>(swarm_.clients) + 1;
     require(
-        writes.held_bytes() <=
-            std::max(swarm_.writes_held_bytes_max, swarm_.command_bytes_max()) + refusals_bytes_max,
-        "the writes that wait are too large: ", writes.held_bytes(), " bytes");
+        reply_bytes <= swarm_.writes_held_bytes_max + clients * (swarm_.command_bytes_max() + 64),
+        "the replies that wait are too large: ", reply_bytes, " bytes");
     require(replica.reads().waiting() <= swarm_.reads_waiting_max, "too many reads wait");
     require(core.pending_reads() <= swarm_.pending_reads_max, "too many rounds of reads wait");
     require(replica.membership().waiting() <= server::MembershipOptions{}.requests_max,
