@@ -248,6 +248,26 @@ scenario("Back after a value was closed leads on, not to the value", async (brow
   await close();
 });
 
+scenario("Escape closes a value from the moment it is shown", async (browser) => {
+  const cluster = await startCluster(1);
+  await put(cluster.base, "one", "1");
+  const { page, close } = await open(browser, cluster);
+  await page.getByRole("link", { name: "Values" }).click();
+  await page.evaluate(() => {
+    window.is_handled = new Promise((resolve) => {
+      new MutationObserver((_, observer) => {
+        if (!document.querySelector(".side-panel")) return;
+        observer.disconnect();
+        resolve(!dispatchEvent(new KeyboardEvent("keydown", { key: "Escape", cancelable: true })));
+      }).observe(document.body, { childList: true, subtree: true });
+    });
+  });
+  await row(page, "one").click();
+  equal(await page.evaluate(() => window.is_handled), true, "the key is handled");
+  await panel(page).waitFor({ state: "detached" });
+  await close();
+});
+
 scenario("without storage the page works; another theme keeps the charts", async (browser) => {
   const cluster = await startCluster(1);
   const { page, close } = await open(browser, cluster, "", { colorScheme: "dark" });

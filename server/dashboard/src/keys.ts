@@ -1,5 +1,5 @@
 // Keys for the whole page, such as "Escape", "/" or "Control+k" (on a Mac also with Command).
-import { useEffect, useRef } from "preact/hooks";
+import { useLayoutEffect, useRef } from "preact/hooks";
 
 function isTyping(target: EventTarget | null): boolean {
   return target instanceof Element && target.closest("input, textarea, select") !== null;
@@ -13,7 +13,8 @@ function isCovered(): boolean {
 export function useKey(key: string, act: () => void): void {
   const latest = useRef(act);
   latest.current = act;
-  useEffect(() => {
+  // Before the component is painted: a busy browser runs other effects much later.
+  useLayoutEffect(() => {
     const onKeyDown = (event: KeyboardEvent) => {
       const is_control = event.ctrlKey || event.metaKey;
       const pressed = is_control ? `Control+${event.key.toLowerCase()}` : event.key;
