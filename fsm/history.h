@@ -103,7 +103,7 @@ class History {
     HistoryOptions options_;
     Cursor oldest_;
     std::deque<Event> events_;
-    // Few: each but the last is followed by as many events as can expire at once (expiry_limits).
+    // Fewer than events_: each of these entries has expired several values.
     std::map<Index, std::int64_t> overdue_;
     std::size_t bytes_ = 0;
 };

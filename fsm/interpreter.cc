@@ -83,6 +83,7 @@ Output StateMachine::Interpreter::parse_and_run(StateMachine& machine, std::stri
         case server::v1::Command::kValue:
             return run(machine, command->sender(), input_of(command->value()), events);
         case server::v1::Command::kClock:
+            machine.reduce_backlog(backlog_values_per_clock, events);
             if (command->clock().has_utc_offset_ns()) {
                 machine.utc_offset_ns_ = command->clock().utc_offset_ns();
             }
@@ -164,6 +165,7 @@ Output StateMachine::Interpreter::run(StateMachine& machine, TokenId sender,
             return {.status = allowed, .kind = kind};
         }
     }
+    machine.reduce_backlog(static_cast<std::size_t>(transaction.operations_size()), events);
     return run_once(machine, kind, {command.idempotency_key(), command.idempotency_fingerprint()},
                     [&] { return TransactionRun(machine, transaction, events).run(); });
 }

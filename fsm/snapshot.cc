@@ -202,7 +202,8 @@ bool SnapshotLoader::is_name_in_order(std::string_view name) const {
 
 void SnapshotLoader::on_outcome_head() {
     outcome_ = snapshot::decode_outcome_head(record_);
-    if (outcome_.key_bytes == 0 || outcome_.bytes > value_bytes_max) {
+    // The result of a transaction can be larger than any value.
+    if (outcome_.key_bytes == 0 || outcome_.bytes > IdempotencyLimits{}.bytes_max) {
         return fail("invalid length of an idempotency key or its result");
     }
     if (!is_index(outcome_.entry_index) || outcome_.entry_index <= last_entry_index_) {

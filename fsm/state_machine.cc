@@ -35,12 +35,13 @@ StateMachine& StateMachine::operator=(StateMachine&&) noexcept = default;
 Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view command,
                            std::vector<Event>& events) {
     FSM_INVARIANT(index > applied_index_);
+    const bool has_backlog = version_ >= short_turns_version && has_overdue();
     applied_index_ = index;
     time_ns_ = std::max(time_ns_, stamp_ns);
 
     const std::size_t first_event = events.size();
     author_ = nullptr;
-    expire_overdue(events);
+    expire_overdue(has_backlog ? backlog_values_per_entry : expiry_limits(version_).values, events);
     expire_tokens();
     kept_.expire(time_ns_, pinned_outcomes(), expiry_limits(version_).outcomes);
     Output output;
@@ -70,8 +71,14 @@ void StateMachine::prefetch(std::span<const std::string_view> commands) const {
     values_.prefetch(std::span(names).first(count));
 }
 
-void StateMachine::expire_overdue(std::vector<Event>& events) {
-    const std::size_t events_max = events.size() + expiry_limits(version_).values;
+void StateMachine::reduce_backlog(std::size_t count, std::vector<Event>& events) {
+    if (version_ >= short_turns_version) {
+        expire_overdue(count, events);
+    }
+}
+
+void StateMachine::expire_overdue(std::size_t count, std::vector<Event>& events) {
+    const std::size_t events_max = events.size() + count;
     while (events.size() < events_max && !deadlines_.empty()) {
         const Deadline first = *deadlines_.begin();
         if (first.at_ns > time_ns_) {
@@ -233,58 +240,6 @@ void StateMachine::move_deadline(const Stored& stored, std::int64_t from_ns, std
 std::optional<Value> StateMachine::get(std::string_view name) const {
     const Stored* const found = find_readable(name);
     return found == nullptr ? std::nullopt : std::optional(found->value());
-}
-
-std::vector<ListItem> StateMachine::list(std::string_view prefix, std::string_view after,
-                                         std::size_t limit, bool& more) const {
-    std::vector<ListItem> items;
-    more = false;
-    for_each_stored(prefix, after, [&](const Stored& stored) {
-        if (is_overdue(stored)) {
-            return true;
-        }
-        more = items.size() == limit;
-        if (!more) {
-            items.push_back({std::string(stored.name()), stored.value()});
-        }
-        return !more;
-    });
-    return items;
-}
-
-std::vector<ListItem> StateMachine::list_level(std::string_view prefix, char delimiter,
-                                               std::string_view after, std::size_t limit,
-                                               bool& more) const {
-    const auto first_behind = [this](std::string folder) {
-        ++folder.back();
-        return values_.lower_bound(folder);
-    };
-    std::vector<ListItem> items;
-    more = false;
-    auto next = after < prefix ? values_.lower_bound(prefix) : values_.upper_bound(after);
-    if (after.size() > prefix.size() && after.back() == delimiter) {
-        next = first_behind(std::string(after));
-    }
-    while (next != values_.end() && next->name().starts_with(prefix)) {
-        const std::string_view name = next->name();
-        if (is_overdue(*next)) {
-            ++next;
-            continue;
-        }
-        if (items.size() == limit) {
-            more = true;
-            break;
-        }
-        const std::size_t end = name.find(delimiter, prefix.size());
-        if (end == std::string::npos) {
-            items.push_back({std::string(name), next->value()});
-            ++next;
-        } else {
-            items.push_back({std::string(name.substr(0, end + 1)), {}});
-            next = first_behind(items.back().name);
-        }
-    }
-    return items;
 }
 
 std::int64_t StateMachine::next_deadline_ns() const {

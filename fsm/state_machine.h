@@ -61,6 +61,12 @@ constexpr ExpiryLimits expiry_limits(Version version) {
                           : ExpiryLimits{10'000, 10'000};
 }
 
+// From version 6 on, while earlier entries have left overdue values: a write expires only a few,
+// or many writes at once would wait for all of them. The leader's clock commands do the rest, one
+// at a time. A transaction expires another value for each operation, since it can add as many.
+constexpr std::size_t backlog_values_per_entry = 2;
+constexpr std::size_t backlog_values_per_clock = 250;
+
 class StateMachine {
  public:
     StateMachine();
@@ -84,23 +90,8 @@ class StateMachine {
     // The versions of a name, newest first; the first can be a deletion.
     std::vector<PastValue> versions(std::string_view name) const;
 
-    // Up to `limit` values whose name starts with `prefix` and follows `after`, sorted by name (by
-    // byte). `more` says whether there are others.
-    std::vector<ListItem> list(std::string_view prefix, std::string_view after, std::size_t limit,
-                               bool& more) const;
-    // The same for one level of folders: names that have `delimiter`, an ASCII character, after the
-    // prefix are one item without bytes, which ends with the first delimiter. `after` can be one.
-    std::vector<ListItem> list_level(std::string_view prefix, char delimiter,
-                                     std::string_view after, std::size_t limit, bool& more) const;
-
-    // Calls `use(stored)` for the same values and those that are overdue, until it returns false.
-    template <typename Use>
-    void for_each_stored(std::string_view prefix, std::string_view after, Use use) const {
-        auto next = after < prefix ? values_.lower_bound(prefix) : values_.upper_bound(after);
-        while (next != values_.end() && next->name().starts_with(prefix) && use(*next)) {
-            ++next;
-        }
-    }
+    // Including those that are overdue. Readers use list() in list.h.
+    const StoredValues& values() const { return values_; }
     // Such a value is past its deadline, or its lease is, but no entry has ended it yet.
     bool is_overdue(const Stored& stored) const;
 
@@ -169,7 +160,9 @@ class StateMachine {
     static std::uint64_t size_of(const Stored& stored) {
         return stored.name().size() + stored.bytes().size();
     }
-    void expire_overdue(std::vector<Event>& events);
+    void expire_overdue(std::size_t count, std::vector<Event>& events);
+    // Does nothing before version 6.
+    void reduce_backlog(std::size_t count, std::vector<Event>& events);
     void expire_tokens();
     // Null if there is none, or it is overdue.
     const Stored* find_readable(std::string_view name) const;

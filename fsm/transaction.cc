@@ -1,5 +1,6 @@
 #include "fsm/transaction.h"
 
+#include <algorithm>
 #include <memory>
 #include <set>
 #include <utility>
@@ -118,7 +119,7 @@ Output StateMachine::TransactionRun::run() {
     for (int number = 0; number < transaction_.operations_size(); ++number) {
         check(number);
     }
-    if (result_bytes_ > value_bytes_max) {
+    if (returns_too_much()) {
         return {.status = Status::invalid, .kind = Output::Kind::transaction};
     }
     const Index index = machine_.applied_index_;
@@ -148,9 +149,56 @@ void StateMachine::TransactionRun::fail(int number, std::string_view name, Failu
     failure.set_reason(reason);
 }
 
-void StateMachine::TransactionRun::expect_value(std::string_view name) {
-    const Stored* const value = machine_.find_readable(name);
-    result_bytes_ += value == nullptr ? 0 : value->bytes().size();
+bool StateMachine::TransactionRun::ends_too_many(std::string_view name) {
+    const auto tied = machine_.tied_.find(name);
+    if (tied == machine_.tied_.end() || machine_.version_ < short_turns_version) {
+        return false;
+    }
+    ending_values_ += tied->second.size();
+    return ending_values_ > tied_values_max;
+}
+
+std::vector<std::string> StateMachine::TransactionRun::names_with(std::string_view prefix) const {
+    std::vector<std::string> names;
+    auto next = machine_.values_.lower_bound(prefix);
+    while (next != machine_.values_.end() && next->name().starts_with(prefix) &&
+           names.size() <= deleted_together_max) {
+        names.emplace_back(next->name());
+        ++next;
+    }
+    return names;
+}
+
+// The size of the value in an operation's result. Version 5 only estimated it.
+std::size_t StateMachine::TransactionRun::returned_bytes(int number) const {
+    const Operation& operation = transaction_.operations(number);
+    const bool returns_value = operation.has_get() || operation.put().has_prev_index();
+    const Stored* const stored =
+        returns_value ? machine_.find_readable(name_of(operation)) : nullptr;
+    const std::size_t stored_bytes = stored == nullptr ? 0 : stored->bytes().size();
+    if (machine_.version_ < short_turns_version) {
+        return stored_bytes + operation.put().value().size();
+    }
+    for (int i = 0; i < number && operation.has_get(); ++i) {
+        const Operation& earlier = transaction_.operations(i);
+        if (writes(earlier) && name_of(earlier) == name_of(operation)) {
+            return earlier.put().value().size();
+        }
+    }
+    return stored_bytes;
+}
+
+bool StateMachine::TransactionRun::returns_too_much() const {
+    std::size_t total = 0;
+    std::size_t largest = 0;
+    for (int number = 0; number < transaction_.operations_size(); ++number) {
+        const std::size_t bytes = returned_bytes(number);
+        total += bytes;
+        largest = std::max(largest, bytes);
+    }
+    return total > (machine_.version_ < short_turns_version
+                        ? value_bytes_max
+                        : std::max(largest, returned_bytes_max));
 }
 
 void StateMachine::TransactionRun::check(int number) {
@@ -166,10 +214,6 @@ void StateMachine::TransactionRun::check(int number) {
             const Put& put = operation.put();
             holds = put.create() ? current == 0
                                  : !put.has_prev_index() || is_expected(put.prev_index());
-            result_bytes_ += put.value().size();  // a get may follow
-            if (put.has_prev_index()) {
-                expect_value(name);
-            }
             check_lease(number, put);
             break;
         }
@@ -183,23 +227,22 @@ void StateMachine::TransactionRun::check(int number) {
         case Operation::kTouch:
             holds = is_expected(operation.touch().prev_index());
             break;
-        case Operation::kGet:
-            expect_value(name);
-            break;
         case Operation::kDeletePrefix: {
-            std::size_t count = 0;
-            machine_.for_each_stored(
-                name, {}, [&count](const Stored&) { return ++count <= deleted_together_max; });
-            if (count > deleted_together_max) {
+            const std::vector<std::string> names = names_with(name);
+            if (names.size() > deleted_together_max ||
+                std::ranges::any_of(names, [this](auto& each) { return ends_too_many(each); })) {
                 fail(number, name, Failure::TOO_MANY);
             }
             break;
         }
+        case Operation::kGet:
         case Operation::OPERATION_NOT_SET:
             break;
     }
     if (!holds) {
         fail(number, name, Failure::CONDITION);
+    } else if (operation.has_delete_() && ends_too_many(name)) {
+        fail(number, name, Failure::TOO_MANY);
     }
 }
 
@@ -300,13 +343,8 @@ bool StateMachine::TransactionRun::remove(std::string_view name) {
 }
 
 std::size_t StateMachine::TransactionRun::remove_prefix(std::string_view prefix) {
-    std::vector<std::string> names;
-    machine_.for_each_stored(prefix, {}, [&names](const Stored& stored) {
-        names.emplace_back(stored.name());
-        return true;
-    });
     std::size_t count = 0;
-    for (const std::string& name : names) {
+    for (const std::string& name : names_with(prefix)) {
         const std::size_t before = events_.size();
         remove(name);  // and what is tied to it
         for (std::size_t i = before; i < events_.size(); ++i) {

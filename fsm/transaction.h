@@ -16,8 +16,11 @@
 namespace cairn::fsm {
 
 constexpr int transaction_operations_max = 128;
+// Of one lease; from cluster version 6 on also of all leases that one transaction deletes.
 constexpr std::size_t tied_values_max = 10'000;
 constexpr std::size_t deleted_together_max = 10'000;
+// Of the values that a transaction returns, unless it is only one. From cluster version 6 on.
+constexpr std::size_t returned_bytes_max = std::size_t{4} << 20;
 
 // Why no state allows this transaction; empty: one may.
 std::string transaction_fault(const server::v1::Transaction& transaction);
@@ -50,8 +53,12 @@ class StateMachine::TransactionRun {
     void check(int number);
     void check_lease(int number, const Put& put);
     void fail(int number, std::string_view name, Failure::Reason reason);
-    // For a value in the results.
-    void expect_value(std::string_view name);
+    // Counts the values that end with `name`; true if the transaction now deletes too many.
+    bool ends_too_many(std::string_view name);
+    // At most deleted_together_max and one more.
+    std::vector<std::string> names_with(std::string_view prefix) const;
+    std::size_t returned_bytes(int number) const;
+    bool returns_too_much() const;
 
     void apply(const Operation& operation, Result& result);
     void apply_put(const Put& put, Result::Put& result);
@@ -62,7 +69,7 @@ class StateMachine::TransactionRun {
     const server::v1::Transaction& transaction_;
     std::vector<Event>& events_;
     server::v1::TransactionOutput output_;
-    std::size_t result_bytes_ = 0;
+    std::size_t ending_values_ = 0;
 };
 
 }  // namespace cairn::fsm

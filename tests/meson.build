@@ -34,7 +34,7 @@ core_tests = executable(
     'unit/fsm/idempotency_test.cc',
     'unit/fsm/name_hash_test.cc',
     'unit/fsm/name_test.cc',
-    'unit/fsm/past_list_test.cc',
+    'unit/fsm/list_test.cc',
     'unit/fsm/search_test.cc',
     'unit/fsm/snapshot_test.cc',
     'unit/fsm/state_machine_model_test.cc',

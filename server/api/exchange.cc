@@ -59,6 +59,20 @@ Decision begin_operation(const Exchange& exchange, const ApiOptions& options, Op
     return Decision::operate;
 }
 
+std::size_t result_bytes(const Operation& operation) {
+    const fsm::Output& output = operation.output;
+    const auto size_of = [](const fsm::Bytes& bytes) { return bytes ? bytes.size() : 0; };
+    std::size_t total = (output.value ? size_of(output.value->bytes) : 0) +
+                        (output.prev_value ? size_of(output.prev_value->bytes) : 0);
+    for (const fsm::ListItem& item : operation.page.items) {
+        total += item.name.size() + size_of(item.value.bytes);
+    }
+    for (const fsm::PastValue& version : operation.versions) {
+        total += size_of(version.bytes);
+    }
+    return total;
+}
+
 bool refuse_idempotency_key(std::string_view key, Exchange& exchange) {
     constexpr std::size_t key_bytes_max = 255;
     const bool visible = std::ranges::all_of(key, [](char c) { return c > ' ' && c < '\x7f'; });

@@ -125,6 +125,9 @@ bool refuse_content_type(const HttpRequest& request, Exchange& exchange);
 Decision begin_operation(const Exchange& exchange, const ApiOptions& options, Operation::Kind kind,
                          Operation& operation);
 
+// The size of the names and values in an operation's answer.
+std::size_t result_bytes(const Operation& operation);
+
 // Sets exchange.idempotency_key; true if the key is invalid and the response says so.
 bool refuse_idempotency_key(std::string_view key, Exchange& exchange);
 

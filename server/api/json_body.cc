@@ -1,6 +1,7 @@
 #include "server/api/json_body.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -61,9 +62,7 @@ class JsonReader {
 
     bool key(std::string& name) {
         const std::string same_name = json_name(name);
-        const auto& members = open_.back()->get_ref<const nlohmann::json::object_t&>();
-        const bool is_twice = std::ranges::any_of(
-            members, [&](const auto& member) { return json_name(member.first) == same_name; });
+        const bool is_twice = !open_.back().names.insert(same_name).second;
         if (is_twice) {
             result.fault = "has the member " + shown(name) + " more than once";
         }
@@ -82,6 +81,11 @@ class JsonReader {
     }
 
  private:
+    struct Open {
+        nlohmann::json* value = nullptr;
+        std::set<std::string> names;  // of its members, as json_name() spells them
+    };
+
     bool fail(std::string fault) {
         result.fault = std::move(fault);
         return false;
@@ -97,7 +101,7 @@ class JsonReader {
             document = std::move(value);
             return &document;
         }
-        nlohmann::json& parent = *open_.back();
+        nlohmann::json& parent = *open_.back().value;
         if (parent.is_object()) {
             return &(parent[key_] = std::move(value));
         }
@@ -109,8 +113,8 @@ class JsonReader {
         if (open_.size() == depth_max) {
             return fail("is nested more than " + std::to_string(depth_max) + " levels deep");
         }
-        open_.push_back(add(std::move(empty)));
-        return open_.back() != nullptr;
+        open_.push_back({.value = add(std::move(empty))});
+        return open_.back().value != nullptr;
     }
 
     bool end() {
@@ -120,9 +124,9 @@ class JsonReader {
 
     const std::size_t values_max_;
     std::size_t values_ = 0;
-    std::vector<nlohmann::json*> open_;  // the enclosing objects and lists
-    std::string key_;                    // of the next value
-    bool is_id_ = false;                 // whether that is the id
+    std::vector<Open> open_;  // the enclosing objects and lists
+    std::string key_;         // of the next value
+    bool is_id_ = false;      // whether that is the id
 };
 
 JsonReader read_json(std::string_view text, std::size_t values_max) {

@@ -148,8 +148,9 @@ std::string reason_text(const TransactionFailure& failure) {
         case TransactionFailure::LEASE_TIED:
             return "A lease can't have a lease itself: " + name + ".";
         case TransactionFailure::TOO_MANY:
-            return "More than " + std::to_string(fsm::deleted_together_max) + " names start with " +
-                   name + "; delete a longer prefix first.";
+            return "With " + name + ", the request deletes more than " +
+                   std::to_string(fsm::deleted_together_max) +
+                   " values, including those that end with their lease; delete fewer at once.";
         default:
             return failure.current_index() == 0
                        ? "The condition failed: " + name + " doesn't exist."
@@ -181,8 +182,9 @@ bool respond_failure(const Operation& operation, bool has_list, v1::TransactionO
     }
     const fsm::Output& result = operation.output;
     if (result.kind == fsm::Output::Kind::transaction && result.status == fsm::Status::invalid) {
-        respond_invalid(exchange,
-                        "The values that the transaction returns are too large together.");
+        respond_invalid(exchange, "The transaction would return more than " +
+                                      std::to_string(fsm::returned_bytes_max) +
+                                      " bytes of values; get fewer at once.");
         return true;
     }
     if (!result.value || !output.ParseFromArray(result.value->bytes.data(),

@@ -7,8 +7,7 @@
 namespace cairn::server {
 namespace {
 
-// A page of a list ends at about this size. Other clients wait while it is rendered, which takes a
-// few milliseconds.
+// A page of a list ends at about this size.
 constexpr std::size_t list_bytes_max = std::size_t{2} << 20;
 
 bool has_if_none_match(const Exchange& exchange) {
@@ -270,7 +269,7 @@ void render_deleted_bytes(const Operation& operation, Exchange& exchange) {
 }
 
 void render_list(const Operation& operation, Exchange& exchange) {
-    if (operation.too_old) {
+    if (operation.page.too_old) {
         ProblemExtras extras;
         extras.status = 410;
         respond_problem(exchange, Code::not_found,
@@ -280,12 +279,8 @@ void render_list(const Operation& operation, Exchange& exchange) {
         return;
     }
     const bool has_folders = operation.delimiter != 0;
-    const bool is_search = !operation.search.empty();
-    ListPage page{operation.items, operation.next, 0, has_folders};
-    if (operation.more && !is_search) {
-        page.next = page.items.back().name;
-    }
-    if (!has_folders && !is_search) {
+    ListPage page{operation.page.items, operation.page.next, 0, has_folders};
+    if (!has_folders && operation.search.empty()) {
         page.at_index = operation.served_index;
     }
     append_list_json(page, exchange.parameters.keys_only, operation.utc_offset_ns, list_bytes_max,

@@ -19,6 +19,7 @@
 #include "server/api/gateway_statistics.h"
 #include "server/base/coroutine.h"
 #include "server/base/random_number.h"
+#include "server/base/worker.h"
 #include "server/gateway/budget.h"
 #include "server/gateway/client_socket.h"
 #include "server/gateway/gateway_options.h"
@@ -60,10 +61,11 @@ struct GatewayState : std::enable_shared_from_this<GatewayState> {
     Backend& backend;  // not to be used once hub is gone
     const GatewayOptions options;
     const std::shared_ptr<GatewayStatistics> statistics = std::make_shared<GatewayStatistics>();
-    std::optional<StreamHub> hub;          // none after the end of the gateway
-    SendTurns turns;                       // of the streams
-    std::vector<Connection*> connections;  // in no order
-    std::list<Connection*> handshakes;     // of TLS, the oldest first
+    std::optional<StreamHub> hub;            // none after the end of the gateway
+    std::optional<Worker> worker{executor};  // likewise
+    SendTurns turns;                         // of the streams
+    std::vector<Connection*> connections;    // in no order
+    std::list<Connection*> handshakes;       // of TLS, the oldest first
     // Of the last sweep, which is exact enough for deadlines.
     TimePoint now = std::chrono::steady_clock::now();
     Budget memory;  // for large requests and unread responses

@@ -104,6 +104,7 @@ Gateway::~Gateway() {
         connection->close();
     }
     state_->hub.reset();
+    state_->worker.reset();
 }
 
 std::string Gateway::listen(const std::string& host, std::uint16_t port) {

@@ -1,6 +1,7 @@
 #include "server/gateway/http_session.h"
 
 #include <algorithm>
+#include <array>
 #include <tuple>
 #include <utility>
 
@@ -86,7 +87,8 @@ void HttpSession::drain() {
 
 Task HttpSession::run(std::shared_ptr<HttpSession> self) {
     HttpSession& session = *self;
-    while (!session.closed_) {
+    bool is_open = true;
+    while (is_open && !session.closed_) {
         const Step step = session.advance();
         if (step == Step::operate) {
             session.ask_node();
@@ -95,62 +97,33 @@ Task HttpSession::run(std::shared_ptr<HttpSession> self) {
         // together.
         const bool is_done = step == Step::operate && session.wake_.take();
         if (!session.audit_lines_.empty()) {
-            const bool is_open = co_await write_audit(self);
+            is_open = co_await write_audit(self);
             if (!is_open) {
                 co_return;
             }
         }
         if (!session.output_.empty() && !is_done) {
-            error_code error;
-            const std::size_t sent =
-                session.socket_.write_some(net::buffer(session.output_), error);
-            if (error && error != net::error::would_block) {
+            const std::optional<std::size_t> sent = session.send_some();
+            is_open = sent.has_value();
+            if (is_open && *sent < session.output_.size() + session.large_body_.size()) {
+                is_open = co_await send_rest(session, *sent);
+            }
+            if (!is_open) {
                 co_return;
             }
-            if (sent < session.output_.size()) {
-                const bool all_sent = co_await send_rest(session, error ? 0 : sent);
-                if (!all_sent) {
-                    co_return;
-                }
-            }
-            session.output_.clear();
-            if (session.output_.capacity() > buffer_bytes_kept) {
-                session.output_.shrink_to_fit();
-                session.charge();
-            }
+            session.clear_output();
         }
         if (step == Step::operate) {
             if (!is_done && !session.wake_.take()) {
-                if (session.polling_) {
-                    session.is_watched_ = true;
-                    spawn(session.gateway_->executor, watch_client(self), "long poll");
-                }
+                session.start_watching(self);
                 co_await session.wake_.wait();
             }
-            if (session.closed_) {
-                co_return;
-            }
-            session.stop_watching();
-            if (session.is_confirming_) {
-                session.end_confirmation();
-                continue;
-            }
-            session.answer_operation();
-            if (session.download_) {
-                const bool is_open = co_await write_audit(self);
-                if (!is_open || !session.download_) {  // refused, as the audit log failed
-                    continue;
-                }
-                const bool all_sent = co_await send_download(session);
-                if (!all_sent) {
-                    co_return;
-                }
+            if (!session.closed_ && !session.answer_at_once()) {
+                is_open = co_await answer_slowly(self);
             }
         } else if (step == Step::stream) {
             const bool upgraded = co_await become_stream(session);
-            if (upgraded) {
-                co_return;
-            }
+            is_open = !upgraded;
         } else if (step == Step::finish) {
             co_await linger(session);
             co_return;
@@ -161,11 +134,7 @@ Task HttpSession::run(std::shared_ptr<HttpSession> self) {
                 session.refuse_overloaded();
             }
         } else if (step == Step::enter) {
-            const bool has_room =
-                co_await wait_for(session, session.work_, session.head_.request.body.size());
-            if (!has_room) {
-                session.respond_overloaded();
-            }
+            co_await enter(session);
         } else if (step == Step::read && session.prepare_read()) {
             const auto [error, bytes] =
                 co_await session.socket_.async_read_some(session.input_.prepare(), as_value);
@@ -180,13 +149,35 @@ Task HttpSession::run(std::shared_ptr<HttpSession> self) {
     }
 }
 
+std::optional<std::size_t> HttpSession::send_some() {
+    error_code error;
+    const std::size_t sent = socket_.write_some(net::buffer(output_), error);
+    if (error && error != net::error::would_block) {
+        return std::nullopt;
+    }
+    return error ? 0 : sent;
+}
+
 // Sends the part of the output that the socket didn't accept at once.
 net::awaitable<bool, Executor> HttpSession::send_rest(HttpSession& session, std::size_t sent) {
     session.set_write_deadline();
+    const std::array rest{net::buffer(session.output_) + sent, net::buffer(session.large_body_)};
+    const auto piece_bytes = [](const error_code& error, std::size_t /*sent*/) {
+        return error ? 0 : output_bytes_max;
+    };
     const auto [error, bytes] =
-        co_await net::async_write(session.socket_, net::buffer(session.output_) + sent, as_value);
+        co_await net::async_write(session.socket_, rest, piece_bytes, as_value);
     session.clear_deadline();
     co_return !error;
+}
+
+void HttpSession::clear_output() {
+    output_.clear();
+    if (output_.capacity() > buffer_bytes_kept || !large_body_.empty()) {
+        output_.shrink_to_fit();
+        std::string().swap(large_body_);
+        charge();
+    }
 }
 
 // Sends a body piece by piece, at the client's pace. An error ends the connection, and the client
@@ -236,7 +227,7 @@ Task HttpSession::linger(HttpSession& session) {
 
 HttpSession::Step HttpSession::advance() {
     while (!finishing_) {
-        if (output_.size() >= output_bytes_max) {
+        if (output_.size() + large_body_.size() >= output_bytes_max) {
             return Step::write;
         }
         if (stage_ == Stage::head) {
@@ -247,12 +238,15 @@ HttpSession::Step HttpSession::advance() {
             if (!take_body()) {
                 return Step::read;
             }
-        } else if (wants_work()) {
-            return Step::enter;
-        } else if (must_confirm_caller()) {
+        } else if (!decision_ && must_confirm_caller()) {
             return Step::operate;
         } else if (stage_ == Stage::ready) {
-            switch (decide(head_.request, gateway_->options.api, *operation_, exchange_)) {
+            if (!decision_ && head_.request.body.size() > Worker::small_request_bytes_max) {
+                return Step::enter;
+            }
+            switch (decision_
+                        ? *std::exchange(decision_, std::nullopt)
+                        : decide(head_.request, gateway_->options.api, *operation_, exchange_)) {
                 case Decision::respond:
                     respond(nullptr);
                     break;
@@ -406,11 +400,21 @@ void HttpSession::ask_node() {
     gateway_->backend.submit(operation_);
 }
 
-void HttpSession::answer_operation() {
-    if (refuse_lost_access()) {
-        return;
+bool HttpSession::answer_at_once() {
+    stop_watching();
+    if (is_confirming_) {
+        end_confirmation();
+    } else if (!refuse_lost_access()) {
+        if (operation_->download || result_bytes(*operation_) > Worker::small_result_bytes_max) {
+            return false;
+        }
+        render(*operation_, gateway_->backend.view(), exchange_);
+        respond_rendered();
     }
-    render(*operation_, gateway_->backend.view(), exchange_);
+    return true;
+}
+
+void HttpSession::respond_rendered() {
     // Unread responses need memory, too. The result of a write must be sent nevertheless.
     if (!charge() && exchange_.is_read) {
         std::ignore = std::exchange(exchange_.response, HttpResponse());
@@ -437,8 +441,13 @@ void HttpSession::respond(const Operation* asked) {
         append_server_timing(timing, answered_ns_, exchange_.response.server_timing);
     }
     const bool keep_alive = head_.keep_alive && !gateway_->is_draining();
-    append_response(exchange_.response, keep_alive, output_);
-    finishing_ = !keep_alive || exchange_.response.close;
+    HttpResponse& response = exchange_.response;
+    if (response.body.size() >= output_bytes_max && !response.head_only) {
+        large_body_.swap(response.body);
+        response.later_bytes = large_body_.size();
+    }
+    append_response(response, keep_alive, output_);
+    finishing_ = !keep_alive || response.close;
     end_request();
 }
 
@@ -480,7 +489,7 @@ void HttpSession::count_answer(int status) {
 
 void HttpSession::end_request() {
     const bool was_large = head_.request.body.size() > buffer_bytes_kept ||
-                           exchange_.response.body.size() > buffer_bytes_kept;
+                           exchange_.response.body.size() + large_body_.size() > buffer_bytes_kept;
     input_.consume(head_bytes_ + body_bytes_);
     head_bytes_ = body_bytes_ = scanned_bytes_ = received_bytes_ = 0;
     chunked_body_.reset();
@@ -494,7 +503,8 @@ void HttpSession::end_request() {
     is_confirmed_ = false;
     // Idle connections keep no values and no large buffers.
     operation_->output = {};
-    operation_->items.clear();
+    operation_->page.items.clear();
+    operation_->versions.clear();
     if (was_large) {
         operation_ = std::make_shared<Operation>();
         std::ignore = std::exchange(exchange_, Exchange());  // an assigned string keeps its memory
@@ -522,7 +532,7 @@ bool HttpSession::prepare_read() {
 
 // Counts this connection's memory; false if it grows while all connections need too much.
 bool HttpSession::charge() {
-    std::size_t needed = input_.capacity() + output_.capacity() +
+    std::size_t needed = input_.capacity() + output_.capacity() + large_body_.capacity() +
                          exchange_.response.body.capacity() + exchange_.put_body.value.capacity() +
                          operation_->command.capacity();
     if (chunked_body_) {
@@ -559,7 +569,7 @@ void HttpSession::set_read_deadline() {
 
 void HttpSession::set_write_deadline() {
     set_deadline(std::chrono::milliseconds(gateway_->options.write_timeout_ms) +
-                 time_for(output_.size()));
+                 time_for(output_.size() + large_body_.size()));
 }
 
 }  // namespace cairn::server

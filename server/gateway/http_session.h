@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -51,7 +52,7 @@ class HttpSession : public Connection {
     enum class Step : std::uint8_t {
         read,     // receive more of the request
         write,    // send the responses
-        enter,    // wait until the node can work on a large request
+        enter,    // wait until the node can work on a large request, and parse it
         operate,  // ask the node
         stream,   // become a stream
         finish,   // send the responses, then end the connection
@@ -63,6 +64,8 @@ class HttpSession : public Connection {
     static net::awaitable<bool, Executor> become_stream(HttpSession& session);
     void become_websocket(std::unique_ptr<StreamSource> source);
     StreamMultiplexer::Auditor make_auditor();
+    static Task enter(HttpSession& session);
+    static net::awaitable<bool, Executor> answer_slowly(std::shared_ptr<HttpSession> self);
     static Task linger(HttpSession& session);
     static net::awaitable<bool, Executor> wait_for(HttpSession& session, Budget::Share& share,
                                                    std::size_t bytes);
@@ -88,8 +91,11 @@ class HttpSession : public Connection {
     void note_audit(const Operation* asked, int status);
 
     void ask_node();
-    void answer_operation();
+    // False if the response takes too long for that.
+    bool answer_at_once();
+    void respond_rendered();
     void end_wait(Failure failure);
+    void start_watching(const std::shared_ptr<HttpSession>& self);
     void stop_watching();
     void refuse(HttpResponse response);
     void respond(const Operation* asked);
@@ -99,9 +105,11 @@ class HttpSession : public Connection {
     void log_answer(const Operation* asked, int status, std::string_view request_id);
     std::string_view remote_address();
     void end_request();
+    // Returns how much of the output the socket accepted at once; none if the connection is lost.
+    std::optional<std::size_t> send_some();
+    void clear_output();
 
     std::size_t memory_wanted() const;
-    bool wants_work() const;
     void refuse_overloaded();
     void respond_overloaded();
     bool prepare_read();
@@ -120,6 +128,7 @@ class HttpSession : public Connection {
 
     InputBuffer input_;
     std::string output_;
+    std::string large_body_;  // of the last response in output_; saves a copy
     Budget::Share memory_;
     Budget::Share work_;                  // of a large request, until the response
     std::chrono::milliseconds waited_{};  // for both
@@ -149,6 +158,7 @@ class HttpSession : public Connection {
     Event audited_;
     bool is_audited_ = false;
 
+    std::optional<Decision> decision_;  // of a large request, from the worker
     Exchange exchange_;
     std::shared_ptr<Operation> operation_;
     std::unique_ptr<Subscription> subscription_;  // while it is being opened

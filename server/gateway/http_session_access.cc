@@ -202,7 +202,7 @@ void HttpSession::refuse_unaudited() {
         extras);
     append_standard_headers(gateway_->backend.view(), response);
     append_cors_headers(exchange_.cors, response);
-    output_.clear();
+    clear_output();
     append_response(response, false, output_);
     download_.reset();
     finishing_ = true;

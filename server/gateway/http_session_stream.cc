@@ -29,8 +29,9 @@ net::awaitable<bool, Executor> HttpSession::become_stream(HttpSession& session) 
         session.count_answer(101);
         session.trace_answer(nullptr, 101);
         session.become_websocket(std::make_unique<StreamMultiplexer>(
-            *gateway.hub, gateway.backend, gateway.options.api, gateway.options.multiplex,
-            session.exchange_.stream.encoding, session.caller_, session.make_auditor()));
+            *gateway.hub, gateway.backend, *gateway.worker, gateway.options.api,
+            gateway.options.multiplex, session.exchange_.stream.encoding, session.caller_,
+            session.make_auditor()));
         co_return true;
     }
     session.subscription_ = gateway.hub->subscribe(session.exchange_.stream);

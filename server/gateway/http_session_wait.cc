@@ -1,4 +1,4 @@
-// How an HTTP session waits for a budget and for long polls.
+// How an HTTP session waits for a budget, for the worker and for long polls.
 #include <algorithm>
 #include <chrono>
 #include <memory>
@@ -25,8 +25,40 @@ std::size_t HttpSession::memory_wanted() const {
     return wanted > memory_.bytes() ? wanted : 0;
 }
 
-bool HttpSession::wants_work() const {
-    return head_.request.body.size() > input_bytes_kept && work_.bytes() == 0;
+Task HttpSession::enter(HttpSession& session) {
+    const HttpRequest& request = session.head_.request;
+    const bool has_room = co_await wait_for(session, session.work_, request.body.size());
+    if (session.closed_) {
+        co_return;
+    }
+    if (!has_room) {
+        session.respond_overloaded();
+        co_return;
+    }
+    session.identify_caller();  // its token may have been revoked during the wait
+    session.clear_deadline();
+    const auto parse = [&] {
+        session.decision_ =
+            decide(request, session.gateway_->options.api, *session.operation_, session.exchange_);
+    };
+    co_await session.gateway_->worker->async_run(parse, net::deferred);
+}
+
+// For large results and downloads. False if the connection is lost.
+net::awaitable<bool, Executor> HttpSession::answer_slowly(std::shared_ptr<HttpSession> self) {
+    HttpSession& session = *self;
+    const NodeView& view = session.gateway_->backend.view();
+    const auto format = [&] { render(*session.operation_, view, session.exchange_); };
+    co_await session.gateway_->worker->async_run(format, net::deferred);
+    if (session.closed_) {
+        co_return false;
+    }
+    session.respond_rendered();
+    bool is_open = co_await write_audit(self);
+    if (is_open && session.download_) {  // none if the audit log failed
+        is_open = co_await send_download(session);
+    }
+    co_return is_open;
 }
 
 // Reads nothing meanwhile. False if there was no room in time.
@@ -102,6 +134,13 @@ void HttpSession::end_wait(Failure failure) {
     end->failure = failure;
     end->ended = operation_;
     gateway_->backend.submit(std::move(end));
+}
+
+void HttpSession::start_watching(const std::shared_ptr<HttpSession>& self) {
+    if (polling_) {
+        is_watched_ = true;
+        spawn(gateway_->executor, watch_client(self), "long poll");
+    }
 }
 
 void HttpSession::stop_watching() {

@@ -38,6 +38,9 @@ WebSocketSession::WebSocketSession(std::shared_ptr<GatewayState> gateway, Client
     source_->on_ready = [this] {
         charge();
         wake();
+        if (paused_) {
+            read_on();
+        }
     };
 }
 
@@ -97,7 +100,7 @@ void WebSocketSession::read_on() {
     if (is_reading_ || is_closed_) {
         return;
     }
-    if (stage_ == Stage::open && source_->is_full()) {
+    if (stage_ == Stage::open && !source_->can_receive()) {
         paused_ = shared_from_this();  // no pending operation keeps it alive
         message_deadline_ = TimePoint::max();
         update_deadline();
@@ -121,7 +124,7 @@ void WebSocketSession::received(std::span<char> bytes) {
     is_pinged_ = false;
     for (std::size_t heard = 0; !bytes.empty() && stage_ < Stage::over && !close_is_last_;
          ++heard) {
-        if (heard == messages_per_turn || (stage_ == Stage::open && source_->is_full())) {
+        if (heard == messages_per_turn || (stage_ == Stage::open && !source_->can_receive())) {
             unheard_.assign(bytes.begin(), bytes.end());
             break;
         }

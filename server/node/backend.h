@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "fsm/history.h"
+#include "fsm/list.h"
 #include "fsm/state_machine.h"
 #include "fsm/tokens.h"
 #include "server/http/allowed_origins.h"
@@ -157,10 +158,10 @@ struct Operation : Request {
     // get, list
     std::string name;  // list: the prefix
     std::string after;
-    char delimiter = 0;  // list: one level of folders (StateMachine::list_level); 0: all names
-    std::string search;  // list: only values with these words (fsm::search()); empty: all
+    char delimiter = 0;  // list: see fsm::ListQuery, like the next three
+    std::string search;
     std::size_t limit = 0;
-    std::uint64_t at_index = 0;  // list: the state at this index; 0: the current state
+    std::uint64_t at_index = 0;
     // `lease` becomes `linearizable` when the leader had no lease.
     Consistency consistency = Consistency::linearizable;
     std::uint64_t min_index = 0;  // wait until the node has applied this index
@@ -177,13 +178,10 @@ struct Operation : Request {
     std::uint64_t piece_number = 0;            // next_piece: from 0
 
     // The answer.
-    fsm::Output output;                // write, get
-    bool unchanged = false;            // get: the wait is over and the index is still known_index
-    std::vector<fsm::ListItem> items;  // list
+    fsm::Output output;      // write, get
+    bool unchanged = false;  // get: the wait is over and the index is still known_index
+    fsm::Page page;          // list
     std::vector<fsm::PastValue> versions;  // history: newest first
-    bool more = false;                     // list: there are more values
-    std::string next;                      // list with `search`: the next page starts after it
-    bool too_old = false;                  // list: the history no longer reaches back to at_index
     std::uint64_t served_index = 0;        // applied index of the answering node
     std::int64_t utc_offset_ns = 0;        // UTC = log time (deadlines of values) + this
     ClusterStatus cluster;                 // cluster_status, add_member, remove_member
@@ -191,6 +189,8 @@ struct Operation : Request {
     MembershipOutcome membership = MembershipOutcome::done;
     std::string piece;  // next_piece, metrics
     WriteTiming timing;
+
+    fsm::ListQuery list_query() const { return {name, after, limit, delimiter, search, at_index}; }
 };
 
 // The changes of one turn, shared by all streams.
@@ -219,10 +219,9 @@ struct StreamOpen : Request {
     std::size_t items_max = SIZE_MAX;  // events, and values
 
     // The answer.
-    bool gap = false;                    // events since that place may be missing
-    std::vector<fsm::Event> replay;      // if it has items_max events, there may be more
-    std::vector<fsm::ListItem> present;  // current values, if the replay is complete
-    bool more = false;                   // later names have values, too
+    bool gap = false;                // events since that place may be missing
+    std::vector<fsm::Event> replay;  // if it has items_max events, there may be more
+    fsm::Page present;               // current values, if the replay is complete
     std::uint64_t applied_index = 0;
     std::int64_t utc_offset_ns = 0;
 };

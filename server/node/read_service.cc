@@ -6,8 +6,7 @@
 #include <string_view>
 #include <utility>
 
-#include "fsm/past_list.h"
-#include "fsm/search.h"
+#include "fsm/list.h"
 #include "server/base/duration.h"
 #include "server/node/new_cluster.h"
 
@@ -25,7 +24,7 @@ constexpr std::int64_t quiet_publish_interval_ns = 1000 * ns_per_ms;
 // Limits for one turn, which make a few milliseconds: reads, and the values and events that lists
 // and new streams look at. The last of them may exceed it.
 constexpr std::size_t reads_max = 5'000;
-constexpr std::size_t looked_at_max = 20'000;
+constexpr std::size_t looked_at_max = 5'000;
 
 }  // namespace
 
@@ -133,28 +132,11 @@ void ReadService::serve(Read& read) {
 }
 
 void ReadService::serve_list(Operation& operation) {
-    const fsm::Index at_index = operation.at_index;
-    if (!operation.search.empty()) {
-        operation.items = fsm::search(state_machine_, operation.search, operation.name,
-                                      operation.after, operation.limit, operation.next, looked_at_);
-        operation.more = !operation.next.empty();
-        return;
+    operation.page = fsm::list(state_machine_, operation.list_query());
+    looked_at_ += operation.page.work;
+    if (operation.at_index != 0) {
+        operation.served_index = operation.at_index;
     }
-    if (at_index == 0 || at_index == state_machine_.applied_index()) {
-        operation.items =
-            operation.delimiter == 0
-                ? state_machine_.list(operation.name, operation.after, operation.limit,
-                                      operation.more)
-                : state_machine_.list_level(operation.name, operation.delimiter, operation.after,
-                                            operation.limit, operation.more);
-        looked_at_ += operation.items.size();
-        return;
-    }
-    operation.served_index = at_index;
-    auto items = fsm::list_at(state_machine_, at_index, operation.name, operation.after,
-                              operation.limit, operation.more, looked_at_);
-    operation.too_old = !items;
-    operation.items = std::move(items).value_or(std::vector<fsm::ListItem>());
 }
 
 void ReadService::serve_get(Read& read) {
@@ -238,6 +220,7 @@ void ReadService::serve_open(StreamOpen& open) {
                                              open.prefix, open.replay, open.items_max);
         // Passing over an event takes a tenth of the time for a value.
         looked_at_ +=
+            open.replay.size() +
             state_machine_.history().size_after({*open.after_index, open.after_position}) / 10;
     }
     if (open.gap) {
@@ -247,13 +230,14 @@ void ReadService::serve_open(StreamOpen& open) {
         return;
     }
     if (open.prefix) {
-        open.present = state_machine_.list(open.name, *open.listed, open.items_max, open.more);
-        looked_at_ += open.present.size();
+        open.present = fsm::list(
+            state_machine_, {.prefix = open.name, .after = *open.listed, .limit = open.items_max});
+        looked_at_ += open.present.work;
     } else if (const std::optional<fsm::Value> value = state_machine_.get(open.name)) {
         open.gap = open.gap && !is_unchanged_since(*value, {*open.after_index, open.after_position},
                                                    open.applied_index);
         if (open.gap || !open.after_index) {
-            open.present.push_back({open.name, *value});
+            open.present.items.push_back({open.name, *value});
         }
     }
 }

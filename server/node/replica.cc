@@ -156,6 +156,7 @@ void Replica::turn() {
     }
     view_.leader.store(node_.core().leader_id(), std::memory_order_relaxed);
     view_.applied_index.store(state_machine_.applied_index(), std::memory_order_relaxed);
+    writes_.send_held_replies();
     transport_.flush();
     for (ReplyChannel* channel : channels_) {
         channel->flush();
@@ -270,6 +271,7 @@ void Replica::note_version() {
                                 fsm::newer_version_text(version_));
     }
     transport_.set_cluster_version(version_);
+    writes_.allow_batches(version_ >= fsm::short_turns_version);
 }
 
 void Replica::prefetch_from(raft::Index first) {
@@ -366,11 +368,13 @@ void Replica::on_application(raft::NodeId from, std::string_view bytes) {
                      bytes.size());
         return;
     }
-    if (note_.has_forward_request()) {
-        writes_.on_forward_request(from, *note_.mutable_forward_request(), steady_ns_);
-    } else if (note_.has_forward_reply()) {
-        writes_.on_forward_reply(from, *note_.mutable_forward_reply(), steady_ns_);
-    } else if (note_.has_membership_request()) {
+    for (v1::ForwardRequest& request : *note_.mutable_forward_requests()) {
+        writes_.on_forward_request(from, request, steady_ns_);
+    }
+    for (v1::ForwardReply& reply : *note_.mutable_forward_replies()) {
+        writes_.on_forward_reply(from, reply, steady_ns_);
+    }
+    if (note_.has_membership_request()) {
         const v1::MembershipRequest& request = note_.membership_request();
         membership_.on_request(from, request, may_administrate(request.sender()), steady_ns_);
     } else if (note_.has_membership_reply()) {

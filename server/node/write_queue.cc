@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <iterator>
 #include <utility>
 
 #include "fsm/command.h"
@@ -293,40 +294,60 @@ void WriteQueue::forward_queued() {
     }
     bool large_fits = true;
     bool small_fits = true;
-    std::erase_if(queued_, [&](Write& write) {
-        bool& fits = is_large(write.bytes().size()) ? large_fits : small_fits;
-        fits = fits && forwarded_.size() < limits_.forwarded_max && send_forward(write, leader);
-        if (fits) {
-            forwarded_.push_back(std::move(write));
+    std::swap(starting_, queued_);
+    for (std::span<Write> rest = starting_; !rest.empty();) {
+        const std::span<Write> batch = first_batch_of(rest);
+        rest = rest.subspan(batch.size());
+        bool& fits = is_large(batch.front().bytes().size()) ? large_fits : small_fits;
+        fits = fits && forwarded_.size() < limits_.forwarded_max && send_forwards(batch, leader);
+        if (!fits) {
+            std::ranges::move(batch, std::back_inserter(queued_));
         }
-        return fits;
-    });
+    }
+    starting_.clear();
 }
 
-bool WriteQueue::send_forward(Write& write, raft::NodeId leader) {
-    if (!transport_.has_room(leader, write.bytes().size())) {
+std::span<WriteQueue::Write> WriteQueue::first_batch_of(std::span<Write> writes) const {
+    const std::size_t count_max =
+        std::min(writes.size(), limits_.forwarded_max - forwarded_.size());
+    std::size_t count = 0;
+    for (std::size_t bytes = 0; count < count_max; ++count) {
+        const Operation& operation = *writes[count].operation;
+        bytes += operation.command.size() + operation.request_id.size() + operation.trace_id.size();
+        if (!fits_in_batch(bytes)) {
+            break;
+        }
+    }
+    return writes.first(std::max<std::size_t>(count, 1));
+}
+
+// Moves the writes to forwarded_ if the connection takes them.
+bool WriteQueue::send_forwards(std::span<Write> writes, raft::NodeId leader) {
+    if (!transport_.has_room(leader, writes.front().bytes().size())) {
         return false;
     }
-    v1::ForwardRequest& request = *note_.mutable_forward_request();
-    request.Clear();
-    request.set_id(next_forward_id_ + 1);
-    request.set_command(write.bytes());
-    if (!write.operation->request_id.empty()) {
+    note_.Clear();
+    std::uint64_t id = next_forward_id_;
+    for (const Write& write : writes) {
+        v1::ForwardRequest& request = *note_.add_forward_requests();
+        request.set_id(++id);
+        request.set_command(write.bytes());
         request.set_request_id(write.operation->request_id);
-    }
-    if (!write.operation->trace_id.empty()) {
         request.set_trace_id(write.operation->trace_id);
+        const std::int64_t left_ms = (write.deadline_ns - now_ns_) / ns_per_ms;
+        request.set_timeout_ms(static_cast<std::uint32_t>(std::max<std::int64_t>(left_ms, 1)));
     }
-    const std::int64_t left_ms = (write.deadline_ns - now_ns_) / ns_per_ms;
-    request.set_timeout_ms(static_cast<std::uint32_t>(std::max<std::int64_t>(left_ms, 1)));
     note_.SerializeToString(&note_bytes_);
     if (!transport_.send_application(leader, note_bytes_)) {
         return false;
     }
-    write.started_ns = now_ns_;
-    write.forward_id = ++next_forward_id_;
-    write.leader = leader;
-    write.outlived_since_ns = 0;
+    for (Write& write : writes) {
+        write.started_ns = now_ns_;
+        write.forward_id = ++next_forward_id_;
+        write.leader = leader;
+        write.outlived_since_ns = 0;
+        forwarded_.push_back(std::move(write));
+    }
     return true;
 }
 
@@ -446,6 +467,7 @@ void WriteQueue::fail_all() {
         }
         started->clear();
     }
+    send_held_replies();
 }
 
 void WriteQueue::finish(Write& write, Failure failure, const fsm::Output* output,
@@ -479,8 +501,8 @@ void WriteQueue::finish(Write& write, Failure failure, const fsm::Output* output
 
 void WriteQueue::reply_to_peer(const Write& write, Failure failure, const fsm::Output* output,
                                raft::Index index) {
-    v1::ForwardReply& reply = *note_.mutable_forward_reply();
-    reply.Clear();
+    note_.Clear();
+    v1::ForwardReply& reply = *note_.add_forward_replies();
     reply.set_id(write.origin_id);
     reply.set_outcome(outcome_of(failure));
     if (output != nullptr) {
@@ -490,9 +512,15 @@ void WriteQueue::reply_to_peer(const Write& write, Failure failure, const fsm::O
     }
     note_.SerializeToString(&note_bytes_);
     std::deque<HeldReply>& held = held_replies_[{write.origin, is_large(note_bytes_.size())}];
-    if (!held.empty() || !transport_.send_application(write.origin, note_bytes_)) {
-        held_bytes_ += note_bytes_.size();
+    held_bytes_ += note_bytes_.size();
+    if (!held.empty() && fits_in_batch(held.back().bytes.size() + note_bytes_.size())) {
+        held.back().bytes += note_bytes_;  // protobuf merges concatenated messages
+        held.back().deadline_ns = std::max(held.back().deadline_ns, write.deadline_ns);
+    } else {
         held.push_back({std::move(note_bytes_), write.deadline_ns});
+    }
+    if (!has_batches_) {
+        send_held_replies();
     }
 }
 
@@ -509,8 +537,8 @@ std::size_t WriteQueue::held_reply_bytes() const {
 void WriteQueue::send_held_replies() {
     for (auto& [peer_and_size, held] : held_replies_) {
         const raft::NodeId peer = peer_and_size.first;
-        while (!held.empty() && (now_ns_ >= held.front().deadline_ns ||
-                                 transport_.send_application(peer, held.front().bytes))) {
+        while (!held.empty() && (transport_.send_application(peer, held.front().bytes) ||
+                                 now_ns_ >= held.front().deadline_ns)) {
             held_bytes_ -= held.front().bytes.size();
             held.pop_front();
         }

@@ -14,6 +14,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -69,6 +70,8 @@ class WriteQueue {
 
     // While the CPU is scarce, few large proposals serve more clients than many small ones.
     void set_cpu_scarce(bool is_scarce) { is_cpu_scarce_ = is_scarce; }
+    // Whether the forwarded writes of a turn can share a message, and their replies, too.
+    void allow_batches(bool is_allowed) { has_batches_ = is_allowed; }
     // When the next start_turn() is due on the leader. INT64_MAX: not before the next message
     // or tick.
     std::int64_t next_turn_ns() const;
@@ -76,6 +79,8 @@ class WriteQueue {
     // Proposes or forwards what is queued. With `disk_full` a leader proposes only commands that
     // need no room (fsm::needs_room).
     void start_turn(std::int64_t now_ns, bool disk_full = false);
+    // At the end of each turn.
+    void send_held_replies();
     // An entry was applied with this output.
     void on_committed(const raft::Entry& entry, const fsm::Output& output);
     // A snapshot replaced the state. The outcome of writes up to `index` is unknown.
@@ -159,7 +164,11 @@ class WriteQueue {
     bool has_room_for(const Write& write, std::size_t large_bytes) const;
     void propose_queued();
     void forward_queued();
-    bool send_forward(Write& write, raft::NodeId leader);
+    bool fits_in_batch(std::size_t bytes) const {
+        return has_batches_ && bytes <= limits_.large_bytes_min / 4;
+    }
+    std::span<Write> first_batch_of(std::span<Write> writes) const;
+    bool send_forwards(std::span<Write> writes, raft::NodeId leader);
     // Answers the queued writes that `is_hopeless` selects as not applied.
     template <class Predicate>
     void refuse_queued(Failure failure, Predicate is_hopeless);
@@ -169,15 +178,15 @@ class WriteQueue {
                 raft::Index index = 0);
     void reply_to_peer(const Write& write, Failure failure, const fsm::Output* output,
                        raft::Index index);
-    void send_held_replies();
 
     raft::Node& node_;
     raft::Transport& transport_;
     WriteLimits limits_;
     std::int64_t now_ns_ = 0;  // of this turn
     std::vector<Write> queued_;
-    std::vector<Write> starting_;  // used by propose_queued(); keeps its memory
+    std::vector<Write> starting_;  // while queued_ is proposed or forwarded; keeps its memory
     bool is_cpu_scarce_ = false;
+    bool has_batches_ = false;
     std::size_t expected_ = 0;             // of queued_, once the answered clients write again
     std::size_t gathered_ = 0;             // of queued_, as last seen
     std::int64_t gathering_since_ns_ = 0;  // 0: not gathering
@@ -190,7 +199,8 @@ class WriteQueue {
         std::string bytes;
         std::int64_t deadline_ns = 0;
     };
-    // Replies that the connection to a peer has no room for yet, in order; large ones apart.
+    // Replies that wait for the end of the turn or for room on the connection, in order; large ones
+    // apart.
     std::map<std::pair<raft::NodeId, bool>, std::deque<HeldReply>> held_replies_;
     std::size_t held_bytes_ = 0;
     std::deque<LargeEntry> large_entries_;  // being replicated; see WriteLimits::large_bytes_max

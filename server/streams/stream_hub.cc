@@ -8,8 +8,6 @@ namespace cairn::server {
 namespace {
 
 constexpr std::size_t whole_name = SIZE_MAX;
-// What a queued message costs beside its text.
-constexpr std::size_t message_overhead_bytes = 256;
 
 }  // namespace
 

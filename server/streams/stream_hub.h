@@ -49,6 +49,9 @@ class StreamHub : public EventListener {
     void tick(std::chrono::steady_clock::time_point now);
 
  private:
+    // What a queued message costs beside its text.
+    static constexpr std::size_t message_overhead_bytes = 256;
+
     friend class Subscription;
 
     using TopicsByName =

@@ -6,6 +6,7 @@
 #include <google/protobuf/util/json_util.h>
 
 #include "cairn/server/v1/stream.pb.h"
+#include "fsm/transaction.h"
 #include "server/api/json_body.h"
 #include "server/api/protobuf_api.h"
 #include "server/api/router.h"
@@ -13,6 +14,7 @@
 #include "server/base/duration.h"
 #include "server/base/json_text.h"
 #include "server/base/name_check.h"
+#include "server/base/worker.h"
 #include "server/http/http_types.h"
 
 namespace cairn::server {
@@ -50,11 +52,18 @@ bool refuse_timeout(const std::string& text, Exchange& exchange) {
 
 }  // namespace
 
-StreamMultiplexer::StreamMultiplexer(StreamHub& hub, Backend& backend, const ApiOptions& api,
-                                     const MultiplexLimits& limits, StreamEncoding encoding,
-                                     Caller caller, Auditor auditor)
+struct StreamMultiplexer::Parsed {
+    v1::ClientMessage message;
+    std::string error;  // empty: none
+    Id error_id;
+};
+
+StreamMultiplexer::StreamMultiplexer(StreamHub& hub, Backend& backend, Worker& worker,
+                                     const ApiOptions& api, const MultiplexLimits& limits,
+                                     StreamEncoding encoding, Caller caller, Auditor auditor)
     : hub_(hub),
       backend_(backend),
+      worker_(worker),
       api_(api),
       limits_(limits),
       encoding_(encoding),
@@ -85,7 +94,19 @@ void StreamMultiplexer::detach() {
     commands_.clear();
     ready_.clear();
     answers_.clear();
-    answer_bytes_ = 0;
+    answer_bytes_ = formatting_bytes_ = parsing_bytes_ = 0;
+}
+
+void StreamMultiplexer::run_on_worker(std::function<void()> work, std::function<void()> done) {
+    worker_.async_run(std::move(work),
+                      [self = self_, done = std::move(done)](const std::exception_ptr& exception) {
+                          if (exception) {
+                              std::rethrow_exception(exception);
+                          }
+                          if (*self != nullptr) {
+                              done();
+                          }
+                      });
 }
 
 std::optional<CloseReason> StreamMultiplexer::receive(std::string_view bytes, bool is_text) {
@@ -94,14 +115,30 @@ std::optional<CloseReason> StreamMultiplexer::receive(std::string_view bytes, bo
                            is_text ? "cairn.v1.proto requires binary messages"
                                    : "cairn.v1.json requires text messages"};
     }
-    v1::ClientMessage message;
-    if (!parse(bytes, message)) {
+    if (bytes.size() <= Worker::small_request_bytes_max) {
+        handle(parse(bytes, encoding_));
         return std::nullopt;
     }
+    const auto parsed = std::make_shared<Parsed>();
+    parsing_bytes_ = bytes.size();
+    run_on_worker([parsed, copy = std::string(bytes),
+                   encoding = encoding_] { *parsed = parse(copy, encoding); },
+                  [this, parsed] {
+                      handle(*parsed);
+                      parsing_bytes_ = 0;
+                      signal();
+                  });
+    return std::nullopt;
+}
+
+void StreamMultiplexer::handle(const Parsed& parsed) {
+    const v1::ClientMessage& message = parsed.message;
+    if (!parsed.error.empty()) {
+        return answer_problem(parsed.error_id, Code::invalid, parsed.error);
+    }
     if (!message.has_id()) {
-        answer_problem(std::nullopt, Code::invalid,
-                       "The message must have an \"id\", a whole number that you choose.");
-        return std::nullopt;
+        return answer_problem(std::nullopt, Code::invalid,
+                              "The message must have an \"id\", a whole number that you choose.");
     }
     switch (message.request_case()) {
         case v1::ClientMessage::kSubscribe:
@@ -120,33 +157,36 @@ std::optional<CloseReason> StreamMultiplexer::receive(std::string_view bytes, bo
                            "and \"txn\".");
             break;
     }
-    return std::nullopt;
 }
 
-// False if the message is invalid, which is answered.
-bool StreamMultiplexer::parse(std::string_view bytes, v1::ClientMessage& message) {
-    if (encoding_ == StreamEncoding::protobuf) {
-        if (message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
-            message.DiscardUnknownFields();
-            return true;
+StreamMultiplexer::Parsed StreamMultiplexer::parse(std::string_view bytes,
+                                                   StreamEncoding encoding) {
+    Parsed parsed;
+    if (encoding == StreamEncoding::protobuf) {
+        if (!parsed.message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+            return {.error = "The message is not a valid ClientMessage."};
         }
-        answer_problem(std::nullopt, Code::invalid, "The message is not a valid ClientMessage.");
-        return false;
+        parsed.message.DiscardUnknownFields();
+        // One operation too many is enough for the error, and freeing a million takes long.
+        const int excess = parsed.message.txn().operations_size() - fsm::transaction_operations_max;
+        if (excess > 1) {
+            parsed.message.mutable_txn()->mutable_operations()->DeleteSubrange(0, excess - 1);
+        }
+        return parsed;
     }
     const CheckedJson checked = check_json(bytes, transaction_json_values_max);
     if (!checked.fault.empty()) {
-        answer_problem(checked.id, Code::invalid, "The message " + checked.fault + ".");
-        return false;
+        return {.error = "The message " + checked.fault + ".", .error_id = checked.id};
     }
-    const auto status = protobuf_json::JsonStringToMessage({bytes.data(), bytes.size()}, &message);
+    const auto status =
+        protobuf_json::JsonStringToMessage({bytes.data(), bytes.size()}, &parsed.message);
     if (status.ok()) {
-        return true;
+        return parsed;
     }
     constexpr std::size_t reason_bytes_max = 200;
     const std::string reason(status.message().data(), status.message().size());
-    answer_problem(checked.id, Code::invalid,
-                   "The message is invalid: " + reason.substr(0, reason_bytes_max));
-    return false;
+    return {.error = "The message is invalid: " + reason.substr(0, reason_bytes_max),
+            .error_id = checked.id};
 }
 
 bool StreamMultiplexer::refuse_id(std::uint64_t id) {
@@ -238,7 +278,7 @@ void StreamMultiplexer::execute(std::uint64_t id, const v1::ClientMessage& messa
     if (refuse_id(id)) {
         return;
     }
-    auto command = std::make_unique<Command>();
+    auto command = std::make_shared<Command>();
     command->operation = std::make_shared<Operation>();
     Exchange& exchange = command->exchange;
     exchange.reset();
@@ -274,15 +314,39 @@ void StreamMultiplexer::execute(std::uint64_t id, const v1::ClientMessage& messa
 }
 
 void StreamMultiplexer::finished(std::uint64_t id) {
-    Command& command = *commands_.at(id);
-    Exchange& exchange = command.exchange;
-    if (exchange.is_write || caller_.stays(backend_.view().tokens)) {
-        render(*command.operation, backend_.view(), exchange);
-    } else {
+    const std::shared_ptr<Command> command = commands_.at(id);
+    Exchange& exchange = command->exchange;
+    exchange.caller = &Caller::unready();  // the worker may outlive caller_
+    const auto format = [id, command, &view = backend_.view(), encoding = encoding_] {
+        render(*command->operation, view, command->exchange);
+        if (command->exchange.response.status == 200) {
+            command->output = output_message(id, *command, encoding);
+        }
+    };
+    const std::size_t bytes = result_bytes(*command->operation);
+    if (!exchange.is_write && !caller_.stays(backend_.view().tokens)) {
         caller_ = {};
         respond_problem(exchange, Code::unauthorized,
                         "The token is not valid; it may have been revoked or have expired.");
+    } else if (exchange.is_read && is_full()) {
+        respond_problem(exchange, Code::overloaded,
+                        "Too many unread responses on this WebSocket; read them, then retry.");
+    } else if (bytes <= Worker::small_result_bytes_max) {
+        format();
+    } else {
+        formatting_bytes_ += bytes;
+        signal();  // so that the session counts the memory
+        return run_on_worker(format, [this, id, bytes] {
+            formatting_bytes_ -= bytes;
+            audit(id);
+        });
     }
+    audit(id);
+}
+
+void StreamMultiplexer::audit(std::uint64_t id) {
+    const Command& command = *commands_.at(id);
+    const Exchange& exchange = command.exchange;
     if (!auditor_ || !exchange.is_write) {
         finish(id, true);
         return;
@@ -296,7 +360,7 @@ void StreamMultiplexer::finished(std::uint64_t id) {
 
 void StreamMultiplexer::finish(std::uint64_t id, bool is_audited) {
     const auto found = commands_.find(id);
-    const std::unique_ptr<Command> command = std::move(found->second);
+    const std::shared_ptr<Command> command = std::move(found->second);
     commands_.erase(found);
     Exchange& exchange = command->exchange;
     if (!is_audited) {
@@ -307,13 +371,8 @@ void StreamMultiplexer::finish(std::uint64_t id, bool is_audited) {
                         "carried out.",
                         extras);
     }
-    if (exchange.is_read && is_full()) {
-        exchange.response.reset();
-        respond_problem(exchange, Code::overloaded,
-                        "Too many unread responses on this WebSocket; read them, then retry.");
-    }
     if (exchange.response.status == 200) {
-        answer_output(id, *command);
+        answer(std::move(command->output));
     } else {
         answer_error(id, exchange);
     }
@@ -324,9 +383,7 @@ void StreamMultiplexer::mark_ready(std::uint64_t id) {
     if (!std::exchange(channel.is_ready, true)) {
         ready_.push_back(id);
     }
-    if (on_ready) {
-        on_ready();
-    }
+    signal();
 }
 
 bool StreamMultiplexer::take(StreamOutput& output) {
@@ -383,6 +440,12 @@ bool StreamMultiplexer::take_from(std::uint64_t id, Channel& channel, StreamOutp
     return false;
 }
 
+void StreamMultiplexer::signal() const {
+    if (on_ready) {
+        on_ready();
+    }
+}
+
 void StreamMultiplexer::answer(SharedMessage message) {
     const std::size_t bytes = message->size();
     const StreamMessage* const plain = message.get();
@@ -390,17 +453,16 @@ void StreamMultiplexer::answer(SharedMessage message) {
     *held_bytes_ += bytes;
     answers_.emplace_back(plain, [held = held_bytes_, bytes, message = std::move(message)](
                                      const StreamMessage* /*gone*/) { *held -= bytes; });
-    if (on_ready) {
-        on_ready();
-    }
+    signal();
 }
 
-void StreamMultiplexer::answer_output(std::uint64_t id, const Command& command) {
+SharedMessage StreamMultiplexer::output_message(std::uint64_t id, const Command& command,
+                                                StreamEncoding encoding) {
     const bool is_replayed = command.operation->output.replayed;
     const std::string& body = command.exchange.response.body;
-    answer(StreamMessage::make(encoding_, [&](std::string& out) {
-        out += id_prefix(id, encoding_);
-        if (encoding_ == StreamEncoding::json) {
+    return StreamMessage::make(encoding, [&](std::string& out) {
+        out += id_prefix(id, encoding);
+        if (encoding == StreamEncoding::json) {
             out += is_replayed ? "\"replayed\":true,\"output\":" : "\"output\":";
             out += body;
             out += '}';
@@ -414,7 +476,7 @@ void StreamMultiplexer::answer_output(std::uint64_t id, const Command& command) 
             message.mutable_output()->ParseFromString(body);
         }
         message.AppendToString(&out);
-    }));
+    });
 }
 
 void StreamMultiplexer::answer_error(Id id, const Exchange& exchange, std::string_view cursor) {

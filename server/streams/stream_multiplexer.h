@@ -26,6 +26,8 @@ class Subscribe;
 
 namespace cairn::server {
 
+class Worker;
+
 struct MultiplexLimits {
     std::size_t subscriptions_max = 1000;  // on one WebSocket
     std::size_t commands_max = 128;        // unfinished, on one WebSocket
@@ -39,9 +41,9 @@ class StreamMultiplexer : public StreamSource {
     using Auditor =
         std::function<void(const Exchange&, const Operation&, std::function<void(bool)>)>;
 
-    // The hub and the backend outlive every call but detach(). `auditor` is null without an audit
-    // log.
-    StreamMultiplexer(StreamHub& hub, Backend& backend, const ApiOptions& api,
+    // The hub, the backend and the worker outlive every call but detach(). `auditor` is null
+    // without an audit log.
+    StreamMultiplexer(StreamHub& hub, Backend& backend, Worker& worker, const ApiOptions& api,
                       const MultiplexLimits& limits, StreamEncoding encoding, Caller caller,
                       Auditor auditor);
     ~StreamMultiplexer() override;
@@ -49,9 +51,16 @@ class StreamMultiplexer : public StreamSource {
     bool take(StreamOutput& output) override;
     std::optional<CloseReason> receive(std::string_view message, bool is_text) override;
     FrameLimits frame_limits() const override;
-    bool is_full() const override { return answer_bytes_ > limits_.answer_bytes_max; }
-    bool is_busy() const override { return !commands_.empty() || !answers_.empty(); }
-    std::size_t held_bytes() const override { return *held_bytes_; }
+    bool is_full() const override {
+        return answer_bytes_ + formatting_bytes_ > limits_.answer_bytes_max;
+    }
+    bool can_receive() const override { return !is_full() && parsing_bytes_ == 0; }
+    bool is_busy() const override {
+        return parsing_bytes_ > 0 || !commands_.empty() || !answers_.empty();
+    }
+    std::size_t held_bytes() const override {
+        return *held_bytes_ + parsing_bytes_ + formatting_bytes_;
+    }
     void detach() override;
 
  private:
@@ -63,26 +72,35 @@ class StreamMultiplexer : public StreamSource {
     struct Command {
         Exchange exchange;
         std::shared_ptr<Operation> operation;
+        SharedMessage output;  // once it has succeeded
     };
+    struct Parsed;
 
-    bool parse(std::string_view bytes, v1::ClientMessage& message);
+    // Calls `work()` on the worker's thread, then `done()` on this one unless it is detached.
+    void run_on_worker(std::function<void()> work, std::function<void()> done);
+    static Parsed parse(std::string_view bytes, StreamEncoding encoding);
+    void handle(const Parsed& parsed);
     void subscribe(std::uint64_t id, const v1::Subscribe& subscribe);
     void unsubscribe(std::uint64_t id);
     void execute(std::uint64_t id, const v1::ClientMessage& message);
     bool refuse_id(std::uint64_t id);
     void finished(std::uint64_t id);
+    void audit(std::uint64_t id);
     void finish(std::uint64_t id, bool is_audited);
     void mark_ready(std::uint64_t id);
     bool take_from(std::uint64_t id, Channel& channel, StreamOutput& output);
 
+    void signal() const;
     void answer(SharedMessage message);
-    void answer_output(std::uint64_t id, const Command& command);
+    static SharedMessage output_message(std::uint64_t id, const Command& command,
+                                        StreamEncoding encoding);
     // Sends the error in `exchange`.
     void answer_error(Id id, const Exchange& exchange, std::string_view cursor = {});
     void answer_problem(Id id, Code code, std::string_view detail);
 
     StreamHub& hub_;
     Backend& backend_;
+    Worker& worker_;
     const ApiOptions& api_;
     MultiplexLimits limits_;
     StreamEncoding encoding_;
@@ -92,10 +110,12 @@ class StreamMultiplexer : public StreamSource {
     std::shared_ptr<StreamMultiplexer*> self_ = std::make_shared<StreamMultiplexer*>(this);
     // order-free: only iterated to end all of them.
     std::unordered_map<std::uint64_t, Channel> channels_;
-    std::unordered_map<std::uint64_t, std::unique_ptr<Command>> commands_;
+    std::unordered_map<std::uint64_t, std::shared_ptr<Command>> commands_;
     std::deque<std::uint64_t> ready_;  // channels that may have a message, each once
     std::deque<SharedMessage> answers_;
     std::size_t answer_bytes_ = 0;
+    std::size_t formatting_bytes_ = 0;  // of the results that the worker formats
+    std::size_t parsing_bytes_ = 0;     // of the message that the worker parses
     // Of the answers until they are sent; their deleters decrease it.
     std::shared_ptr<std::size_t> held_bytes_ = std::make_shared<std::size_t>(0);
 };

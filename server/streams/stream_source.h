@@ -29,14 +29,16 @@ class StreamSource {
     virtual FrameLimits frame_limits() const = 0;
     // Whether the client still waits for answers.
     virtual bool is_busy() const { return false; }
-    // Whether so many answers are unread that nothing more should be received.
+    // Whether too many answers are unread.
     virtual bool is_full() const { return false; }
+    // Whether receive() may be called.
+    virtual bool can_receive() const { return true; }
     // Memory for answers that the client hasn't taken.
     virtual std::size_t held_bytes() const { return 0; }
     // Ends its subscriptions and commands. It may be called again.
     virtual void detach() = 0;
 
-    // Called when there may be a frame, or a reason to end.
+    // Called when there may be a frame or a reason to end, or it can receive again.
     std::function<void()> on_ready;
 };
 

@@ -48,6 +48,7 @@ Subscription::~Subscription() {
         question_->on_done = nullptr;
     }
     if (hub_ != nullptr) {
+        release_owed(owed_bytes_);
         hub_->forget(*this);
     }
 }
@@ -123,7 +124,11 @@ bool Subscription::owe_events(StreamOpen& part) {
                 return false;
             }
             const fsm::Cursor& cursor = listed_ ? before_everything : place;
-            owe(event_message(event, kind, part.utc_offset_ns, cursor, request_.encoding), cursor);
+            const std::size_t bytes = event.name.size() + event.value.bytes.size() +
+                                      (event.prev_value ? event.prev_value->bytes.size() : 0);
+            owe({std::bind_front(event_message, event, kind, part.utc_offset_ns, cursor,
+                                 request_.encoding),
+                 bytes, cursor});
         }
         seen_ = place;
     }
@@ -138,18 +143,23 @@ bool Subscription::owe_values(StreamOpen& part) {
         return true;
     }
     const fsm::Cursor applied{part.applied_index};
-    if (!request_.prefix && part.present.empty()) {
-        part.present.push_back({request_.name, {}});
+    if (!request_.prefix && part.present.items.empty()) {
+        part.present.items.push_back({request_.name, {}});
     }
     const fsm::Cursor& cursor = request_.prefix ? before_everything : applied;
-    for (fsm::ListItem& item : part.present) {
+    for (fsm::ListItem& item : part.present.items) {
         if (owed_bytes_ > hub_->part_bytes_max()) {
             return false;
         }
-        owe(present_message(item, part.utc_offset_ns, cursor, request_.encoding), cursor);
-        listed_ = std::move(item.name);
+        listed_ = item.name;
+        const std::size_t bytes =
+            item.name.size() + (item.value.bytes ? item.value.bytes.size() : 0);
+        owe({std::bind_front(present_message, std::move(item), part.utc_offset_ns, cursor,
+                             request_.encoding),
+             bytes, cursor});
     }
-    if (part.more) {
+    if (!part.present.next.empty()) {
+        listed_ = std::move(part.present.next);
         return false;
     }
     if (request_.prefix) {
@@ -160,8 +170,20 @@ bool Subscription::owe_values(StreamOpen& part) {
 }
 
 void Subscription::owe(const SharedMessage& message, const fsm::Cursor& place) {
-    owed_bytes_ += message->size();
-    owed_.push_back({hub_->counted(message), place});
+    owe({[message] { return message; }, message->size(), place});
+}
+
+void Subscription::owe(Owed owed) {
+    owed.bytes += StreamHub::message_overhead_bytes;
+    owed_bytes_ += owed.bytes;
+    hub_->statistics_.queued_bytes.add(owed.bytes);
+    owed_.push_back(std::move(owed));
+}
+
+void Subscription::release_owed(std::size_t bytes) {
+    raft::Counter& queued = hub_->statistics_.queued_bytes;
+    queued.set(queued.value() - bytes);
+    owed_bytes_ -= bytes;
 }
 
 void Subscription::fail(Failure failure) {
@@ -187,10 +209,11 @@ SharedMessage Subscription::take_owed() {
     if (owed_taken_ == owed_.size()) {
         // Gives the memory back, too: most streams have nothing to send most of the time.
         std::vector<Owed>().swap(owed_);
-        owed_taken_ = owed_bytes_ = 0;
+        owed_taken_ = 0;
     }
     cursor_ = owed.place;
-    return std::move(owed.message);
+    release_owed(owed.bytes);
+    return hub_->counted(owed.format());
 }
 
 SharedMessage Subscription::take_new() {

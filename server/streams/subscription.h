@@ -82,7 +82,9 @@ class Subscription : public AutoUnlinkHook {
     friend class StreamHub;
 
     struct Owed {
-        SharedMessage message;
+        // Called when the client is ready: one client can ask for a large value many times at once.
+        std::function<SharedMessage()> format;
+        std::size_t bytes = 0;  // that it keeps in memory
         fsm::Cursor place;
     };
 
@@ -94,6 +96,8 @@ class Subscription : public AutoUnlinkHook {
     bool owe_events(StreamOpen& part);
     bool owe_values(StreamOpen& part);
     void owe(const SharedMessage& message, const fsm::Cursor& place);
+    void owe(Owed owed);
+    void release_owed(std::size_t bytes);
     void fail(Failure failure);
     void overflow();
     void lose_history();

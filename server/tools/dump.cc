@@ -29,7 +29,6 @@ using Json = nlohmann::ordered_json;
 using Input = ::atomix::multiraft::atomic::value::v1::AtomicValueInput;
 
 constexpr std::size_t value_bytes_shown_max = 64;
-constexpr std::size_t values_per_page = 1000;
 
 // `key`, or `key`_base64 if the text isn't UTF-8.
 void describe_text(const std::string& key, std::string_view text, Json& json) {
@@ -386,20 +385,16 @@ bool Dump::show_tokens(const fsm::TokenTable& tokens) {
 }
 
 void Dump::show_values(const fsm::StateMachine& state) {
-    std::string after;
-    for (bool more = true; more;) {
-        for (const fsm::ListItem& item : state.list("", after, values_per_page, more)) {
-            Json json{{"record", "value"}};
-            describe_text("name", item.name, json);
-            json["index"] = item.value.index;
-            describe_value(*item.value.bytes, options_.values, json);
-            if (item.value.deadline_ns != 0) {
-                json["deadline_ns"] = item.value.deadline_ns;
-            }
-            if (!show_counted(json)) {
-                return;
-            }
-            after = item.name;
+    for (const fsm::Stored& stored : state.values()) {
+        Json json{{"record", "value"}};
+        describe_text("name", stored.name(), json);
+        json["index"] = stored.index();
+        describe_value(*stored.bytes(), options_.values, json);
+        if (stored.deadline_ns() != 0) {
+            json["deadline_ns"] = stored.deadline_ns();
+        }
+        if (!state.is_overdue(stored) && !show_counted(json)) {
+            return;
         }
     }
 }

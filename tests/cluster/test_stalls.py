@@ -5,6 +5,7 @@ import time
 
 import bulk
 import cluster as harness
+import costly
 import metrics
 from client import wait_until
 from relay import Relay
@@ -73,6 +74,14 @@ def test_answers_lost_with_a_connection_between_nodes(make_cluster, name):
         assert took < 2.0 * harness.slowness, f"answered after {took:.1f} s: {answers[0]}"
         assert {(a.status, a.json["outcome"]) for a in answers} == {(503, "unknown")}, answers
         assert later.status == 201, later
+
+
+def test_the_most_expensive_requests(make_cluster):
+    cluster = make_cluster(size=1)
+    cluster.wait_for_transactions()
+    for description, send, expected in costly.requests(cluster.leader()):
+        assert send() == expected, description
+        check_turns(cluster, description)
 
 
 def test_many_new_values(make_cluster, name):

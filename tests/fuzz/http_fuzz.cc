@@ -321,8 +321,8 @@ class HttpConnection {
                 }
                 break;
             case Operation::Kind::list:
-                operation_.items = machine_.list(operation_.name, operation_.after,
-                                                 operation_.limit, operation_.more);
+                operation_.at_index = std::min(operation_.at_index, machine_.applied_index());
+                operation_.page = fsm::list(machine_, operation_.list_query());
                 break;
             default:
                 operation_.failure = Failure::no_leader;

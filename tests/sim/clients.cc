@@ -405,11 +405,11 @@ void Clients::on_read_answer(Client& client, const server::Operation& answer) {
 void Clients::check_list(const server::Operation& answer) const {
     const Reference& reference = world_.observer.reference();
     const std::vector<std::string> names = reference.names_at(answer.name, answer.served_index);
-    require(names.size() == answer.items.size() && !answer.more, "a list at ", answer.served_index,
-            " has ", answer.items.size(), " of ", names.size());
+    require(names.size() == answer.page.items.size() && answer.page.next.empty(), "a list at ",
+            answer.served_index, " has ", answer.page.items.size(), " of ", names.size());
     for (std::size_t i = 0; i < names.size(); ++i) {
         const fsm::Value& expected = *reference.value_at(names[i], answer.served_index);
-        const fsm::ListItem& item = answer.items[i];
+        const fsm::ListItem& item = answer.page.items[i];
         require(item.name == names[i] && item.value.index == expected.index &&
                     *item.value.bytes == *expected.bytes,
                 "a list at ", answer.served_index, " shows another ", names[i]);

@@ -1,11 +1,10 @@
-#include "fsm/search.h"
-
 #include <string>
 #include <vector>
 
 #include <doctest/doctest.h>
 
 #include "fsm/command.h"
+#include "fsm/list.h"
 
 namespace cairn::fsm {
 namespace {
@@ -24,7 +23,11 @@ struct Searched {
     std::string find(std::string_view words, std::string_view prefix = {},
                      std::string_view after = {}, std::size_t limit = 100) {
         std::string found;
-        for (const ListItem& item : search(machine, words, prefix, after, limit, next, looked_at)) {
+        const Page page =
+            list(machine, {.prefix = prefix, .after = after, .limit = limit, .search = words});
+        next = page.next;
+        looked_at += page.work;
+        for (const ListItem& item : page.items) {
             found += (found.empty() ? "" : " ") + item.name;
         }
         return found;
@@ -87,11 +90,11 @@ TEST_CASE("search: one call examines a limited number of values and bytes") {
     all.set("large", text + "the end");
     CHECK(all.find("end", "large").empty());
 
-    for (std::size_t i = 0; i <= search_names_max; ++i) {
+    for (std::size_t i = 0; i <= skipped_values_max; ++i) {
         all.set("n/" + std::to_string(100'000 + i), "");
     }
     CHECK(all.find("nothing", "n/").empty());
-    CHECK(all.next == "n/" + std::to_string(100'000 + search_names_max - 1));
+    CHECK(all.next == "n/" + std::to_string(100'000 + skipped_values_max - 1));
     CHECK(all.find("nothing", "n/", all.next).empty());
     CHECK(all.next.empty());
 }

@@ -585,7 +585,7 @@ TEST_CASE("snapshot: outcomes out of order, doubled, missing or too large") {
     std::string head = Stream(one).outcome(5, removed).bytes;
     const std::size_t size_at = snapshot::header_bytes + 2;
     head.resize(snapshot::header_bytes + snapshot::outcome_head_bytes);
-    head.replace(size_at, 4, std::string("\1\0\0\4", 4));  // 64 MiB and 1
+    head.replace(size_at, 4, std::string("\1\0\0\x10", 4));  // 256 MiB and 1
     CHECK(refusal(head) == "invalid length of an idempotency key or its result");
     head.replace(size_at, 4, std::string("\0\0\0\4", 4));
     CHECK(refusal(head) == "the snapshot is incomplete");

@@ -16,6 +16,7 @@
 #include "atomix/multiraft/atomic/value/v1/fsm.pb.h"
 #include "cairn/server/v1/transaction.pb.h"
 #include "fsm/command.h"
+#include "fsm/list.h"
 #include "fsm/snapshot.h"
 #include "fsm/state_machine.h"
 #include "tests/support/value_model.h"
@@ -168,7 +169,9 @@ void check_state(const StateMachine& machine, const ValueModel& model, Generator
     std::vector<std::string> listed;
     std::string after;
     for (bool more = true; more;) {
-        const auto items = machine.list("", after, limit, more);
+        const Page page = list(machine, {.after = after, .limit = limit});
+        const auto& items = page.items;
+        more = !page.next.empty();
         CHECK(items.size() <= limit);
         for (const ListItem& item : items) {
             listed.push_back(item.name + " " + text(item.value));

@@ -13,6 +13,7 @@
 #include "atomix/multiraft/atomic/value/v1/fsm.pb.h"
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/command.h"
+#include "fsm/list.h"
 
 namespace {
 
@@ -80,19 +81,18 @@ std::string text(const std::vector<Event>& events) {
 
 std::string names(const StateMachine& machine, std::string_view prefix = "",
                   std::string_view after = "", std::size_t limit = 1'000'000) {
-    bool more = false;
+    const Page page = list(machine, {prefix, after, limit});
     std::string line;
-    for (const ListItem& item : machine.list(prefix, after, limit, more)) {
+    for (const ListItem& item : page.items) {
         line += item.name + " ";
     }
-    return line + (more ? "…" : "");
+    return line + (page.next.empty() ? "" : "…");
 }
 
 // Everything but the applied index and the time, which every entry moves.
 std::string contents(const StateMachine& machine) {
-    bool more = false;
     std::string lines = std::to_string(machine.utc_offset_ns()) + "\n";
-    for (const ListItem& item : machine.list("", "", 1'000'000, more)) {
+    for (const ListItem& item : list(machine, {}).items) {
         lines += item.name + " " + text(item.value) + "\n";
     }
     return lines + std::to_string(machine.next_deadline_ns());
@@ -382,8 +382,8 @@ TEST_CASE("state machine: expiry is bounded, and what is left is gone all the sa
     CHECK(m.machine.next_deadline_ns() == 1'100);  // due at once
     CHECK(m.machine.next_deadline_ns() <= m.machine.time_ns());
     CHECK(m.machine.get(name_of(count - 2)) == std::nullopt);
-    CHECK(names(m.machine) == "z ");
-    CHECK(names(m.machine, "", "", 1) == "z ");
+    CHECK(names(m.machine) == "…");
+    CHECK(names(m.machine, "", list(m.machine, {}).next, 1) == "z ");
 
     const std::string other = name_of(count - 3);
     CHECK(m.set(other, "again", {}, true).created);  // the second bound's worth goes before
@@ -425,11 +425,8 @@ TEST_CASE("state machine: lists by byte, by prefix and in pages") {
     CHECK(names(m.machine, "a", "0") == "a a/b a/c ab ");
     CHECK(names(m.machine, "a", "b") == "");
     CHECK(names(m.machine, "", "a/bb", 2) == "a/c ab …");
-    CHECK(names(m.machine, "", "", 0) == "…");
-    CHECK(names(m.machine, "q", "", 0) == "");
-    bool more = true;
-    CHECK(m.machine.list("\xff", "", 5, more).empty());
-    CHECK_FALSE(more);
+    CHECK(names(m.machine, "q", "", 1) == "");
+    CHECK(names(m.machine, "\xff", "", 5) == "");
 }
 
 TEST_CASE("state machine: the digest is of the state, not of how it came about") {

@@ -9,6 +9,7 @@
 #include <doctest/doctest.h>
 
 #include "fsm/command.h"
+#include "fsm/list.h"
 #include "fsm/snapshot.h"
 
 namespace {
@@ -49,9 +50,9 @@ struct Operations {
 };
 
 struct Machine {
-    Machine() {
+    explicit Machine(Version version = latest_version) {
         std::string command;
-        encode_version(latest_version, command);
+        encode_version(version, command);
         apply(command);
     }
     Output apply(const std::string& command) {
@@ -91,9 +92,8 @@ struct Machine {
         apply("");
     }
     std::string names() const {
-        bool more = false;
         std::string line;
-        for (const ListItem& item : machine.list("", "", 1'000, more)) {
+        for (const ListItem& item : list(machine, {}).items) {
             line += item.name + "=" + std::string(*item.value.bytes) + " ";
         }
         return line;
@@ -295,12 +295,10 @@ TEST_CASE("lease: many that expire together are gone at once, even if they are r
     CHECK(m.names().empty());
     CHECK(m.machine.get("v1299") == std::nullopt);
     CHECK(m.put("v1299", "new") != 0);
-    m.pass(0);
-    m.pass(0);
-    m.pass(0);
-    m.pass(0);
-    m.pass(0);
-    m.pass(0);
+    std::string clock;
+    encode_clock(std::nullopt, clock);
+    m.apply(clock);
+    m.apply(clock);
     CHECK(m.machine.size() == 1);
 }
 
@@ -354,9 +352,11 @@ TEST_CASE("list: one level of folders, page by page") {
         std::string line;
         std::string after;
         for (bool more = true; more;) {
-            for (const ListItem& item : m.machine.list_level(prefix, '/', after, limit, more)) {
+            const Page page = list(m.machine, {prefix, after, limit, '/'});
+            after = page.next;
+            more = !after.empty();
+            for (const ListItem& item : page.items) {
                 line += item.name + (item.value.bytes ? " " : "… ");
-                after = item.name;
             }
         }
         return line;
@@ -365,6 +365,78 @@ TEST_CASE("list: one level of folders, page by page") {
         CHECK(level("a/", limit) == "a/b/… a/c a/d/… a/e ");
         CHECK(level("", limit) == "a/… b ");
         CHECK(level("a/b/", limit) == "a/b/1 a/b/2 ");
+    }
+}
+
+TEST_CASE("expiry: from version 6 on, writes leave most of a backlog to the clock commands") {
+    std::string write;
+    std::string clock;
+    encode_delete("other", 0, write);
+    encode_clock(std::nullopt, clock);
+    for (const Version version : {transactions_version, short_turns_version}) {
+        Machine m(version);
+        for (int i = 0; i < 1000; ++i) {
+            m.put(std::to_string(i), "x", "", 1);
+        }
+        m.pass(1);
+        CHECK(m.events.size() == 100);
+        m.machine = reloaded(m.machine);
+        const bool is_old = version < short_turns_version;
+        m.apply(write);
+        CHECK(m.events.size() == (is_old ? 100 : 2));
+        m.run(Operations().get("a").get("b").get("c"));
+        CHECK(m.events.size() == (is_old ? 100 : 5));
+        m.apply(clock);
+        CHECK(m.events.size() == (is_old ? 100 : 252));
+        CHECK(m.names().empty());
+    }
+}
+
+TEST_CASE("transaction: its results are limited, also those of its own writes") {
+    Machine m;
+    Operations operations;
+    operations.put("a", std::string(returned_bytes_max / 2, 'x'));
+    CHECK(m.run(operations.get("a").get("a")).status == Status::ok);
+    m.put("a", "small");
+    CHECK(m.run(operations.get("a")).status == Status::invalid);
+    CHECK(m.names() == "a=small ");
+    m.put("large", std::string(returned_bytes_max + 1, 'x'));
+    CHECK(m.run(Operations().get("large")).status == Status::ok);
+    CHECK(m.run(Operations().get("large").get("a")).status == Status::invalid);
+    CHECK(m.run(Operations().remove("large").get("large").get("a")).status == Status::ok);
+}
+
+TEST_CASE("transaction: a snapshot of version 5 can have a result that is larger than any value") {
+    Machine m(transactions_version);
+    Operations operations;
+    operations.put("a", std::string(value_bytes_max / 64, 'x'));
+    for (int i = 0; i < 65; ++i) {
+        operations.get("a");
+    }
+    REQUIRE(m.run(operations, {"key", 1}).status == Status::ok);
+    CHECK(reloaded(m.machine).digest() == m.machine.digest());
+}
+
+TEST_CASE("transaction: from version 6 on, the values that end with its leases are limited") {
+    Operations by_prefix;
+    by_prefix.transaction.add_operations()->mutable_delete_prefix()->set_prefix("lease/");
+    for (const Operations& both : {by_prefix, Operations().remove("lease/0").remove("lease/1")}) {
+        for (const Version version : {transactions_version, short_turns_version}) {
+            Machine m(version);
+            m.put("lease/0", "x");
+            m.put("lease/1", "x");
+            for (std::size_t i = 0; i <= tied_values_max; ++i) {
+                m.put(std::to_string(i), "x", "lease/" + std::to_string(i % 2));
+            }
+            if (version == short_turns_version) {
+                REQUIRE(m.run(both).status == Status::conflict);
+                CHECK(m.output.failed(0).reason() == TransactionFailure::TOO_MANY);
+                CHECK(m.events.empty());
+                m.run(Operations().remove("0"));
+            }
+            CHECK(m.run(both).status == Status::ok);
+            CHECK(m.machine.size() == 0);
+        }
     }
 }
 

@@ -9,7 +9,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "fsm/search.h"
+#include "fsm/list.h"
 #include "fsm/state_machine.h"
 #include "server/api/router.h"
 
@@ -130,20 +130,7 @@ class ApiHarness {
                     operation.wait_ms > 0 && operation.output.index == operation.known_index;
                 break;
             case Operation::Kind::list:
-                if (!operation.search.empty()) {
-                    std::size_t looked_at = 0;
-                    operation.items =
-                        fsm::search(machine, operation.search, operation.name, operation.after,
-                                    operation.limit, operation.next, looked_at);
-                    operation.more = !operation.next.empty();
-                    break;
-                }
-                operation.items =
-                    operation.delimiter == 0
-                        ? machine.list(operation.name, operation.after, operation.limit,
-                                       operation.more)
-                        : machine.list_level(operation.name, operation.delimiter, operation.after,
-                                             operation.limit, operation.more);
+                operation.page = fsm::list(machine, operation.list_query());
                 break;
             case Operation::Kind::history:
                 operation.versions = machine.versions(operation.name);

@@ -45,7 +45,7 @@ TEST_CASE("stream hub: the values of a prefix come in parts, and are of one inde
     CHECK(bench.backend.opens.back()->listed == "");
     const auto answer = [&](fsm::Index applied, std::vector<fsm::ListItem> present, bool more,
                             std::vector<fsm::Event> replay = {}) {
-        bench.backend.opens.back()->more = more;
+        bench.backend.opens.back()->present.next = more ? present.back().name : "";
         bench.open(applied, std::move(present), std::move(replay));
         std::vector<std::string> texts;
         for (const json& message : take_all(*watch)) {
@@ -101,7 +101,7 @@ TEST_CASE("stream hub: history that is lost between two parts is a gap") {
         batch->history_lost = true;
         bench.hub.on_events(batch);
         CHECK(stream->state() == Subscription::State::open);
-        bench.backend.opens.back()->more = true;
+        bench.backend.opens.back()->present.next = "a";
         bench.open(20, {{"a", value_of("x", 9)}}, {}, true);
         CHECK(cursors(take_all(*stream)) == Strings{"0", "0"});
         CHECK(bench.backend.opens.back()->listed == "a");
@@ -110,6 +110,17 @@ TEST_CASE("stream hub: history that is lost between two parts is a gap") {
         bench.backend.publish({updated("a", 22)}, 22);
         CHECK(take_one(*stream).at("type") == (kind == Kind::watch ? "value" : "updated"));
     }
+}
+
+TEST_CASE("stream hub: a part without values isn't the last if it names the next") {
+    Bench bench;
+    const auto watch = bench.subscribe(Kind::watch, "", true);
+    bench.backend.opens.back()->present.next = "expired";
+    bench.open(20, {});
+    CHECK(take_all(*watch).empty());
+    CHECK(bench.backend.opens.back()->listed == "expired");
+    bench.open(21, {{"live", value_of("x", 9)}});
+    CHECK(cursors(take_all(*watch)) == Strings{"0", "21"});
 }
 
 }  // namespace cairn::server

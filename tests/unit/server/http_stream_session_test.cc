@@ -98,7 +98,7 @@ struct StreamFixture : GatewayFixture {
         node.on_open = [this](StreamOpen& open) {
             open.applied_index = std::max<fsm::Index>(7, published);
             if (!open.after_index) {
-                open.present = {{"a", {fsm::Bytes("x"), 5, 0}}};
+                open.present.items = {{"a", {fsm::Bytes("x"), 5, 0}}};
             } else {
                 replay(open);
             }
@@ -339,7 +339,7 @@ TEST_CASE("http stream: history that was lost on the way is a gap, not the end")
     fixture.node.on_open = [](StreamOpen& open) {
         open.gap = true;
         open.applied_index = 90;
-        open.present = {{"a", {fsm::Bytes("z"), 80, 0}}};
+        open.present.items = {{"a", {fsm::Bytes("z"), 80, 0}}};
         open.on_done();
     };
     auto batch = std::make_shared<EventBatch>();

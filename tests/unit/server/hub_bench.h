@@ -50,7 +50,7 @@ struct Bench {
               std::vector<fsm::Event> replay = {}, bool gap = false) {
         const std::shared_ptr<StreamOpen> answer = backend.opens.back();
         answer->applied_index = applied_index;
-        answer->present = std::move(present);
+        answer->present.items = std::move(present);
         answer->replay = std::move(replay);
         answer->gap = gap;
         answer->on_done();

@@ -30,9 +30,9 @@ TEST_CASE("replica: reads of values, prefixes and the cluster; min_index waits, 
     rig.replica.submit(list, rig.port);
     const auto status = rig.submit(Operation::Kind::cluster_status);
     rig.settle();
-    REQUIRE(list->items.size() == 1);
-    CHECK(list->items[0].name == "a1");
-    CHECK(list->more);
+    REQUIRE(list->page.items.size() == 1);
+    CHECK(list->page.items[0].name == "a1");
+    CHECK(list->page.next == "a1");
     CHECK(status->cluster.ready);
     CHECK(status->cluster.leader == 1);
     CHECK(status->cluster.members.size() == 1);
@@ -123,18 +123,18 @@ TEST_CASE("replica: a list at an index is that of then, waits for what is to com
     rig.write(set_command("a", "2"));
     rig.write(set_command("c", "1"));
     const auto past = list_at(then);
-    REQUIRE(past->items.size() == 2);
-    CHECK(*past->items[0].value.bytes == "1");
+    REQUIRE(past->page.items.size() == 2);
+    CHECK(*past->page.items[0].value.bytes == "1");
     CHECK(past->served_index == then);
-    CHECK_FALSE(past->too_old);
+    CHECK_FALSE(past->page.too_old);
     rig.write(set_command("d", "1"));
-    CHECK_FALSE(list_at(then)->too_old);
+    CHECK_FALSE(list_at(then)->page.too_old);
     const auto future = list_at(rig.replica.state_machine().applied_index() + 1);
     CHECK_FALSE(rig.is_done(future));
     rig.write(set_command("e", "1"));
     CHECK(rig.is_done(future));
-    CHECK(future->items.size() == 5);
-    CHECK(list_at(then)->too_old);
+    CHECK(future->page.items.size() == 5);
+    CHECK(list_at(then)->page.too_old);
 }
 
 TEST_CASE("replica: what is as before at the end of a turn is not new to a long poll") {
@@ -258,7 +258,7 @@ TEST_CASE("replica: a stream begins with what is, or goes on where it was, or le
     const auto fresh = rig.open(std::nullopt);
     REQUIRE(rig.port.opens.size() == 1);
     CHECK(fresh->failure == Failure::none);
-    REQUIRE(fresh->present.size() == 1);
+    REQUIRE(fresh->present.items.size() == 1);
     CHECK(fresh->applied_index == rig.replica.state_machine().applied_index());
     rig.port.batches.clear();
 
@@ -273,14 +273,14 @@ TEST_CASE("replica: a stream begins with what is, or goes on where it was, or le
     CHECK_FALSE(resumed->gap);
     REQUIRE(resumed->replay.size() == 1);
     CHECK(resumed->replay[0].name == "b");
-    CHECK(resumed->present.empty());
+    CHECK(resumed->present.items.empty());
 
     rig.write(set_command("c", "3"));
     rig.write(set_command("d", "4"));
     const auto behind = rig.open(place);
     CHECK(behind->gap);
     CHECK(behind->replay.empty());
-    CHECK(behind->present.size() == 4);
+    CHECK(behind->present.items.size() == 4);
 }
 
 TEST_CASE("replica: a stream catches up in parts: first with changes, then with the next values") {
@@ -300,19 +300,19 @@ TEST_CASE("replica: a stream catches up in parts: first with changes, then with 
         return part;
     };
     const auto first = ask(std::nullopt, "");
-    CHECK(first->more);
-    REQUIRE(first->present.size() == 2);
-    CHECK(first->present[1].name == "b");
+    CHECK(first->present.next == "b");
+    REQUIRE(first->present.items.size() == 2);
+    CHECK(first->present.items[1].name == "b");
     rig.write(set_command("a", "2"));
     const auto last = ask(place, "b");
-    CHECK_FALSE(last->more);
+    CHECK(last->present.next.empty());
     CHECK(last->replay.size() == 1);
-    REQUIRE(last->present.size() == 2);
-    CHECK(last->present[0].name == "c");
+    REQUIRE(last->present.items.size() == 2);
+    CHECK(last->present.items[0].name == "c");
     rig.write(set_command("a", "3"));
     const auto changes = ask(place, "b");
     CHECK(changes->replay.size() == 2);
-    CHECK(changes->present.empty());
+    CHECK(changes->present.items.empty());
 }
 
 TEST_CASE("replica: openings that list many values take turns; one that tells none lists none") {
@@ -345,7 +345,7 @@ TEST_CASE("replica: openings that list many values take turns; one that tells no
     }
     CHECK(rig.port.opens == opens);
     for (const auto& stream : opens) {
-        CHECK(stream->present.size() == 15'000);
+        CHECK(stream->present.items.size() == 15'000);
     }
     for (int i = 0; i < 5; ++i) {
         open(false);
@@ -353,7 +353,7 @@ TEST_CASE("replica: openings that list many values take turns; one that tells no
     rig.replica.turn();
     CHECK(rig.port.opens.size() == 10);
     CHECK(opens.back()->failure == Failure::none);
-    CHECK(opens.back()->present.empty());
+    CHECK(opens.back()->present.items.empty());
 }
 
 TEST_CASE("replica: a stream of a value that nobody touched knows no gap, however old the cursor") {
@@ -374,13 +374,13 @@ TEST_CASE("replica: a stream of a value that nobody touched knows no gap, howeve
         const auto unchanged = rig.open(since, "a");
         CHECK_FALSE(unchanged->gap);
         CHECK(unchanged->replay.empty());
-        CHECK(unchanged->present.empty());
+        CHECK(unchanged->present.items.empty());
         CHECK(unchanged->applied_index > since);
     }
     // Before it was written, or in the middle of that entry: other things may have happened to it.
     const auto before = rig.open(written - 1, "a");
     CHECK(before->gap);
-    CHECK(before->present.size() == 1);
+    CHECK(before->present.items.size() == 1);
     CHECK(rig.open(written, "a", 0)->gap);
     // What is not there now may have been deleted, and this was; of a prefix any name may be gone.
     CHECK(rig.open(place, "gone")->gap);

@@ -153,7 +153,8 @@ TEST_CASE("replica: a follower forwards the operator's token, one at a time") {
     };
     const auto requests = [&rig] {
         return std::ranges::count_if(rig.transport.notes, [](const FakeTransport::Note& sent) {
-            return sent.to == 2 && fsm::changes_tokens(sent.note.forward_request().command());
+            return sent.to == 2 && sent.note.forward_requests_size() == 1 &&
+                   fsm::changes_tokens(sent.note.forward_requests(0).command());
         });
     };
     for (int i = 0; i < 80; ++i) {

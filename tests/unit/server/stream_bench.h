@@ -44,11 +44,11 @@ struct StreamBench {
         }
         for (const fsm::ListItem& item : present) {
             if (item.name > *open.listed) {
-                open.more = open.present.size() == open.items_max;
-                if (open.more) {
+                if (open.present.items.size() == open.items_max) {
+                    open.present.next = open.present.items.back().name;
                     return;
                 }
-                open.present.push_back(item);
+                open.present.items.push_back(item);
             }
         }
     }

@@ -11,6 +11,7 @@
 #include "cairn/server/v1/stream.pb.h"
 #include "fsm/command.h"
 #include "fsm/state_machine.h"
+#include "server/base/worker.h"
 
 namespace cairn::server {
 namespace {
@@ -51,10 +52,10 @@ class MachineBackend : public Backend {
         }
         open->failure = failure;
         open->applied_index = machine.applied_index();
-        bool more = false;
-        open->present = machine.list(open->name, "", open->prefix ? 100 : 1, more);
+        open->present.items =
+            fsm::list(machine, {.prefix = open->name, .limit = open->prefix ? 100U : 1U}).items;
         if (!open->prefix && machine.get(open->name) == std::nullopt) {
-            open->present.clear();
+            open->present.items.clear();
         }
         open->on_done();
     }
@@ -84,7 +85,7 @@ struct Played {
                     StreamEncoding encoding = StreamEncoding::json,
                     const StreamLimits& stream_limits = {})
         : hub(backend, stream_limits, statistics),
-          multiplexer(hub, backend, api, limits, encoding, Caller::anyone(), nullptr) {
+          multiplexer(hub, backend, worker, api, limits, encoding, Caller::anyone(), nullptr) {
         multiplexer.on_ready = [this] { ++wakes; };
     }
     ~Played() { multiplexer.detach(); }
@@ -133,6 +134,8 @@ struct Played {
     StreamStatistics statistics;
     StreamHub hub;
     ApiOptions api;
+    net::io_context context;
+    Worker worker{context.get_executor()};
     StreamMultiplexer multiplexer;
     int wakes = 0;
 };
@@ -437,6 +440,33 @@ TEST_CASE("multiplexer: what is under way when the socket ends is forgotten") {
     CHECK_FALSE(operation->on_done);
     CHECK_FALSE(open->on_done);
     CHECK(socket->hub.size() == 0);
+}
+
+TEST_CASE("multiplexer: the worker parses large messages and formats large results") {
+    Played played;
+    const std::string value(2 * Worker::small_result_bytes_max, 'A');
+    played.say(R"({"id":1,"name":"a","input":{"set":{"value":")" + value + "\"}}}");
+    CHECK_FALSE(played.multiplexer.can_receive());  // later messages must not overtake it
+    CHECK(played.multiplexer.is_busy());
+    CHECK(played.backend.machine.size() == 0);
+    played.context.run();
+    CHECK(played.multiplexer.can_receive());
+    CHECK(played.take().at(0).contains("output"));
+
+    played.say(R"({"id":2,"name":"a","input":{"get":{}}})");
+    StreamOutput output;
+    CHECK_FALSE(played.multiplexer.take(output));
+    played.context.restart();
+    SUBCASE("the result arrives") {
+        played.context.run();
+        CHECK(played.multiplexer.take(output));
+        CHECK(output.unsent_bytes() > value.size());
+    }
+    SUBCASE("the client is gone meanwhile") {
+        played.multiplexer.detach();
+        played.context.run();
+        CHECK_FALSE(played.multiplexer.take(output));
+    }
 }
 
 TEST_CASE("multiplexer: protobuf says the same") {

@@ -382,7 +382,7 @@ TEST_CASE("list at an index") {
     api.send("GET", "/v1/values?limit=1&after=a&at_index=" + std::to_string(index));
     CHECK(api.operation.at_index == index);
     CHECK_FALSE(api.json().contains("index"));
-    api.operation.too_old = true;
+    api.operation.page.too_old = true;
     render(api.operation, api.view, api.exchange);
     CHECK(api.exchange.response.status == 410);
     CHECK(api.code() == "NOT_FOUND");

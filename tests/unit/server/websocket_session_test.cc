@@ -82,7 +82,7 @@ struct StreamFixture : GatewayFixture {
     void open_at_once() {
         node.on_open = [](StreamOpen& open) {
             open.applied_index = 7;
-            open.present = {{"a", {fsm::Bytes("x"), 5, 0}}};
+            open.present.items = {{"a", {fsm::Bytes("x"), 5, 0}}};
             open.on_done();
         };
     }

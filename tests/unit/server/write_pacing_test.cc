@@ -190,6 +190,51 @@ TEST_CASE("writes: with little CPU, the commit index waits for the next message"
     CHECK(rig.has_sent_commit_index());
 }
 
+TEST_CASE("writes: a follower forwards those of one turn in batches, in order") {
+    WriteLimits limits;
+    limits.forwarded_max = 5;
+    Rig rig({1, 2, 3}, limits);
+    rig.queue.allow_batches(true);
+    rig.node.follow(1);
+    for (const char letter : std::string("abCdef")) {
+        rig.submit(std::string(letter == 'C' ? limits.large_bytes_min : 1, letter));
+    }
+    rig.node.transport.takes_notes = false;
+    rig.queue.start_turn(now);
+    CHECK(rig.queue.queued() == 6);
+    rig.node.transport.takes_notes = true;
+    rig.queue.start_turn(now);
+    std::string batches;
+    for (const auto& sent : rig.node.transport.notes) {
+        for (const v1::ForwardRequest& request : sent.note.forward_requests()) {
+            batches += request.command().front();
+            rig.reply(2, request.id(), v1::ForwardReply::DROPPED);
+            CHECK(rig.port.done.back()->command == request.command());
+        }
+        batches += ' ';
+    }
+    CHECK(batches == "ab C de ");
+    CHECK(rig.queue.queued() == 1);
+}
+
+TEST_CASE("writes: each follower gets the replies of one turn in one message") {
+    Leader rig;
+    rig.queue.allow_batches(true);
+    rig.forwarded_from(2, 70);
+    rig.forwarded_from(3, 80);
+    rig.forwarded_from(2, 71);
+    rig.turn();
+    rig.acknowledge(2);
+    rig.queue.send_held_replies();
+    const auto& notes = rig.node.transport.notes;
+    REQUIRE(notes.size() == 2);
+    REQUIRE(notes[0].note.forward_replies_size() == 2);
+    CHECK(notes[0].to == 2);
+    CHECK(notes[0].note.forward_replies(1).id() == 71);
+    CHECK(notes[1].note.forward_replies(0).id() == 80);
+    CHECK(rig.queue.held_bytes() == 0);
+}
+
 TEST_CASE("writes: the commit index is sent at once") {
     Leader rig;
     SUBCASE("with enough CPU") {

@@ -193,7 +193,7 @@ TEST_CASE("writes: what was passed on counts until it is answered, however that 
     rig.submit("567890");
     rig.queue.start_turn(now);
     REQUIRE(rig.node.transport.notes.size() == 2);
-    const std::uint64_t id = rig.node.transport.notes[0].note.forward_request().id();
+    const std::uint64_t id = rig.node.transport.notes[0].note.forward_requests(0).id();
     CHECK(rig.queue.held_bytes() == 10);
     rig.submit("x");
     CHECK(rig.port.only_failure() == Failure::overloaded);
@@ -221,8 +221,8 @@ TEST_CASE("writes: peers' count as well, and are told when there is no room") {
     rig.queue.start_turn(now);
     CHECK(rig.queue.held_bytes() == 0);
     rig.node.settle();
-    CHECK(rig.node.transport.notes.at(1).note.forward_reply().id() == 70);
-    CHECK(rig.node.transport.notes.at(1).note.forward_reply().outcome() ==
+    CHECK(rig.node.transport.notes.at(1).note.forward_replies(0).id() == 70);
+    CHECK(rig.node.transport.notes.at(1).note.forward_replies(0).outcome() ==
           v1::ForwardReply::APPLIED);
     rig.forwarded_from(3, 72);
     CHECK(rig.queue.held_bytes() == 6);
@@ -272,7 +272,7 @@ TEST_CASE("writes: a follower passes them on; every outcome of the leader arrive
     }
     rig.queue.start_turn(now + 200 * ms);
     REQUIRE(rig.node.transport.notes.size() == 5);
-    const v1::ForwardRequest& request = rig.node.transport.notes[0].note.forward_request();
+    const v1::ForwardRequest& request = rig.node.transport.notes[0].note.forward_requests(0);
     CHECK(rig.node.transport.notes[0].to == 2);
     CHECK(request.command() == "a");
     CHECK(request.timeout_ms() == 500);
@@ -318,7 +318,7 @@ TEST_CASE("writes: refused by one that doesn't lead, they are passed on again un
     rig.node.follow(1);
     rig.submit("a");
     rig.queue.start_turn(now);
-    const std::uint64_t id = rig.node.transport.notes.at(0).note.forward_request().id();
+    const std::uint64_t id = rig.node.transport.notes.at(0).note.forward_requests(0).id();
     rig.reply(2, id, v1::ForwardReply::NOT_LEADER);
     CHECK(rig.port.done.empty());
     rig.submit("b");
@@ -326,8 +326,8 @@ TEST_CASE("writes: refused by one that doesn't lead, they are passed on again un
     CHECK(rig.node.transport.notes.size() == 1);  // not as often as the network carries
     rig.queue.start_turn(now + WriteLimits{}.pause_ns);
     REQUIRE(rig.node.transport.notes.size() == 3);
-    CHECK(rig.node.transport.notes[1].note.forward_request().command() == "a");
-    CHECK(rig.node.transport.notes[1].note.forward_request().id() != id);
+    CHECK(rig.node.transport.notes[1].note.forward_requests(0).command() == "a");
+    CHECK(rig.node.transport.notes[1].note.forward_requests(0).id() != id);
     rig.reply(2, id, v1::ForwardReply::DROPPED);  // of the first attempt: means nothing now
     CHECK(rig.port.done.empty());
 }
@@ -390,7 +390,7 @@ TEST_CASE("writes: small ones overtake large ones on the way to the leader") {
         rig.queue.start_turn(now);
         std::string ends;
         for (const auto& [to, note] : std::exchange(rig.node.transport.notes, {})) {
-            ends += note.forward_request().command().back();
+            ends += note.forward_requests(0).command().back();
         }
         return ends;
     };
@@ -415,11 +415,12 @@ TEST_CASE("writes: replies that the connection has no room for come later, in or
     rig.queue.start_turn(now);
     CHECK(rig.queue.held_bytes() == 0);
     REQUIRE(rig.node.transport.notes.size() == 3);
-    CHECK(rig.node.transport.notes[0].note.forward_reply().id() == 70);
-    CHECK(rig.node.transport.notes[0].note.forward_reply().outcome() == v1::ForwardReply::APPLIED);
+    CHECK(rig.node.transport.notes[0].note.forward_replies(0).id() == 70);
+    CHECK(rig.node.transport.notes[0].note.forward_replies(0).outcome() ==
+          v1::ForwardReply::APPLIED);
     // There was no room for more while it waited.
-    CHECK(rig.node.transport.notes[2].note.forward_reply().id() == 72);
-    CHECK(rig.node.transport.notes[2].note.forward_reply().outcome() ==
+    CHECK(rig.node.transport.notes[2].note.forward_replies(0).id() == 72);
+    CHECK(rig.node.transport.notes[2].note.forward_replies(0).outcome() ==
           v1::ForwardReply::OVERLOADED);
 }
 
@@ -474,7 +475,7 @@ TEST_CASE("writes: while leadership is handed over own ones wait and peers' are 
     CHECK(rig.queue.queued() > 0);
     rig.node.follow(rig.node.node.core().term() + 1);
     rig.queue.start_turn(now);
-    CHECK(rig.node.transport.notes.back().note.forward_request().command() == "a");
+    CHECK(rig.node.transport.notes.back().note.forward_requests(0).command() == "a");
 }
 
 TEST_CASE(

@@ -47,8 +47,8 @@ struct WriteRig {
     }
     const v1::ForwardReply& only_reply() {
         REQUIRE(node.transport.notes.size() == 1);
-        REQUIRE(node.transport.notes.front().note.has_forward_reply());
-        return node.transport.notes.front().note.forward_reply();
+        REQUIRE(node.transport.notes.front().note.forward_replies_size() == 1);
+        return node.transport.notes.front().note.forward_replies(0);
     }
 
     TestNode node;

@@ -1,4 +1,4 @@
-#include "fsm/past_list.h"
+#include "fsm/list.h"
 
 #include <map>
 #include <random>
@@ -32,14 +32,27 @@ struct Kept {
         encode_delete(name, 0, command);
         apply(command, stamp_ns);
     }
-    Names present() const {
-        bool has_more = false;
-        return names(machine.list({}, {}, SIZE_MAX, has_more));
-    }
+    Names present() const { return names(list(machine, {}).items); }
     std::optional<Names> past(Index at, std::string_view prefix = {}, std::string_view after = {},
                               std::size_t limit = 1000) {
-        const auto items = list_at(machine, at, prefix, after, limit, more, looked_at);
-        return items ? std::optional(names(*items)) : std::nullopt;
+        const Page page =
+            list(machine, {.prefix = prefix, .after = after, .limit = limit, .at_index = at});
+        more = !page.next.empty();
+        return page.too_old ? std::nullopt : std::optional(names(page.items));
+    }
+    // The names on all pages, with a bar between two pages.
+    std::string pages(ListQuery query) const {
+        std::string text;
+        for (Page page;; text += "| ") {
+            query.after = page.next;
+            page = list(machine, query);
+            for (const ListItem& item : page.items) {
+                text += item.name + " ";
+            }
+            if (page.next.empty()) {
+                return text;
+            }
+        }
     }
     static Names names(const std::vector<ListItem>& items) {
         Names names;
@@ -51,7 +64,6 @@ struct Kept {
 
     StateMachine machine;
     bool more = false;
-    std::size_t looked_at = 0;
 };
 
 }  // namespace
@@ -75,7 +87,6 @@ TEST_CASE("past list: what was there, what wasn't, and what has changed") {
     CHECK(kept.past(3, "b") == Names{{"b", 2}});
     CHECK(kept.past(3, {}, "c") == Names{});
     CHECK(kept.past(1) == Names{{"a", 1}});
-    CHECK(kept.past(0) == Names{});
     CHECK(kept.past(9) == kept.present());
 }
 
@@ -92,17 +103,39 @@ TEST_CASE("past list: none when the history doesn't go back so far") {
     CHECK(kept.past(5) == Names{{"a", 5}});
 }
 
-TEST_CASE("past list: none when too much has changed, which bounds the time it takes") {
+TEST_CASE("past list: a page skips a limited number of newer values") {
     Kept kept;
-    kept.set("z");
-    for (std::size_t i = 0; i < past_changes_max; ++i) {
+    for (const char* name : {"a", "y", "z"}) {
+        kept.set(name);
+    }
+    for (std::size_t i = 0; i <= 2 * skipped_values_max; ++i) {
         kept.set("n" + std::to_string(i));
     }
-    CHECK(kept.past(1) == Names{{"z", 1}});
-    kept.set("o");
-    CHECK_FALSE(kept.past(1));
-    CHECK(kept.past(1, "z") == Names{{"z", 1}});
-    CHECK(kept.past(1, {}, "n99") == Names{{"z", 1}});
+    kept.remove("a");
+    kept.remove("y");
+    CHECK(kept.pages({.at_index = 3}) == "a | | y z ");
+}
+
+TEST_CASE("list: a page skips a limited number of overdue values") {
+    Kept kept;
+    for (std::size_t i = 0; i < expiry_limits(1).values; ++i) {
+        kept.set("removed" + std::to_string(i), 0, 50);
+    }
+    for (std::size_t i = 1; i < 2 * skipped_values_max; ++i) {
+        kept.set("n/" + std::to_string(i), 0, 100);
+    }
+    kept.set("o:", 0, 100);  // looks like a folder, and is the last that the second page skips
+    for (const char* name : {"a", "o:1", "z"}) {
+        kept.set(name);
+    }
+    kept.apply({}, 200);
+    CHECK(kept.pages({}) == "a | | o:1 z ");
+    CHECK(kept.pages({.delimiter = '/'}) == "a | | o:1 z ");
+    CHECK(kept.pages({.delimiter = ':'}) == "a | o: | z ");
+    CHECK(list(kept.machine, {}).work == skipped_values_max + 1);
+    const Index then = kept.machine.applied_index();
+    kept.apply({}, 200);
+    CHECK(kept.pages({.at_index = then}) == "a | o:1 z ");
 }
 
 // More than one entry may expire: those left were not to be seen, and are not in the past either.

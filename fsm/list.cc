@@ -1,0 +1,171 @@
+#include "fsm/list.h"
+
+#include <algorithm>
+#include <cstring>
+#include <iterator>
+#include <map>
+#include <utility>
+
+#include "fsm/invariant.h"
+
+namespace cairn::fsm {
+
+namespace {
+
+class Search {
+ public:
+    explicit Search(std::string_view words) {
+        while (!words.empty()) {
+            const std::string_view word = words.substr(0, words.find(' '));
+            if (!word.empty()) {
+                std::ranges::transform(word, std::back_inserter(words_.emplace_back()), lower);
+            }
+            words.remove_prefix(std::min(words.size(), word.size() + 1));
+        }
+    }
+
+    bool matches(const Stored& stored) {
+        if (words_.empty()) {
+            return true;
+        }
+        // No word has a space in it, so none is found across the two.
+        text_.assign(stored.name()).append(" ").append(*stored.bytes(), 0, searched_part_bytes);
+        std::ranges::transform(text_, text_.begin(), lower);
+        examined_bytes_ += text_.size();
+        return std::ranges::all_of(words_, [this](const std::string& word) {
+            examined_bytes_ += text_.size();
+            // In linear time, whatever the text: std::string::find() isn't.
+            return ::memmem(text_.data(), text_.size(), word.data(), word.size()) != nullptr;
+        });
+    }
+    std::size_t examined_bytes() const { return examined_bytes_; }
+
+ private:
+    static char lower(char c) {
+        return c >= 'A' && c <= 'Z' ? static_cast<char>(c + ('a' - 'A')) : c;
+    }
+
+    std::vector<std::string> words_;
+    std::string text_;
+    std::size_t examined_bytes_ = 0;
+};
+
+bool is_folder(std::string_view name, const ListQuery& query) {
+    return query.delimiter != 0 && name.size() > query.prefix.size() &&
+           name.ends_with(query.delimiter);
+}
+
+StoredValues::Iterator first_after(const StoredValues& values, std::string_view after,
+                                   const ListQuery& query) {
+    if (after < query.prefix) {
+        return values.lower_bound(query.prefix);
+    }
+    if (!is_folder(after, query)) {
+        return values.upper_bound(after);
+    }
+    std::string behind(after);
+    ++behind.back();
+    return values.lower_bound(behind);
+}
+
+// A page of the stored values that `is_visible` selects.
+template <typename IsVisible>
+Page scan(const StoredValues& values, const ListQuery& query, IsVisible is_visible) {
+    Page page;
+    Search search(query.search);
+    std::size_t skipped = 0;
+    std::string_view last;
+    auto next = first_after(values, query.after, query);
+    while (next != values.end() && next->name().starts_with(query.prefix)) {
+        const std::string_view name = next->name();
+        const bool is_shown = is_visible(*next);
+        const bool is_over = (is_shown && page.items.size() == query.limit) ||
+                             skipped >= skipped_values_max ||
+                             search.examined_bytes() >= search_bytes_max;
+        if (is_over && page.items.size() == query.limit) {
+            page.next = page.items.back().name;
+            break;
+        }
+        // If a skipped name looks like a folder, the next page would leave out its content.
+        if (is_over && !(is_folder(last, query) && name.starts_with(last))) {
+            page.next = last;
+            break;
+        }
+        last = name;
+        const std::size_t folder_end = query.delimiter == 0
+                                           ? std::string_view::npos
+                                           : name.find(query.delimiter, query.prefix.size());
+        if (!is_shown || !search.matches(*next)) {
+            ++skipped;
+            ++next;
+        } else if (folder_end == std::string_view::npos) {
+            page.items.push_back({std::string(name), next->value()});
+            ++next;
+        } else {
+            last = name.substr(0, folder_end + 1);
+            page.items.push_back({std::string(last), {}});
+            next = first_after(values, last, query);
+        }
+    }
+    page.work = page.items.size() + skipped + search.examined_bytes() / 128;
+    return page;
+}
+
+// The value that an event ended, or null.
+const Value* ended_by(const Event& event) {
+    if (event.kind == Event::Kind::created) {
+        return nullptr;
+    }
+    return event.kind == Event::Kind::deleted ? &event.value : &*event.prev_value;
+}
+
+// Needs no copy of the past: a value with an older index is unchanged, and each value that is gone
+// since is in the event that ended it.
+Page list_past(const StateMachine& machine, const ListQuery& query) {
+    const History& history = machine.history();
+    if (Cursor{query.at_index} < history.oldest()) {
+        return {.too_old = true};
+    }
+    const std::int64_t overdue_ns = history.overdue_time_ns(query.at_index);
+    const auto was_visible = [&](Index index, std::int64_t deadline_ns) {
+        return index <= query.at_index && (deadline_ns == 0 || deadline_ns > overdue_ns);
+    };
+    Page page = scan(machine.values(), query, [&](const Stored& stored) {
+        return was_visible(stored.index(), stored.deadline_ns());
+    });
+    const std::vector<ListItem> unchanged = std::exchange(page.items, {});
+    std::map<std::string_view, const Value*> found;
+    for (const ListItem& item : unchanged) {
+        found.emplace_hint(found.end(), item.name, &item.value);
+    }
+    page.work += history.for_each_after(query.at_index, [&](const Event& event) {
+        const Value* const ended = ended_by(event);
+        if (ended == nullptr || !was_visible(ended->index, ended->deadline_ns) ||
+            event.name <= query.after || !event.name.starts_with(query.prefix) ||
+            (!page.next.empty() && event.name > page.next)) {
+            return;
+        }
+        found.emplace(event.name, ended);
+        if (found.size() > query.limit) {
+            found.erase(std::prev(found.end()));
+            page.next = found.rbegin()->first;
+        }
+    });
+    for (const auto& [name, value] : found) {
+        page.items.push_back({std::string(name), *value});
+    }
+    return page;
+}
+
+}  // namespace
+
+Page list(const StateMachine& machine, const ListQuery& query) {
+    FSM_INVARIANT(query.limit > 0 && query.at_index <= machine.applied_index());
+    if (query.at_index != 0 && query.at_index != machine.applied_index()) {
+        return list_past(machine, query);
+    }
+    return scan(machine.values(), query,
+                [&machine](const Stored& stored) { return !machine.is_overdue(stored); });
+}
+
+}  // namespace cairn::fsm

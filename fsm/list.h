@@ -1,0 +1,47 @@
+// Lists values in the order of their names (by byte), one page at a time. A plain function over the
+// state machine, on its thread. A page takes a few milliseconds at most, whatever the state.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "fsm/state_machine.h"
+
+namespace cairn::fsm {
+
+// A page ends early after this many values that don't belong in it.
+constexpr std::size_t skipped_values_max = 10'000;
+// Or after a search has examined this many bytes. They count once for each word.
+constexpr std::size_t search_bytes_max = 1 << 20;
+// The beginning of a value that is searched.
+constexpr std::size_t searched_part_bytes = 16 << 10;
+
+// At most one of `delimiter`, `search` and `at_index` may be set.
+struct ListQuery {
+    std::string_view prefix;
+    std::string_view after;        // only later names
+    std::size_t limit = SIZE_MAX;  // at least 1
+    // An ASCII character. Names that have it after the prefix become one folder: an item without
+    // bytes, whose name ends with the first delimiter. `after` can be a folder.
+    char delimiter = 0;
+    // Only values whose name or bytes contain each of these words, which spaces separate. ASCII
+    // letters match in both cases.
+    std::string_view search = {};
+    // The values right after this entry, which has been applied; 0: the current ones.
+    Index at_index = 0;
+};
+
+struct Page {
+    std::vector<ListItem> items;
+    // The `after` of the next page; empty: this is the last. Even an empty page can have one.
+    std::string next;
+    bool too_old = false;  // the history doesn't reach back to at_index
+    std::size_t work = 0;  // in units of the time for one value
+};
+
+Page list(const StateMachine& machine, const ListQuery& query);
+
+}  // namespace cairn::fsm
