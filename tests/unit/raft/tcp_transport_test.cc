@@ -110,8 +110,8 @@ TEST_CASE("transport: strangers are refused with the reason, which is logged onc
 TEST_CASE("transport: a refused dialler says so once and comes back when the address is right") {
     LogCapture log;
     net::io_context context;
-    const std::uint16_t port_2 = free_port(context);
-    const std::uint16_t port_1 = free_port(context);
+    const std::uint16_t port_2 = free_port();
+    const std::uint16_t port_1 = free_port();
     TcpTransportOptions wrong = make_options(2, port_2, {{1, "127.0.0.1", port_1}});
     wrong.cluster_id = cluster + 1;
     auto b = std::make_unique<TestNode>(context, wrong);
@@ -173,8 +173,8 @@ TEST_CASE("transport: garbage on the port is closed and harms nothing") {
 TEST_CASE("transport: who says nothing, or half a hello, is closed at the deadline") {
     LogCapture log;
     net::io_context context;
-    const std::uint16_t port = free_port(context);
-    TcpTransportOptions options = make_options(2, port, {{1, "127.0.0.1", free_port(context)}});
+    const std::uint16_t port = free_port();
+    TcpTransportOptions options = make_options(2, port, {{1, "127.0.0.1", free_port()}});
     options.handshake_timeout_ms = 50;
     TestNode node(context, options);
     const std::string hello = encode_hello({cluster, 1, 2, "", ""});
@@ -194,9 +194,9 @@ TEST_CASE("transport: who says nothing, or half a hello, is closed at the deadli
 
 TEST_CASE("transport: bad frames of a peer end its connection") {
     net::io_context context;
-    const std::uint16_t port = free_port(context);
+    const std::uint16_t port = free_port();
     // Nobody listens where node 1 should be, so that only the raw diallers below speak for it.
-    TcpTransportOptions options = make_options(2, port, {{1, "127.0.0.1", free_port(context)}});
+    TcpTransportOptions options = make_options(2, port, {{1, "127.0.0.1", free_port()}});
     options.frame_bytes_max = 10000;
     TestNode node(context, options);
     const std::string good = encode(make_append(1, 2, {"payload"}));
@@ -232,8 +232,8 @@ TEST_CASE("transport: bad frames of a peer end its connection") {
 
 TEST_CASE("transport: that some of a message has come is told") {
     net::io_context context;
-    const std::uint16_t port = free_port(context);
-    TestNode node(context, make_options(2, port, {{1, "127.0.0.1", free_port(context)}}));
+    const std::uint16_t port = free_port();
+    TestNode node(context, make_options(2, port, {{1, "127.0.0.1", free_port()}}));
     RawDialer dialer(context, port);
     dialer.shake_hands(1, 2);
     const std::string message = encode(make_append(1, 2, {std::string(1U << 20, 'x')}));
@@ -251,8 +251,7 @@ TEST_CASE("transport: a peer that never answers is dialled again") {
     LogCapture log;
     net::io_context context;
     RawListener listener(context);
-    TcpTransportOptions options =
-        make_options(1, free_port(context), {{2, "127.0.0.1", listener.port()}});
+    TcpTransportOptions options = make_options(1, free_port(), {{2, "127.0.0.1", listener.port()}});
     options.handshake_timeout_ms = 50;
     TestNode node(context, options);
     for (int i = 0; i < 3; ++i) {
@@ -272,8 +271,7 @@ TEST_CASE("transport: a broken connection is dialled again") {
     LogCapture log;
     net::io_context context;
     RawListener listener(context);
-    TestNode node(context,
-                  make_options(1, free_port(context), {{2, "127.0.0.1", listener.port()}}));
+    TestNode node(context, make_options(1, free_port(), {{2, "127.0.0.1", listener.port()}}));
     {
         tcp::socket next = listener.accept_hello();
         net::write(next, net::buffer(std::string("HTTP/1.1 400 Bad Request\r\n\r\n")));
@@ -313,8 +311,8 @@ TEST_CASE("transport: a peer that restarts is connected again") {
 
 TEST_CASE("transport: a newer connection of a peer replaces the older one") {
     net::io_context context;
-    const std::uint16_t port = free_port(context);
-    TestNode node(context, make_options(2, port, {{1, "127.0.0.1", free_port(context)}}));
+    const std::uint16_t port = free_port();
+    TestNode node(context, make_options(2, port, {{1, "127.0.0.1", free_port()}}));
     RawDialer older(context, port);
     older.shake_hands(1, 2);
     REQUIRE(run_until(context, [&node] { return node.heard(); }));
@@ -331,8 +329,8 @@ TEST_CASE("transport: a newer connection of a peer replaces the older one") {
 TEST_CASE("transport: beyond the bound the oldest unfinished handshake gives way") {
     LogCapture log;
     net::io_context context;
-    const std::uint16_t port = free_port(context);
-    TcpTransportOptions options = make_options(2, port, {{1, "127.0.0.1", free_port(context)}});
+    const std::uint16_t port = free_port();
+    TcpTransportOptions options = make_options(2, port, {{1, "127.0.0.1", free_port()}});
     options.incoming_connections_max = 3;
     options.handshake_timeout_ms = 60'000;  // so that it isn't the deadline that closes
     TestNode node(context, options);
@@ -358,8 +356,7 @@ TEST_CASE("transport: beyond the bound the oldest unfinished handshake gives way
 TEST_CASE("transport: handshakes from a peer's host give way last") {
     net::io_context context;
     RawListener listener(context);
-    TcpTransportOptions options =
-        make_options(1, free_port(context), {{2, "127.0.0.1", listener.port()}});
+    TcpTransportOptions options = make_options(1, free_port(), {{2, "127.0.0.1", listener.port()}});
     options.incoming_connections_max = 2;
     options.handshake_timeout_ms = 60'000;
     TestNode node(context, options);
@@ -383,8 +380,7 @@ TEST_CASE("transport: handshakes from a peer's host give way last") {
 TEST_CASE("transport: a full queue refuses what it can't take, and says when it has room") {
     net::io_context context;
     RawListener listener(context);
-    TcpTransportOptions options =
-        make_options(1, free_port(context), {{2, "127.0.0.1", listener.port()}});
+    TcpTransportOptions options = make_options(1, free_port(), {{2, "127.0.0.1", listener.port()}});
     TestNode node(context, options);
     tcp::socket socket = listener.accept_and_welcome();
     REQUIRE(run_until(context, [&node] { return node.connected(); }));
@@ -489,8 +485,8 @@ TEST_CASE("transport: after stop() nothing is called, whatever was going on") {
 
 TEST_CASE("transport: who doesn't know the members hears one that lost its data once") {
     net::io_context context;
-    const std::uint16_t port_1 = free_port(context);
-    const std::uint16_t port_2 = free_port(context);
+    const std::uint16_t port_1 = free_port();
+    const std::uint16_t port_2 = free_port();
     TcpTransportOptions repaired = make_options(1, port_1, {{2, "127.0.0.1", port_2}});
     repaired.disk_id = 12;
     repaired.replaced_disk_id = 11;
@@ -523,7 +519,7 @@ TEST_CASE("transport: listening and names") {
     CHECK(!TestNode(context, unprintable).error.empty());
 
     // A name is resolved, for listening and for dialling.
-    TcpTransportOptions named = make_options(3, 0, {{4, "localhost", free_port(context)}});
+    TcpTransportOptions named = make_options(3, 0, {{4, "localhost", free_port()}});
     named.listen_host = "localhost";
     TestNode by_name(context, named);
     CHECK(by_name.error.empty());

@@ -55,7 +55,7 @@ std::uint64_t disk_of(const TestNode& node, NodeId id) {
 // Node 2 without peers, and whoever speaks to it.
 struct Rig {
     explicit Rig(const std::function<void(TcpTransportOptions&)>& adjust = {}) {
-        TcpTransportOptions options = make_options(2, free_port(context), {});
+        TcpTransportOptions options = make_options(2, free_port(), {});
         if (adjust) {
             adjust(options);
         }
@@ -166,7 +166,7 @@ TEST_CASE("transport members: who was removed is told so, now and whenever it co
 
 TEST_CASE("transport members: a lost data directory is told, and what it said is heard no more") {
     Rig rig;
-    rig.set_members({member_at(1, free_port(rig.context), 11)});
+    rig.set_members({member_at(1, free_port(), 11)});
     RawDialer older(rig.context, rig.port);
     REQUIRE(rig.greet(older, 1, "raw:7000", 11) == HandshakeReason::accepted);
     REQUIRE(rig.run([&] { return hears(*rig.node, 1); }));
@@ -186,13 +186,13 @@ TEST_CASE("transport members: a lost data directory is told, and what it said is
     CHECK(rig.node->recorder.disconnects[1] == 1);
     CHECK_FALSE(hears(*rig.node, 1));
 
-    rig.set_members({member_at(1, free_port(rig.context), 12)});
+    rig.set_members({member_at(1, free_port(), 12)});
     RawDialer taken_in(rig.context, rig.port);
     CHECK(rig.greet(taken_in, 1, "raw:7000", 12, 11) == HandshakeReason::accepted);
     REQUIRE(rig.run([&] { return hears(*rig.node, 1); }));
     CHECK(disk_of(*rig.node, 1) == 12);
     // The group agrees on another directory than the one that speaks.
-    rig.set_members({member_at(1, free_port(rig.context), 13)});
+    rig.set_members({member_at(1, free_port(), 13)});
     CHECK(taken_in.wait_closed());
     CHECK_FALSE(hears(*rig.node, 1));
 }
@@ -213,7 +213,7 @@ TEST_CASE("transport members: a guest is heard, answered where it says, and gone
     std::array<char, 256> bytes{};
     CHECK(answer.read_some(net::buffer(bytes)) > 7);
 
-    rig.set_members({member_at(1, free_port(rig.context))});  // still unknown
+    rig.set_members({member_at(1, free_port())});  // still unknown
     CHECK(is_up(*rig.node, 9));
     guest.reset();
     REQUIRE(rig.run([&] { return !links_to(*rig.node, 9); }));
@@ -275,8 +275,7 @@ TEST_CASE("transport members: what a guest said of itself is known when it becom
     // It can't be answered at such an address, but it is heard.
     REQUIRE(rig.greet(nowhere, 9, "nowhere", 19) == HandshakeReason::accepted);
     RawDialer elsewhere(rig.context, rig.port);
-    REQUIRE(rig.greet(elsewhere, 10, at_port(free_port(rig.context)), 20) ==
-            HandshakeReason::accepted);
+    REQUIRE(rig.greet(elsewhere, 10, at_port(free_port()), 20) == HandshakeReason::accepted);
     REQUIRE(rig.run([&] { return hears(*rig.node, 10); }));
     CHECK_FALSE(links_to(*rig.node, 9));
     nowhere.send(encode(TimeoutNow{{group, 9, 2, 4}}));
@@ -293,8 +292,7 @@ TEST_CASE("transport members: guests are answered up to a bound") {
     std::vector<std::unique_ptr<RawDialer>> guests;
     for (NodeId id = 100; id < 120; ++id) {
         guests.push_back(std::make_unique<RawDialer>(rig.context, rig.port));
-        REQUIRE(rig.greet(*guests.back(), id, at_port(free_port(rig.context))) ==
-                HandshakeReason::accepted);
+        REQUIRE(rig.greet(*guests.back(), id, at_port(free_port())) == HandshakeReason::accepted);
     }
     guests.back()->send(encode(TimeoutNow{{group, 119, 2, 4}}));
     REQUIRE(rig.run([&] { return rig.node->recorder.messages.size() == 1; }));

@@ -4,6 +4,7 @@
 
 #include <array>
 #include <chrono>
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -131,10 +132,18 @@ inline bool run_until(net::io_context& context, const std::function<bool()>& don
     return true;
 }
 
-// A port that nothing listens on now.
-inline std::uint16_t free_port(net::io_context& context) {
-    tcp::acceptor acceptor(context, tcp::endpoint(net::ip::address_v4::loopback(), 0));
-    return acceptor.local_endpoint().port();
+// A port that nothing listens on. It stays bound for a while, or the system could choose it again;
+// a listener with SO_REUSEADDR can still use it.
+inline std::uint16_t free_port() {
+    static net::io_context context;
+    static std::deque<tcp::socket> reserved;
+    if (reserved.size() == 32) {
+        reserved.pop_front();
+    }
+    tcp::socket& socket = reserved.emplace_back(context, tcp::v4());
+    socket.bind({net::ip::address_v4::loopback(), 0});
+    socket.set_option(tcp::socket::reuse_address(true));
+    return socket.local_endpoint().port();
 }
 
 inline TcpTransportOptions make_options(NodeId node, std::uint16_t port,
@@ -167,8 +176,8 @@ struct TestNode {
 // Nodes 1 and 2, connected both ways.
 struct Pair {
     explicit Pair(const std::function<void(TcpTransportOptions&)>& adjust = {}) {
-        const std::uint16_t port_1 = free_port(context);
-        const std::uint16_t port_2 = free_port(context);
+        const std::uint16_t port_1 = free_port();
+        const std::uint16_t port_2 = free_port();
         options_1 = make_options(1, port_1, {{2, "127.0.0.1", port_2}});
         options_2 = make_options(2, port_2, {{1, "127.0.0.1", port_1}});
         if (adjust) {

@@ -27,7 +27,7 @@ struct Cluster {
     explicit Cluster(std::size_t count) : options(count), running(count) {
         std::vector<PeerAddress> all;
         for (NodeId node = 1; node <= count; ++node) {
-            all.push_back({node, host_of(node), free_port(context)});
+            all.push_back({node, host_of(node), free_port()});
         }
         for (NodeId node = 1; node <= count; ++node) {
             std::vector<PeerAddress> peers = all;
