@@ -94,7 +94,7 @@ struct CoreStart {
     LogPosition base;
     Configuration configuration;  // in force at the base; empty: not known yet, nobody votes
     HardState hard_state;
-    std::vector<Entry> entries;  // durable, consecutive from base.index + 1
+    std::deque<Entry> entries;  // durable, consecutive from base.index + 1
 };
 
 enum class RoleName : std::uint8_t { follower, pre_candidate, candidate, leader };

@@ -6,9 +6,10 @@
 
 namespace cairn::raft {
 
-Log::Log(const LogPosition& base, std::vector<Entry> recovered) : base_(base) {
-    for (Entry& entry : recovered) {
-        append(std::move(entry));
+Log::Log(const LogPosition& base, std::deque<Entry> recovered) : base_(base) {
+    // One by one, so that the log reuses their memory.
+    for (; !recovered.empty(); recovered.pop_front()) {
+        append(std::move(recovered.front()));
     }
     stable_index_ = last_index();
     handed_out_index_ = last_index();

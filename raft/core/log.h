@@ -14,7 +14,7 @@ namespace cairn::raft {
 class Log {
  public:
     // `recovered` are durable entries, consecutive from base.index + 1.
-    Log(const LogPosition& base, std::vector<Entry> recovered);
+    Log(const LogPosition& base, std::deque<Entry> recovered);
 
     // The position before the first entry.
     const LogPosition& base() const { return base_; }

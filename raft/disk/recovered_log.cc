@@ -17,7 +17,7 @@ std::optional<RecoveredLog> recover_log(const LogPosition& base, const Configura
     if (start.hard_state.term < base.term) {
         start.hard_state = {base.term, 0};
     }
-    std::vector<Entry>& entries = state.entries;
+    std::deque<Entry>& entries = state.entries;
     // 0: the log is empty.
     const Index first_index = entries.empty() ? state.next_index : entries.front().index;
     if (first_index > base.index + 1) {

@@ -19,6 +19,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <memory>
 #include <optional>
@@ -62,7 +63,7 @@ struct WalFigures {
 
 struct WalGroupState {
     HardState hard_state;
-    std::vector<Entry> entries;  // consecutive
+    std::deque<Entry> entries;  // consecutive
     // The largest index that the next entry may have; 0: any.
     Index next_index = 0;
 };

@@ -107,7 +107,7 @@ std::string WalReplay::apply(const WalRecord& record) {
         return "log entries are missing before entry " + std::to_string(header.index) +
                " of group " + std::to_string(header.group);
     }
-    std::vector<Entry>& entries = state.entries;
+    std::deque<Entry>& entries = state.entries;
     if (!entries.empty() && header.index <= entries.back().index) {
         const Index first = entries.front().index;
         entries.resize(header.index > first ? header.index - first : 0);

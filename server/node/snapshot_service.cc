@@ -35,7 +35,12 @@ SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage,
       install_(std::move(install)),
       request_turn_(std::move(request_turn)),
       last_index_(node.core().log().base().index),
-      log_bytes_due_(limits.log_bytes_max) {}
+      log_bytes_due_(limits.log_bytes_max) {
+    // The disk may still have entries from before the snapshot, which every start would read.
+    if (last_index_ != 0) {
+        trim_to_ = last_index_;
+    }
+}
 
 void SnapshotService::turn(std::int64_t now_ns) {
     now_ns_ = now_ns;

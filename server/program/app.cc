@@ -286,7 +286,9 @@ std::optional<StartRefusal> App::open_data() {
     if (std::optional<StartRefusal> refusal = node_data_.open(options_)) {
         return refusal;
     }
-    return check_exposure(options_, raft, node_data_.may_have_tokens());
+    // Looking for tokens reads the whole log, and most nodes don't depend on the answer.
+    const std::optional<StartRefusal> refusal = check_exposure(options_, raft, false);
+    return refusal && node_data_.may_have_tokens() ? std::nullopt : refusal;
 }
 
 std::optional<StartRefusal> App::start() {

@@ -297,7 +297,7 @@ void Verifier::check_fit() {
     }
     result_.hard_state = log->start.hard_state;
     log_replaced_ = log->log_replaced;
-    const std::vector<raft::Entry>& entries = log->start.entries;
+    const std::deque<raft::Entry>& entries = log->start.entries;
     std::string wrong;
     if (!entries.empty() && entries.back().term > result_.hard_state.term) {
         wrong = fmt::format("entry {} has term {}, but the node is only in term {}",

@@ -132,9 +132,11 @@ void CoreCluster::start(NodeId id) {
     if (one.disk_hard_state.term < one.snapshot.last_included.term) {
         one.disk_hard_state = {one.snapshot.last_included.term, 0};
     }
-    one.core = std::make_unique<Core>(
-        options, CoreStart{one.snapshot.last_included, configuration_behind(one.snapshot, one),
-                           one.disk_hard_state, recover_log(one)});
+    const std::vector<Entry> log = recover_log(one);
+    one.core = std::make_unique<Core>(options, CoreStart{one.snapshot.last_included,
+                                                         configuration_behind(one.snapshot, one),
+                                                         one.disk_hard_state,
+                                                         {log.begin(), log.end()}});
     one.applied = state_of(one.snapshot);
     one.reads.clear();
     one.writes.clear();

@@ -11,7 +11,8 @@ using cairn::raft::testing::entries_of_terms;
 using cairn::raft::testing::make_entry;
 
 Log log_of(const std::vector<Term>& terms) {
-    return {{}, entries_of_terms(terms)};
+    const std::vector<Entry> entries = entries_of_terms(terms);
+    return {{}, {entries.begin(), entries.end()}};
 }
 
 TEST_CASE("log: an empty one") {
@@ -170,7 +171,7 @@ TEST_CASE("log: compaction takes the stamp of the last entry it forgets") {
     std::vector<Entry> entries = entries_of_terms({1, 1, 1});
     entries[1].stamp_ns = 70;
     entries[2].stamp_ns = 90;
-    Log log({}, entries);
+    Log log({}, {entries.begin(), entries.end()});
     CHECK(log.position_at(0) == LogPosition{});
     CHECK(log.position_at(2) == LogPosition{2, 1, 70});
     log.compact(2);

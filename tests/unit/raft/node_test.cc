@@ -76,7 +76,7 @@ struct Rig {
         : node(Core(options, CoreStart{{},
                                        configuration_of(std::move(voters)),
                                        {log.empty() ? 0 : log.back().term, 0},
-                                       log}),
+                                       {log.begin(), log.end()}}),
                storage, transport, handler, 0) {}
 
     // Finishes the newest write and lets the node act on it.

@@ -19,7 +19,7 @@ Entry entry(Index index, Term term) {
 const Configuration three = configuration_of({1, 2, 3});
 
 std::optional<RecoveredLog> recover(const LogPosition& base, HardState hard_state,
-                                    std::vector<Entry> entries, Index log_start = 0) {
+                                    std::deque<Entry> entries, Index log_start = 0) {
     RecoveryFailure failure;
     const Index next_index = entries.empty() ? log_start : entries.back().index + 1;
     auto recovered =

@@ -24,8 +24,10 @@ struct Rig {
     Rig(const raft::Configuration& configuration, const ReplicaOptions& options,
         const raft::CoreOptions& core = core_options(), std::vector<raft::Entry> entries = {})
         : store(raft::test::open_snapshots(files)),
-          replica(raft::Core(core,
-                             {{}, configuration, {entries.empty() ? 0U : 1U}, std::move(entries)}),
+          replica(raft::Core(core, {{},
+                                    configuration,
+                                    {entries.empty() ? 0U : 1U},
+                                    {entries.begin(), entries.end()}}),
                   {}, storage, transport, runner, options, view, clock,
                   [this] { turn_wanted = true; }) {
         replica.add_channel(port);

@@ -37,6 +37,12 @@ TEST_CASE("snapshots: one is taken when enough was applied; the log keeps what i
     const auto loaded = load_state_machine(*rig.store, failure);
     REQUIRE_MESSAGE(loaded.has_value(), failure.text);
     CHECK(loaded->digest() == rig.state.digest());
+
+    // A node that stopped before it released the log does so at its next start.
+    rig.node.storage.released = 0;
+    SnapshotService(rig.node.node, rig.node.storage, rig.state, rig.runner, limits, 77, {}, [] {
+    }).turn(0);
+    CHECK(rig.node.storage.released == 41);
 }
 
 TEST_CASE("snapshots: few slices per tick while clients write and the CPU is scarce") {
