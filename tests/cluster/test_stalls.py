@@ -1,13 +1,16 @@
 """No request or event keeps a node busy for long, and no answer to a write gets lost on the way."""
 import itertools
+import json
 import math
+import re
+import socket
 import time
 
 import bulk
 import cluster as harness
 import costly
 import metrics
-from client import wait_until
+from client import raw_exchange, wait_until
 from relay import Relay
 
 VALUES = 170000
@@ -82,6 +85,32 @@ def test_the_most_expensive_requests(make_cluster):
     for description, send, expected in costly.requests(cluster.leader()):
         assert send() == expected, description
         check_turns(cluster, description)
+
+
+def http_request(method, path, body=b""):
+    return f"{method} {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
+
+
+def test_large_and_small_requests_keep_their_order(cluster, name):
+    """Another thread works on the large ones."""
+    for node in cluster.nodes[:2]:
+        path = f"/v1/raw/{name}/{node.id}"
+        requests = [("PUT", b"~" * 300000), ("GET", b""), ("HEAD", b""), ("DELETE", b""), ("GET", b"")]
+        received, _ = raw_exchange(node.http_port, b"".join(http_request(method, path, body) for method, body in requests),
+                                   timeout=10.0 * harness.slowness, half_close=True)
+        answers = re.findall(rb"HTTP/1.1 (\d+).*?\r\n\r\n(~*)", received, re.DOTALL)
+        assert [(int(status), len(body)) for status, body in answers] == [
+            (201, 0), (200, 300000), (200, 0), (200, 300000), (404, 0)]
+
+
+def test_a_node_stops_while_it_parses_large_requests(make_cluster, name):
+    cluster = make_cluster(size=2)
+    request = http_request("PUT", f"/v1/values/{name}", json.dumps({"value": "\x01" * 300000}).encode())
+    for node in cluster.nodes:
+        for _ in range(8):
+            with socket.create_connection((node.host, node.http_port), timeout=30) as connection:
+                connection.sendall(request)
+        node.terminate()  # checks the exit status
 
 
 def test_many_new_values(make_cluster, name):
