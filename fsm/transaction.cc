@@ -239,9 +239,11 @@ void StateMachine::TransactionRun::check(int number) {
         case Operation::OPERATION_NOT_SET:
             break;
     }
+    // A put first removes an overdue value of its name, which may be a lease.
+    const bool removes = operation.has_delete_() || (operation.has_put() && current == 0);
     if (!holds) {
         fail(number, name, Failure::CONDITION);
-    } else if (operation.has_delete_() && ends_too_many(name)) {
+    } else if (removes && ends_too_many(name)) {
         fail(number, name, Failure::TOO_MANY);
     }
 }

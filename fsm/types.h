@@ -113,6 +113,10 @@ struct Output {
     std::optional<Value> prev_value;  // update: what was replaced
     bool replayed = false;            // from an earlier command with the same idempotency key
     Index first_applied_index = 0;    // replayed: the entry of that command
+
+    std::size_t value_bytes() const {
+        return (value ? value->bytes.size() : 0) + (prev_value ? prev_value->bytes.size() : 0);
+    }
 };
 
 struct Event {

@@ -60,10 +60,8 @@ Decision begin_operation(const Exchange& exchange, const ApiOptions& options, Op
 }
 
 std::size_t result_bytes(const Operation& operation) {
-    const fsm::Output& output = operation.output;
     const auto size_of = [](const fsm::Bytes& bytes) { return bytes ? bytes.size() : 0; };
-    std::size_t total = (output.value ? size_of(output.value->bytes) : 0) +
-                        (output.prev_value ? size_of(output.prev_value->bytes) : 0);
+    std::size_t total = operation.output.value_bytes();
     for (const fsm::ListItem& item : operation.page.items) {
         total += item.name.size() + size_of(item.value.bytes);
     }

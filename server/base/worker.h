@@ -7,7 +7,7 @@
 
 #include <cstddef>
 #include <exception>
-#include <optional>
+#include <memory>
 #include <utility>
 
 #include <boost/asio/executor_work_guard.hpp>
@@ -27,7 +27,7 @@ class Worker {
 
     // Calls `work()` on the worker's thread. Completes on the event loop, with the exception that
     // it threw, if any. The handler must keep alive what `work` uses. Destroying the Worker waits
-    // for the current work, and drops the rest with its handlers.
+    // for the current work, and drops the rest and all handlers.
     template <class Work, class Token>
     auto async_run(Work work, Token&& token) {
         return net::async_initiate<Token, void(std::exception_ptr)>(
@@ -41,24 +41,27 @@ class Worker {
     template <class Work, class Handler>
     void start(Work work, Handler handler) {
         if (!thread_) {
-            thread_.emplace(1);
+            thread_ = std::make_shared<net::thread_pool>(1);
         }
-        net::post(*thread_, [loop = net::make_work_guard(executor_), work = std::move(work),
-                             handler = std::move(handler)]() mutable {
+        net::post(*thread_, [loop = net::make_work_guard(executor_), alive = std::weak_ptr(thread_),
+                             work = std::move(work), handler = std::move(handler)]() mutable {
             std::exception_ptr exception;
             try {
                 work();
             } catch (...) {
                 exception = std::current_exception();
             }
-            net::post(loop.get_executor(), [exception, handler = std::move(handler)]() mutable {
-                std::move(handler)(exception);
-            });
+            net::post(loop.get_executor(),
+                      [alive, exception, handler = std::move(handler)]() mutable {
+                          if (!alive.expired()) {
+                              std::move(handler)(exception);
+                          }
+                      });
         });
     }
 
     Executor executor_;
-    std::optional<net::thread_pool> thread_;  // once it is needed
+    std::shared_ptr<net::thread_pool> thread_;  // once it is needed
 };
 
 }  // namespace cairn::server

@@ -125,7 +125,7 @@ void GatewayPort::flush() {
     if (outgoing_.empty()) {
         return;
     }
-    if (same_thread_ && taken_answers_.empty()) {
+    if (same_thread_ && !is_delivering()) {
         std::swap(taken_answers_, outgoing_);
         deliver_some();
     } else if (answers_.put_all(outgoing_) && !same_thread_) {  // else deliver_some() takes them
@@ -134,23 +134,35 @@ void GatewayPort::flush() {
 }
 
 void GatewayPort::take_answers() {
-    if (taken_answers_.empty()) {  // otherwise deliver_some() takes them later
+    if (!is_delivering()) {  // otherwise deliver_some() takes them later
         answers_.take_all(taken_answers_);
         deliver_some();
     }
 }
 
 void GatewayPort::deliver_some() {
-    std::size_t bytes = 0;
-    while (delivered_ < taken_answers_.size() && bytes < bytes_per_turn) {
-        bytes += deliver(std::move(taken_answers_[delivered_++]));
+    std::size_t for_streams = 0;
+    for (; !postponed_.empty() && for_streams < bytes_per_turn; postponed_.pop_front()) {
+        for_streams += deliver(std::move(postponed_.front()));
+    }
+    std::size_t for_operations = 0;
+    while (delivered_ < taken_answers_.size() && for_operations < bytes_per_turn) {
+        Answer& next = taken_answers_[delivered_++];
+        const auto* const request = std::get_if<std::shared_ptr<Request>>(&next);
+        if (request != nullptr && dynamic_cast<Operation*>(request->get()) != nullptr) {
+            for_operations += deliver(std::move(next));
+        } else if (for_streams < bytes_per_turn) {
+            for_streams += deliver(std::move(next));
+        } else {
+            postponed_.push_back(std::move(next));
+        }
     }
     if (delivered_ == taken_answers_.size()) {
         delivered_ = 0;
         taken_answers_.clear();
         answers_.take_all(taken_answers_);
     }
-    if (!taken_answers_.empty()) {
+    if (is_delivering()) {
         boost::asio::post(gateway_context_, [this] { deliver_some(); });
     }
 }

@@ -5,12 +5,13 @@
 // end of a turn. Otherwise a mailbox in each direction keeps the order and needs one wake-up per
 // burst. A gateway thread that falls behind doesn't collect events in its mailbox: it gets them
 // from the node's history once it has taken the others, like a slow client. Its streams only get
-// them later.
+// them later. Answers to operations overtake events that take more than one turn to deliver.
 #pragma once
 
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <variant>
 #include <vector>
@@ -54,6 +55,7 @@ class GatewayPort final : public Backend, public ReplyChannel {
     // Splits a large batch, so that the gateway can do other work between the parts.
     void send(std::shared_ptr<const EventBatch> batch);
     void take_answers();
+    bool is_delivering() const { return !taken_answers_.empty() || !postponed_.empty(); }
     void deliver_some();
     std::size_t deliver(Answer answer);  // returns its size
 
@@ -73,6 +75,7 @@ class GatewayPort final : public Backend, public ReplyChannel {
     Mailbox<Answer> answers_;
     std::vector<Answer> taken_answers_;  // gateway thread
     std::size_t delivered_ = 0;          // gateway thread: of those
+    std::deque<Answer> postponed_;       // gateway thread: events and answers for streams, in order
 };
 
 }  // namespace cairn::server

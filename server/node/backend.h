@@ -127,7 +127,7 @@ struct Request {
 };
 
 // A question or a command. Sessions reuse one for all their requests to keep its memory.
-struct Operation : Request {
+struct Operation final : Request {
     enum class Kind : std::uint8_t {
         write,
         change_tokens,  // a write, too, like a transaction

@@ -306,8 +306,9 @@ bool Replica::on_committed(const raft::Entry& entry) {
         options_.on_applied(entry, output, std::span(events_).subspan(events_before));
     }
     writes_.on_committed(entry, output);
-    constexpr std::size_t unit_bytes = 8192;
-    applied_ += 1 + events_.size() - events_before + entry.payload.size() / unit_bytes;
+    constexpr std::size_t unit_bytes = 4096;
+    applied_ += 1 + events_.size() - events_before +
+                (entry.payload.size() + output.value_bytes()) / unit_bytes;
     return applied_ < options_.applied_per_turn_max;
 }
 

@@ -42,8 +42,8 @@ struct ReplicaOptions {
     fsm::HistoryOptions history;
     SnapshotLimits snapshots;
     BackupLimits backups;
-    // Limit for the log entries of one turn: an entry counts 1, an event 1, and a command 1 for
-    // each 8 KiB. A unit takes a few microseconds. The last entry may exceed it.
+    // Limit for the log entries of one turn: an entry counts 1, an event 1, and every 4 KiB of its
+    // command and result 1. A unit takes a few microseconds. The last entry may exceed it.
     std::size_t applied_per_turn_max = 1000;
     // After this time without an answer from the disk, the node neither leads nor campaigns.
     std::int64_t disk_stall_ns = 1'000'000'000;

@@ -50,6 +50,11 @@ bool refuse_timeout(const std::string& text, Exchange& exchange) {
     return false;
 }
 
+// Errors are never large, so the status of such an operation is 200 before it is rendered.
+bool has_large_result(const Operation& operation) {
+    return result_bytes(operation) > Worker::small_result_bytes_max;
+}
+
 }  // namespace
 
 struct StreamMultiplexer::Parsed {
@@ -63,6 +68,7 @@ StreamMultiplexer::StreamMultiplexer(StreamHub& hub, Backend& backend, Worker& w
                                      StreamEncoding encoding, Caller caller, Auditor auditor)
     : hub_(hub),
       backend_(backend),
+      view_(backend.view()),
       worker_(worker),
       api_(api),
       limits_(limits),
@@ -89,7 +95,19 @@ void StreamMultiplexer::detach() {
     *self_ = nullptr;
     channels_.clear();
     for (auto& [id, command] : commands_) {
-        command->operation->on_done = nullptr;
+        Operation& operation = *command->operation;
+        operation.on_done = nullptr;
+        if (command->is_finished || !auditor_ || !command->exchange.is_write) {
+            continue;
+        }
+        // A client can't keep a write out of the audit log by disconnecting.
+        operation.on_done = [&operation, &view = view_, auditor = auditor_,
+                             exchange = std::move(command->exchange)]() mutable {
+            if (!has_large_result(operation)) {
+                render(operation, view, exchange);
+            }
+            auditor(exchange, operation, [](bool /*is_audited*/) {});
+        };
     }
     commands_.clear();
     ready_.clear();
@@ -307,6 +325,7 @@ void StreamMultiplexer::execute(std::uint64_t id, const v1::ClientMessage& messa
         decide_command() == Decision::respond || !authorize(*command->operation, exchange)) {
         return answer_error(id, exchange);
     }
+    exchange.caller = &Caller::unready();  // the command may outlive caller_
     const std::shared_ptr<Operation> operation = command->operation;
     operation->on_done = [this, id] { finished(id); };
     commands_.emplace(id, std::move(command));
@@ -314,39 +333,19 @@ void StreamMultiplexer::execute(std::uint64_t id, const v1::ClientMessage& messa
 }
 
 void StreamMultiplexer::finished(std::uint64_t id) {
-    const std::shared_ptr<Command> command = commands_.at(id);
-    Exchange& exchange = command->exchange;
-    exchange.caller = &Caller::unready();  // the worker may outlive caller_
-    const auto format = [id, command, &view = backend_.view(), encoding = encoding_] {
-        render(*command->operation, view, command->exchange);
-        if (command->exchange.response.status == 200) {
-            command->output = output_message(id, *command, encoding);
-        }
-    };
-    const std::size_t bytes = result_bytes(*command->operation);
-    if (!exchange.is_write && !caller_.stays(backend_.view().tokens)) {
+    Command& command = *commands_.at(id);
+    Exchange& exchange = command.exchange;
+    command.is_finished = true;
+    if (!exchange.is_write && !caller_.stays(view_.tokens)) {
         caller_ = {};
         respond_problem(exchange, Code::unauthorized,
                         "The token is not valid; it may have been revoked or have expired.");
     } else if (exchange.is_read && is_full()) {
         respond_problem(exchange, Code::overloaded,
                         "Too many unread responses on this WebSocket; read them, then retry.");
-    } else if (bytes <= Worker::small_result_bytes_max) {
-        format();
-    } else {
-        formatting_bytes_ += bytes;
-        signal();  // so that the session counts the memory
-        return run_on_worker(format, [this, id, bytes] {
-            formatting_bytes_ -= bytes;
-            audit(id);
-        });
+    } else if (!has_large_result(*command.operation)) {
+        render(*command.operation, view_, exchange);
     }
-    audit(id);
-}
-
-void StreamMultiplexer::audit(std::uint64_t id) {
-    const Command& command = *commands_.at(id);
-    const Exchange& exchange = command.exchange;
     if (!auditor_ || !exchange.is_write) {
         finish(id, true);
         return;
@@ -359,9 +358,7 @@ void StreamMultiplexer::audit(std::uint64_t id) {
 }
 
 void StreamMultiplexer::finish(std::uint64_t id, bool is_audited) {
-    const auto found = commands_.find(id);
-    const std::shared_ptr<Command> command = std::move(found->second);
-    commands_.erase(found);
+    const std::shared_ptr<Command> command = commands_.at(id);
     Exchange& exchange = command->exchange;
     if (!is_audited) {
         ProblemExtras extras;
@@ -371,11 +368,23 @@ void StreamMultiplexer::finish(std::uint64_t id, bool is_audited) {
                         "carried out.",
                         extras);
     }
-    if (exchange.response.status == 200) {
-        answer(std::move(command->output));
-    } else {
-        answer_error(id, exchange);
+    if (exchange.response.status != 200 || !has_large_result(*command->operation)) {
+        commands_.erase(id);
+        return answer(result_message(id, *command, encoding_));
     }
+    const std::size_t bytes = result_bytes(*command->operation);
+    formatting_bytes_ += bytes;
+    signal();  // so that the session counts the memory
+    run_on_worker(
+        [id, command, encoding = encoding_] {
+            command->exchange.render(*command->operation, command->exchange);
+            command->result = result_message(id, *command, encoding);
+        },
+        [this, id, command, bytes] {
+            formatting_bytes_ -= bytes;
+            commands_.erase(id);
+            answer(std::move(command->result));
+        });
 }
 
 void StreamMultiplexer::mark_ready(std::uint64_t id) {
@@ -423,7 +432,7 @@ bool StreamMultiplexer::take_from(std::uint64_t id, Channel& channel, StreamOutp
     Exchange exchange;
     std::string cursor;
     if (subscription.state() == Subscription::State::failed) {
-        render_failure(subscription.failure(), backend_.view().leader.load(), exchange);
+        render_failure(subscription.failure(), view_.leader.load(), exchange);
     } else if (subscription.state() == Subscription::State::overflowed) {
         cursor = subscription.cursor() ? subscription.cursor()->format() : "";
         respond_problem(
@@ -456,8 +465,11 @@ void StreamMultiplexer::answer(SharedMessage message) {
     signal();
 }
 
-SharedMessage StreamMultiplexer::output_message(std::uint64_t id, const Command& command,
+SharedMessage StreamMultiplexer::result_message(std::uint64_t id, const Command& command,
                                                 StreamEncoding encoding) {
+    if (command.exchange.response.status != 200) {
+        return error_message(id, command.exchange, {}, encoding);
+    }
     const bool is_replayed = command.operation->output.replayed;
     const std::string& body = command.exchange.response.body;
     return StreamMessage::make(encoding, [&](std::string& out) {
@@ -479,11 +491,12 @@ SharedMessage StreamMultiplexer::output_message(std::uint64_t id, const Command&
     });
 }
 
-void StreamMultiplexer::answer_error(Id id, const Exchange& exchange, std::string_view cursor) {
+SharedMessage StreamMultiplexer::error_message(Id id, const Exchange& exchange,
+                                               std::string_view cursor, StreamEncoding encoding) {
     const std::string& body = exchange.response.body;
-    answer(StreamMessage::make(encoding_, [&](std::string& out) {
-        if (encoding_ == StreamEncoding::json) {
-            out += id ? id_prefix(*id, encoding_) : "{\"id\":null,";
+    return StreamMessage::make(encoding, [&](std::string& out) {
+        if (encoding == StreamEncoding::json) {
+            out += id ? id_prefix(*id, encoding) : "{\"id\":null,";
             if (!cursor.empty()) {
                 out += "\"cursor\":";
                 append_json_string(cursor, out);
@@ -506,7 +519,11 @@ void StreamMultiplexer::answer_error(Id id, const Exchange& exchange, std::strin
             message.mutable_error()->set_status(exchange.response.status);
         }
         message.AppendToString(&out);
-    }));
+    });
+}
+
+void StreamMultiplexer::answer_error(Id id, const Exchange& exchange, std::string_view cursor) {
+    answer(error_message(id, exchange, cursor, encoding_));
 }
 
 void StreamMultiplexer::answer_problem(Id id, Code code, std::string_view detail) {

@@ -72,7 +72,8 @@ class StreamMultiplexer : public StreamSource {
     struct Command {
         Exchange exchange;
         std::shared_ptr<Operation> operation;
-        SharedMessage output;  // once it has succeeded
+        bool is_finished = false;  // the node has answered
+        SharedMessage result;      // from the worker
     };
     struct Parsed;
 
@@ -85,14 +86,15 @@ class StreamMultiplexer : public StreamSource {
     void execute(std::uint64_t id, const v1::ClientMessage& message);
     bool refuse_id(std::uint64_t id);
     void finished(std::uint64_t id);
-    void audit(std::uint64_t id);
     void finish(std::uint64_t id, bool is_audited);
     void mark_ready(std::uint64_t id);
     bool take_from(std::uint64_t id, Channel& channel, StreamOutput& output);
 
     void signal() const;
     void answer(SharedMessage message);
-    static SharedMessage output_message(std::uint64_t id, const Command& command,
+    static SharedMessage error_message(Id id, const Exchange& exchange, std::string_view cursor,
+                                       StreamEncoding encoding);
+    static SharedMessage result_message(std::uint64_t id, const Command& command,
                                         StreamEncoding encoding);
     // Sends the error in `exchange`.
     void answer_error(Id id, const Exchange& exchange, std::string_view cursor = {});
@@ -100,6 +102,7 @@ class StreamMultiplexer : public StreamSource {
 
     StreamHub& hub_;
     Backend& backend_;
+    const NodeView& view_;
     Worker& worker_;
     const ApiOptions& api_;
     MultiplexLimits limits_;

@@ -176,9 +176,11 @@ export class ValuesModel {
     for (const folder of folders) this.asked_about.add(folder);
     const looks = folders.map(async (prefix) => {
       const path = withQuery("/v1/values", { prefix, limit: 1, keys_only: "true" });
-      const { values } = (await cairn.request({ method: "GET", path })) as Page;
+      const { values, next } = (await cairn.request({ method: "GET", path })) as Page;
       // Unless a value was created there meanwhile.
-      if (this.asked_about.delete(prefix) && values.length === 0) this.rows.remove(prefix);
+      if (!this.asked_about.delete(prefix) || values.length > 0) return;
+      if (next === undefined) this.rows.remove(prefix);
+      else this.doubt(prefix); // many of its values are still expiring
     });
     await Promise.allSettled(looks);
     this.feed.draw();

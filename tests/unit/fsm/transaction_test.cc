@@ -440,6 +440,22 @@ TEST_CASE("transaction: from version 6 on, the values that end with its leases a
     }
 }
 
+TEST_CASE("transaction: overdue leases that it sets again count as deleted") {
+    Machine m;
+    Operations renewal;
+    for (const std::string lease : {"a", "b", "c", "d"}) {
+        m.put(lease, "x", "", 1);
+        for (std::size_t i = 0; i <= tied_values_max / 2; ++i) {
+            m.put(lease + std::to_string(i), "x", lease);
+        }
+        renewal.put(lease, "again");
+    }
+    m.now_ns += second;
+    REQUIRE(m.run(renewal).status == Status::conflict);
+    CHECK(m.output.failed(0).reason() == TransactionFailure::TOO_MANY);
+    CHECK(m.run(renewal).status == Status::ok);  // the first try has expired two of them
+}
+
 std::string text(const std::vector<PastValue>& versions) {
     std::string line;
     for (const PastValue& version : versions) {

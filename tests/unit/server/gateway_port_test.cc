@@ -144,6 +144,29 @@ TEST_CASE("gateway port: batches reach the listener in place among the answers; 
     CHECK(listener.batches[0] == batch);
 }
 
+TEST_CASE("gateway port: operations don't wait behind many large events, but streams do") {
+    net::io_context context(1);
+    Rig rig(context);
+    GatewayPort port(context, context, rig.replica, rig.view);
+    rig.replica.add_channel(port);
+    Listener listener;
+    port.set_listener(&listener);
+    const auto batch = std::make_shared<EventBatch>();
+    batch->events.assign(100, {.at_index = 1, .value = {fsm::Bytes(std::string(1 << 20, 'x'))}});
+    port.published(batch);
+    port.flush();
+    std::size_t before_open = 0;
+    std::size_t before_read = SIZE_MAX;
+    const auto open = std::make_shared<StreamOpen>();
+    open->after_index = 0;
+    open->on_done = [&] { before_open = listener.batches.size(); };
+    port.open_stream(open);
+    port.submit(local_read([&] { before_read = listener.batches.size(); }));
+    context.run();
+    CHECK(before_read < 10);
+    CHECK(before_open == 100);
+}
+
 TEST_CASE("gateway port: two threads, many bursts: every question is answered once, in order") {
     constexpr int bursts = 200;
     constexpr int burst = 25;

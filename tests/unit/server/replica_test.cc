@@ -41,7 +41,10 @@ TEST_CASE("replica: one turn applies a limited number of entries; large ones cou
     Rig rig(raft::configuration_of({1}), options);
     for (int i = 0; i < 9; ++i) {
         const std::string bytes(i == 0 ? 100'000 : 1, 'x');
-        rig.replica.submit(make_write(set_command("n" + std::to_string(i), bytes)), rig.port);
+        std::string remove;  // has a large result
+        fsm::encode_delete("n0", 0, remove);
+        rig.replica.submit(
+            make_write(i == 4 ? remove : set_command("n" + std::to_string(i), bytes)), rig.port);
     }
     rig.replica.turn();
     rig.replica.on_persisted(std::exchange(rig.storage.batches, {}).back().sequence);
@@ -51,7 +54,7 @@ TEST_CASE("replica: one turn applies a limited number of entries; large ones cou
         rig.replica.turn();
         answered.push_back(rig.port.done.size());
     } while (rig.turn_wanted);
-    CHECK(answered == std::vector<std::size_t>{1, 4, 7, 9});  // an entry and its event count 2
+    CHECK(answered == std::vector<std::size_t>{1, 4, 5, 8, 9});  // an entry and its event count 2
 }
 
 TEST_CASE("replica: a value goes when its ttl has passed on an idle node, and never before") {

@@ -442,6 +442,27 @@ TEST_CASE("multiplexer: what is under way when the socket ends is forgotten") {
     CHECK(socket->hub.size() == 0);
 }
 
+TEST_CASE("multiplexer: a write gets into the audit log even if its client disconnects first") {
+    Played played;
+    std::vector<std::string> lines;
+    {
+        StreamMultiplexer audited(
+            played.hub, played.backend, played.worker, played.api, {}, StreamEncoding::json,
+            Caller::anyone(), [&](const Exchange& exchange, const Operation&, const auto&) {
+                lines.push_back(exchange.name + " " + std::to_string(exchange.response.status));
+            });
+        played.backend.is_holding = true;
+        audited.receive(R"({"id":1,"name":"a","input":{"set":{"value":"eA=="}}})", true);
+        audited.receive(R"({"id":2,"name":"a","input":{"get":{}}})", true);
+        audited.receive(R"({"id":3,"name":"b","input":{"delete":{}}})", true);
+        audited.detach();
+    }
+    for (const auto& operation : played.backend.submitted) {
+        played.backend.carry_out(*operation);
+    }
+    CHECK(lines == std::vector<std::string>{"a 200", "b 404"});
+}
+
 TEST_CASE("multiplexer: the worker parses large messages and formats large results") {
     Played played;
     const std::string value(2 * Worker::small_result_bytes_max, 'A');
