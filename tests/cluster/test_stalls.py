@@ -84,7 +84,7 @@ def test_the_most_expensive_requests(make_cluster):
     cluster.wait_for_transactions()
     for description, send, expected in costly.requests(cluster.leader()):
         assert send() == expected, description
-        check_turns(cluster, description)
+        check_turns(cluster, description, seconds_max=0.1)  # the end of a large lease alone can take 0.03
 
 
 def http_request(method, path, body=b""):
