@@ -91,7 +91,7 @@ class HttpSession : public Connection {
     void note_audit(const Operation* asked, int status);
 
     void ask_node();
-    // False if the response takes too long for that.
+    // False for large results and downloads, which need answer_slowly().
     bool answer_at_once();
     void respond_rendered();
     void end_wait(Failure failure);

@@ -287,8 +287,8 @@ std::optional<StartRefusal> App::open_data() {
         return refusal;
     }
     // Looking for tokens reads the whole log, and most nodes don't depend on the answer.
-    const std::optional<StartRefusal> refusal = check_exposure(options_, raft, false);
-    return refusal && node_data_.may_have_tokens() ? std::nullopt : refusal;
+    const bool needs_tokens = check_exposure(options_, raft, false).has_value();
+    return check_exposure(options_, raft, needs_tokens && node_data_.may_have_tokens());
 }
 
 std::optional<StartRefusal> App::start() {

@@ -112,7 +112,8 @@ void StreamMultiplexer::detach() {
     commands_.clear();
     ready_.clear();
     answers_.clear();
-    answer_bytes_ = formatting_bytes_ = parsing_bytes_ = 0;
+    parsing_.reset();
+    answer_bytes_ = formatting_bytes_ = 0;
 }
 
 void StreamMultiplexer::run_on_worker(std::function<void()> work, std::function<void()> done) {
@@ -138,14 +139,18 @@ std::optional<CloseReason> StreamMultiplexer::receive(std::string_view bytes, bo
         return std::nullopt;
     }
     const auto parsed = std::make_shared<Parsed>();
-    parsing_bytes_ = bytes.size();
-    run_on_worker([parsed, copy = std::string(bytes),
-                   encoding = encoding_] { *parsed = parse(copy, encoding); },
-                  [this, parsed] {
-                      handle(*parsed);
-                      parsing_bytes_ = 0;
-                      signal();
-                  });
+    parsing_ = std::make_shared<const std::string>(bytes);
+    run_on_worker(
+        [parsed, waiting = std::weak_ptr(parsing_), encoding = encoding_] {
+            if (const auto message = waiting.lock()) {
+                *parsed = parse(*message, encoding);
+            }
+        },
+        [this, parsed] {
+            handle(*parsed);
+            parsing_.reset();
+            signal();
+        });
     return std::nullopt;
 }
 
@@ -376,14 +381,15 @@ void StreamMultiplexer::finish(std::uint64_t id, bool is_audited) {
     formatting_bytes_ += bytes;
     signal();  // so that the session counts the memory
     run_on_worker(
-        [id, command, encoding = encoding_] {
-            command->exchange.render(*command->operation, command->exchange);
-            command->result = result_message(id, *command, encoding);
+        [id, waiting = std::weak_ptr(command), encoding = encoding_] {
+            if (const auto large = waiting.lock()) {
+                large->exchange.render(*large->operation, large->exchange);
+                large->result = result_message(id, *large, encoding);
+            }
         },
-        [this, id, command, bytes] {
+        [this, id, bytes] {
             formatting_bytes_ -= bytes;
-            commands_.erase(id);
-            answer(std::move(command->result));
+            answer(std::move(commands_.extract(id).mapped()->result));
         });
 }
 

@@ -54,12 +54,10 @@ class StreamMultiplexer : public StreamSource {
     bool is_full() const override {
         return answer_bytes_ + formatting_bytes_ > limits_.answer_bytes_max;
     }
-    bool can_receive() const override { return !is_full() && parsing_bytes_ == 0; }
-    bool is_busy() const override {
-        return parsing_bytes_ > 0 || !commands_.empty() || !answers_.empty();
-    }
+    bool can_receive() const override { return !is_full() && !parsing_; }
+    bool is_busy() const override { return parsing_ || !commands_.empty() || !answers_.empty(); }
     std::size_t held_bytes() const override {
-        return *held_bytes_ + parsing_bytes_ + formatting_bytes_;
+        return *held_bytes_ + (parsing_ ? parsing_->size() : 0) + formatting_bytes_;
     }
     void detach() override;
 
@@ -78,6 +76,7 @@ class StreamMultiplexer : public StreamSource {
     struct Parsed;
 
     // Calls `work()` on the worker's thread, then `done()` on this one unless it is detached.
+    // Neither may own large data: after detach(), no memory limit would count it.
     void run_on_worker(std::function<void()> work, std::function<void()> done);
     static Parsed parse(std::string_view bytes, StreamEncoding encoding);
     void handle(const Parsed& parsed);
@@ -117,8 +116,8 @@ class StreamMultiplexer : public StreamSource {
     std::deque<std::uint64_t> ready_;  // channels that may have a message, each once
     std::deque<SharedMessage> answers_;
     std::size_t answer_bytes_ = 0;
-    std::size_t formatting_bytes_ = 0;  // of the results that the worker formats
-    std::size_t parsing_bytes_ = 0;     // of the message that the worker parses
+    std::size_t formatting_bytes_ = 0;            // of the results that the worker formats
+    std::shared_ptr<const std::string> parsing_;  // the message that the worker parses
     // Of the answers until they are sent; their deleters decrease it.
     std::shared_ptr<std::size_t> held_bytes_ = std::make_shared<std::size_t>(0);
 };

@@ -57,6 +57,25 @@ TEST_CASE("replica: one turn applies a limited number of entries; large ones cou
     CHECK(answered == std::vector<std::size_t>{1, 4, 5, 8, 9});  // an entry and its event count 2
 }
 
+TEST_CASE("replica: the turn that applies forwarded writes sends their replies, together") {
+    ReplicaOptions options = Rig::options({});
+    options.supported_version = fsm::latest_version;
+    Rig rig(raft::configuration_of({1}), options);
+    v1::PeerNote note;
+    for (const std::uint64_t id : {1U, 2U}) {
+        v1::ForwardRequest& request = *note.add_forward_requests();
+        request.set_id(id);
+        request.set_command(set_command("n", "v"));
+        request.set_timeout_ms(1000);
+    }
+    rig.replica.on_application(2, note.SerializeAsString());
+    rig.replica.turn();
+    rig.replica.on_persisted(rig.storage.batches.back().sequence);
+    rig.replica.turn();
+    REQUIRE(rig.transport.notes.size() == 1);
+    CHECK(rig.transport.notes[0].note.forward_replies_size() == 2);
+}
+
 TEST_CASE("replica: a value goes when its ttl has passed on an idle node, and never before") {
     Rig rig;
     rig.write(set_command("n", "v", 500 * ms));

@@ -1,5 +1,6 @@
 #include "server/streams/stream_multiplexer.h"
 
+#include <future>
 #include <map>
 #include <memory>
 #include <string>
@@ -461,6 +462,22 @@ TEST_CASE("multiplexer: a write gets into the audit log even if its client disco
         played.backend.carry_out(*operation);
     }
     CHECK(lines == std::vector<std::string>{"a 200", "b 404"});
+}
+
+TEST_CASE("multiplexer: a busy worker keeps no results of a client that is gone") {
+    Played played;
+    std::string command;
+    fsm::encode_set("a", std::string(2 * Worker::small_result_bytes_max, 'x'), {}, false, command);
+    played.backend.machine.apply(1, 1, command, played.backend.events);
+    std::promise<void> release;
+    played.worker.async_run([busy = release.get_future()] { busy.wait(); }, [](const auto&) {});
+    played.say(R"({"id":1,"name":"a","input":{"get":{}}})");
+    const std::weak_ptr<Operation> operation = std::exchange(played.backend.submitted, {}).at(0);
+    CHECK_FALSE(operation.expired());
+    played.multiplexer.detach();
+    CHECK(operation.expired());
+    release.set_value();
+    played.context.run();
 }
 
 TEST_CASE("multiplexer: the worker parses large messages and formats large results") {
