@@ -79,7 +79,7 @@ std::optional<State> recover(MemoryFileSystem& files) {
         require(opened.wal != nullptr, "what was opened once can be opened again");
         require(text_of(opened.recovered) == text_of(found), "and is the same");
         again = std::move(opened.recovered);
-        const std::vector<Entry>& entries = again[1].entries;
+        const std::deque<Entry>& entries = again[1].entries;
         const Index next = entries.empty() ? 1 : entries.back().index + 1;
         if (next == 0) {
             return found;  // there is no index behind the largest
