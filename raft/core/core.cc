@@ -172,15 +172,15 @@ void Core::set_steady_time(std::int64_t steady_ns) {
 }
 
 std::size_t Core::proposable(std::span<const Payload> payloads) const {
-    const Leader* leading = leader();
-    if (leading == nullptr) {
+    if (!is_leader()) {
         return 0;
     }
     // Others may commit entries that this node's slow disk doesn't have yet.
-    const std::size_t pending = log_.last_index() - std::min(commit_index_, log_.stable_index());
+    const Index settled = std::min(commit_index_, log_.stable_index());
+    const std::size_t pending = log_.last_index() - settled;
     const std::size_t room =
         options_.uncommitted_entries_max - std::min(options_.uncommitted_entries_max, pending);
-    std::size_t bytes = std::max(leading->uncommitted_bytes, log_.unstable_bytes());
+    std::size_t bytes = log_.bytes_after(settled);
     std::size_t count = 0;
     while (count < std::min(room, payloads.size())) {
         const std::size_t more = payloads[count].size();

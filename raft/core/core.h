@@ -238,7 +238,6 @@ class Core {
         // lease any more in this term.
         bool timeout_now_sent = false;
         LeaseRounds lease_rounds;
-        std::size_t uncommitted_bytes = 0;
     };
     // A follower's read that was sent to the leader.
     struct ForwardedRead {

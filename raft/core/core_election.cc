@@ -74,9 +74,6 @@ void Core::become_leader() {
     RAFT_ASSERT(hard_state_.voted_for == options_.id);
     Leader leading;
     match_progress_to_configuration(leading);
-    for (Index index = commit_index_ + 1; index <= log_.last_index(); ++index) {
-        leading.uncommitted_bytes += log_.at(index).payload.size();
-    }
     role_ = std::move(leading);
     leader_id_ = options_.id;
     // The first check of CheckQuorum comes after two timeouts: replies need time.

@@ -8,8 +8,6 @@
 namespace cairn::raft {
 
 void Core::append_as_leader(EntryKind kind, Payload payload) {
-    Leader& leading = *leader();
-    leading.uncommitted_bytes += payload.size();
     Entry entry;
     entry.index = log_.last_index() + 1;
     entry.term = hard_state_.term;
@@ -109,13 +107,7 @@ void Core::maybe_commit() {
 
 void Core::commit_to(Index index) {
     RAFT_ASSERT(index <= log_.last_index());
-    Leader* leading = leader();
-    while (commit_index_ < index) {
-        ++commit_index_;
-        if (leading != nullptr) {
-            leading->uncommitted_bytes -= log_.at(commit_index_).payload.size();
-        }
-    }
+    commit_index_ = std::max(commit_index_, index);
 }
 
 // Follows `from` from now on, unless another node leads in this term.

@@ -13,7 +13,6 @@ Log::Log(const LogPosition& base, std::deque<Entry> recovered) : base_(base) {
     }
     stable_index_ = last_index();
     handed_out_index_ = last_index();
-    unstable_bytes_ = 0;
 }
 
 std::optional<Term> Log::term_at(Index index) const {
@@ -45,6 +44,19 @@ const Entry& Log::at(Index index) const {
     return entries_[index - base_.index - 1];
 }
 
+std::uint64_t Log::total_at(Index index) const {
+    RAFT_ASSERT(index >= base_.index);
+    RAFT_ASSERT(index <= last_index());
+    return totals_[index - base_.index];
+}
+
+Index Log::back_from(Index index, std::size_t bytes_max) const {
+    const std::uint64_t total = total_at(index);
+    const auto found =
+        std::ranges::lower_bound(totals_, total - std::min<std::uint64_t>(total, bytes_max));
+    return base_.index + static_cast<Index>(found - totals_.begin());
+}
+
 bool Log::is_up_to_date(Index other_last_index, Term other_last_term) const {
     return other_last_term > last_term() ||
            (other_last_term == last_term() && other_last_index >= last_index());
@@ -67,18 +79,14 @@ void Log::append(Entry entry) {
     RAFT_ASSERT(entry.index == last_index() + 1);
     RAFT_ASSERT(entry.term >= last_term());
     RAFT_ASSERT(entry.stamp_ns >= last_stamp_ns());
-    bytes_ += entry.payload.size();
-    unstable_bytes_ += entry.payload.size();
+    totals_.push_back(totals_.back() + entry.payload.size());
     entries_.push_back(std::move(entry));
 }
 
 void Log::truncate_from(Index index) {
     RAFT_ASSERT(index > base_.index);
     while (last_index() >= index) {
-        bytes_ -= entries_.back().payload.size();
-        if (last_index() > stable_index_) {
-            unstable_bytes_ -= entries_.back().payload.size();
-        }
+        totals_.pop_back();
         entries_.pop_back();
     }
     stable_index_ = std::min(stable_index_, index - 1);
@@ -89,7 +97,7 @@ void Log::compact(Index index) {
     RAFT_ASSERT(index <= stable_index_);
     while (base_.index < index) {
         base_ = position_at(base_.index + 1);
-        bytes_ -= entries_.front().payload.size();
+        totals_.pop_front();
         entries_.pop_front();
     }
 }
@@ -97,8 +105,7 @@ void Log::compact(Index index) {
 void Log::reset(const LogPosition& base) {
     base_ = base;
     entries_.clear();
-    bytes_ = 0;
-    unstable_bytes_ = 0;
+    totals_ = {0};
     stable_index_ = base.index;
     handed_out_index_ = base.index;
 }
@@ -115,10 +122,7 @@ void Log::hand_out(std::size_t bytes_max, std::vector<Entry>& out) {
 
 void Log::mark_stable(Index index) {
     RAFT_ASSERT(index <= handed_out_index_);
-    while (stable_index_ < index) {
-        ++stable_index_;
-        unstable_bytes_ -= at(stable_index_).payload.size();
-    }
+    stable_index_ = std::max(stable_index_, index);
 }
 
 }  // namespace cairn::raft

@@ -21,8 +21,7 @@ class Log {
     Index first_index() const { return base_.index + 1; }
     Index last_index() const { return base_.index + entries_.size(); }
     Term last_term() const { return entries_.empty() ? base_.term : entries_.back().term; }
-    std::size_t bytes() const { return bytes_; }                    // of payloads
-    std::size_t unstable_bytes() const { return unstable_bytes_; }  // of those not durable yet
+    std::size_t bytes() const { return bytes_after(base_.index); }
     Index stable_index() const { return stable_index_; }
     Index handed_out_index() const { return handed_out_index_; }
     std::int64_t last_stamp_ns() const {
@@ -34,6 +33,10 @@ class Log {
     bool matches(Index index, Term term) const;
     // `index` must be in the log or at the base.
     LogPosition position_at(Index index) const;
+    // The size of the payloads after `index`, which must be in the log or at the base. O(1).
+    std::size_t bytes_after(Index index) const { return totals_.back() - total_at(index); }
+    // The lowest index after which the entries up to `index` have at most `bytes_max`. O(log n).
+    Index back_from(Index index, std::size_t bytes_max) const;
     // `index` must be in the log.
     const Entry& at(Index index) const;
 
@@ -61,10 +64,12 @@ class Log {
     void mark_stable(Index index);
 
  private:
+    std::uint64_t total_at(Index index) const;
+
     LogPosition base_;
     std::deque<Entry> entries_;
-    std::size_t bytes_ = 0;
-    std::size_t unstable_bytes_ = 0;
+    // The running total of payload bytes at the base and at each entry.
+    std::deque<std::uint64_t> totals_{0};
     Index stable_index_;
     Index handed_out_index_;
 };

@@ -245,15 +245,9 @@ void SnapshotService::answer_waiting(raft::Index index, const std::string& error
 
 void SnapshotService::plan_trim() {
     const raft::Log& log = node_.core().log();
-    raft::Index last = std::min(last_index_, log.last_index());
-    std::size_t kept_bytes = 0;
-    while (last > log.base().index && last_index_ - last < limits_.entries_kept) {
-        kept_bytes += log.at(last).payload.size();
-        if (kept_bytes > limits_.kept_bytes_max) {
-            break;
-        }
-        --last;
-    }
+    const raft::Index covered = std::min(last_index_, log.last_index());
+    raft::Index last = std::max(covered - std::min(covered, limits_.entries_kept),
+                                log.back_from(covered, limits_.kept_bytes_max));
     const std::size_t log_memory =
         log.bytes() + (log.last_index() - log.base().index) * entry_memory_bytes;
     if (log_memory <= limits_.kept_for_member_bytes_max) {

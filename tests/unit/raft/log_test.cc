@@ -280,26 +280,30 @@ TEST_CASE("log: counts the bytes that are not durable yet through every change")
         return entry;
     };
     Log log({}, {with_bytes(1, 10)});
-    CHECK(log.unstable_bytes() == 0);
+    CHECK(log.bytes_after(log.stable_index()) == 0);
     for (Index index = 2; index <= 5; ++index) {
         log.append(with_bytes(index, std::size_t{10} << index));
     }
-    CHECK(log.unstable_bytes() == 40 + 80 + 160 + 320);
+    CHECK(log.bytes_after(log.stable_index()) == 40 + 80 + 160 + 320);
     std::vector<Entry> out;
     log.hand_out(SIZE_MAX, out);
-    CHECK(log.unstable_bytes() == 600);
+    CHECK(log.bytes_after(log.stable_index()) == 600);
     log.mark_stable(3);
-    CHECK(log.unstable_bytes() == 480);
+    CHECK(log.bytes_after(log.stable_index()) == 480);
     log.mark_stable(2);  // older news
-    CHECK(log.unstable_bytes() == 480);
+    CHECK(log.bytes_after(log.stable_index()) == 480);
     log.compact(2);
-    CHECK(log.unstable_bytes() == 480);
+    CHECK(log.bytes_after(log.stable_index()) == 480);
+    CHECK(log.back_from(5, 0) == 5);
+    CHECK(log.back_from(5, 479) == 4);
+    CHECK(log.back_from(5, 480) == 3);
+    CHECK(log.back_from(4, SIZE_MAX) == 2);
     log.truncate_from(5);
-    CHECK(log.unstable_bytes() == 160);
+    CHECK(log.bytes_after(log.stable_index()) == 160);
     log.truncate_from(3);  // 3 was durable
-    CHECK(log.unstable_bytes() == 0);
+    CHECK(log.bytes_after(log.stable_index()) == 0);
     log.append(with_bytes(3, 7));
-    CHECK(log.unstable_bytes() == 7);
+    CHECK(log.bytes_after(log.stable_index()) == 7);
     log.reset({9, 2, 0});
-    CHECK(log.unstable_bytes() == 0);
+    CHECK(log.bytes_after(log.stable_index()) == 0);
 }

@@ -45,6 +45,23 @@ TEST_CASE("snapshots: one is taken when enough was applied; the log keeps what i
     CHECK(rig.node.storage.released == 41);
 }
 
+TEST_CASE("snapshots: the entries kept before one are also limited by their size") {
+    const std::size_t entry_bytes = set_command("name10", "value").size();
+    for (const std::size_t bytes : {7 * entry_bytes - 1, 7 * entry_bytes}) {
+        SnapshotLimits limits = small_limits();
+        limits.entries_kept = 1000;
+        limits.kept_bytes_max = bytes;
+        Rig rig({1}, limits);
+        rig.node.lead();
+        for (const raft::Index last : {41, 81}) {
+            rig.write(40, 10);
+            rig.ask();
+            rig.settle();
+            CHECK(rig.node.node.core().log().base().index == last - bytes / entry_bytes);
+        }
+    }
+}
+
 TEST_CASE("snapshots: few slices per tick while clients write and the CPU is scarce") {
     SnapshotLimits limits = small_limits();
     limits.slices_per_tick = 2;
