@@ -14,7 +14,7 @@ namespace cairn::raft {
 
 class FileDisposer {
  public:
-    static constexpr std::int64_t step_bytes = 2 << 20;
+    static constexpr std::int64_t step_bytes = 1 << 20;
 
     // Frees the remaining files at once.
     ~FileDisposer();

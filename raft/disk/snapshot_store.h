@@ -35,7 +35,7 @@ struct SnapshotOptions {
     std::uint32_t chunk_bytes = 256U << 10;  // at most snapshot_chunk_bytes_max
     // Sync after this many bytes, so that a large snapshot doesn't reach the disk in one burst and
     // delay the write-ahead log.
-    std::uint64_t sync_interval_bytes = 1U << 20;
+    std::uint64_t sync_interval_bytes = 512U << 10;
     bool sync = true;  // false: --unsafe-no-fsync
 };
 
