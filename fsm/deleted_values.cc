@@ -1,5 +1,6 @@
 #include "fsm/deleted_values.h"
 
+#include <iterator>
 #include <utility>
 
 namespace cairn::fsm {
@@ -21,6 +22,13 @@ std::optional<DeletedValue> DeletedValues::take(std::string_view name, PinnedDel
 }
 
 DeletedValue DeletedValues::take_oldest(PinnedDeletions* pinned) {
+    // Once memory is short, every deletion makes room like this.
+    if (const auto next = std::next(in_order_.begin()); next != in_order_.end()) {
+        prefetch(next->second.name);
+        if (next->second.past.size() > 0) {
+            __builtin_prefetch(&next->second.past.at(0));
+        }
+    }
     return take(in_order_.begin(), pinned);
 }
 

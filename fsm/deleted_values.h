@@ -37,6 +37,8 @@ class DeletedValues {
     bool empty() const { return in_order_.empty(); }
     const DeletedInOrder& in_order() const { return in_order_; }
     const DeletedValue* find(std::string_view name) const;
+    // Starts to load what add() or take() needs for this name into the CPU's cache.
+    void prefetch(std::string_view name) const { by_name_.key_of(name); }
 
     // The name isn't there yet.
     void add(DeletedValue deleted);

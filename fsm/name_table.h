@@ -62,8 +62,8 @@ class NameTable {
         ++size_;
     }
     // It must be in the table.
-    void erase(const Item& item) {
-        const Key key = key_of(NameOf()(item));
+    void erase(const Item& item) { erase(key_of(NameOf()(item)), item); }
+    void erase(const Key& key, const Item& item) {
         Part& part = parts_[key.part];
         FSM_INVARIANT(part.size > 0);
         part.erase(part.search(key.tag, [&item](const Item* other) { return other == &item; }));

@@ -210,12 +210,12 @@ bool StateMachine::PinnedState::write_record(Part& part) {
     if (records_.empty()) {
         return false;
     }
-    const snapshot::Record& record = records_.back();
+    snapshot::Record& record = records_.back();
     const std::size_t before = part.out.size();
     snapshot::append_record(record_name_, record, part.out);
     snapshot::add_record(record_name_, record, digest_);
     part.spend(part.out.size() - before + record_cost_bytes);
-    bytes_ = record.bytes;
+    bytes_ = std::move(record.bytes);
     records_.pop_back();
     return true;
 }

@@ -1,5 +1,8 @@
 #include "fsm/snapshot_format.h"
 
+#include <array>
+#include <bit>
+#include <cstring>
 #include <utility>
 
 #include "fsm/invariant.h"
@@ -11,17 +14,24 @@ namespace {
 
 static_assert(name_bytes_max <= UINT16_MAX && idempotency_key_bytes_max <= UINT8_MAX);
 
-template <std::size_t size>
-void append(std::uint64_t number, std::string& out) {
-    char bytes[size];
-    for (std::size_t i = 0; i < size; ++i) {
-        bytes[i] = static_cast<char>(number >> (8 * i));
-    }
-    out.append(bytes, size);
+// Appends each number with its size in bytes, little-endian.
+template <std::size_t... sizes>
+void append(std::string& out, auto... numbers) {
+    static_assert(std::endian::native == std::endian::little);
+    std::array<char, (sizes + ...)> bytes;
+    char* next = bytes.data();
+    const auto put = [&next](std::size_t size, std::uint64_t number) {
+        std::memcpy(next, &number, size);
+        next += size;
+    };
+    (put(sizes, static_cast<std::uint64_t>(numbers)), ...);
+    out.append(bytes.data(), bytes.size());
 }
 
-void append_signed(std::int64_t number, std::string& out) {
-    append<8>(static_cast<std::uint64_t>(number), out);
+// The size, index and deadline of a value; zeros if there is none.
+ValueHead head_of(const Value* value) {
+    return value == nullptr ? ValueHead()
+                            : ValueHead{0, value->bytes.size(), value->index, value->deadline_ns};
 }
 
 constexpr std::uint64_t deletion_flag = 1;
@@ -62,9 +72,7 @@ class Fields {
     std::uint64_t next(std::size_t size) {
         FSM_INVARIANT(rest_.size() >= size);
         std::uint64_t number = 0;
-        for (std::size_t i = 0; i < size; ++i) {
-            number |= std::uint64_t{static_cast<unsigned char>(rest_[i])} << (8 * i);
-        }
+        std::memcpy(&number, rest_.data(), size);
         rest_.remove_prefix(size);
         return number;
     }
@@ -79,12 +87,8 @@ class Fields {
 
 void append_header(const Header& header, std::string& out) {
     out += magic;
-    append<4>(header.version, out);
-    append<8>(header.applied_index, out);
-    append_signed(header.time_ns, out);
-    append_signed(header.utc_offset_ns, out);
-    append<8>(header.values, out);
-    append<8>(header.outcomes, out);
+    append<4, 8, 8, 8, 8, 8>(out, header.version, header.applied_index, header.time_ns,
+                             header.utc_offset_ns, header.values, header.outcomes);
 }
 
 void take_apart(const Stored& stored, Version version, std::vector<Record>& records) {
@@ -105,74 +109,50 @@ void take_apart(const DeletedValue& deleted, std::vector<Record>& records) {
 
 void append_record(std::string_view name, const Record& record, std::string& out) {
     if (record.has_notes) {
-        out += notes_tag;
-        append<1>(flags_of(record), out);
-        append_signed(record.notes.time_ns, out);
-        append<1>(text_of(record.notes.by).size(), out);
-        append<2>(text_of(record.lease).size(), out);
-        out += text_of(record.notes.by);
-        out += text_of(record.lease);
+        const std::string_view by = text_of(record.notes.by);
+        const std::string_view lease = text_of(record.lease);
+        append<1, 1, 8, 1, 2>(out, notes_tag, flags_of(record), record.notes.time_ns, by.size(),
+                              lease.size());
+        out += by;
+        out += lease;
     }
-    out += value_tag;
-    append<2>(name.size(), out);
-    append<4>(bytes_in(record).size(), out);
-    append<8>(record.index, out);
-    append_signed(record.deadline_ns, out);
+    append<1, 2, 4, 8, 8>(out, value_tag, name.size(), bytes_in(record).size(), record.index,
+                          record.deadline_ns);
     out += name;
 }
 
 void append_outcome_head(Index entry_index, const KeptOutcome& outcome, std::string& out) {
     const Output& output = outcome.output;
-    const Value* const value = value_of(output);
-    out += outcome_tag;
-    append<1>(outcome.key.size(), out);
-    append<4>(value != nullptr ? value->bytes.size() : 0, out);
-    append<8>(entry_index, out);
-    append_signed(outcome.deadline_ns, out);
-    append<8>(outcome.fingerprint, out);
-    append<1>(static_cast<std::uint64_t>(output.status), out);
-    append<1>(static_cast<std::uint64_t>(output.kind), out);
-    append<1>(output.created ? 1 : 0, out);
-    append<8>(output.index, out);
-    append<8>(value != nullptr ? value->index : 0, out);
-    append_signed(value != nullptr ? value->deadline_ns : 0, out);
+    const ValueHead value = head_of(value_of(output));
+    append<1, 1, 4>(out, outcome_tag, outcome.key.size(), value.bytes);
+    append<8, 8, 8>(out, entry_index, outcome.deadline_ns, outcome.fingerprint);
+    append<1, 1, 1, 8>(out, output.status, output.kind, output.created, output.index);
+    append<8, 8>(out, value.index, value.deadline_ns);
     out += outcome.key;
 }
 
 void append_tokens_head(std::size_t bytes, std::string& out) {
-    out += tokens_tag;
-    append<4>(bytes, out);
+    append<1, 4>(out, tokens_tag, bytes);
 }
 
 void append_event(const Event& event, std::int64_t overdue_ns, std::string& out) {
-    const auto append_value = [&](const Value* value) {
-        append<4>(value != nullptr ? value->bytes.size() : 0, out);
-        append<8>(value != nullptr ? value->index : 0, out);
-        append_signed(value != nullptr ? value->deadline_ns : 0, out);
-    };
-    out += event_tag;
-    append<1>(static_cast<std::uint64_t>(event.kind) | (event.expired ? expired_event_flag : 0),
-              out);
-    append<8>(event.at_index, out);
-    append<4>(event.at_position, out);
-    append_signed(overdue_ns, out);
-    append<2>(event.name.size(), out);
-    append_value(&event.value);
-    append_value(event.prev_value ? &*event.prev_value : nullptr);
+    const std::uint64_t kind =
+        static_cast<std::uint64_t>(event.kind) | (event.expired ? expired_event_flag : 0);
+    append<1, 1, 8, 4, 8, 2>(out, event_tag, kind, event.at_index, event.at_position, overdue_ns,
+                             event.name.size());
+    for (const ValueHead& value :
+         {head_of(&event.value), head_of(event.prev_value ? &*event.prev_value : nullptr)}) {
+        append<4, 8, 8>(out, value.bytes, value.index, value.deadline_ns);
+    }
     out += event.name;
 }
 
 void append_oldest(const Cursor& place, std::string& out) {
-    out += oldest_tag;
-    append<8>(place.index, out);
-    append<4>(place.position, out);
+    append<1, 8, 4>(out, oldest_tag, place.index, place.position);
 }
 
 void append_footer(const Footer& footer, std::string& out) {
-    out += footer_tag;
-    append<8>(footer.values, out);
-    append<8>(footer.outcomes, out);
-    append<8>(footer.digest, out);
+    append<1, 8, 8, 8>(out, footer_tag, footer.values, footer.outcomes, footer.digest);
 }
 
 bool decode_header(std::string_view bytes, Header& header) {

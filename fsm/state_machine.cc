@@ -139,7 +139,7 @@ void StateMachine::track(const Stored& stored) {
     move_deadline(stored, 0, stored.deadline_ns());
 }
 
-void StateMachine::create(std::string_view name, StoredValue value, std::vector<Event>& events) {
+void StateMachine::create(std::string_view name, StoredValue&& value, std::vector<Event>& events) {
     if (keeps_versions()) {
         std::optional<DeletedValue> deleted =
             deleted_.empty() ? std::nullopt : deleted_.take(name, pinned_deletions());
@@ -155,7 +155,7 @@ void StateMachine::create(std::string_view name, StoredValue value, std::vector<
     track(values_.insert(name, std::move(value)));
 }
 
-void StateMachine::replace(Stored& stored, StoredValue value, std::vector<Event>& events) {
+void StateMachine::replace(Stored& stored, StoredValue&& value, std::vector<Event>& events) {
     if (pinned_) {
         pinned_->preserve(stored);
     }
@@ -178,19 +178,14 @@ void StateMachine::replace(Stored& stored, StoredValue value, std::vector<Event>
 }
 
 Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event>& events) {
+    deleted_.prefetch(stored.name());
     if (pinned_) {
         pinned_->preserve(stored);
     }
     untie(stored);
     bytes_ -= size_of(stored);
     move_deadline(stored, stored.deadline_ns(), 0);
-    const auto tied = tied_.empty() ? tied_.end() : tied_.find(stored.name());
-    std::set<const Stored*, NameOrder> ending;
-    if (tied != tied_.end()) {
-        ending = std::move(tied->second);
-        tied_.erase(tied);
-    }
-    const std::unique_ptr<Stored> removed = values_.extract(stored.name());
+    const std::unique_ptr<Stored> removed = values_.extract(stored);
     Value value = removed->value();
     if (keeps_versions()) {
         keep_deletion(std::string(removed->name()), removed->take(), expired);
@@ -199,10 +194,26 @@ Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event
                       .expired = expired,
                       .name = std::string(removed->name()),
                       .value = value});
-    for (const Stored* const other : ending) {
-        remove(*other, expired, events);
-    }
+    remove_tied(removed->name(), expired, events);
     return value;
+}
+
+void StateMachine::remove_tied(std::string_view lease, bool expired, std::vector<Event>& events) {
+    const auto tied = tied_.find(lease);
+    if (tied == tied_.end()) {
+        return;
+    }
+    const std::vector<const Stored*> ending(tied->second.begin(), tied->second.end());
+    tied_.erase(tied);
+    for (std::size_t i = 0; i < ending.size(); ++i) {
+        if (i + 3 < ending.size()) {
+            ending[i + 3]->prefetch(0);
+            ending[i + 2]->prefetch(1);
+            ending[i + 1]->lease().prefetch();
+            values_.prefetch(ending[i + 1]->name());
+        }
+        remove(*ending[i], expired, events);
+    }
 }
 
 void StateMachine::set_deadline(Stored& stored, std::int64_t deadline_ns) {

@@ -170,10 +170,11 @@ class StateMachine {
     Stored* find_for_command(std::string_view name, std::vector<Event>& events);
     // Records the size, deadline and lease of a new value.
     void track(const Stored& stored);
-    void create(std::string_view name, StoredValue value, std::vector<Event>& events);
-    void replace(Stored& stored, StoredValue value, std::vector<Event>& events);
+    void create(std::string_view name, StoredValue&& value, std::vector<Event>& events);
+    void replace(Stored& stored, StoredValue&& value, std::vector<Event>& events);
     // Returns what was removed.
     Value remove(const Stored& stored, bool expired, std::vector<Event>& events);
+    void remove_tied(std::string_view lease, bool expired, std::vector<Event>& events);
     void move_deadline(const Stored& stored, std::int64_t from_ns, std::int64_t to_ns);
     // Nothing else changes, and there is no event.
     void set_deadline(Stored& stored, std::int64_t deadline_ns);
@@ -188,7 +189,7 @@ class StateMachine {
     ValueNotes notes() const { return {.time_ns = time_ns_, .by = author_}; }
     // `old` is the version before the current one, `past` what came before that.
     void remember(PastValue old, Past& past);
-    void keep_deletion(std::string name, StoredValue removed, bool expired);
+    void keep_deletion(std::string name, StoredValue&& removed, bool expired);
     static std::uint64_t size_of(const PastValue& version);
     static std::uint64_t size_of(const DeletedValue& deleted);
     PinnedOutcomes* pinned_outcomes();

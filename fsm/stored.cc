@@ -11,7 +11,7 @@ namespace cairn::fsm {
 
 constinit const Stored::Details Stored::no_details{};
 
-std::unique_ptr<Stored> Stored::create(std::string_view name, StoredValue value) {
+std::unique_ptr<Stored> Stored::create(std::string_view name, StoredValue&& value) {
     FSM_INVARIANT(name.size() <= UINT16_MAX);
     constexpr std::size_t name_offset = offsetof(Stored, name_);
     void* const memory = ::operator new(std::max(sizeof(Stored), name_offset + name.size()));
@@ -44,7 +44,7 @@ StoredValue Stored::take() {
     return value;
 }
 
-void Stored::put(StoredValue value) {
+void Stored::put(StoredValue&& value) {
     bytes_ = std::move(value.bytes);
     index_ = value.index;
     time_ns_ = value.notes.time_ns;

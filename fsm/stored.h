@@ -15,7 +15,7 @@ namespace cairn::fsm {
 class Stored {
  public:
     // `name` has at most 65,535 bytes.
-    static std::unique_ptr<Stored> create(std::string_view name, StoredValue value);
+    static std::unique_ptr<Stored> create(std::string_view name, StoredValue&& value);
     ~Stored();
     Stored(const Stored&) = delete;
     Stored& operator=(const Stored&) = delete;
@@ -37,7 +37,7 @@ class Stored {
 
     // Moves the value out. Only the name can be used until put() is called.
     StoredValue take();
-    void put(StoredValue value);
+    void put(StoredValue&& value);
 
     // Starts to load what a write will change into the CPU's cache. Each step, from 0, follows the
     // pointers that the step before has loaded.

@@ -1,10 +1,23 @@
 #include "fsm/stored_values.h"
 
+#include <algorithm>
 #include <array>
 #include <iterator>
 #include <utility>
 
 namespace cairn::fsm {
+
+StoredValues& StoredValues::operator=(StoredValues&& other) noexcept {
+    std::swap(by_name_, other.by_name_);
+    std::swap(blocks_, other.blocks_);
+    return *this;
+}
+
+StoredValues::~StoredValues() {
+    for (const Block& block : blocks_) {
+        std::ranges::for_each(block, std::default_delete<Stored>());
+    }
+}
 
 void StoredValues::prefetch(std::span<const std::string_view> names) const {
     FSM_INVARIANT(names.size() <= prefetched_max);
@@ -22,17 +35,16 @@ void StoredValues::prefetch(std::span<const std::string_view> names) const {
     }
 }
 
-Stored& StoredValues::insert(std::string_view name, StoredValue value) {
+Stored& StoredValues::insert(std::string_view name, StoredValue&& value) {
     Stored& inserted = load(name, std::move(value));
     by_name_.insert(inserted);
     return inserted;
 }
 
-Stored& StoredValues::load(std::string_view name, StoredValue value) {
+Stored& StoredValues::load(std::string_view name, StoredValue&& value) {
     std::unique_ptr<Stored> stored = Stored::create(name, std::move(value));
-    Stored& loaded = *stored;
-    put_in_order(std::move(stored));
-    return loaded;
+    put_in_order(stored.get());
+    return *stored.release();
 }
 
 void StoredValues::finish_loading() {
@@ -42,7 +54,7 @@ void StoredValues::finish_loading() {
     std::vector<Table::Key> keys;
     for (const Block& block : blocks_) {
         keys.clear();
-        for (const std::unique_ptr<Stored>& stored : block) {
+        for (const Stored* const stored : block) {
             keys.push_back(by_name_.key_of(stored->name()));
         }
         for (std::size_t i = 0; i < block.size(); ++i) {
@@ -51,47 +63,84 @@ void StoredValues::finish_loading() {
     }
 }
 
-void StoredValues::put_in_order(std::unique_ptr<Stored> stored) {
-    const auto is_before = [&stored](const std::unique_ptr<Stored>& other) {
-        return other->name() < stored->name();
-    };
+std::size_t StoredValues::block_of(std::string_view name) const {
+    const auto is_before = [name](const Block& block) { return block.back()->name() < name; };
+    const std::size_t guess = changed_block_;
+    if (guess < blocks_.size() && !is_before(blocks_[guess]) &&
+        (guess == 0 || is_before(blocks_[guess - 1]))) {
+        return guess;
+    }
+    return static_cast<std::size_t>(std::ranges::partition_point(blocks_, is_before) -
+                                    blocks_.begin());
+}
+
+// Loads eight names at a time. A binary search would wait for memory nine times, this three times.
+std::size_t StoredValues::place_in(const Block& block, std::string_view name) {
+    constexpr std::size_t ways = 8;
+    static_assert(block_size_max == ways * ways * ways);
+    std::size_t place = 0;
+    for (std::size_t step = block_size_max / ways; step > 0; step /= ways) {
+        const std::size_t end = std::min(block.size(), place + ways * step);
+        for (std::size_t next = place + step; next <= end; next += step) {
+            block[next - 1]->prefetch(0);
+        }
+        while (place + step <= end && block[place + step - 1]->name() < name) {
+            place += step;
+        }
+    }
+    return place;
+}
+
+StoredValues::Iterator StoredValues::lower_bound(std::string_view name) const {
+    const std::size_t block = block_of(name);
+    return block == blocks_.size() ? end()
+                                   : Iterator(&blocks_[block], place_in(blocks_[block], name));
+}
+
+StoredValues::Iterator StoredValues::upper_bound(std::string_view name) const {
+    Iterator found = lower_bound(name);
+    return found != end() && found->name() == name ? ++found : found;
+}
+
+void StoredValues::put_in_order(Stored* stored) {
+    const std::string_view name = stored->name();
     // Names often come sorted: then the blocks become full.
-    if (blocks_.empty() || is_before(blocks_.back().back())) {
+    if (blocks_.empty() || blocks_.back().back()->name() < name) {
         if (blocks_.empty() || blocks_.back().size() == block_size_max) {
             blocks_.emplace_back();
         }
-        blocks_.back().push_back(std::move(stored));
+        blocks_.back().push_back(stored);
         return;
     }
-    auto block = std::ranges::partition_point(
-        blocks_, [&](const Block& each) { return is_before(each.back()); });
+    changed_block_ = block_of(name);
+    auto block = blocks_.begin() + static_cast<std::ptrdiff_t>(changed_block_);
     if (block->size() == block_size_max) {
-        const auto middle = block->begin() + block_size_max / 2;
-        Block upper(std::move_iterator(middle), std::move_iterator(block->end()));
-        block->erase(middle, block->end());
-        const bool is_in_upper = is_before(block->back());
+        Block upper(block->begin() + block_size_max / 2, block->end());
         block = std::prev(blocks_.insert(std::next(block), std::move(upper)));
-        block += is_in_upper ? 1 : 0;
+        block->resize(block_size_max / 2);
+        block += block->back()->name() < name ? 1 : 0;
     }
-    block->insert(std::ranges::partition_point(*block, is_before), std::move(stored));
+    block->insert(block->begin() + static_cast<std::ptrdiff_t>(place_in(*block, name)), stored);
 }
 
-std::unique_ptr<Stored> StoredValues::extract(std::string_view name) {
-    const Iterator found = lower_bound(name);
-    const auto block = blocks_.begin() + (found.block_ - blocks_.data());
-    const auto place = block->begin() + static_cast<std::ptrdiff_t>(found.at_);
-    std::unique_ptr<Stored> stored = std::move(*place);
-    by_name_.erase(*stored);
+std::unique_ptr<Stored> StoredValues::extract(const Stored& stored) {
+    const Table::Key key = by_name_.key_of(stored.name());
+    changed_block_ = block_of(stored.name());
+    FSM_INVARIANT(changed_block_ < blocks_.size());
+    const auto block = blocks_.begin() + static_cast<std::ptrdiff_t>(changed_block_);
+    const auto place = std::ranges::find(*block, &stored);  // faster than reading names
+    FSM_INVARIANT(place != block->end());
+    std::unique_ptr<Stored> extracted(*place);
     block->erase(place);
     const auto next = std::next(block);
     if (block->empty()) {
         blocks_.erase(block);
     } else if (next != blocks_.end() && block->size() + next->size() <= block_size_max / 2) {
-        block->insert(block->end(), std::move_iterator(next->begin()),
-                      std::move_iterator(next->end()));
+        block->insert(block->end(), next->begin(), next->end());
         blocks_.erase(next);
     }
-    return stored;
+    by_name_.erase(key, stored);
+    return extracted;
 }
 
 }  // namespace cairn::fsm

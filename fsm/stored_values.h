@@ -4,7 +4,6 @@
 // values stay valid until the value is extracted; any change invalidates iterators.
 #pragma once
 
-#include <algorithm>
 #include <cstddef>
 #include <memory>
 #include <span>
@@ -17,28 +16,37 @@
 namespace cairn::fsm {
 
 class StoredValues {
-    using Block = std::vector<std::unique_ptr<Stored>>;  // never empty
+    using Block = std::vector<Stored*>;  // never empty; owns them, but moves them with memmove()
 
  public:
     class Iterator {
      public:
         Iterator(const Block* block, std::size_t at) : block_(block), at_(at) {}
         const Stored& operator*() const { return *(*block_)[at_]; }
-        const Stored* operator->() const { return (*block_)[at_].get(); }
+        const Stored* operator->() const { return (*block_)[at_]; }
         Iterator& operator++() {
             if (++at_ == block_->size()) {
                 ++block_;
                 at_ = 0;
+            } else if (at_ + 2 * prefetch_distance < block_->size()) {
+                (*block_)[at_ + 2 * prefetch_distance]->prefetch(0);
+                (*block_)[at_ + prefetch_distance]->prefetch(1);
             }
             return *this;
         }
         friend bool operator==(const Iterator&, const Iterator&) = default;
 
      private:
-        friend StoredValues;
+        // Neighbors by name are rarely neighbors in memory.
+        static constexpr std::size_t prefetch_distance = 8;
         const Block* block_;
         std::size_t at_;
     };
+
+    StoredValues() = default;
+    StoredValues(StoredValues&&) = default;
+    StoredValues& operator=(StoredValues&& other) noexcept;
+    ~StoredValues();
 
     // Null if there is none.
     Stored* find(std::string_view name) { return by_name_.find(name); }
@@ -46,24 +54,22 @@ class StoredValues {
     // Loads what writes to these names will change into the CPU's cache, all at the same time.
     static constexpr std::size_t prefetched_max = 16;
     void prefetch(std::span<const std::string_view> names) const;
+    // Starts to load what find() or extract() needs first.
+    void prefetch(std::string_view name) const { by_name_.key_of(name); }
 
     // The name must be new.
-    Stored& insert(std::string_view name, StoredValue value);
+    Stored& insert(std::string_view name, StoredValue&& value);
     // Fills an empty container faster. Nothing else may be called before finish_loading().
-    Stored& load(std::string_view name, StoredValue value);
+    Stored& load(std::string_view name, StoredValue&& value);
     void finish_loading();
-    // The name must be there.
-    std::unique_ptr<Stored> extract(std::string_view name);
+    // `stored` must be in this container.
+    std::unique_ptr<Stored> extract(const Stored& stored);
 
     Iterator begin() const { return {blocks_.data(), 0}; }
     Iterator end() const { return {blocks_.data() + blocks_.size(), 0}; }
     // The first whose name isn't before `name`; the first whose name is after it.
-    Iterator lower_bound(std::string_view name) const {
-        return first_not([name](const Stored& stored) { return stored.name() < name; });
-    }
-    Iterator upper_bound(std::string_view name) const {
-        return first_not([name](const Stored& stored) { return stored.name() <= name; });
-    }
+    Iterator lower_bound(std::string_view name) const;
+    Iterator upper_bound(std::string_view name) const;
 
     std::size_t size() const { return by_name_.size(); }
 
@@ -75,21 +81,15 @@ class StoredValues {
     };
     using Table = NameTable<Stored, NameOf>;
 
-    template <typename Predicate>
-    Iterator first_not(Predicate is_before) const {
-        const auto block = std::ranges::partition_point(
-            blocks_, [&](const Block& each) { return is_before(*each.back()); });
-        if (block == blocks_.end()) {
-            return end();
-        }
-        const auto found = std::ranges::partition_point(
-            *block, [&](const std::unique_ptr<Stored>& each) { return is_before(*each); });
-        return {&*block, static_cast<std::size_t>(found - block->begin())};
-    }
-    void put_in_order(std::unique_ptr<Stored> stored);
+    // The first block whose last name isn't before `name`, or the number of blocks.
+    std::size_t block_of(std::string_view name) const;
+    // The number of names in the block that are before `name`.
+    static std::size_t place_in(const Block& block, std::string_view name);
+    void put_in_order(Stored* stored);
 
     Table by_name_;
     std::vector<Block> blocks_;
+    std::size_t changed_block_ = 0;  // a guess for block_of(): changes often come in name order
 };
 
 }  // namespace cairn::fsm

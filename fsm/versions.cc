@@ -48,7 +48,7 @@ void StateMachine::remember(PastValue old, Past& past) {
     }
 }
 
-void StateMachine::keep_deletion(std::string name, StoredValue removed, bool expired) {
+void StateMachine::keep_deletion(std::string name, StoredValue&& removed, bool expired) {
     PastValue deletion{.index = applied_index_, .notes = notes()};
     deletion.notes.expired = expired;
     if (expired) {

@@ -15,13 +15,17 @@ constexpr std::size_t answer_bytes = 4096;
 // Of those that are read from the history at once.
 constexpr std::size_t batch_events_max = 1000;
 
-// Small events count, too.
+constexpr std::size_t event_overhead_bytes = 512;  // small events count, too
+
+std::size_t size_of(const fsm::Event& event) {
+    return event_overhead_bytes + event.name.size() + event.value.bytes.size() +
+           (event.prev_value ? event.prev_value->bytes.size() : 0);
+}
+
 std::size_t size_of(const EventBatch& batch) {
-    constexpr std::size_t overhead_bytes = 512;
-    std::size_t bytes = overhead_bytes;
+    std::size_t bytes = event_overhead_bytes;
     for (const fsm::Event& event : batch.events) {
-        bytes += overhead_bytes + event.name.size() + event.value.bytes.size() +
-                 (event.prev_value ? event.prev_value->bytes.size() : 0);
+        bytes += size_of(event);
     }
     return bytes;
 }
@@ -103,19 +107,26 @@ void GatewayPort::send_from_history() {
 
 void GatewayPort::send(std::shared_ptr<const EventBatch> batch) {
     const std::size_t bytes = size_of(*batch);
-    if (bytes > bytes_per_turn && batch->events.size() > 1) {
-        const auto half = static_cast<std::ptrdiff_t>(batch->events.size() / 2);
-        auto first = std::make_shared<EventBatch>(*batch);
-        auto second = std::make_shared<EventBatch>(*batch);
-        first->events.erase(first->events.begin() + half, first->events.end());
-        second->events.erase(second->events.begin(), second->events.begin() + half);
-        first->applied_index = second->events.front().at_index - 1;
-        send(std::move(first));
-        send(std::move(second));
+    if (bytes <= bytes_per_turn || batch->events.size() == 1) {
+        untaken_bytes_ += bytes;
+        outgoing_.emplace_back(std::move(batch));
         return;
     }
-    untaken_bytes_ += bytes;
-    outgoing_.emplace_back(std::move(batch));
+    const auto end = batch->events.end();
+    for (auto next = batch->events.begin(); next != end;) {
+        const auto first = next++;
+        std::size_t part_bytes = event_overhead_bytes + size_of(*first);
+        for (; next != end && part_bytes + size_of(*next) <= bytes_per_turn; ++next) {
+            part_bytes += size_of(*next);
+        }
+        send(std::make_shared<EventBatch>(
+            EventBatch{.events = {first, next},
+                       .applied_index = next == end ? batch->applied_index : next->at_index - 1,
+                       .utc_offset_ns = batch->utc_offset_ns,
+                       .applied_ns = batch->applied_ns,
+                       .is_late = batch->is_late,
+                       .history_lost = batch->history_lost}));
+    }
 }
 
 void GatewayPort::flush() {

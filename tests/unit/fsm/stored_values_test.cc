@@ -17,7 +17,7 @@ struct Pair {
         model.emplace(name, index);
     }
     void extract(const std::string& name) {
-        const std::unique_ptr<Stored> stored = values.extract(name);
+        const std::unique_ptr<Stored> stored = values.extract(*values.find(name));
         CHECK(stored->name() == name);
         CHECK(stored->index() == model.at(name));
         model.erase(name);

@@ -314,6 +314,32 @@ TEST_CASE("gateway port: after an installed snapshot the next events come from t
     CHECK_FALSE(busy.lost);
 }
 
+TEST_CASE("gateway port: many events of one entry come in parts; only the last completes it") {
+    BusyGateway busy;
+    busy.gateway.poll();
+    busy.listener.batches.clear();
+    const auto all =
+        std::make_shared<EventBatch>(EventBatch{.applied_index = 90, .utc_offset_ns = 5});
+    for (std::uint32_t position = 0; position < 10'000; ++position) {
+        all->events.push_back(
+            {.at_index = 80, .at_position = position, .value = {fsm::Bytes("x")}});
+    }
+    ReplyChannel& channel = busy.port;
+    channel.published(all);
+    channel.flush();
+    busy.gateway.restart();
+    busy.gateway.poll();
+    CHECK(busy.listener.batches.size() == 5);
+    std::size_t count = 0;
+    for (const auto& part : busy.listener.batches) {
+        CHECK(part->events.front().at_position == count);
+        count += part->events.size();
+        CHECK(part->applied_index == (count == all->events.size() ? 90 : 79));
+        CHECK(part->utc_offset_ns == 5);
+    }
+    CHECK(count == all->events.size());
+}
+
 TEST_CASE("gateway port: between large events a gateway can do other work") {
     BusyGateway busy;
     busy.gateway.poll();
