@@ -48,17 +48,13 @@ char lower(char c) {
 }
 
 void append_header(std::string_view name, std::string_view value, std::string& out) {
-    const std::size_t begin = out.size();
-    out.resize(begin + name.size() + value.size() + 4);
-    char* next = std::ranges::copy(name, out.data() + begin).out;
-    *next++ = ':';
-    *next++ = ' ';
+    out.append(name).append(": ");
     // A line end in a value would let it add headers or a whole response.
-    for (const char c : value) {
-        *next++ = is_control_character(static_cast<unsigned char>(c)) ? ' ' : c;
+    for (std::size_t at = 0; (at = find_byte(value, is_control_character)) < value.size();) {
+        out.append(value.substr(0, at)).append(" ");
+        value.remove_prefix(at + 1);
     }
-    *next++ = '\r';
-    *next = '\n';
+    out.append(value).append("\r\n");
 }
 
 void append_status_line(int status, std::string& out) {
@@ -97,7 +93,7 @@ int parse_weight(std::string_view text) {
 }  // namespace
 
 bool equal_ignoring_case(std::string_view a, std::string_view b) {
-    return std::ranges::equal(a, b, [](char x, char y) { return x == y || lower(x) == lower(y); });
+    return a.size() == b.size() && (a == b || std::ranges::equal(a, b, {}, lower, lower));
 }
 
 std::string_view HttpRequest::header(std::string_view name) const {

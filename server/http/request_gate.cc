@@ -289,15 +289,13 @@ MaybeRefusal take_header(std::string_view line, HttpRequest& request) {
 
 // Removes a line from the front of `rest`; `line` is without its CRLF.
 MaybeRefusal take_line(std::string_view& rest, std::string_view& line) {
-    const auto end = rest.find('\n');
-    if (end == std::string_view::npos || end == 0 || rest[end - 1] != '\r') {
-        return refuse(wrong_line_end);
+    line = rest.substr(0, find_byte(rest, is_control_character));
+    rest.remove_prefix(line.size());
+    if (!rest.starts_with("\r\n")) {
+        const bool is_end = rest.empty() || rest.front() == '\r' || rest.front() == '\n';
+        return refuse(is_end ? wrong_line_end : control_character);
     }
-    line = rest.substr(0, end - 1);
-    rest.remove_prefix(end + 1);
-    if (find_byte(line, is_control_character) < line.size()) {
-        return refuse(control_character);
-    }
+    rest.remove_prefix(2);
     return std::nullopt;
 }
 
