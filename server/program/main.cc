@@ -16,8 +16,10 @@
 #include "server/tools/tools.h"
 
 // Options for jemalloc: a background thread returns unused memory to the system within a second.
+// That includes large buffers, which would otherwise be returned at once and not be reused.
 extern "C" {
-const char* malloc_conf = "background_thread:true,max_background_threads:1,dirty_decay_ms:1000";
+const char* malloc_conf =
+    "background_thread:true,max_background_threads:1,dirty_decay_ms:1000,oversize_threshold:0";
 }
 
 int main(int argc, char** argv) {
