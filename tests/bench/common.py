@@ -4,6 +4,7 @@ import os
 import subprocess
 import sys
 import tempfile
+import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
@@ -40,6 +41,19 @@ def run_wrk(row, ports, connections, seconds, keys, value_bytes, scheme="http", 
          "-s", os.path.join(HERE, "requests.lua"), f"{scheme}://127.0.0.1:{ports[0]}/"],
         env=environment, check=True, capture_output=True, text=True).stdout
     return json.loads([line for line in out.splitlines() if line.startswith("RESULT ")][0][7:])
+
+
+def time_syncs(goes_on, pause_seconds=0.01):
+    """Overwrites and syncs 4 KiB on the nodes' disk while goes_on(). Returns [(began, ended)]."""
+    syncs = []
+    with tempfile.TemporaryFile() as file:
+        while len(syncs) < 2 or goes_on():
+            began = time.monotonic()
+            os.pwrite(file.fileno(), b"x" * 4096, 0)
+            os.fdatasync(file.fileno())
+            syncs.append((began, time.monotonic()))
+            time.sleep(pause_seconds)
+    return syncs[1:]  # the first one also allocates the block
 
 
 class Nginx:
