@@ -22,7 +22,7 @@ std::optional<DeletedValue> DeletedValues::take(std::string_view name, PinnedDel
 }
 
 DeletedValue DeletedValues::take_oldest(PinnedDeletions* pinned) {
-    // Once memory is short, every deletion makes room like this.
+    // Once memory is short, every deletion calls this, so the next one is needed soon.
     if (const auto next = std::next(in_order_.begin()); next != in_order_.end()) {
         prefetch(next->second.name);
         if (next->second.past.size() > 0) {

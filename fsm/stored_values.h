@@ -16,7 +16,8 @@
 namespace cairn::fsm {
 
 class StoredValues {
-    using Block = std::vector<Stored*>;  // never empty; owns them, but moves them with memmove()
+    // Never empty. The pointers own the values; unlike unique_ptr, they are fast to shift.
+    using Block = std::vector<Stored*>;
 
  public:
     class Iterator {

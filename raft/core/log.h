@@ -21,7 +21,7 @@ class Log {
     Index first_index() const { return base_.index + 1; }
     Index last_index() const { return base_.index + entries_.size(); }
     Term last_term() const { return entries_.empty() ? base_.term : entries_.back().term; }
-    std::size_t bytes() const { return bytes_after(base_.index); }
+    std::size_t bytes() const { return bytes_after(base_.index); }  // of payloads
     Index stable_index() const { return stable_index_; }
     Index handed_out_index() const { return handed_out_index_; }
     std::int64_t last_stamp_ns() const {
