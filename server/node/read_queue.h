@@ -22,6 +22,8 @@ struct ReadLimits {
     std::int64_t hold_ns = 1'500'000'000;  // how long a read waits for a leader
     std::int64_t pause_ns = 5'000'000;     // before a leader that refused is asked again
     std::size_t long_polls_max = 10'000;   // waiting for a change
+    // While the CPU is scarce and this many reads wait, a round involves only a quorum.
+    std::size_t thrifty_min = 8;
 };
 
 // Either `operation` or `open` is set.

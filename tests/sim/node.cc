@@ -161,6 +161,7 @@ server::ReplicaOptions SimNode::replica_options() {
     options.writes.large_bytes_max = 4 * swarm.large_write_bytes;
     options.request_turn_at = [this](std::int64_t at_ns) { request_turn_at(at_ns); };
     options.reads.waiting_max = swarm.reads_waiting_max;
+    options.reads.thrifty_min = 1;  // there are few clients
     options.history.events_max = swarm.history_events_max;
     options.history.bytes_max = swarm.history_bytes_max;
     options.snapshots.entries_between = swarm.snapshot_entries;
