@@ -112,6 +112,7 @@ void Log::reset(const LogPosition& base) {
 
 void Log::hand_out(std::size_t bytes_max, std::vector<Entry>& out) {
     std::size_t bytes = 0;
+    out.reserve(out.size() + last_index() - handed_out_index_);
     while (handed_out_index_ < last_index() && bytes < bytes_max) {
         const Entry& entry = at(handed_out_index_ + 1);
         bytes += entry.payload.size();

@@ -86,16 +86,16 @@ void Node::tell_configuration() {
 
 bool Node::process() {
     core_.take_ready(persisting_ == 0, ready_);
-    for (const Message& message : ready_.messages) {
-        transport_.send(message);
-    }
-    transport_.flush();
     if (ready_.sequence != 0) {
         persisting_ = ready_.sequence;
         storage_.submit(
             {core_.options().group, ready_.sequence, ready_.hard_state, std::move(ready_.entries)});
         ready_.entries = {};
     }
+    for (const Message& message : ready_.messages) {
+        transport_.send(message);
+    }
+    transport_.flush();
     for (const Entry& entry : ready_.committed) {
         if (!handler_.on_committed(entry)) {
             core_.hand_out_again_after(entry.index);

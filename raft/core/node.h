@@ -2,10 +2,10 @@
 // out what the core asks for, in an order that is safe.
 //
 // Runs on the Raft thread. It never waits and has no clock: callers pass the steady time, so the
-// simulation runs this code too. process() is called once per turn. It sends messages first, while
-// the leader's own disk still writes; hands the next batch to the disk when the previous one is
-// durable, so that entries that arrive meanwhile share one write; then passes committed entries and
-// reads to the handler.
+// simulation runs this code too. process() is called once per turn. It starts with what takes
+// longest: it hands the next batch to the disk when the previous one is durable, so that entries
+// that arrive meanwhile share one write. While the disk writes, it sends messages, then passes
+// committed entries and reads to the handler.
 #pragma once
 
 #include <algorithm>

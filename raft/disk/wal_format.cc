@@ -1,5 +1,6 @@
 #include "raft/disk/wal_format.h"
 
+#include <array>
 #include <charconv>
 
 #include <spdlog/fmt/fmt.h>
@@ -20,8 +21,12 @@ std::uint32_t segment_header_crc(std::string_view block) {
 
 std::uint32_t record_header_crc(const WalRecordHeader& header, std::uint32_t seed,
                                 std::uint64_t offset) {
-    return crc32c(little_endian(header).substr(sizeof(header.header_crc)),
-                  crc32c(little_endian(offset), seed));
+    // The offset, then the header after its checksum. A copy costs less than a second call.
+    constexpr std::size_t skipped_bytes = sizeof(header.header_crc);
+    std::array<char, sizeof offset + sizeof header - skipped_bytes> bytes;
+    put_little_endian(bytes.data(), offset);
+    little_endian(header).copy(bytes.data() + sizeof offset, sizeof header, skipped_bytes);
+    return crc32c({bytes.data(), bytes.size()}, seed);
 }
 
 std::string name_of(std::string_view prefix, std::uint64_t number) {

@@ -19,14 +19,13 @@ std::optional<WalRecord> read_record(std::string_view bytes, std::uint32_t seed,
     if (!header || rest.size() < wal_record_bytes(header->payload_bytes)) {
         return std::nullopt;
     }
-    const std::string_view payload = rest.substr(wal_record_header_bytes, header->payload_bytes);
-    const std::string_view padding = rest.substr(wal_record_header_bytes + header->payload_bytes,
-                                                 wal_padding_bytes(header->payload_bytes));
-    if (padding.find_first_not_of('\0') != std::string_view::npos ||
-        wal_payload_crc(payload) != header->payload_crc) {
+    const std::string_view padded = rest.substr(
+        wal_record_header_bytes, header->payload_bytes + wal_padding_bytes(header->payload_bytes));
+    if (padded.find_first_not_of('\0', header->payload_bytes) != std::string_view::npos ||
+        wal_payload_crc(padded) != header->payload_crc) {
         return std::nullopt;
     }
-    return WalRecord{*header, payload, offset};
+    return WalRecord{*header, padded.substr(0, header->payload_bytes), offset};
 }
 
 // The offset of the first record header, from `offset` on, that isn't of the append `except`. A
