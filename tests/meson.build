@@ -92,6 +92,7 @@ node_tests = executable(
     'unit/server/address_test.cc',
     'unit/server/allowed_origins_test.cc',
     'unit/server/answer_memory_test.cc',
+    'unit/server/append_test.cc',
     'unit/server/backup_service_test.cc',
     'unit/server/budget_test.cc',
     'unit/server/catch_up_test.cc',

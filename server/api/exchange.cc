@@ -1,6 +1,8 @@
 #include "server/api/exchange.h"
 
 #include <algorithm>
+#include <memory>
+#include <new>
 #include <utility>
 
 namespace cairn::server {
@@ -36,10 +38,14 @@ Decision respond_problem(Exchange& exchange, Code code, std::string_view detail,
 
 Decision begin_operation(const Exchange& exchange, const ApiOptions& options, Operation::Kind kind,
                          Operation& operation) {
-    Operation next;
-    next.command = std::move(operation.command);  // keeps its memory
+    std::string command = std::move(operation.command);  // keeps its memory
+    std::string name = std::move(operation.name);
+    // Half the cost of assigning a new one.
+    std::destroy_at(&operation);
+    Operation& next = *new (&operation) Operation;
+    next.command = std::move(command);
     next.command.clear();
-    next.name = std::move(operation.name);
+    next.name = std::move(name);
     next.name = exchange.name;
     next.kind = kind;
     const Parameters& parameters = exchange.parameters;
@@ -55,7 +61,6 @@ Decision begin_operation(const Exchange& exchange, const ApiOptions& options, Op
     if (next.consistency == Consistency::lease && !options.lease_reads) {
         next.consistency = Consistency::linearizable;
     }
-    operation = std::move(next);
     return Decision::operate;
 }
 

@@ -141,7 +141,8 @@ JsonReader read_json(std::string_view text, std::size_t values_max) {
 }
 
 void skip_json_space(std::string_view& text) {
-    text.remove_prefix(std::min(text.find_first_not_of(" \t\n\r"), text.size()));
+    const auto is_space = [](char c) { return c == ' ' || c == '\t' || c == '\n' || c == '\r'; };
+    text = {std::ranges::find_if_not(text, is_space), text.end()};
 }
 
 // Removes `token` and the white space after it from the front.

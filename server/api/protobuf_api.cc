@@ -124,7 +124,7 @@ void render_protobuf(const Operation& operation, Exchange& exchange) {
     }
     HttpResponse& response = exchange.response;
     if (operation.output.index != 0) {
-        response.add_header("ETag", entity_tag(operation.output.index));
+        set_entity_tag(operation.output.index, response);
     }
     if (exchange.is_binary) {
         response.content_type = protobuf_type;

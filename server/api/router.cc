@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <utility>
 
 #include "server/api/cluster_api.h"
 #include "server/api/dashboard_page.h"
@@ -10,6 +11,7 @@
 #include "server/api/token_api.h"
 #include "server/api/transaction_api.h"
 #include "server/api/value_api.h"
+#include "server/base/append.h"
 #include "server/base/duration.h"
 #include "server/base/name_check.h"
 #include "server/base/percent.h"
@@ -90,10 +92,7 @@ static_assert(std::size(routes) < route_count_max);
 
 std::span<const Route> find_routes(std::string_view path) {
     const auto matches = [path](const Route& route) {
-        const std::size_t fixed_bytes = route.path.find('{');
-        return fixed_bytes == std::string_view::npos
-                   ? path == route.path
-                   : path.starts_with(route.path.substr(0, fixed_bytes));
+        return route.has_variable() ? path.starts_with(route.fixed_path) : path == route.path;
     };
     const auto* const first = std::ranges::find_if(routes, matches);
     return {first, std::find_if_not(first, std::end(routes), matches)};
@@ -101,8 +100,7 @@ std::span<const Route> find_routes(std::string_view path) {
 
 const Route* find_method(std::span<const Route> found, std::string_view method) {
     const auto route = std::ranges::find_if(found, [method](const Route& row) {
-        return method == "HEAD" ? row.methods.ends_with("HEAD")
-                                : method == row.methods.substr(0, row.methods.find(','));
+        return method == "HEAD" ? row.methods.ends_with("HEAD") : method == row.first_method;
     });
     return route == found.end() ? nullptr : &*route;
 }
@@ -179,7 +177,7 @@ bool read_inputs(const HttpRequest& request, const Route& route, std::string_vie
     if (const auto error = parse_parameters(query, route.inputs, exchange.parameters)) {
         return refuse(*error);
     }
-    path.remove_prefix(std::min(route.path.find('{'), path.size()));
+    path.remove_prefix(route.fixed_path.size());
     if (!route.path.ends_with("{name}")) {
         exchange.name = path;
     } else if (!percent_decode(path, exchange.name)) {
@@ -222,10 +220,8 @@ bool is_write_method(std::string_view method) {
 }
 
 void append_node_headers(const NodeView& view, std::uint64_t index, HttpResponse& response) {
-    response.add_header("Cairn-Index", std::to_string(index));
-    response.add_header("Cairn-Node", std::to_string(view.node));
-    response.add_header("Cairn-Leader",
-                        std::to_string(view.leader.load(std::memory_order_relaxed)));
+    append_all(response.headers, "Cairn-Index: ", index, "\r\nCairn-Node: ", view.node,
+               "\r\nCairn-Leader: ", view.leader.load(std::memory_order_relaxed), "\r\n");
 }
 
 }  // namespace
@@ -357,11 +353,10 @@ void append_standard_headers(const NodeView& view, const Operation* operation, E
         // What the read got, which isn't always what it asked for.
         const Consistency consistency =
             operation != nullptr ? operation->consistency : exchange.parameters.consistency;
-        exchange.response.add_header(
-            "Cairn-Consistency",
-            Parameters::consistency_names[static_cast<std::size_t>(consistency)]);
         // A cached response wouldn't have this consistency.
-        exchange.response.add_header("Cache-Control", "no-cache");
+        append_all(exchange.response.headers, "Cairn-Consistency: ",
+                   Parameters::consistency_names[static_cast<std::size_t>(consistency)],
+                   "\r\nCache-Control: no-cache\r\n");
     }
 }
 
@@ -369,15 +364,13 @@ void append_standard_headers(const NodeView& view, HttpResponse& response) {
     append_node_headers(view, view.applied_index.load(std::memory_order_relaxed), response);
 }
 
-void append_server_timing(const WriteTiming& timing, std::int64_t now_ns, std::string& out) {
-    const auto append = [&out](std::string_view name, std::int64_t ns) {
+void append_server_timing(const WriteTiming& timing, std::int64_t now_ns, HttpResponse& response) {
+    std::string_view before = "Server-Timing: ";
+    const auto append = [&](std::string_view name, std::int64_t ns) {
         // Hundredths of a millisecond, cut.
         const auto hundredths = static_cast<std::uint64_t>(std::max<std::int64_t>(ns, 0) / 10'000);
-        out.append(out.empty() ? "" : ", ").append(name).append(";dur=");
-        append_number(hundredths / 100, out);
-        out += '.';
-        out += static_cast<char>('0' + hundredths / 10 % 10);
-        out += static_cast<char>('0' + hundredths % 10);
+        append_all(response.headers, std::exchange(before, ", "), name, ";dur=", hundredths / 100,
+                   ".", hundredths / 10 % 10, hundredths % 10);
     };
     if (timing.started_ns != 0) {
         append("queue", timing.started_ns - timing.received_ns);
@@ -389,6 +382,7 @@ void append_server_timing(const WriteTiming& timing, std::int64_t now_ns, std::s
         }
     }
     append("total", now_ns - timing.received_ns);
+    response.headers += "\r\n";
 }
 
 std::size_t body_bytes_max(const ApiOptions& options) {

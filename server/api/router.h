@@ -29,6 +29,10 @@ struct Route {
     Decide* decide;
     Render* render = nullptr;  // if it has an operation and `decide` doesn't set it
     bool is_public = false;    // needs no token
+
+    std::string_view fixed_path = path.substr(0, path.find('{'));
+    std::string_view first_method = methods.substr(0, methods.find(','));
+    bool has_variable() const { return fixed_path.size() < path.size(); }
 };
 
 // Routes of the same path are neighbors.
@@ -52,10 +56,10 @@ void append_standard_headers(const NodeView& view, const Operation* operation, E
 // For a response without an exchange.
 void append_standard_headers(const NodeView& view, HttpResponse& response);
 
-// Appends `queue;dur=0.12, commit;dur=0.84, total;dur=1.02`, in milliseconds: until the write was
-// proposed, from there to the commit, and everything. On a node that forwarded it, `forward` is the
-// time until the leader's response, which includes `commit`.
-void append_server_timing(const WriteTiming& timing, std::int64_t now_ns, std::string& out);
+// Adds `Server-Timing: queue;dur=0.12, commit;dur=0.84, total;dur=1.02`, in milliseconds: until the
+// write was proposed, from there to the commit, and everything. On a node that forwarded it,
+// `forward` is the time until the leader's response, which includes `commit`.
+void append_server_timing(const WriteTiming& timing, std::int64_t now_ns, HttpResponse& response);
 
 // The largest body that is read: any value of the allowed size fits, even escaped in JSON.
 std::size_t body_bytes_max(const ApiOptions& options);

@@ -273,7 +273,7 @@ void render_put(const Operation& operation, Exchange& exchange) {
     }
     const v1::TransactionResult::Put& put = output.results(0).put();
     exchange.response.status = put.created() ? 201 : 200;
-    exchange.response.add_header("ETag", entity_tag(put.index()));
+    set_entity_tag(put.index(), exchange.response);
     const fsm::Value prev_value = value_of(put.prev_value());
     append_written_json(exchange.name, put.index(), put.has_prev_value() ? &prev_value : nullptr,
                         exchange.response.body);

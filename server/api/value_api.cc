@@ -53,10 +53,6 @@ Decision write_value(const ApiOptions& options, Operation& operation, Exchange& 
     });
 }
 
-void set_entity_tag(fsm::Index index, HttpResponse& response) {
-    response.add_header("ETag", entity_tag(index));
-}
-
 void respond_conflict(fsm::Index current_index, Exchange& exchange) {
     ProblemExtras extras;
     extras.current_index = current_index;

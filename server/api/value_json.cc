@@ -3,9 +3,9 @@
 #include <limits>
 #include <utility>
 
+#include "server/base/append.h"
 #include "server/base/json_text.h"
 #include "server/base/rfc3339.h"
-#include "server/http/http_types.h"
 
 namespace cairn::server {
 namespace {
@@ -27,8 +27,7 @@ void begin_object(std::string_view name, std::string& out) {
 }
 
 void append_index(fsm::Index index, std::string& out) {
-    out += ",\"index\":";
-    append_number(index, out);
+    append_all(out, ",\"index\":", index);
 }
 
 }  // namespace

@@ -7,11 +7,13 @@ namespace cairn::server {
 
 // Without spaces and tabs at both ends. The result points into `text`, also if it is empty.
 inline std::string_view trim(std::string_view text) {
-    const auto first = text.find_first_not_of(" \t");
-    if (first == std::string_view::npos) {
-        return text.substr(0, 0);
+    while (text.ends_with(' ') || text.ends_with('\t')) {
+        text.remove_suffix(1);
     }
-    return text.substr(first, text.find_last_not_of(" \t") - first + 1);
+    while (text.starts_with(' ') || text.starts_with('\t')) {
+        text.remove_prefix(1);
+    }
+    return text;
 }
 
 }  // namespace cairn::server

@@ -121,6 +121,10 @@ Task HttpSession::run(std::shared_ptr<HttpSession> self) {
             if (!session.closed_ && !session.answer_at_once()) {
                 is_open = co_await answer_slowly(self);
             }
+        } else if (step == Step::write) {
+            // Other connections go first. The next request is often there by then, and one system
+            // call reads it.
+            co_await net::post(session.gateway_->executor, net::deferred);
         } else if (step == Step::stream) {
             const bool upgraded = co_await become_stream(session);
             is_open = !upgraded;
@@ -230,17 +234,13 @@ HttpSession::Step HttpSession::advance() {
         if (output_.size() + large_body_.size() >= output_bytes_max) {
             return Step::write;
         }
-        if (stage_ == Stage::head) {
-            if (!take_head()) {
-                return Step::read;
-            }
-        } else if (stage_ == Stage::body) {
-            if (!take_body()) {
-                return Step::read;
+        if (stage_ != Stage::ready) {
+            if (!(stage_ == Stage::head ? take_head() : take_body())) {
+                return output_.empty() ? Step::read : Step::write;
             }
         } else if (!decision_ && must_confirm_caller()) {
             return Step::operate;
-        } else if (stage_ == Stage::ready) {
+        } else {
             if (!decision_ && head_.request.body.size() > Worker::small_request_bytes_max) {
                 return Step::enter;
             }
@@ -438,7 +438,7 @@ void HttpSession::respond(const Operation* asked) {
     if (asked != nullptr && asked->kind == Operation::Kind::write) {
         WriteTiming timing = asked->timing;
         timing.received_ns = received_ns_;
-        append_server_timing(timing, answered_ns_, exchange_.response.server_timing);
+        append_server_timing(timing, answered_ns_, exchange_.response);
     }
     const bool keep_alive = head_.keep_alive && !gateway_->is_draining();
     HttpResponse& response = exchange_.response;

@@ -61,8 +61,9 @@ net::awaitable<bool, Executor> accept_websocket(ClientSocket& socket,
     websocket::stream<ClientSocket&, false> stream(socket);
     stream.set_option(
         websocket::stream_base::decorator([&handshake](websocket::response_type& response) {
-            for (const auto& [name, value] : handshake->headers) {
-                response.insert(boost::beast::string_view(name.data(), name.size()), value);
+            for (const auto& [name, value] : split_headers(handshake->headers)) {
+                response.insert(boost::beast::string_view(name.data(), name.size()),
+                                boost::beast::string_view(value.data(), value.size()));
             }
             const std::string_view date = http_date();
             response.set(http::field::date, boost::beast::string_view(date.data(), date.size()));

@@ -26,9 +26,9 @@ struct Subprotocol {
 Subprotocol choose_subprotocol(const HttpRequest& request);
 
 struct WebSocketHandshake {
-    std::string key;                                                // of the client
-    std::string_view subprotocol;                                   // empty: none
-    std::vector<std::pair<std::string_view, std::string>> headers;  // of the response
+    std::string key;               // of the client
+    std::string_view subprotocol;  // empty: none
+    std::string headers;           // see HttpResponse::headers
 };
 
 // True once the response is sent and the socket is a WebSocket.

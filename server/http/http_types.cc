@@ -1,9 +1,9 @@
 #include "server/http/http_types.h"
 
 #include <algorithm>
-#include <charconv>
 #include <ctime>
 
+#include "server/base/append.h"
 #include "server/base/find_byte.h"
 #include "server/base/optional_whitespace.h"
 
@@ -43,28 +43,9 @@ constexpr std::pair<int, std::string_view> reason_phrases[] = {
     {507, "Insufficient Storage"},
 };
 
-char lower(char c) {
-    return c >= 'A' && c <= 'Z' ? static_cast<char>(c + ('a' - 'A')) : c;
-}
-
-void append_header(std::string_view name, std::string_view value, std::string& out) {
-    out.append(name).append(": ");
-    // A line end in a value would let it add headers or a whole response.
-    for (std::size_t at = 0; (at = find_byte(value, is_control_character)) < value.size();) {
-        out.append(value.substr(0, at)).append(" ");
-        value.remove_prefix(at + 1);
-    }
-    out.append(value).append("\r\n");
-}
-
 void append_status_line(int status, std::string& out) {
-    out += "HTTP/1.1 ";
-    append_number(static_cast<std::uint64_t>(status), out);
-    out += ' ';
-    out += reason_phrase(status);
-    out += "\r\nDate: ";
-    out += http_date();
-    out += "\r\n";
+    append_all(out, "HTTP/1.1 ", static_cast<unsigned>(status), " ", reason_phrase(status),
+               "\r\nDate: ", http_date(), "\r\n");
 }
 
 // RFC 9110 §6.4.1: these end with their headers.
@@ -92,19 +73,6 @@ int parse_weight(std::string_view text) {
 
 }  // namespace
 
-bool equal_ignoring_case(std::string_view a, std::string_view b) {
-    return a.size() == b.size() && (a == b || std::ranges::equal(a, b, {}, lower, lower));
-}
-
-std::string_view HttpRequest::header(std::string_view name) const {
-    for (const auto& [field, value] : headers) {
-        if (equal_ignoring_case(field, name)) {
-            return value.data() == nullptr ? std::string_view("") : value;
-        }
-    }
-    return {};
-}
-
 std::size_t HttpRequest::count(std::string_view name) const {
     return static_cast<std::size_t>(std::count_if(
         headers.begin(), headers.end(),
@@ -115,7 +83,6 @@ void HttpResponse::reset() {
     status = 200;
     content_type = "application/json";
     headers.clear();
-    server_timing.clear();
     body.clear();
     later_bytes.reset();
     problem.reset();
@@ -124,7 +91,22 @@ void HttpResponse::reset() {
 }
 
 void HttpResponse::add_header(std::string_view name, std::string_view value) {
-    headers.emplace_back(name, value);
+    append_all(headers, name, ": ", value, "\r\n");
+    const auto end = headers.end() - 2;
+    std::replace_if(
+        end - std::ssize(value), end,
+        [](char c) { return is_control_character(static_cast<unsigned char>(c)); }, ' ');
+}
+
+std::vector<std::pair<std::string_view, std::string_view>> split_headers(std::string_view lines) {
+    std::vector<std::pair<std::string_view, std::string_view>> headers;
+    while (!lines.empty()) {
+        const std::string_view line = lines.substr(0, lines.find("\r\n"));
+        const std::size_t colon = line.find(": ");
+        headers.emplace_back(line.substr(0, colon), line.substr(colon + 2));
+        lines.remove_prefix(line.size() + 2);
+    }
+    return headers;
 }
 
 std::string_view take_part(std::string_view& value, char separator) {
@@ -192,33 +174,20 @@ std::string_view http_date() {
     return {text, sizeof text - 1};
 }
 
-void append_number(std::uint64_t number, std::string& out) {
-    char digits[20];
-    const auto end = std::to_chars(digits, digits + sizeof digits, number).ptr;
-    out.append(digits, static_cast<std::size_t>(end - digits));
-}
-
 void append_response(const HttpResponse& response, bool keep_alive, std::string& out) {
     append_status_line(response.status, out);
     const bool bodiless = never_has_body(response.status);
-    if (!bodiless) {
-        out += "Content-Length: ";
-        const std::uint64_t body_bytes = response.later_bytes.value_or(response.body.size());
-        append_number(body_bytes, out);
-        out += "\r\n";
-        if (body_bytes > 0) {
-            append_header("Content-Type", response.content_type, out);
-        }
+    const std::uint64_t body_bytes = response.later_bytes.value_or(response.body.size());
+    if (!bodiless && body_bytes > 0) {
+        append_all(out, "Content-Length: ", body_bytes, "\r\nContent-Type: ", response.content_type,
+                   "\r\n");
+    } else if (!bodiless) {
+        out += "Content-Length: 0\r\n";
     }
-    for (const auto& [name, value] : response.headers) {
-        append_header(name, value, out);
-    }
-    if (!response.server_timing.empty()) {
-        append_header("Server-Timing", response.server_timing, out);
-    }
+    out += response.headers;
     // HTTP/1.0 clients need keep-alive to be confirmed.
-    out += keep_alive && !response.close ? "Connection: keep-alive" : "Connection: close";
-    out += "\r\n\r\n";
+    out += keep_alive && !response.close ? "Connection: keep-alive\r\n\r\n"
+                                         : "Connection: close\r\n\r\n";
     if (!bodiless && !response.head_only) {
         out += response.body;
     }
@@ -226,14 +195,8 @@ void append_response(const HttpResponse& response, bool keep_alive, std::string&
 
 void append_endless_head(const HttpResponse& response, bool chunked, std::string& out) {
     append_status_line(response.status, out);
-    append_header("Content-Type", response.content_type, out);
-    for (const auto& [name, value] : response.headers) {
-        append_header(name, value, out);
-    }
-    if (chunked) {
-        append_header("Transfer-Encoding", "chunked", out);
-    }
-    out += "Connection: close\r\n\r\n";
+    append_all(out, "Content-Type: ", response.content_type, "\r\n", response.headers,
+               chunked ? "Transfer-Encoding: chunked\r\n" : "", "Connection: close\r\n\r\n");
 }
 
 }  // namespace cairn::server

@@ -4,6 +4,7 @@
 // request point into the session's buffer and are valid until the response is made.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -13,7 +14,11 @@
 
 namespace cairn::server {
 
-bool equal_ignoring_case(std::string_view a, std::string_view b);  // ASCII
+// For ASCII. Inline, because a request compares dozens of names, and most differ in size.
+inline bool equal_ignoring_case(std::string_view a, std::string_view b) {
+    const auto lower = [](char c) { return c >= 'A' && c <= 'Z' ? c + ('a' - 'A') : c; };
+    return a.size() == b.size() && (a == b || std::ranges::equal(a, b, {}, lower, lower));
+}
 
 struct HttpRequest {
     std::string_view method;
@@ -24,7 +29,14 @@ struct HttpRequest {
     bool upgrade_websocket = false;  // a valid WebSocket handshake
 
     // The first header of that name, in any case. Without one, data() == nullptr.
-    std::string_view header(std::string_view name) const;
+    std::string_view header(std::string_view name) const {
+        for (const auto& [field, value] : headers) {
+            if (equal_ignoring_case(field, name)) {
+                return value.data() == nullptr ? std::string_view("") : value;
+            }
+        }
+        return {};
+    }
     std::size_t count(std::string_view name) const;
     // RFC 9112 §3.2.2: the host in the URL counts more than the Host header.
     std::string_view host() const {
@@ -35,9 +47,9 @@ struct HttpRequest {
 struct HttpResponse {
     int status = 200;
     std::string_view content_type = "application/json";  // static storage
-    // In addition to those of every response. The names are in static storage.
-    std::vector<std::pair<std::string_view, std::string>> headers;
-    std::string server_timing;  // the value of that header, or empty
+    // In addition to those of every response, as they are sent: each line ends with CRLF. Only
+    // add_header() takes text that a client may have chosen.
+    std::string headers;
     std::string body;
     std::optional<std::uint64_t> later_bytes;  // length of a body that follows in pieces
     std::optional<std::uint8_t> problem;       // the Code of an error, for metrics
@@ -45,8 +57,12 @@ struct HttpResponse {
     bool head_only = false;                    // HEAD: the length of the body, but not the body
 
     void reset();  // keeps memory
+    // Control characters become spaces, so that no value can end its line.
     void add_header(std::string_view name, std::string_view value);
 };
+
+// The names and values in HttpResponse::headers.
+std::vector<std::pair<std::string_view, std::string_view>> split_headers(std::string_view lines);
 
 // Removes the part up to `separator` from the front of a header's value. Returns it without blanks.
 std::string_view take_part(std::string_view& value, char separator);
@@ -66,14 +82,11 @@ std::string_view reason_phrase(int status);
 std::string_view http_date();
 
 // Appends the whole message, except for a body that follows later. The connection ends after it if
-// `keep_alive`, which the request asked for, is false or `response.close` is true. Control
-// characters in headers become spaces, so that no value can end its line.
+// `keep_alive`, which the request asked for, is false or `response.close` is true.
 void append_response(const HttpResponse& response, bool keep_alive, std::string& out);
 
 // Appends the head of a message whose body has no known length: in chunks, or until the connection
 // ends.
 void append_endless_head(const HttpResponse& response, bool chunked, std::string& out);
-
-void append_number(std::uint64_t number, std::string& out);  // decimal
 
 }  // namespace cairn::server

@@ -15,7 +15,7 @@ void skip_space(std::string_view& text) {
     text.remove_prefix(std::min(text.find_first_not_of(" \t"), text.size()));
 }
 
-// The inverse of entity_tag(); otherwise never_index.
+// The index in a tag from set_entity_tag(); otherwise never_index.
 fsm::Index index_of(std::string_view opaque) {
     if (opaque.empty() || opaque.front() == '0') {
         return never_index;

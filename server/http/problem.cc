@@ -2,6 +2,7 @@
 
 #include <iterator>
 
+#include "server/base/append.h"
 #include "server/base/json_text.h"
 
 namespace cairn::server {
@@ -62,7 +63,7 @@ void append_member(std::string_view name, std::uint64_t number, std::string& out
     out += ",\"";
     out += name;
     out += "\":";
-    append_number(number, out);
+    append_all(out, number);
 }
 
 }  // namespace
@@ -94,7 +95,7 @@ void make_problem(Code code, std::string_view detail, const ProblemExtras& extra
     }
     if (extras.current_index) {
         append_member("current_index", *extras.current_index, body);
-        response.add_header("ETag", entity_tag(*extras.current_index));
+        set_entity_tag(*extras.current_index, response);
     }
     if (!extras.failed.empty()) {
         body += ",\"failed\":";
@@ -127,11 +128,8 @@ HttpResponse refusal_response(int status, std::string_view detail) {
     return response;
 }
 
-std::string entity_tag(std::uint64_t index) {
-    std::string tag = "\"";
-    append_number(index, tag);
-    tag += '"';
-    return tag;
+void set_entity_tag(std::uint64_t index, HttpResponse& response) {
+    append_all(response.headers, "ETag: \"", index, "\"\r\n");
 }
 
 std::string shown(std::string_view text) {

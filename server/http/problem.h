@@ -61,8 +61,8 @@ HttpResponse problem(Code code, std::string_view detail, const ProblemExtras& ex
 // The response to a head that the gate refused. Ends the connection.
 HttpResponse refusal_response(int status, std::string_view detail);
 
-// An index as entity tag: "42", with the quotes.
-std::string entity_tag(std::uint64_t index);
+// Adds the header ETag: "42", with the quotes.
+void set_entity_tag(std::uint64_t index, HttpResponse& response);
 
 // At most 64 bytes of what a client sent, in quotes, for a detail.
 std::string shown(std::string_view text);

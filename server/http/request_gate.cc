@@ -1,6 +1,8 @@
 #include "server/http/request_gate.h"
 
 #include <algorithm>
+#include <array>
+#include <bitset>
 #include <charconv>
 #include <string>
 #include <utility>
@@ -44,16 +46,36 @@ bool is_digit(char c) {
     return c >= '0' && c <= '9';
 }
 
-bool is_alphanumeric(char c) {
-    return is_digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+// Letters, digits and some symbols.
+class CharacterSet {
+ public:
+    explicit constexpr CharacterSet(std::string_view symbols) {
+        for (unsigned c = 0; c < has_.size(); ++c) {
+            has_[c] = (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
+                      symbols.find(static_cast<char>(c)) != std::string_view::npos;
+        }
+    }
+    // The number of bytes at the front of `text` that are in the set.
+    std::size_t count_leading(std::string_view text) const {
+        const auto has = [this](char c) { return has_[static_cast<unsigned char>(c)]; };
+        return static_cast<std::size_t>(std::ranges::find_if_not(text, has) - text.begin());
+    }
+
+ private:
+    std::array<bool, 256> has_{};
+};
+
+constexpr CharacterSet token_characters("!#$%&'*+-.^_`|~");  // RFC 9110 §5.6.2
+constexpr CharacterSet host_characters("-._");
+
+bool is_token(std::string_view text) {
+    return !text.empty() && token_characters.count_leading(text) == text.size();
 }
 
-// RFC 9110 §5.6.2.
-bool is_token(std::string_view text) {
-    constexpr std::string_view symbols = "!#$%&'*+-.^_`|~";
-    return !text.empty() && std::ranges::all_of(text, [&](char c) {
-        return is_alphanumeric(c) || c == '-' || symbols.find(c) != std::string_view::npos;
-    });
+// The name of a header; empty if the line is none.
+std::string_view header_name(std::string_view line) {
+    const std::size_t colon = token_characters.count_leading(line);
+    return line.substr(0, line.substr(colon).starts_with(':') ? colon : 0);
 }
 
 // Whether a header `name`, which is a list and may be repeated, has the token.
@@ -90,11 +112,8 @@ bool is_valid_host(std::string_view host) {
         }
         ++end;
     } else {
-        end = std::min(host.find(':'), host.size());
-        const auto name = host.substr(0, end);
-        const bool known = std::ranges::all_of(
-            name, [](char c) { return is_alphanumeric(c) || c == '-' || c == '.' || c == '_'; });
-        if (name.empty() || !known) {
+        end = host_characters.count_leading(host);
+        if (end == 0) {
             return false;
         }
     }
@@ -128,11 +147,8 @@ bool take_authority(HttpRequest& request) {
 
 MaybeRefusal check_target(HttpRequest& request) {
     const std::string_view target = request.target;
-    const bool graphic = std::ranges::all_of(target, [](char c) {
-        const auto byte = static_cast<unsigned char>(c);
-        return byte > 0x20 && byte < 0x7f && c != '#';
-    });
-    if (target.empty() || !graphic) {
+    const auto must_be_encoded = [](auto c) { return c <= 0x20 || c >= 0x7f || c == '#'; };
+    if (target.empty() || find_byte(target, must_be_encoded) < target.size()) {
         return refuse("The URL contains a character that must be percent-encoded.");
     }
     if (target.front() != '/' && !(target == "*" && request.method == "OPTIONS") &&
@@ -247,6 +263,24 @@ MaybeRefusal check_websocket(RequestHead& head) {
     return std::nullopt;
 }
 
+MaybeRefusal check_repetitions(const HttpRequest& request) {
+    // Only names of the same size can be equal, which rules out most comparisons.
+    std::bitset<64> sizes;
+    for (const auto& [field, value] : request.headers) {
+        const std::size_t size = field.size() % sizes.size();
+        if (!sizes[size]) {
+            sizes[size] = true;
+            continue;
+        }
+        for (const std::string_view name : single_headers) {
+            if (equal_ignoring_case(field, name) && request.count(name) > 1) {
+                return refuse("The request has more than one " + std::string(name) + " header.");
+            }
+        }
+    }
+    return std::nullopt;
+}
+
 MaybeRefusal check_headers(RequestHead& head) {
     const HttpRequest& request = head.request;
     const auto host = request.header("Host");
@@ -267,10 +301,8 @@ MaybeRefusal check_headers(RequestHead& head) {
     head.expect_continue = expect.data() != nullptr && head.minor_version == 1 && head.has_body();
     head.keep_alive = !has_token(request, "Connection", "close") &&
                       (head.minor_version == 1 || has_token(request, "Connection", "keep-alive"));
-    for (const std::string_view name : single_headers) {
-        if (request.count(name) > 1) {
-            return refuse("The request has more than one " + std::string(name) + " header.");
-        }
+    if (auto refusal = check_repetitions(request)) {
+        return refusal;
     }
     return check_websocket(head);
 }
@@ -279,11 +311,11 @@ MaybeRefusal take_header(std::string_view line, HttpRequest& request) {
     if (line.front() == ' ' || line.front() == '\t') {
         return refuse("A header must not continue on a second line.");
     }
-    if (!is_header(line)) {
+    const std::string_view name = header_name(line);
+    if (name.empty()) {
         return refuse("A header must be NAME: VALUE, without a space before the colon.");
     }
-    const auto colon = line.find(':');
-    request.headers.emplace_back(line.substr(0, colon), trim(line.substr(colon + 1)));
+    request.headers.emplace_back(name, trim(line.substr(name.size() + 1)));
     return std::nullopt;
 }
 
@@ -305,39 +337,31 @@ HeadScan refused(Refusal refusal) {
 
 // Finds the end of the head, or an error before it.
 HeadScan scan_bytes(std::string_view buffered, std::size_t& scanned) {
-    for (std::size_t i = scanned; i < buffered.size(); ++i) {
-        const bool after_cr = i > 0 && buffered[i - 1] == '\r';
-        i += after_cr ? 0 : find_byte(buffered.substr(i), is_control_character);
-        if (i == buffered.size()) {
-            break;
+    while (true) {
+        scanned += find_byte(buffered.substr(scanned), is_control_character);
+        const std::string_view rest = buffered.substr(scanned);
+        if (rest.empty() || rest == "\r") {
+            return {};
         }
-        const char c = buffered[i];
-        if (is_control_character(static_cast<unsigned char>(c)) && c != '\r' && c != '\n') {
-            return refused(refuse(control_character));
+        if (!rest.starts_with("\r\n")) {
+            const bool is_end = rest.front() == '\r' || rest.front() == '\n';
+            return refused(refuse(is_end ? wrong_line_end : control_character));
         }
-        if (after_cr != (c == '\n')) {
-            return refused(refuse(wrong_line_end));
-        }
-        if (c != '\n') {
-            continue;
-        }
-        if (i == 1) {
+        if (scanned == 0) {
             return refused(
                 refuse("The request must start with a request line, not with an empty line."));
         }
-        if (buffered[i - 2] == '\n') {
-            return {HeadScan::Kind::complete, i + 1, {}};
+        if (buffered[scanned - 1] == '\n') {
+            return {HeadScan::Kind::complete, scanned + 2, {}};
         }
+        scanned += 2;
     }
-    scanned = buffered.size();
-    return {};
 }
 
 }  // namespace
 
 bool is_header(std::string_view line) {
-    const auto colon = line.find(':');
-    return colon != std::string_view::npos && is_token(line.substr(0, colon));
+    return !header_name(line).empty();
 }
 
 HeadScan scan_head(std::string_view buffered, std::size_t& scanned, const GateLimits& limits) {

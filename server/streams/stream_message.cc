@@ -4,6 +4,7 @@
 
 #include "cairn/server/v1/stream.pb.h"
 #include "server/api/value_json.h"
+#include "server/base/append.h"
 #include "server/base/json_text.h"
 #include "server/http/http_types.h"
 
@@ -41,7 +42,7 @@ void append_index(std::string_view member, fsm::Index index, std::string& out) {
     out += ",\"";
     out += member;
     out += "\":";
-    append_number(index, out);
+    append_all(out, index);
 }
 
 // Permanent values have no "expire".

@@ -69,7 +69,7 @@ TEST_CASE("CORS: what depends on an origin says so, and only an allowed one is n
         HttpResponse response;
         append_cors_headers(cors, response);
         std::string text;
-        for (const auto& [name, value] : response.headers) {
+        for (const auto& [name, value] : cairn::server::split_headers(response.headers)) {
             text.append(name).append(": ").append(value).append("; ");
         }
         return text;

@@ -82,9 +82,9 @@ class ApiHarness {
 
     std::string header(std::string_view name) const {
         std::string found;
-        for (const auto& [field, value] : exchange.response.headers) {
+        for (const auto& [field, value] : split_headers(exchange.response.headers)) {
             if (field == name) {
-                found += found.empty() ? value : "," + value;
+                found.append(found.empty() ? "" : ",").append(value);
             }
         }
         return found;

@@ -96,9 +96,12 @@ TEST_CASE("metrics of the process have plausible values") {
 
 TEST_CASE("Server-Timing tells the parts of a write") {
     const auto text = [](const WriteTiming& timing, std::int64_t now_ns) {
-        std::string out;
-        append_server_timing(timing, now_ns, out);
-        return out;
+        HttpResponse response;
+        append_server_timing(timing, now_ns, response);
+        const auto headers = split_headers(response.headers);
+        REQUIRE(headers.size() == 1);
+        CHECK(headers[0].first == "Server-Timing");
+        return std::string(headers[0].second);
     };
     CHECK(text({.received_ns = ms, .started_ns = ms + 120 * us, .commit_ns = 845 * us}, 3 * ms) ==
           "queue;dur=0.12, commit;dur=0.84, total;dur=2.00");

@@ -326,7 +326,7 @@ TEST_CASE("scan: finds the end however the bytes arrive") {
     for (std::size_t size = 0; size < head.size(); ++size) {
         CHECK(scan_head(std::string_view(head).substr(0, size), scanned, limits).kind ==
               HeadScan::Kind::need_more);
-        CHECK(scanned == size);
+        CHECK(scanned + 1 >= size);  // a CR waits for its LF
     }
     const auto last = scan_head(head, scanned, limits);
     CHECK(last.kind == HeadScan::Kind::complete);

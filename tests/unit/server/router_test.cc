@@ -327,7 +327,7 @@ TEST_CASE("router: CORS is off unless an origin is configured, and then for it o
     const Headers from_app = {{"Origin", app}};
     const Headers preflight = {{"Origin", app}, {"Access-Control-Request-Method", "PUT"}};
     const auto says_nothing = [&] {
-        for (const auto& [name, value] : api.exchange.response.headers) {
+        for (const auto& [name, value] : split_headers(api.exchange.response.headers)) {
             if (name.starts_with("Access-Control-")) {
                 return false;
             }

@@ -19,7 +19,7 @@ constexpr std::string_view put_x = R"({"value":"x"})";
 constexpr std::string_view put_y = R"({"value":"y"})";
 
 std::string tag(fsm::Index index) {
-    return entity_tag(index);
+    return '"' + std::to_string(index) + '"';
 }
 
 // A write failed and changed nothing.
@@ -64,7 +64,7 @@ TEST_CASE("GET with after: a long poll") {
         CHECK(api.status("GET", path + after + "&wait=1.5s") == 304);
         CHECK(api.operation.wait_ms == 1500);
         CHECK(api.operation.known_index == index);
-        CHECK(api.header("ETag") == entity_tag(index));
+        CHECK(api.header("ETag") == tag(index));
         CHECK(api.header("Cairn-Consistency") == "linearizable");
         CHECK(api.exchange.response.body.empty());
         CHECK(api.status("HEAD", path + after) == 304);
@@ -75,8 +75,7 @@ TEST_CASE("GET with after: a long poll") {
         CHECK(api.status("GET", path + "?after=0") == 200);
         CHECK(api.status("GET", path + "?after=0&wait=1s") == 200);
         // What is new is an answer like any other, so the conditions count.
-        const std::string tag = entity_tag(index);
-        CHECK(api.status("GET", path + "?after=1000", {{"If-None-Match", tag}}) == 304);
+        CHECK(api.status("GET", path + "?after=1000", {{"If-None-Match", tag(index)}}) == 304);
         CHECK(api.status("GET", path + "?after=1000", {{"If-Match", "\"1000\""}}) == 412);
     }
     CHECK(api.status("GET", "/v1/values/b?after=0") == 304);

@@ -1,0 +1,54 @@
+// Appends several short texts and numbers to a string, as fast as one of them.
+#pragma once
+
+#include <array>
+#include <charconv>
+#include <concepts>
+#include <cstddef>
+#include <string>
+#include <string_view>
+
+namespace cairn::server {
+
+namespace append_detail {
+
+constexpr std::size_t digits_max = 20;
+
+inline std::size_t bytes_max(std::string_view text) {
+    return text.size();
+}
+inline std::size_t bytes_max(std::unsigned_integral auto /*number*/) {
+    return digits_max;
+}
+
+inline char* write(std::string_view text, char* out) {
+    return out + text.copy(out, text.size());
+}
+inline char* write(std::unsigned_integral auto number, char* out) {
+    return std::to_chars(out, out + digits_max, number).ptr;
+}
+
+}  // namespace append_detail
+
+// Each part is a text, or an unsigned number to write in decimal. None may point into `out`.
+template <class... Parts>
+[[gnu::always_inline]] inline void append_all(std::string& out, const Parts&... parts) {
+    std::array<char, 256> buffer;
+    const std::size_t bytes_max = (append_detail::bytes_max(parts) + ...);
+    const std::size_t before = out.size();
+    const bool is_long = bytes_max > buffer.size();
+    if (is_long) {
+        out.resize(before + bytes_max);
+    }
+    char* const begin = is_long ? out.data() + before : buffer.data();
+    char* end = begin;
+    ((end = append_detail::write(parts, end)), ...);
+    const auto bytes = static_cast<std::size_t>(end - begin);
+    if (is_long) {
+        out.resize(before + bytes);
+    } else {
+        out.append(begin, bytes);
+    }
+}
+
+}  // namespace cairn::server
