@@ -76,11 +76,12 @@ void add_queue_metrics(const Replica& replica, MetricsBuilder& out) {
         std::size_t depth;
         std::optional<std::size_t> limit;
     };
-    const std::array<Queue, 5> queues{{
+    const std::array<Queue, 6> queues{{
         {"writes_queued", writes.queued(), limits.held_max},
         {"writes_committing", writes.committing(), {}},
         {"writes_forwarded", writes.forwarded(), limits.forwarded_max},
         {"writes_held_bytes", writes.held_bytes(), limits.held_bytes_max},
+        {"replies_held_bytes", writes.reply_bytes(), limits.reply_bytes_max},
         {"reads_waiting", replica.reads().waiting(), replica.reads().limits().waiting_max},
     }};
     out.gauge("cairn_queue_depth", "Requests or bytes waiting in an internal queue.");

@@ -82,8 +82,10 @@ void WriteQueue::on_forward_request(raft::NodeId from, v1::ForwardRequest& reque
 
 void WriteQueue::admit(Write write) {
     const std::size_t bytes = write.bytes().size();
+    const bool lacks_room_for_reply = write.origin != 0 && reply_bytes_ > limits_.held_bytes_max &&
+                                      !fsm::read_plain_set(write.bytes());
     // A command larger than the limit is admitted when nothing else waits.
-    if (queued_.size() >= limits_.held_max ||
+    if (queued_.size() >= limits_.held_max || lacks_room_for_reply ||
         (held_bytes_ != 0 && held_bytes_ + bytes > limits_.held_bytes_max)) {
         finish(write, Failure::overloaded);
         return;
@@ -387,7 +389,7 @@ void WriteQueue::drop_answered_forwards() {
 void WriteQueue::on_peer_disconnected(raft::NodeId peer) {
     for (const bool large : {false, true}) {
         for (const HeldReply& reply : held_replies_[{peer, large}]) {
-            held_bytes_ -= reply.bytes.size();
+            reply_bytes_ -= reply.bytes.size();
         }
         held_replies_.erase({peer, large});
     }
@@ -501,6 +503,10 @@ void WriteQueue::finish(Write& write, Failure failure, const fsm::Output* output
 
 void WriteQueue::reply_to_peer(const Write& write, Failure failure, const fsm::Output* output,
                                raft::Index index) {
+    if (output != nullptr && is_large(output->value_bytes()) &&
+        reply_bytes_ > limits_.reply_bytes_max) {
+        return reply_to_peer(write, Failure::unknown, nullptr, 0);
+    }
     note_.Clear();
     v1::ForwardReply& reply = *note_.add_forward_replies();
     reply.set_id(write.origin_id);
@@ -512,7 +518,7 @@ void WriteQueue::reply_to_peer(const Write& write, Failure failure, const fsm::O
     }
     note_.SerializeToString(&note_bytes_);
     std::deque<HeldReply>& held = held_replies_[{write.origin, is_large(note_bytes_.size())}];
-    held_bytes_ += note_bytes_.size();
+    reply_bytes_ += note_bytes_.size();
     if (!held.empty() && fits_in_batch(held.back().bytes.size() + note_bytes_.size())) {
         held.back().bytes += note_bytes_;  // protobuf merges concatenated messages
         held.back().deadline_ns = std::max(held.back().deadline_ns, write.deadline_ns);
@@ -524,22 +530,12 @@ void WriteQueue::reply_to_peer(const Write& write, Failure failure, const fsm::O
     }
 }
 
-std::size_t WriteQueue::held_reply_bytes() const {
-    std::size_t bytes = 0;
-    for (const auto& [peer_and_size, held] : held_replies_) {
-        for (const HeldReply& reply : held) {
-            bytes += reply.bytes.size();
-        }
-    }
-    return bytes;
-}
-
 void WriteQueue::send_held_replies() {
     for (auto& [peer_and_size, held] : held_replies_) {
         const raft::NodeId peer = peer_and_size.first;
         while (!held.empty() && (transport_.send_application(peer, held.front().bytes) ||
                                  now_ns_ >= held.front().deadline_ns)) {
-            held_bytes_ -= held.front().bytes.size();
+            reply_bytes_ -= held.front().bytes.size();
             held.pop_front();
         }
     }

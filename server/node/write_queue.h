@@ -31,9 +31,12 @@ namespace cairn::server {
 
 struct WriteLimits {
     std::size_t held_max = 16384;  // waiting for a leader
-    // Commands that wait for a leader or were forwarded, which are kept in case of a retry, and
-    // replies to peers that wait to be sent.
+    // Commands that wait for a leader or were forwarded, which are kept in case of a retry. Also,
+    // separately, replies that wait to be sent: beyond it, peers may only forward plain sets.
     std::size_t held_bytes_max = std::size_t{64} << 20U;
+    // Small commands that were accepted together can return much more. Beyond this, a large reply
+    // only says that the outcome is unknown.
+    std::size_t reply_bytes_max = std::size_t{512} << 20U;
     std::size_t forwarded_max = 65536;     // at the leader, without an answer
     std::int64_t hold_ns = 1'500'000'000;  // how long a write waits for a leader
     std::int64_t pause_ns = 5'000'000;     // before a node that refused is asked again
@@ -96,9 +99,7 @@ class WriteQueue {
     std::size_t committing() const { return committing_.size(); }
     std::size_t forwarded() const { return forwarded_.size(); }
     std::size_t held_bytes() const { return held_bytes_; }
-    // A part of held_bytes(). It can exceed the limit: replies to accepted writes are never dropped
-    // for lack of room.
-    std::size_t held_reply_bytes() const;
+    std::size_t reply_bytes() const { return reply_bytes_; }
     const WriteLimits& limits() const { return limits_; }
 
     struct Statistics {
@@ -202,6 +203,7 @@ class WriteQueue {
     // Replies that wait for the end of the turn or for room on the connection, in order; large ones
     // apart.
     std::map<std::pair<raft::NodeId, bool>, std::deque<HeldReply>> held_replies_;
+    std::size_t reply_bytes_ = 0;  // of these
     std::size_t held_bytes_ = 0;
     std::deque<LargeEntry> large_entries_;  // being replicated; see WriteLimits::large_bytes_max
     std::size_t large_bytes_ = 0;           // of these

@@ -253,8 +253,8 @@ void Observer::check_bounds(const server::Replica& replica) {
     require(writes.forwarded() <= swarm_.writes_forwarded_max, "too many writes were passed on");
     require(writes.queued() <= swarm_.writes_held_max + swarm_.writes_forwarded_max + 1,
             "too many writes wait");
-    const std::size_t reply_bytes = writes.held_reply_bytes();
-    const std::size_t command_bytes = writes.held_bytes() - reply_bytes;
+    const std::size_t reply_bytes = writes.reply_bytes();
+    const std::size_t command_bytes = writes.held_bytes();
     require(command_bytes <= std::max(swarm_.writes_held_bytes_max, swarm_.command_bytes_max()),
             "the writes that wait are too large: ", command_bytes, " bytes");
     // Beyond the limit, each client can have the reply to an accepted write and a few refusals.

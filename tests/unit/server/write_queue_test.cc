@@ -1,5 +1,6 @@
 #include "server/node/write_queue.h"
 
+#include <map>
 #include <string>
 #include <utility>
 
@@ -410,10 +411,10 @@ TEST_CASE("writes: replies that the connection has no room for come later, in or
         rig.queue.start_turn(now);
         rig.node.settle();
     }
-    CHECK(rig.queue.held_bytes() > 0);
+    CHECK(rig.queue.reply_bytes() > 0);
     rig.node.transport.takes_notes = true;
     rig.queue.start_turn(now);
-    CHECK(rig.queue.held_bytes() == 0);
+    CHECK(rig.queue.reply_bytes() == 0);
     REQUIRE(rig.node.transport.notes.size() == 3);
     CHECK(rig.node.transport.notes[0].note.forward_replies(0).id() == 70);
     CHECK(rig.node.transport.notes[0].note.forward_replies(0).outcome() ==
@@ -431,14 +432,51 @@ TEST_CASE("writes: replies that can't be sent are dropped with the connection or
     rig.forwarded_from(3, 70);
     rig.queue.start_turn(now);
     rig.node.settle();
-    CHECK(rig.queue.held_bytes() > 0);
+    CHECK(rig.queue.reply_bytes() > 0);
     rig.queue.on_peer_disconnected(3);
-    CHECK(rig.queue.held_bytes() == 0);
+    CHECK(rig.queue.reply_bytes() == 0);
     rig.forwarded_from(3, 71);
     rig.queue.start_turn(now);
     rig.node.settle();
     rig.queue.start_turn(now + 1000 * ms);
-    CHECK(rig.queue.held_bytes() == 0);
+    CHECK(rig.queue.reply_bytes() == 0);
+}
+
+TEST_CASE("writes: large replies are limited, and those that wait keep no other write out") {
+    WriteLimits limits;
+    limits.held_bytes_max = 100'000;
+    limits.reply_bytes_max = 250'000;
+    Rig rig({1}, limits);
+    rig.node.lead();
+    rig.node.transport.takes_notes = false;
+    rig.node.committed_hook = [&rig](const raft::Entry& entry) {
+        const bool is_large = entry.payload.view() == "theirs";
+        const fsm::Value value{fsm::Bytes(std::string(is_large ? 100'000 : 1, 'x')), 1};
+        rig.queue.on_committed(entry, {.kind = fsm::Output::Kind::remove, .value = value});
+    };
+    for (std::uint64_t id = 1; id <= 10; ++id) {
+        rig.forwarded_from(3, id);
+    }
+    rig.queue.start_turn(now);
+    rig.node.settle();
+    CHECK(rig.queue.reply_bytes() / 100'000 == 3);
+    rig.submit("ours");
+    rig.forwarded_from(3, 11, set_command("a", "b"));
+    rig.forwarded_from(3, 12);
+    rig.queue.start_turn(now);
+    rig.node.settle();
+    CHECK(rig.port.done.at(0)->failure == Failure::none);
+    rig.node.transport.takes_notes = true;
+    rig.queue.start_turn(now);
+    std::map<std::uint64_t, v1::ForwardReply::Outcome> outcomes;
+    for (const auto& sent : rig.node.transport.notes) {
+        outcomes[sent.note.forward_replies(0).id()] = sent.note.forward_replies(0).outcome();
+    }
+    CHECK(outcomes.size() == 12);
+    CHECK(outcomes[3] == v1::ForwardReply::APPLIED);
+    CHECK(outcomes[4] == v1::ForwardReply::UNKNOWN);
+    CHECK(outcomes[11] == v1::ForwardReply::APPLIED);
+    CHECK(outcomes[12] == v1::ForwardReply::OVERLOADED);
 }
 
 TEST_CASE("writes: a peer's write is answered by a note; one that doesn't lead refuses") {

@@ -32,10 +32,11 @@ struct WriteRig {
         operation->accept(port, now);
         queue.submit(operation, now);
     }
-    void forwarded_from(raft::NodeId peer, std::uint64_t id) {
+    void forwarded_from(raft::NodeId peer, std::uint64_t id,
+                        const std::string& command = "theirs") {
         v1::ForwardRequest request;
         request.set_id(id);
-        request.set_command("theirs");
+        request.set_command(command);
         request.set_timeout_ms(1000);
         queue.on_forward_request(peer, request, now);
     }
