@@ -158,8 +158,9 @@ bool StateMachine::TransactionRun::ends_too_many(std::string_view name) {
     return ending_values_ > tied_values_max;
 }
 
-std::vector<std::string> StateMachine::TransactionRun::names_with(std::string_view prefix) const {
-    std::vector<std::string> names;
+std::vector<std::string_view> StateMachine::TransactionRun::names_with(
+    std::string_view prefix) const {
+    std::vector<std::string_view> names;
     auto next = machine_.values_.lower_bound(prefix);
     while (next != machine_.values_.end() && next->name().starts_with(prefix) &&
            names.size() <= deleted_together_max) {
@@ -228,7 +229,7 @@ void StateMachine::TransactionRun::check(int number) {
             holds = is_expected(operation.touch().prev_index());
             break;
         case Operation::kDeletePrefix: {
-            const std::vector<std::string> names = names_with(name);
+            const std::vector<std::string_view> names = names_with(name);
             if (names.size() > deleted_together_max ||
                 std::ranges::any_of(names, [this](auto& each) { return ends_too_many(each); })) {
                 fail(number, name, Failure::TOO_MANY);
@@ -346,7 +347,8 @@ bool StateMachine::TransactionRun::remove(std::string_view name) {
 
 std::size_t StateMachine::TransactionRun::remove_prefix(std::string_view prefix) {
     std::size_t count = 0;
-    for (const std::string& name : names_with(prefix)) {
+    const std::vector<std::string_view> names = names_with(prefix);
+    for (const std::string& name : std::vector<std::string>(names.begin(), names.end())) {
         const std::size_t before = events_.size();
         remove(name);  // and what is tied to it
         for (std::size_t i = before; i < events_.size(); ++i) {

@@ -55,8 +55,8 @@ class StateMachine::TransactionRun {
     void fail(int number, std::string_view name, Failure::Reason reason);
     // Counts the values that end with `name`; true if the transaction now deletes too many.
     bool ends_too_many(std::string_view name);
-    // At most deleted_together_max and one more.
-    std::vector<std::string> names_with(std::string_view prefix) const;
+    // At most deleted_together_max and one more. Valid until a value is removed.
+    std::vector<std::string_view> names_with(std::string_view prefix) const;
     std::size_t returned_bytes(int number) const;
     bool returns_too_much() const;
 

@@ -17,4 +17,8 @@ class Clock {
 // The machine's clocks (CLOCK_BOOTTIME, CLOCK_REALTIME).
 Clock& system_clock();
 
+// A loop that serves many clients lets the event loop do other work after this time. Limits for the
+// number of steps aren't enough: one step can cost a thousand times as much as another.
+inline constexpr std::int64_t turn_ns_max = 2'000'000;
+
 }  // namespace cairn::server

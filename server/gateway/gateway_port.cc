@@ -1,17 +1,26 @@
 #include "server/gateway/gateway_port.h"
 
+#include <algorithm>
 #include <cstddef>
+#include <span>
 #include <utility>
 
 #include <boost/asio/post.hpp>
 
+#include "server/api/exchange.h"
+#include "server/base/clock.h"
+#include "server/base/worker.h"
+
 namespace cairn::server {
 namespace {
 
-// The gateway's event loop does other work after events of this size. An answer counts as much as
-// the events that take the same time.
+// The gateway's event loop does other work after events or results of this size. A small answer
+// counts as much as the events that take the same time.
 constexpr std::size_t bytes_per_turn = std::size_t{1} << 20;
 constexpr std::size_t answer_bytes = 4096;
+constexpr std::size_t overtaking_bytes_max = 16U << 10;  // of a small result
+// Delivered in one step. An event can concern hundreds of prefixes.
+constexpr std::size_t part_events_max = 8;
 // Of those that are read from the history at once.
 constexpr std::size_t batch_events_max = 1000;
 
@@ -28,6 +37,45 @@ std::size_t size_of(const EventBatch& batch) {
         bytes += size_of(event);
     }
     return bytes;
+}
+
+// The next events that are delivered in one step, from `begin` on.
+std::shared_ptr<const EventBatch> part_of(const std::shared_ptr<const EventBatch>& batch,
+                                          std::size_t begin) {
+    const std::span<const fsm::Event> rest = std::span(batch->events).subspan(begin);
+    std::size_t count = 0;
+    for (std::size_t bytes = 0;
+         count < std::min(rest.size(), part_events_max) && bytes < bytes_per_turn; ++count) {
+        bytes += size_of(rest[count]);
+    }
+    if (count == batch->events.size()) {
+        return batch;
+    }
+    const std::span<const fsm::Event> events = rest.first(count);
+    return std::make_shared<EventBatch>(EventBatch{
+        .events = {events.begin(), events.end()},
+        .applied_index = count == rest.size() ? batch->applied_index : rest[count].at_index - 1,
+        .utc_offset_ns = batch->utc_offset_ns,
+        .applied_ns = batch->applied_ns,
+        .is_late = batch->is_late,
+        .history_lost = batch->history_lost && begin == 0});
+}
+
+// Answers for streams are not: they must stay in order with the events.
+bool is_small_result(const Request& request) {
+    const auto* const operation = dynamic_cast<const Operation*>(&request);
+    return operation != nullptr && result_bytes(*operation) <= overtaking_bytes_max;
+}
+
+// Returns what formatting it will cost. A byte has up to six in JSON, and the worker formats the
+// largest results.
+std::size_t deliver(const Request& request) {
+    const auto* const operation = dynamic_cast<const Operation*>(&request);
+    const std::size_t bytes = operation == nullptr ? 0 : result_bytes(*operation);
+    if (request.on_done) {
+        request.on_done();
+    }
+    return std::max(answer_bytes, 6 * std::min(bytes, Worker::small_result_bytes_max));
 }
 
 }  // namespace
@@ -106,27 +154,8 @@ void GatewayPort::send_from_history() {
 }
 
 void GatewayPort::send(std::shared_ptr<const EventBatch> batch) {
-    const std::size_t bytes = size_of(*batch);
-    if (bytes <= bytes_per_turn || batch->events.size() == 1) {
-        untaken_bytes_ += bytes;
-        outgoing_.emplace_back(std::move(batch));
-        return;
-    }
-    const auto end = batch->events.end();
-    for (auto next = batch->events.begin(); next != end;) {
-        const auto first = next++;
-        std::size_t part_bytes = event_overhead_bytes + size_of(*first);
-        for (; next != end && part_bytes + size_of(*next) <= bytes_per_turn; ++next) {
-            part_bytes += size_of(*next);
-        }
-        send(std::make_shared<EventBatch>(
-            EventBatch{.events = {first, next},
-                       .applied_index = next == end ? batch->applied_index : next->at_index - 1,
-                       .utc_offset_ns = batch->utc_offset_ns,
-                       .applied_ns = batch->applied_ns,
-                       .is_late = batch->is_late,
-                       .history_lost = batch->history_lost}));
-    }
+    untaken_bytes_ += size_of(*batch);
+    outgoing_.emplace_back(std::move(batch));
 }
 
 void GatewayPort::flush() {
@@ -152,20 +181,24 @@ void GatewayPort::take_answers() {
 }
 
 void GatewayPort::deliver_some() {
-    std::size_t for_streams = 0;
-    for (; !postponed_.empty() && for_streams < bytes_per_turn; postponed_.pop_front()) {
-        for_streams += deliver(std::move(postponed_.front()));
-    }
-    std::size_t for_operations = 0;
-    while (delivered_ < taken_answers_.size() && for_operations < bytes_per_turn) {
-        Answer& next = taken_answers_[delivered_++];
+    std::size_t bulk_bytes = 0;
+    std::int64_t bulk_ns = 0;
+    const auto deliver_bulk = [&] {
+        while (!bulk_.empty() && bulk_bytes < bytes_per_turn && bulk_ns < turn_ns_max) {
+            const std::int64_t began_ns = system_clock().steady_ns();
+            bulk_bytes += deliver_from_bulk();
+            bulk_ns += system_clock().steady_ns() - began_ns;
+        }
+    };
+    deliver_bulk();
+    for (std::size_t bytes = 0; delivered_ < taken_answers_.size() && bytes < bytes_per_turn;) {
+        Answer next = std::move(taken_answers_[delivered_++]);
         const auto* const request = std::get_if<std::shared_ptr<Request>>(&next);
-        if (request != nullptr && dynamic_cast<Operation*>(request->get()) != nullptr) {
-            for_operations += deliver(std::move(next));
-        } else if (for_streams < bytes_per_turn) {
-            for_streams += deliver(std::move(next));
+        if (request != nullptr && is_small_result(**request)) {
+            bytes += deliver(**request);
         } else {
-            postponed_.push_back(std::move(next));
+            bulk_.push_back(std::move(next));
+            deliver_bulk();
         }
     }
     if (delivered_ == taken_answers_.size()) {
@@ -178,20 +211,24 @@ void GatewayPort::deliver_some() {
     }
 }
 
-std::size_t GatewayPort::deliver(Answer answer) {
-    if (auto* request = std::get_if<std::shared_ptr<Request>>(&answer)) {
-        if ((*request)->on_done) {
-            (*request)->on_done();
-        }
-        return answer_bytes;
+std::size_t GatewayPort::deliver_from_bulk() {
+    if (const auto* request = std::get_if<std::shared_ptr<Request>>(&bulk_.front())) {
+        const std::size_t bytes = deliver(**request);
+        bulk_.pop_front();
+        return bytes;
     }
-    const auto& batch = std::get<std::shared_ptr<const EventBatch>>(answer);
+    const auto& batch = std::get<std::shared_ptr<const EventBatch>>(bulk_.front());
+    const std::shared_ptr<const EventBatch> part = part_of(batch, delivered_events_);
     if (listener_ != nullptr) {
-        listener_->on_events(batch);
+        listener_->on_events(part);
     }
-    const std::size_t bytes = size_of(*batch);
-    untaken_bytes_ -= bytes;
-    return bytes;
+    delivered_events_ += part->events.size();
+    if (delivered_events_ == batch->events.size()) {
+        delivered_events_ = 0;
+        untaken_bytes_ -= size_of(*batch);
+        bulk_.pop_front();
+    }
+    return size_of(*part);
 }
 
 }  // namespace cairn::server

@@ -5,7 +5,8 @@
 // end of a turn. Otherwise a mailbox in each direction keeps the order and needs one wake-up per
 // burst. A gateway thread that falls behind doesn't collect events in its mailbox: it gets them
 // from the node's history once it has taken the others, like a slow client. Its streams only get
-// them later. Answers to operations overtake events that take more than one turn to deliver.
+// them later. Small answers overtake large results and events that take more than one turn to
+// deliver.
 #pragma once
 
 #include <atomic>
@@ -52,12 +53,13 @@ class GatewayPort final : public Backend, public ReplyChannel {
     void take_question(Question& question);
     void take_questions();
     void send_from_history();
-    // Splits a large batch, so that the gateway can do other work between the parts.
     void send(std::shared_ptr<const EventBatch> batch);
     void take_answers();
-    bool is_delivering() const { return !taken_answers_.empty() || !postponed_.empty(); }
+    bool is_delivering() const { return !taken_answers_.empty() || !bulk_.empty(); }
     void deliver_some();
-    std::size_t deliver(Answer answer);  // returns its size
+    // Delivers an answer or a part of a batch, so that the gateway can do other work between the
+    // parts. Returns its size.
+    std::size_t deliver_from_bulk();
 
     boost::asio::io_context& gateway_context_;
     boost::asio::io_context& raft_context_;
@@ -75,7 +77,8 @@ class GatewayPort final : public Backend, public ReplyChannel {
     Mailbox<Answer> answers_;
     std::vector<Answer> taken_answers_;  // gateway thread
     std::size_t delivered_ = 0;          // gateway thread: of those
-    std::deque<Answer> postponed_;       // gateway thread: events and answers for streams, in order
+    std::deque<Answer> bulk_;            // gateway thread: all but small answers, in order
+    std::size_t delivered_events_ = 0;   // gateway thread: of the first of those
 };
 
 }  // namespace cairn::server

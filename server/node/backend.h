@@ -216,7 +216,8 @@ struct StreamOpen : Request {
     std::uint32_t after_position = UINT32_MAX;
     // List the current values of later names than this. None: only after a gap, from the first.
     std::optional<std::string> listed;
-    std::size_t items_max = SIZE_MAX;  // events, and values
+    std::size_t items_max = SIZE_MAX;       // events, and values
+    std::atomic<bool> is_cancelled{false};  // set by the gateway: nobody will read the answer
 
     // The answer.
     bool gap = false;                // events since that place may be missing

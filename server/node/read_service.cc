@@ -88,6 +88,10 @@ void ReadService::serve(std::int64_t now_ns) {
     looked_at_ = 0;
     for (Read& read : ready_) {
         is_catching_up_ = is_catching_up_ && !read.linearizable;
+        if (read.open && read.open->is_cancelled) {
+            answer(read.open, Failure::dropped);
+            continue;
+        }
         const bool may_be_long = read.open || read.operation->kind == Operation::Kind::list;
         if (!may_be_long || looked_at_ < looked_at_max) {
             serve(read);

@@ -310,6 +310,10 @@ bool Replica::on_committed(const raft::Entry& entry) {
     constexpr std::size_t unit_bytes = 4096;
     applied_ += 1 + events_.size() - events_before +
                 (entry.payload.size() + output.value_bytes()) / unit_bytes;
+    const bool was_cheap = output.kind == fsm::Output::Kind::set;  // saves reading the clock
+    if (!was_cheap && clock_.steady_ns() - apply_began_ns_ > turn_ns_max) {
+        return false;
+    }
     return applied_ < options_.applied_per_turn_max;
 }
 

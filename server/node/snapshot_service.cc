@@ -512,6 +512,7 @@ void SnapshotService::on_received(const raft::InstallSnapshot& chunk, Received& 
     // The file is on disk, even if this node caught up without it.
     last_index_ = std::max(last_index_, chunk.last_included.index);
     if (!node_.installed(chunk.last_included, chunk.configuration, log_replaced)) {
+        discard(std::move(*received.machine));
         return;
     }
     if (taking_) {
@@ -528,10 +529,15 @@ void SnapshotService::on_received(const raft::InstallSnapshot& chunk, Received& 
     }
     ++statistics_.installed;
     spdlog::info("installed the leader's snapshot at index {}", chunk.last_included.index);
-    // Destroying a large state takes long; the snapshot thread does it.
-    auto old = std::make_shared<fsm::StateMachine>(install_(std::move(*received.machine)));
-    runner_.run([old = std::move(old)](raft::SnapshotStore&) {}, [] {});
+    discard(install_(std::move(*received.machine)));
     request_turn_();
+}
+
+// Destroying a large state takes long; the snapshot thread does it.
+void SnapshotService::discard(fsm::StateMachine state) {
+    runner_.run(
+        [old = std::make_shared<fsm::StateMachine>(std::move(state))](raft::SnapshotStore&) {},
+        [] {});
 }
 
 std::optional<fsm::StateMachine> load_state_machine(raft::SnapshotStore& store,

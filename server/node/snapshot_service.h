@@ -161,6 +161,7 @@ class SnapshotService {
     static void receive(raft::SnapshotStore& store, const raft::SnapshotMeta& meta,
                         const raft::InstallSnapshot& chunk, Received& received);
     void on_received(const raft::InstallSnapshot& chunk, Received& received);
+    void discard(fsm::StateMachine state);
 
     raft::Node& node_;
     raft::Storage& storage_;

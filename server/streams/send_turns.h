@@ -5,10 +5,13 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <utility>
 
 #include <boost/intrusive/list.hpp>
+
+#include "server/base/clock.h"
 
 namespace cairn::server {
 
@@ -40,10 +43,14 @@ class SendTurns {
 
     void run() {
         is_scheduled_ = false;
+        const std::int64_t ends_ns = system_clock().steady_ns() + turn_ns_max;
         for (std::size_t sent = 0; sent < sends_per_turn && !line_.empty(); ++sent) {
             Sender& sender = line_.front();
             line_.pop_front();
             sender.send();
+            if (system_clock().steady_ns() > ends_ns) {
+                break;
+            }
         }
         schedule();
     }

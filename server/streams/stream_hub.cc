@@ -8,6 +8,9 @@ namespace cairn::server {
 namespace {
 
 constexpr std::size_t whole_name = SIZE_MAX;
+// Each takes a few milliseconds to free.
+constexpr std::size_t trimmed_messages_max = 20'000;
+constexpr std::size_t relieved_bytes_max = std::size_t{4} << 20;
 
 }  // namespace
 
@@ -45,7 +48,8 @@ std::shared_ptr<Topic> StreamHub::topic_of(const StreamRequest& request) {
     const std::size_t length = request.prefix ? request.name.size() : whole_name;
     std::shared_ptr<Topic>& topic = topics_of(request.kind, request.encoding)[length][request.name];
     if (!topic) {
-        topic = std::make_shared<Topic>(request.kind == StreamKind::watch, limits_);
+        topic = std::make_shared<Topic>(request.kind == StreamKind::watch, limits_,
+                                        statistics_.queued_bytes);
     }
     return topic;
 }
@@ -104,7 +108,7 @@ void StreamHub::put(const EventBatch& batch, const fsm::Event& event, StreamKind
             continue;
         }
         const auto topic = by_name.find(name.substr(0, length));
-        if (topic == by_name.end()) {
+        if (topic == by_name.end() || topic->second.use_count() == 1) {  // or without readers
             continue;
         }
         if (!message) {
@@ -124,16 +128,25 @@ void StreamHub::tick(std::chrono::steady_clock::time_point now) {
 }
 
 // Frees what no client needs any more, and ends the streams of those who need more than is kept.
+// Freeing all of it could take seconds.
 void StreamHub::review() {
+    std::size_t trims_left = trimmed_messages_max;
+    const std::size_t target = relieved_bytes();
     for (Subscription* subscription : subscriptions_) {
         subscription->review();
     }
     for (Topics& topics : topics_) {
         for (auto& [length, by_name] : topics) {
             for (auto& [name, topic] : by_name) {
-                topic->trim();
+                topic->end_review();
+                while ((trims_left > 0 || statistics_.queued_bytes.value() > target) &&
+                       topic->trim_one()) {
+                    trims_left -= trims_left > 0 ? 1 : 0;
+                }
             }
-            std::erase_if(by_name, [](const auto& entry) { return entry.second.use_count() == 1; });
+            std::erase_if(by_name, [](const auto& entry) {
+                return entry.second.use_count() == 1 && entry.second->empty();
+            });
         }
         std::erase_if(topics, [](const auto& entry) { return entry.second.empty(); });
     }
@@ -145,12 +158,16 @@ void StreamHub::relieve() {
         return;
     }
     review();
-    const std::size_t margin = limits_.queued_bytes_max / 8;
     if (queued.value() > limits_.queued_bytes_max) {
-        drop_largest(limits_.queued_bytes_max - margin);
+        drop_largest(relieved_bytes());
         review();
     }
+    const std::size_t margin = limits_.queued_bytes_max - relieved_bytes();
     relieve_above_ = std::max(limits_.queued_bytes_max, queued.value() + margin);
+}
+
+std::size_t StreamHub::relieved_bytes() const {
+    return limits_.queued_bytes_max - std::min(limits_.queued_bytes_max / 8, relieved_bytes_max);
 }
 
 // The topics that need the most memory go first.

@@ -76,6 +76,7 @@ class StreamHub : public EventListener {
     // If all clients together leave too much unread, frees more than necessary, so that this is
     // rare.
     void relieve();
+    std::size_t relieved_bytes() const;  // what remains then
     void drop_largest(std::size_t target);
 
     Backend& backend_;

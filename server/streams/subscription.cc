@@ -46,6 +46,7 @@ Subscription::Subscription(StreamHub& hub, StreamRequest request)
 Subscription::~Subscription() {
     if (question_) {
         question_->on_done = nullptr;
+        question_->is_cancelled = true;
     }
     if (hub_ != nullptr) {
         release_owed(owed_bytes_);

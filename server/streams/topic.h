@@ -33,7 +33,11 @@ class Topic {
         std::uint64_t number = 0;     // in the order of put()
     };
 
-    Topic(bool is_watch, const StreamLimits& limits);
+    // Counts its own memory in `queued_bytes`. Messages are shared, and count themselves.
+    Topic(bool is_watch, const StreamLimits& limits, raft::Counter& queued_bytes);
+    ~Topic();
+    Topic(const Topic&) = delete;
+    Topic& operator=(const Topic&) = delete;
 
     // Adds a message and tells the readers that wait for one. Places only grow.
     void put(std::string_view name, const fsm::Cursor& place, SharedMessage message,
@@ -50,19 +54,24 @@ class Topic {
     // Drops the oldest messages, at least `bytes` of them, but never the newest message.
     void drop(std::size_t bytes);
 
-    // To free what all readers have taken: call need_after() for each of them, then trim().
+    // To find out what all readers have taken: call need_after() for each, then end_review().
     void need_after(const fsm::Cursor& place) { needed_ = std::min(needed_, place); }
-    void trim();
+    void end_review();
+    // Frees the oldest of these messages; false if there is none. put() frees some, too.
+    bool trim_one();
+    bool empty() const { return log_.empty(); }
 
  private:
     using Log = std::map<fsm::Cursor, Entry>;
 
+    static std::size_t size_of(const Entry& entry);
     void erase(Log::iterator entry);
     void drop_oldest();
 
     bool is_watch_;
     std::size_t messages_max_;
     std::size_t bytes_max_;
+    raft::Counter& queued_bytes_;
     Log log_;
     // Of a watch. order-free: never iterated.
     std::unordered_map<std::string_view, Log::iterator, fsm::NameHash> newest_;
@@ -70,6 +79,7 @@ class Topic {
     std::uint64_t message_count_ = 0;
     fsm::Cursor dropped_{0, 0};  // the newest place that was dropped
     fsm::Cursor needed_{UINT64_MAX};
+    fsm::Cursor taken_{0, 0};  // by all readers, as of the last review
     boost::intrusive::list<Subscription, boost::intrusive::constant_time_size<false>> waiting_;
 };
 

@@ -218,9 +218,11 @@ class WebSocketStream(Stream):
 class HttpStream(Stream):
     """Lines of JSON or server-sent events in a chunked body, read by a strict parser of its own."""
 
-    def __init__(self, port, path, timeout=10.0, receive_buffer=None, headers=None, host="127.0.0.1"):
+    def __init__(self, port, path, timeout=10.0, receive_buffer=None, headers=None, host="127.0.0.1", source=None):
         super().__init__()
         self.socket = socket.socket()
+        if source:
+            self.socket.bind((source, 0))
         if receive_buffer:
             self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
         self.socket.settimeout(timeout)

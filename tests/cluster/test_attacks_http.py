@@ -265,10 +265,11 @@ def test_idle_hoards(make_cluster):
 
 
 def test_connection_floods_from_one_address(make_cluster, name):
-    """One address gets what is allowed, also as WebSockets; others are served, and it is again once it lets go."""
+    """One address gets what is allowed, also as streams; others are served, and it is again once it lets go."""
     node = make_cluster(size=1, options=("--max-connections", "40", "--max-connections-per-address", "10")).nodes[0]
     source = "127.0.0.9"
-    streams = [node.stream(f"/v1/watch/{name}", source=source) for _ in range(4)]
+    streams = [node.stream(f"/v1/watch/{name}", source=source, transport=transport)
+               for transport in ("websocket", "websocket", "ndjson", "sse")]
     held = [connect(node, source) for _ in range(20)]
     try:
         served, refused = 0, 0

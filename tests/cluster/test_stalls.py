@@ -87,6 +87,15 @@ def test_the_most_expensive_requests(make_cluster):
         check_turns(cluster, description, seconds_max=0.1)  # the end of a large lease alone can take 0.03
 
 
+def test_many_expensive_requests_at_once(make_cluster):
+    """Each is cheap enough, but not hundreds of them in one turn."""
+    cluster = make_cluster(size=1, options=NO_SNAPSHOTS)
+    cluster.wait_for_transactions()
+    for description, send in costly.floods(cluster.leader()):
+        send()
+        check_turns(cluster, description, seconds_max=0.1)
+
+
 def http_request(method, path, body=b""):
     return f"{method} {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
 

@@ -167,6 +167,27 @@ TEST_CASE("gateway port: operations don't wait behind many large events, but str
     CHECK(before_open == 100);
 }
 
+TEST_CASE("gateway port: large results take several turns, and small ones overtake them") {
+    net::io_context gateway(1);
+    net::io_context raft(1);
+    Rig rig(raft);
+    GatewayPort port(gateway, raft, rig.replica, rig.view);
+    int large = 0;
+    for (int i = 0; i < 100; ++i) {
+        const auto read = local_read([&large] { ++large; });
+        read->output.value = fsm::Value{fsm::Bytes(std::string(200'000, 'x'))};
+        port.finished(read);
+    }
+    int before_small = 100;
+    port.finished(local_read([&] { before_small = large; }));
+    port.flush();
+    gateway.poll_one();
+    CHECK(large < 10);
+    CHECK(before_small < 10);
+    gateway.poll();
+    CHECK(large == 100);
+}
+
 TEST_CASE("gateway port: two threads, many bursts: every question is answered once, in order") {
     constexpr int bursts = 200;
     constexpr int burst = 25;
@@ -329,7 +350,7 @@ TEST_CASE("gateway port: many events of one entry come in parts; only the last c
     channel.flush();
     busy.gateway.restart();
     busy.gateway.poll();
-    CHECK(busy.listener.batches.size() == 5);
+    CHECK(busy.listener.batches.size() > 100);
     std::size_t count = 0;
     for (const auto& part : busy.listener.batches) {
         CHECK(part->events.front().at_position == count);

@@ -354,6 +354,14 @@ TEST_CASE("replica: openings that list many values take turns; one that tells no
     CHECK(rig.port.opens.size() == 10);
     CHECK(opens.back()->failure == Failure::none);
     CHECK(opens.back()->present.items.empty());
+    // Those that were cancelled cost nothing, however many one client leaves behind.
+    for (int i = 0; i < 5; ++i) {
+        open(true);
+        opens.back()->is_cancelled = true;
+    }
+    rig.replica.turn();
+    CHECK(rig.port.opens.size() == 15);
+    CHECK(opens.back()->present.items.empty());
 }
 
 TEST_CASE("replica: a stream of a value that nobody touched knows no gap, however old the cursor") {

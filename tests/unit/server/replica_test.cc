@@ -57,6 +57,25 @@ TEST_CASE("replica: one turn applies a limited number of entries; large ones cou
     CHECK(answered == std::vector<std::size_t>{1, 4, 5, 8, 9});  // an entry and its event count 2
 }
 
+TEST_CASE("replica: entries that are slow without showing it end the turn, too") {
+    ReplicaOptions options = Rig::options({});
+    std::function<void()> on_applied = [] {};
+    options.on_applied = [&on_applied](const auto&...) { on_applied(); };
+    Rig rig(raft::configuration_of({1}), options);
+    on_applied = [&rig] { rig.clock.pass(turn_ns_max / 2); };
+    for (int i = 0; i < 9; ++i) {
+        std::string remove;
+        fsm::encode_delete("missing", 0, remove);
+        rig.replica.submit(make_write(remove), rig.port);
+    }
+    rig.replica.turn();
+    rig.replica.on_persisted(std::exchange(rig.storage.batches, {}).back().sequence);
+    rig.replica.turn();
+    CHECK(rig.port.done.size() == 3);
+    rig.settle();
+    CHECK(rig.port.done.size() == 9);
+}
+
 TEST_CASE("replica: the turn that applies forwarded writes sends their replies, together") {
     ReplicaOptions options = Rig::options({});
     options.supported_version = fsm::latest_version;

@@ -356,6 +356,14 @@ TEST_CASE("stream hub: a failed opening is told, and costs nothing later") {
     CHECK(bench.hub.size() == 0);
 }
 
+TEST_CASE("stream hub: the node learns that a subscription ended before it was open") {
+    Bench bench;
+    auto watch = bench.subscribe(Kind::watch, "a");
+    CHECK_FALSE(bench.backend.opens.back()->is_cancelled);
+    watch.reset();
+    CHECK(bench.backend.opens.back()->is_cancelled);
+}
+
 TEST_CASE("stream hub: who unsubscribes hears nothing more, others do") {
     Bench bench;
     std::vector<std::shared_ptr<Subscription>> streams;

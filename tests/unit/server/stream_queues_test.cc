@@ -107,6 +107,28 @@ TEST_CASE("stream queues: many who wait for the same all go, when that is what i
     }
 }
 
+TEST_CASE(
+    "stream queues: what nobody needs is freed over several ticks; new readers miss nothing") {
+    StreamBench bench;
+    const raft::Counter& queued = bench.statistics.queued_bytes;
+    auto gone = bench.subscribe(Kind::watch, "p", true);
+    for (int i = 0; i < 45'000; ++i) {
+        bench.publish({"p" + std::to_string(i)});
+    }
+    const std::size_t all = queued.value();
+    gone.reset();
+    bench.tick();
+    CHECK(queued.value() < all);
+    CHECK(queued.value() > all / 2);
+    const auto reader = bench.subscribe(Kind::watch, "p", true);
+    bench.publish({"p1", "p2", "p3"});
+    bench.tick();
+    bench.tick();
+    CHECK(take(*reader).size() == 3);
+    bench.tick();
+    CHECK(queued.value() == 0);
+}
+
 TEST_CASE("stream queues: who catches up keeps one part at a time") {
     StreamLimits limits;
     limits.part_bytes_max = 10'000;
