@@ -87,11 +87,13 @@ void DiskThread::run() {
     pthread_setname_np(pthread_self(), "cairn-disk");
     while (!failed_ && (!taken_.empty() || take_queue())) {
         do_some();
+        continue_release(1);
     }
+    continue_release(SIZE_MAX);
 }
 
-// Waits for jobs and takes all of them. Fills a reserve until they come. Returns false when the
-// thread must end.
+// Waits for jobs and takes all of them. Recycles segments and fills a reserve until they come.
+// Returns false when the thread must end.
 bool DiskThread::take_queue() {
     bool reserve_wanted = true;
     while (!failed_) {
@@ -113,7 +115,11 @@ bool DiskThread::take_queue() {
                 return false;
             }
         }
-        reserve_wanted = fill_reserve(reserve_step_bytes);
+        if (unfinished_release_) {
+            continue_release(1);
+        } else {
+            reserve_wanted = fill_reserve(reserve_step_bytes);
+        }
     }
     return false;
 }
@@ -143,7 +149,7 @@ bool DiskThread::fill_reserve(std::uint64_t bytes) {
 // One append of the first jobs in taken_, or one release.
 void DiskThread::do_some() {
     if (const auto* release = std::get_if<Release>(&taken_.front())) {
-        release_now(*release);
+        release_now(*release, 0);
         taken_.pop_front();
         return;
     }
@@ -197,6 +203,12 @@ bool DiskThread::append() {
             fail("can't write to the Raft log: " + appended.error().message());
             return false;
         }
+        if (unfinished_release_) {
+            if (!release_now(*unfinished_release_, SIZE_MAX)) {
+                return false;
+            }
+            continue;
+        }
         note_disk_full(true);
         if (!wait_for_room() || !release_early()) {
             return false;
@@ -229,7 +241,7 @@ bool DiskThread::release_early() {
             break;
         }
         if (auto* release = std::get_if<Release>(&job)) {
-            if (!release_now(*release)) {
+            if (!release_now(*release, SIZE_MAX)) {
                 return false;
             }
             release->first_needed = 0;  // done
@@ -238,8 +250,16 @@ bool DiskThread::release_early() {
     return true;
 }
 
-bool DiskThread::release_now(const Release& release) {
-    const IoResult<void> released = wal_->release(release.group, release.first_needed);
+void DiskThread::continue_release(std::size_t segments_max) {
+    if (unfinished_release_ && !failed_) {
+        release_now(*unfinished_release_, segments_max);
+    }
+}
+
+bool DiskThread::release_now(Release release, std::size_t segments_max) {
+    const IoResult<bool> released =
+        wal_->release(release.group, release.first_needed, segments_max);
+    unfinished_release_ = released && !*released ? std::optional(release) : std::nullopt;
     if (!released) {
         fail("can't recycle a segment of the Raft log: " + released.error().message());
     }

@@ -1,5 +1,6 @@
 // The only thread that waits for the disk's log writes ("cairn-disk"). While one append is synced,
-// batches gather for the next one.
+// batches gather for the next one. Released segments are recycled one at a time between appends:
+// each can take milliseconds.
 //
 // A failed write or sync ends the process, because durability can't be guaranteed any more. A full
 // disk doesn't. Space for the next segment is reserved ahead, also under load, while at least half
@@ -16,6 +17,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <thread>
 #include <variant>
@@ -87,7 +89,8 @@ class DiskThread final : public Storage {
     bool append();
     bool wait_for_room();
     bool release_early();
-    bool release_now(const Release& release);
+    bool release_now(Release release, std::size_t segments_max);
+    void continue_release(std::size_t segments_max);
     void report(std::size_t count);
     void note_log();
     void note_disk_full(bool full);
@@ -107,6 +110,7 @@ class DiskThread final : public Storage {
     std::chrono::steady_clock::time_point reserve_retry_at_;  // when the disk is full
     std::uint64_t reserve_due_bytes_ = 0;
     std::deque<Job> taken_;
+    std::optional<Release> unfinished_release_;
     std::vector<WalAppend> parts_;
 
     std::atomic<bool> disk_full_{false};

@@ -111,19 +111,21 @@ class WalImpl final : public Wal {
         return {};
     }
 
-    IoResult<void> release(GroupId group, Index first_needed) override {
+    IoResult<bool> release(GroupId group, Index first_needed, std::size_t segments_max) override {
         if (failed_) {
-            return errc::make_error_code(errc::io_error);
+            return {boost::system::in_place_error, errc::make_error_code(errc::io_error)};
         }
         Index& released = released_[group];
         released = std::max(released, first_needed);
         while (log_.segments.size() > 1 && log_.has_append && !is_wanted(log_.segments.front())) {
-            if (const IoResult<void> recycled = recycle_oldest(); !recycled) {
-                failed_ = true;
-                return recycled;
+            if (segments_max-- == 0) {
+                return false;
             }
+            const IoResult<void> recycled = recycle_oldest();
+            failed_ = !recycled;
+            RAFT_RETURN_IF_FAILED(recycled);
         }
-        return {};
+        return true;
     }
 
     IoResult<bool> prepare_reserve(std::uint64_t bytes_max) override {

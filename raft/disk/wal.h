@@ -95,8 +95,9 @@ class Wal {
     virtual IoResult<void> append(std::span<const WalAppend> parts) = 0;
 
     // Entries of `group` below `first_needed` are no longer needed. Recycles the oldest segments
-    // without needed entries.
-    virtual IoResult<void> release(GroupId group, Index first_needed) = 0;
+    // without needed entries, at most `segments_max`. Returns whether that was all of them.
+    virtual IoResult<bool> release(GroupId group, Index first_needed,
+                                   std::size_t segments_max = SIZE_MAX) = 0;
 
     // Prepares the next segment if there is none in reserve: writes about `bytes_max` of zeros and
     // syncs once. Returns whether a segment is ready; append() does the rest if it must. Writes

@@ -187,7 +187,7 @@ bool SimStorage::append() {
 }
 
 bool SimStorage::release_now(Release& release) {
-    const raft::IoResult<void> released = wal_->release(release.group, release.first_needed);
+    const raft::IoResult<bool> released = wal_->release(release.group, release.first_needed);
     if (!released) {
         failed_ = true;
         failure_.on_disk_failed();

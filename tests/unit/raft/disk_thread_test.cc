@@ -1,5 +1,6 @@
 #include "raft/disk/disk_thread.h"
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <condition_variable>
@@ -238,6 +239,39 @@ TEST_CASE("disk thread: releases and new beginnings happen in order") {
         segments += path.find("segment-") != std::string::npos ? 1 : 0;
     }
     CHECK(segments <= 2);
+}
+
+TEST_CASE("disk thread: an append waits for one released segment, not for all") {
+    GatedFileSystem files;
+    std::vector<std::uint64_t> segments;  // at each report
+    std::optional<DiskThread> disk;
+    Reports reports;
+    disk.emplace(opened(files), [&](const std::vector<Persisted>& persisted) {
+        segments.push_back(disk->statistics().log.segments);
+        reports.sink()(persisted);
+    });
+    for (Index index = 1; index <= 40; ++index) {
+        disk->submit(batch(1, index, index, 1500));
+    }
+    reports.await(1, 40);
+    files.gate.close();
+    disk->submit(batch(1, 41, 41));
+    files.gate.await_waiting();
+    disk->release(1, 41);
+    disk->submit(batch(1, 42, 42));
+    files.gate.open();
+    reports.await(1, 42);
+    const std::uint64_t before = std::ranges::max(segments);
+    CHECK(segments.back() + 1 >= before);
+    SUBCASE("stop finishes the rest") {}
+    SUBCASE("the rest follows without further appends") {
+        while (disk->statistics().log.segments > 1) {
+            std::this_thread::yield();
+        }
+    }
+    disk->stop();
+    CHECK(before > 10);
+    CHECK(disk->statistics().log.segments == 1);
 }
 
 TEST_CASE("disk thread: a failed sync is told once, and nothing is reported any more") {
