@@ -60,7 +60,8 @@ void ReadQueue::start_turn(std::int64_t steady_ns) {
     grant_leases(steady_ns);
     const raft::NodeId leader = node_.core().leader_id();
     const bool pausing = leader == refused_by_ && steady_ns < ask_again_ns_;
-    if (queued_.empty() || rounds_.size() >= limits_.rounds_max || pausing) {
+    is_held_back_ = !queued_.empty() && rounds_.size() >= limits_.rounds_max;
+    if (queued_.empty() || is_held_back_ || pausing) {
         return;
     }
     if (const raft::ReadId read_id = node_.read_index(); read_id != 0) {

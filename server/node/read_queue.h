@@ -46,6 +46,8 @@ class ReadQueue {
     // Starts a round for the queued reads, if one may begin. `steady_ns` must be read after the
     // last submit(): a lease is valid only for earlier reads.
     void start_turn(std::int64_t steady_ns);
+    // Whether a round has ended since start_turn() and makes room for the next.
+    bool wants_turn() const { return is_held_back_ && rounds_.size() < limits_.rounds_max; }
     void on_read(const raft::ReadState& state);
     // Moves the reads that need at most `applied_index` to `ready`, up to `count_max` of them.
     void take_ready(raft::Index applied_index, std::size_t count_max, std::vector<Read>& ready);
@@ -77,6 +79,7 @@ class ReadQueue {
     std::int64_t now_ns_ = 0;      // of this turn
     raft::NodeId refused_by_ = 0;  // the leader that refused last; not asked again before:
     std::int64_t ask_again_ns_ = 0;
+    bool is_held_back_ = false;  // queued_, by rounds_max
 };
 
 }  // namespace cairn::server

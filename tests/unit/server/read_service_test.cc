@@ -217,6 +217,34 @@ TEST_CASE("replica: a node that gets no answer from a leader says that it isn't 
     CHECK(ask()->cluster.not_ready_reason == "The leader didn't respond in time.");
 }
 
+TEST_CASE("replica: reads that waited for earlier rounds begin theirs without another event") {
+    Rig rig({1, 2, 3});
+    raft::AppendEntries append;
+    append.header = {5, 2, 1, 1};
+    rig.replica.on_message(append);
+    for (int i = 0; i < 3; ++i) {
+        rig.submit(Operation::Kind::get);
+        rig.settle();
+    }
+    std::vector<raft::ReadId> asked;
+    const auto note_requests = [&] {
+        for (const raft::Message& message : std::exchange(rig.transport.messages, {})) {
+            if (const auto* request = std::get_if<raft::ReadIndexRequest>(&message)) {
+                asked.push_back(request->read_id);
+            }
+        }
+    };
+    note_requests();
+    REQUIRE(asked.size() == 2);
+    for (const raft::ReadId id : asked) {
+        rig.replica.on_message(raft::ReadIndexReply{{5, 2, 1, 1}, id, false, 0});
+    }
+    rig.replica.on_delivered();
+    rig.settle();
+    note_requests();
+    CHECK(asked.size() == 3);
+}
+
 TEST_CASE("replica: a read that the leader refuses is retried with pauses, not in a loop") {
     Rig rig({1, 2, 3});
     const auto refuse = [&] {
