@@ -55,17 +55,22 @@ void ReadQueue::grant_leases(std::int64_t steady_ns) {
     leasing_.clear();
 }
 
+bool ReadQueue::has_room_for_round() const {
+    return rounds_.size() < limits_.rounds_max &&
+           (rounds_.size() < 2 || now_ns_ - rounds_.back().began_ns >= limits_.round_gap_ns);
+}
+
 void ReadQueue::start_turn(std::int64_t steady_ns) {
     now_ns_ = steady_ns;
     grant_leases(steady_ns);
     const raft::NodeId leader = node_.core().leader_id();
     const bool pausing = leader == refused_by_ && steady_ns < ask_again_ns_;
-    is_held_back_ = !queued_.empty() && rounds_.size() >= limits_.rounds_max;
+    is_held_back_ = !queued_.empty() && !has_room_for_round();
     if (queued_.empty() || is_held_back_ || pausing) {
         return;
     }
     if (const raft::ReadId read_id = node_.read_index(); read_id != 0) {
-        rounds_.push_back({read_id, leader, std::move(queued_)});
+        rounds_.push_back({read_id, leader, steady_ns, std::move(queued_)});
         queued_.clear();
     }
 }

@@ -18,7 +18,10 @@ namespace cairn::server {
 
 struct ReadLimits {
     std::size_t waiting_max = 65536;
-    std::size_t rounds_max = 2;            // at the same time; later reads share the next one
+    // At the same time; later reads share the next one. Beyond the first two, they begin at least
+    // round_gap_ns apart, so only a slow network has more.
+    std::size_t rounds_max = 32;
+    std::int64_t round_gap_ns = 200'000;
     std::int64_t hold_ns = 1'500'000'000;  // how long a read waits for a leader
     std::int64_t pause_ns = 5'000'000;     // before a leader that refused is asked again
     std::size_t long_polls_max = 10'000;   // waiting for a change
@@ -47,7 +50,7 @@ class ReadQueue {
     // last submit(): a lease is valid only for earlier reads.
     void start_turn(std::int64_t steady_ns);
     // Whether a round has ended since start_turn() and makes room for the next.
-    bool wants_turn() const { return is_held_back_ && rounds_.size() < limits_.rounds_max; }
+    bool wants_turn() const { return is_held_back_ && has_room_for_round(); }
     void on_read(const raft::ReadState& state);
     // Moves the reads that need at most `applied_index` to `ready`, up to `count_max` of them.
     void take_ready(raft::Index applied_index, std::size_t count_max, std::vector<Read>& ready);
@@ -64,8 +67,10 @@ class ReadQueue {
     struct Round {
         raft::ReadId read_id = 0;
         raft::NodeId leader = 0;
+        std::int64_t began_ns = 0;
         std::vector<Read> reads;
     };
+    bool has_room_for_round() const;
     void grant_leases(std::int64_t steady_ns);
     std::vector<std::vector<Read>*> lists();
 
@@ -79,7 +84,7 @@ class ReadQueue {
     std::int64_t now_ns_ = 0;      // of this turn
     raft::NodeId refused_by_ = 0;  // the leader that refused last; not asked again before:
     std::int64_t ask_again_ns_ = 0;
-    bool is_held_back_ = false;  // queued_, by rounds_max
+    bool is_held_back_ = false;  // queued_, by rounds_
 };
 
 }  // namespace cairn::server

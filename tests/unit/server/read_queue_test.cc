@@ -109,6 +109,19 @@ TEST_CASE("reads: at most so many rounds are under way; what comes later gathers
     CHECK(rig.ready(1) == 3);
 }
 
+TEST_CASE("reads: on a slow network they don't wait for earlier rounds, up to a limit") {
+    const ReadLimits limits;
+    Rig rig({1, 2, 3});
+    rig.node.follow(1);
+    for (std::size_t i = 1; i < 2 * limits.rounds_max; ++i) {
+        REQUIRE(rig.queue.submit(make_read(true)));
+        rig.queue.start_turn(static_cast<std::int64_t>(i) * limits.round_gap_ns);
+        rig.node.settle();
+        CHECK(rig.asked().size() == std::min(i, limits.rounds_max));
+        CHECK_FALSE(rig.queue.wants_turn());
+    }
+}
+
 TEST_CASE(
     "reads: a round that failed is retried after a pause; without a leader nothing is asked") {
     Rig rig({1, 2, 3});
