@@ -30,6 +30,7 @@ struct Route {
     Render* render = nullptr;  // if it has an operation and `decide` doesn't set it
     bool is_public = false;    // needs no token
 
+    // Computed once, not for each request.
     std::string_view fixed_path = path.substr(0, path.find('{'));
     std::string_view first_method = methods.substr(0, methods.find(','));
     bool has_variable() const { return fixed_path.size() < path.size(); }

@@ -61,14 +61,14 @@ std::shared_ptr<const EventBatch> part_of(const std::shared_ptr<const EventBatch
         .history_lost = batch->history_lost && begin == 0});
 }
 
-// Answers for streams are not: they must stay in order with the events.
+// False for answers to streams, which must stay in order with the events.
 bool is_small_result(const Request& request) {
     const auto* const operation = dynamic_cast<const Operation*>(&request);
     return operation != nullptr && result_bytes(*operation) <= overtaking_bytes_max;
 }
 
-// Returns what formatting it will cost. A byte has up to six in JSON, and the worker formats the
-// largest results.
+// Returns how many bytes the event loop may have to format for it. A byte has up to six in JSON,
+// and the worker formats the largest results.
 std::size_t deliver(const Request& request) {
     const auto* const operation = dynamic_cast<const Operation*>(&request);
     const std::size_t bytes = operation == nullptr ? 0 : result_bytes(*operation);

@@ -83,7 +83,7 @@ void ReadService::serve(std::int64_t now_ns) {
     ready_.clear();
     queue_.take_ready(state_machine_.applied_index(), reads_max, ready_);
     if (ready_.size() == reads_max || queue_.wants_turn()) {
-        request_turn_();  // there may be more
+        request_turn_();  // there may be more to serve, or to confirm
     }
     looked_at_ = 0;
     for (Read& read : ready_) {

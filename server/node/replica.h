@@ -43,8 +43,8 @@ struct ReplicaOptions {
     SnapshotLimits snapshots;
     BackupLimits backups;
     // Limit for the log entries of one turn: an entry counts 1, an event 1, and every 4 KiB of its
-    // command and result 1. A unit takes a few microseconds. The last entry may exceed it. Entries
-    // that take longer than that suggests end the turn after turn_ns_max.
+    // command and result 1. A unit takes a few microseconds. The last entry may exceed it. A turn
+    // also ends after turn_ns_max.
     std::size_t applied_per_turn_max = 1000;
     // After this time without an answer from the disk, the node neither leads nor campaigns.
     std::int64_t disk_stall_ns = 1'000'000'000;

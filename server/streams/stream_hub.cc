@@ -128,7 +128,7 @@ void StreamHub::tick(std::chrono::steady_clock::time_point now) {
 }
 
 // Frees what no client needs any more, and ends the streams of those who need more than is kept.
-// Freeing all of it could take seconds.
+// Unless memory is short, it leaves some for the next review: freeing all could take seconds.
 void StreamHub::review() {
     std::size_t trims_left = trimmed_messages_max;
     const std::size_t target = relieved_bytes();

@@ -76,7 +76,7 @@ class StreamHub : public EventListener {
     // If all clients together leave too much unread, frees more than necessary, so that this is
     // rare.
     void relieve();
-    std::size_t relieved_bytes() const;  // what remains then
+    std::size_t relieved_bytes() const;  // the queued bytes that relieve() aims for
     void drop_largest(std::size_t target);
 
     Backend& backend_;
