@@ -8,6 +8,7 @@
 // Not thread-safe. Iterated nowhere: the order differs between nodes (name_hash.h).
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
@@ -49,8 +50,8 @@ class NameTable {
     }
 
     // The name must be new.
-    void insert(Item& item) { insert(key_of(NameOf()(item)), item); }
-    void insert(const Key& key, Item& item) {
+    void insert(Item& item) {
+        const Key key = key_of(NameOf()(item));
         Part& part = parts_[key.part];
         if (slots_for(++part.size) > part.slots.size()) {
             part.resize(slots_for(part.size + part.size / 2));
@@ -71,11 +72,20 @@ class NameTable {
     }
 
     std::size_t size() const { return size_; }
-    // For an empty table. Some parts get more than their share.
-    void reserve(std::size_t count) {
-        FSM_INVARIANT(size_ == 0);
+
+    // Fills an empty table faster: items are only collected, and then arranged one part at a time,
+    // within the CPU's cache. The names must differ. No lookups before finish_loading().
+    void load(Item& item) {
+        const Key key = key_of(NameOf()(item));
+        parts_[key.part].slots.push_back({&item, key.tag});
+        ++size_;
+    }
+    void finish_loading() {
+        // With room to spare, or the next few names would make all parts grow at once.
+        const std::size_t share = (size_ + size_ / 10) / part_count;
         for (Part& part : parts_) {
-            part.resize(slots_for((count + count / 10) / part_count));
+            part.size = part.slots.size();
+            part.resize(slots_for(std::max(part.size, share)));
         }
     }
 

@@ -36,31 +36,21 @@ void StoredValues::prefetch(std::span<const std::string_view> names) const {
 }
 
 Stored& StoredValues::insert(std::string_view name, StoredValue&& value) {
-    Stored& inserted = load(name, std::move(value));
-    by_name_.insert(inserted);
-    return inserted;
+    Stored& stored = create(name, std::move(value));
+    by_name_.insert(stored);
+    return stored;
 }
 
 Stored& StoredValues::load(std::string_view name, StoredValue&& value) {
+    Stored& stored = create(name, std::move(value));
+    by_name_.load(stored);
+    return stored;
+}
+
+Stored& StoredValues::create(std::string_view name, StoredValue&& value) {
     std::unique_ptr<Stored> stored = Stored::create(name, std::move(value));
     put_in_order(stored.get());
     return *stored.release();
-}
-
-void StoredValues::finish_loading() {
-    if (blocks_.size() > 1) {
-        by_name_.reserve(blocks_.size() * block_size_max);
-    }
-    std::vector<Table::Key> keys;
-    for (const Block& block : blocks_) {
-        keys.clear();
-        for (const Stored* const stored : block) {
-            keys.push_back(by_name_.key_of(stored->name()));
-        }
-        for (std::size_t i = 0; i < block.size(); ++i) {
-            by_name_.insert(keys[i], *block[i]);
-        }
-    }
 }
 
 std::size_t StoredValues::block_of(std::string_view name) const {

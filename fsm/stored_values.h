@@ -62,7 +62,7 @@ class StoredValues {
     Stored& insert(std::string_view name, StoredValue&& value);
     // Fills an empty container faster. Nothing else may be called before finish_loading().
     Stored& load(std::string_view name, StoredValue&& value);
-    void finish_loading();
+    void finish_loading() { by_name_.finish_loading(); }
     // `stored` must be in this container.
     std::unique_ptr<Stored> extract(const Stored& stored);
 
@@ -86,6 +86,7 @@ class StoredValues {
     std::size_t block_of(std::string_view name) const;
     // The number of names in the block that are before `name`.
     static std::size_t place_in(const Block& block, std::string_view name);
+    Stored& create(std::string_view name, StoredValue&& value);
     void put_in_order(Stored* stored);
 
     Table by_name_;

@@ -1,6 +1,7 @@
 #include "server/program/node_data.h"
 
 #include <algorithm>
+#include <future>
 #include <map>
 #include <utility>
 
@@ -135,7 +136,25 @@ std::optional<StartRefusal> NodeData::open_all(const ServeOptions& options, std:
     if (std::optional<StartRefusal> refusal = open_snapshots(options, damage)) {
         return refusal;
     }
-    if (std::optional<StartRefusal> refusal = open_log(options, damage)) {
+    // Both take long. The state stays on this thread, whose memory pool later replaces its values.
+    std::map<raft::GroupId, raft::WalGroupState> recovered;
+    raft::WalOpenFailure failure;
+    auto opened = std::async(std::launch::async, [&] {
+        return raft::Wal::open(raft::posix_file_system(), directory_->wal_directory(),
+                               wal_options(options), recovered, failure);
+    });
+    if (std::optional<StartRefusal> refusal = load_state(damage)) {
+        return refusal;
+    }
+    data_.wal = opened.get();
+    if (!data_.wal) {
+        if (failure.error == raft::WalOpenError::corruption) {
+            damage = failure.detail;
+        }
+        return StartRefusal{failure.error == raft::WalOpenError::foreign ? 2 : 1, failure.detail};
+    }
+    if (std::optional<StartRefusal> refusal =
+            restore_log(options, std::move(recovered[value_group]), damage)) {
         return refusal;
     }
     const std::string error = directory_->note_log();
@@ -159,6 +178,10 @@ std::optional<StartRefusal> NodeData::open_snapshots(const ServeOptions& serve,
         damage = data_.snapshots->damaged().back().detail;
         return StartRefusal{1, damage};
     }
+    return std::nullopt;
+}
+
+std::optional<StartRefusal> NodeData::load_state(std::string& damage) {
     if (data_.snapshots->latest() == nullptr) {
         return std::nullopt;
     }
@@ -174,7 +197,7 @@ std::optional<StartRefusal> NodeData::open_snapshots(const ServeOptions& serve,
     return std::nullopt;
 }
 
-std::optional<StartRefusal> NodeData::open_log(const ServeOptions& serve, std::string& damage) {
+raft::WalOptions NodeData::wal_options(const ServeOptions& serve) const {
     raft::WalOptions options;
     options.cluster_id = identity().cluster_id;
     options.node_id = identity().node_id;
@@ -189,16 +212,12 @@ std::optional<StartRefusal> NodeData::open_log(const ServeOptions& serve, std::s
         options.reserves_max, SnapshotLimits().log_bytes_max / options.segment_bytes);
     options.salt = random_number();
     options.sync = !serve.unsafe_no_fsync;
-    std::map<raft::GroupId, raft::WalGroupState> recovered;
-    raft::WalOpenFailure failure;
-    data_.wal = raft::Wal::open(raft::posix_file_system(), directory_->wal_directory(), options,
-                                recovered, failure);
-    if (!data_.wal) {
-        if (failure.error == raft::WalOpenError::corruption) {
-            damage = failure.detail;
-        }
-        return StartRefusal{failure.error == raft::WalOpenError::foreign ? 2 : 1, failure.detail};
-    }
+    return options;
+}
+
+std::optional<StartRefusal> NodeData::restore_log(const ServeOptions& serve,
+                                                  raft::WalGroupState recovered,
+                                                  std::string& damage) {
     raft::LogPosition base;
     raft::Configuration configuration = founding_configuration();
     if (const raft::SnapshotFile* latest = data_.snapshots->latest()) {
@@ -208,7 +227,7 @@ std::optional<StartRefusal> NodeData::open_log(const ServeOptions& serve, std::s
     }
     raft::RecoveryFailure log_failure;
     std::optional<raft::RecoveredLog> log =
-        raft::recover_log(base, configuration, std::move(recovered[value_group]), log_failure);
+        raft::recover_log(base, configuration, std::move(recovered), log_failure);
     if (!log) {
         const std::string reason = serve.data_dir + ": " + log_failure.text;
         damage = log_failure.is_damage ? reason : std::string();

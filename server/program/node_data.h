@@ -48,7 +48,10 @@ class NodeData {
     std::optional<StartRefusal> found_or_join(const ServeOptions& options);
     std::optional<StartRefusal> open_all(const ServeOptions& options, std::string& damage);
     std::optional<StartRefusal> open_snapshots(const ServeOptions& options, std::string& damage);
-    std::optional<StartRefusal> open_log(const ServeOptions& options, std::string& damage);
+    std::optional<StartRefusal> load_state(std::string& damage);
+    raft::WalOptions wal_options(const ServeOptions& options) const;
+    std::optional<StartRefusal> restore_log(const ServeOptions& options,
+                                            raft::WalGroupState recovered, std::string& damage);
     raft::Configuration founding_configuration() const;
 
     std::unique_ptr<raft::DataDirectory> directory_;
