@@ -1,6 +1,7 @@
 #include "server/node/read_queue.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace cairn::server {
 
@@ -60,13 +61,28 @@ bool ReadQueue::has_room_for_round() const {
            (rounds_.size() < 2 || now_ns_ - rounds_.back().began_ns >= limits_.round_gap_ns);
 }
 
+// Never waits idly: a turn without new reads begins the round.
+bool ReadQueue::gather() {
+    if (gathered_ == 0) {
+        gathering_since_ns_ = now_ns_;
+    }
+    const bool has_grown = queued_.size() > std::exchange(gathered_, queued_.size());
+    return has_grown && now_ns_ - gathering_since_ns_ < limits_.gather_ns;
+}
+
 void ReadQueue::start_turn(std::int64_t steady_ns) {
     now_ns_ = steady_ns;
     grant_leases(steady_ns);
     const raft::NodeId leader = node_.core().leader_id();
     const bool pausing = leader == refused_by_ && steady_ns < ask_again_ns_;
-    is_held_back_ = !queued_.empty() && !has_room_for_round();
-    if (queued_.empty() || is_held_back_ || pausing) {
+    const bool is_thrifty = is_cpu_scarce_ && count_ >= limits_.thrifty_min;
+    node_.set_thrifty_reads(is_thrifty);
+    is_held_back_ = !queued_.empty() && ((is_thrifty && gather()) || !has_room_for_round());
+    if (is_held_back_) {
+        return;
+    }
+    gathered_ = 0;
+    if (queued_.empty() || pausing) {
         return;
     }
     if (const raft::ReadId read_id = node_.read_index(); read_id != 0) {

@@ -25,8 +25,10 @@ struct ReadLimits {
     std::int64_t hold_ns = 1'500'000'000;  // how long a read waits for a leader
     std::int64_t pause_ns = 5'000'000;     // before a leader that refused is asked again
     std::size_t long_polls_max = 10'000;   // waiting for a change
-    // While the CPU is scarce and this many reads wait, a round involves only a quorum.
+    // While the CPU is scarce and this many reads wait, a round involves only a quorum. It also
+    // begins up to gather_ns later, as long as every turn brings more reads.
     std::size_t thrifty_min = 8;
+    std::int64_t gather_ns = 300'000;
 };
 
 // Either `operation` or `open` is set.
@@ -44,12 +46,14 @@ class ReadQueue {
  public:
     ReadQueue(raft::Node& node, ReadLimits limits) : node_(node), limits_(limits) {}
 
+    // See ReadLimits::thrifty_min.
+    void set_cpu_scarce(bool is_scarce) { is_cpu_scarce_ = is_scarce; }
     // False if too many reads wait.
     bool submit(Read read);
     // Starts a round for the queued reads, if one may begin. `steady_ns` must be read after the
     // last submit(): a lease is valid only for earlier reads.
     void start_turn(std::int64_t steady_ns);
-    // Whether a round has ended since start_turn() and makes room for the next.
+    // Whether start_turn() held reads back whose round may begin in the next turn.
     bool wants_turn() const { return is_held_back_ && has_room_for_round(); }
     void on_read(const raft::ReadState& state);
     // Moves the reads that need at most `applied_index` to `ready`, up to `count_max` of them.
@@ -71,6 +75,7 @@ class ReadQueue {
         std::vector<Read> reads;
     };
     bool has_room_for_round() const;
+    bool gather();
     void grant_leases(std::int64_t steady_ns);
     std::vector<std::vector<Read>*> lists();
 
@@ -84,7 +89,10 @@ class ReadQueue {
     std::int64_t now_ns_ = 0;      // of this turn
     raft::NodeId refused_by_ = 0;  // the leader that refused last; not asked again before:
     std::int64_t ask_again_ns_ = 0;
-    bool is_held_back_ = false;  // queued_, by rounds_
+    bool is_cpu_scarce_ = false;
+    bool is_held_back_ = false;  // queued_, by rounds_ or by gather()
+    std::size_t gathered_ = 0;   // size of queued_ at the last gather(); 0: not gathering
+    std::int64_t gathering_since_ns_ = 0;
 };
 
 }  // namespace cairn::server

@@ -39,6 +39,7 @@ class ReadService {
     void end_wait(const Operation& end);
 
     void start_turn(std::int64_t steady_ns) { queue_.start_turn(steady_ns); }
+    void set_cpu_scarce(bool is_scarce) { queue_.set_cpu_scarce(is_scarce); }
     void on_read(const raft::ReadState& read) { queue_.on_read(read); }
     // Publishes the events of the entries that were applied, and clears them.
     void publish(std::vector<fsm::Event>& events, std::int64_t now_ns);

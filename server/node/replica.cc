@@ -136,7 +136,6 @@ void Replica::turn() {
     steady_ns_ = clock_.steady_ns();
     maybe_propose_clock();
     writes_.start_turn(steady_ns_, storage_.is_full());
-    node_.set_thrifty_reads(is_cpu_scarce_ && reads_.waiting() >= options_.reads.thrifty_min);
     // Not the turn's time: a lease is valid only for reads that came before.
     reads_.start_turn(clock_.steady_ns());
     applied_ = 0;

@@ -96,6 +96,7 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     void set_cpu_scarce(bool is_scarce) {
         is_cpu_scarce_ = is_scarce;
         writes_.set_cpu_scarce(is_scarce && options_.request_turn_at);
+        reads_.set_cpu_scarce(is_scarce);
     }
     void on_persisted(raft::Sequence sequence);
 
