@@ -75,6 +75,9 @@ boost_asio = declare_dependency(
     '-DBOOST_ASIO_SEPARATE_COMPILATION',
     '-DBOOST_BEAST_SEPARATE_COMPILATION',
     '-DBOOST_ASIO_NO_DEPRECATED',
+    # Plain `new` for operations: jemalloc's aligned_alloc is much slower.
+    '-DBOOST_ASIO_DISABLE_STD_ALIGNED_ALLOC',
+    '-DBOOST_ASIO_DISABLE_BOOST_ALIGN',
   ],
 )
 

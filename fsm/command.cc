@@ -1,7 +1,6 @@
 #include "fsm/command.h"
 
 #include <algorithm>
-#include <array>
 #include <cstddef>
 #include <utility>
 
@@ -15,17 +14,33 @@ namespace cairn::fsm {
 namespace {
 
 namespace seed = ::atomix::multiraft::atomic::value::v1;
+using google::protobuf::io::CodedOutputStream;
 
 constexpr std::int64_t nanoseconds_per_second = 1'000'000'000;
 
-// What protobuf writes before the `size` bytes of a string or a message.
-std::string field_header(int field, std::size_t size) {
-    using google::protobuf::io::CodedOutputStream;
-    std::array<std::uint8_t, 20> header;
-    std::uint8_t* end = CodedOutputStream::WriteTagToArray(
-        static_cast<std::uint32_t>(field) << 3 | 2, header.data());
-    end = CodedOutputStream::WriteVarint64ToArray(size, end);
-    return {header.data(), end};
+// What protobuf writes before the `size` bytes of a string or a message, for fields 1 to 15.
+std::size_t header_bytes(std::size_t size) {
+    return 1 + CodedOutputStream::VarintSize64(size);
+}
+
+void append_header(int field, std::size_t size, std::string& out) {
+    out += static_cast<char>(field << 3 | 2);
+    for (; size >= 0x80; size >>= 7) {
+        out += static_cast<char>(size | 0x80);
+    }
+    out += static_cast<char>(size);
+}
+
+// Protobuf leaves an empty string out.
+std::size_t string_bytes(std::string_view text) {
+    return text.empty() ? 0 : header_bytes(text.size()) + text.size();
+}
+
+void append_string(int field, std::string_view text, std::string& out) {
+    if (!text.empty()) {
+        append_header(field, text.size(), out);
+        out += text;
+    }
 }
 
 // Takes the header of a string or a message that is all that is left of `rest`, or with `more` at
@@ -47,14 +62,13 @@ std::optional<std::size_t> take_header(int field, bool more, std::string_view& r
     return std::nullopt;
 }
 
-// Appends a Command whose AtomicValueInput consists of `before`, `value` and `after`. The value can
+// Appends a Command; append_input() appends the `input_bytes` of its AtomicValueInput. A value can
 // be large and is copied only once, so the messages around it are put together by hand: protobuf
 // writes fields in the order of their numbers.
 void append_command(std::string_view name, bool create_only, const Idempotency& idempotency,
-                    const std::string& before, std::string_view value, const std::string& after,
-                    std::string& out) {
+                    std::size_t input_bytes, auto append_input, std::string& out) {
     using server::v1::ValueCommand;
-    std::string tail = after;
+    std::string tail;
     if (create_only || !idempotency.key.empty() || idempotency.fingerprint != 0) {
         ValueCommand last;
         last.set_create_only(create_only);
@@ -62,20 +76,18 @@ void append_command(std::string_view name, bool create_only, const Idempotency& 
         last.set_idempotency_fingerprint(idempotency.fingerprint);
         last.AppendToString(&tail);
     }
-    const std::string name_header =
-        name.empty() ? "" : field_header(ValueCommand::kNameFieldNumber, name.size());
-    const std::string head =
-        field_header(ValueCommand::kInputFieldNumber, before.size() + value.size() + after.size()) +
-        before;
     const std::size_t size =
-        name_header.size() + name.size() + head.size() + value.size() + tail.size();
-    const std::string header = field_header(server::v1::Command::kValueFieldNumber, size);
-    const std::size_t end = out.size() + header.size() + size;
+        string_bytes(name) + header_bytes(input_bytes) + input_bytes + tail.size();
+    const std::size_t end = out.size() + header_bytes(size) + size;
     if (out.capacity() < end) {
         // At least twice, so that many commands appended to one string don't copy it each time.
         out.reserve(std::max(end, out.capacity() * 2));
     }
-    out.append(header).append(name_header).append(name).append(head).append(value).append(tail);
+    append_header(server::v1::Command::kValueFieldNumber, size, out);
+    append_string(ValueCommand::kNameFieldNumber, name, out);
+    append_header(ValueCommand::kInputFieldNumber, input_bytes, out);
+    append_input();
+    out += tail;
 }
 
 // `input` is a SetInput or an UpdateInput without its value, which is the first field of both.
@@ -87,12 +99,16 @@ void append_write(int field, std::string_view name, std::string_view value,
         input.mutable_ttl()->set_seconds(*ttl_ns / nanoseconds_per_second);
         input.mutable_ttl()->set_nanos(static_cast<std::int32_t>(*ttl_ns % nanoseconds_per_second));
     }
-    const std::string after = input.SerializeAsString();
-    const std::string header =
-        value.empty() ? "" : field_header(Input::kValueFieldNumber, value.size());
-    append_command(name, create_only, idempotency,
-                   field_header(field, header.size() + value.size() + after.size()) + header, value,
-                   after, out);
+    const std::size_t rest_bytes = input.ByteSizeLong();
+    const std::size_t size = string_bytes(value) + rest_bytes;
+    const auto append_input = [&] {
+        append_header(field, size, out);
+        append_string(Input::kValueFieldNumber, value, out);
+        if (rest_bytes != 0) {
+            input.AppendToString(&out);
+        }
+    };
+    append_command(name, create_only, idempotency, header_bytes(size) + size, append_input, out);
 }
 
 void encode_value(const Value& value, server::v1::StoredValue& message) {
@@ -140,7 +156,7 @@ void encode_delete(std::string_view name, Index prev_index, std::string& out,
 
 void encode_input(std::string_view name, std::string_view input, std::string& out,
                   const Idempotency& idempotency) {
-    append_command(name, false, idempotency, {}, input, {}, out);
+    append_command(name, false, idempotency, input.size(), [&] { out += input; }, out);
 }
 
 void encode_transaction(const server::v1::Transaction& transaction, std::string& out,

@@ -109,8 +109,8 @@ struct Exchange {
 
 // Makes exchange.response an error and returns Decision::respond. Errors of writes say not_applied
 // unless `extras` says otherwise.
-Decision respond_problem(Exchange& exchange, Code code, std::string_view detail,
-                         ProblemExtras extras = {});
+[[gnu::cold]] Decision respond_problem(Exchange& exchange, Code code, std::string_view detail,
+                                       ProblemExtras extras = {});
 
 inline Decision respond_invalid(Exchange& exchange, std::string_view detail) {
     return respond_problem(exchange, Code::invalid, detail);

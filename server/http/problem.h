@@ -53,10 +53,11 @@ int status_of(Code code);
 std::string_view name_of(Code code);  // "NOT_FOUND"
 
 // Makes `response` the error; keeps its close and head_only.
-void make_problem(Code code, std::string_view detail, const ProblemExtras& extras,
-                  HttpResponse& response);
+[[gnu::cold]] void make_problem(Code code, std::string_view detail, const ProblemExtras& extras,
+                                HttpResponse& response);
 
-HttpResponse problem(Code code, std::string_view detail, const ProblemExtras& extras = {});
+[[gnu::cold]] HttpResponse problem(Code code, std::string_view detail,
+                                   const ProblemExtras& extras = {});
 
 // The response to a head that the gate refused. Ends the connection.
 HttpResponse refusal_response(int status, std::string_view detail);

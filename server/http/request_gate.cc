@@ -21,17 +21,17 @@ constexpr std::size_t content_length_digits_max = 18;  // can't overflow
 
 using MaybeRefusal = std::optional<Refusal>;
 
-Refusal refuse(std::string_view detail, int status = 400) {
+[[gnu::cold, gnu::noinline]] Refusal refuse(std::string_view detail, int status = 400) {
     return {status, std::string(detail)};
 }
 
-Refusal refuse_target_size(const GateLimits& limits) {
+[[gnu::cold, gnu::noinline]] Refusal refuse_target_size(const GateLimits& limits) {
     return refuse(
         "The URL is too long; the limit is " + std::to_string(limits.target_bytes_max) + " bytes.",
         414);
 }
 
-Refusal refuse_headers_size(const GateLimits& limits) {
+[[gnu::cold, gnu::noinline]] Refusal refuse_headers_size(const GateLimits& limits) {
     return refuse("The headers are too long; the limit is " +
                       std::to_string(limits.fields_bytes_max) + " bytes.",
                   431);
