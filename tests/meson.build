@@ -167,6 +167,9 @@ test('node_tests', node_tests, timeout: 300)
 # The watchers of tests/bench/streams.
 executable('stream_load', 'bench/stream_load.cc', build_by_default: false)
 
+# The upper bound in tests/bench/compare.
+executable('skeleton', 'bench/skeleton.cc', dependencies: threads, build_by_default: false)
+
 # The cost of TLS between members.
 executable(
   'peer_tls',

@@ -56,6 +56,10 @@ def time_syncs(goes_on, pause_seconds=0.01):
     return syncs[1:]  # the first one also allocates the block
 
 
+def children_of(process):
+    return subprocess.run(["pgrep", "-P", str(process.pid)], capture_output=True, text=True, check=True).stdout.split()
+
+
 class Nginx:
     """Answers 200 to everything, with one worker."""
 
@@ -84,7 +88,7 @@ class Nginx:
 
     def pids(self):
         """Of the worker."""
-        return subprocess.run(["pgrep", "-P", str(self.process.pid)], capture_output=True, text=True, check=True).stdout.split()
+        return children_of(self.process)
 
     def stop(self):
         self.process.terminate()
