@@ -152,6 +152,9 @@ std::string World::what_is_not_at_rest() {
         if (found->second->view().tokens.get() != replica.state_machine().tokens()) {
             unrest << "node " << id << " doesn't know the access tokens; ";
         }
+        if (replica.writes().held_bytes() != 0 || replica.writes().reply_bytes() != 0) {
+            unrest << "node " << id << " still counts memory for writes; ";
+        }
         const bool learns = configuration.is_learner(id);
         if (learns && member != nullptr && !member->stays_learner) {
             unrest << "node " << id << " is still a learner; ";
