@@ -135,7 +135,7 @@ def test_unfinished_handshakes_hold_nobody_up(make_cluster, directory, name):
             strangers[-1].sendall(b"\x16\x03\x01\x02\x00\x01")  # the beginning of a ClientHello
     endpoint = f"https://{node.host}:{node.http_port}"
     assert "created" in secure.cairn("set", name, "x", CAIRN_ENDPOINT=endpoint)
-    assert node.resident_bytes() - before < 64 << 20
+    assert node.resident_bytes() - before < (64 << 20) * harness.slowness  # sanitizers need more
     for stranger in strangers:
         stranger.close()
     resource.setrlimit(resource.RLIMIT_NOFILE, limits)

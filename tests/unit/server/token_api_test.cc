@@ -71,8 +71,9 @@ TEST_CASE("tokens: what a list shows, and that it has no secrets") {
     const std::string& body = tokens.api.exchange.response.body;
     CHECK(body.find(secret) == std::string::npos);
     CHECK(body.find("hash") == std::string::npos);
-    REQUIRE(tokens.api.json()["tokens"].size() == 2);
-    for (const Json& token : tokens.api.json()["tokens"]) {
+    const Json entries = tokens.api.json()["tokens"];
+    REQUIRE(entries.size() == 2);
+    for (const Json& token : entries) {
         if (token["id"] == created["id"]) {
             CHECK(token["name"] == "ci");
             CHECK(token["grants"] == created["grants"]);
