@@ -53,6 +53,7 @@ struct StreamRequest {
     StreamEncoding encoding = StreamEncoding::json;
     StreamTransport transport = StreamTransport::websocket;
     bool is_continued = false;  // the reader already got "subscribed"
+    StreamParameters parameters;
 };
 
 struct NewToken {

@@ -101,6 +101,31 @@ Error parse_cursor(const QueryParameter& parameter, Parameters& out) {
     return out.cursor ? std::nullopt : must_be(parameter, "the cursor of a stream message");
 }
 
+Error parse_stream_consistency(const QueryParameter& parameter, Parameters& out) {
+    out.stream.is_local = parameter.value == "local";
+    return out.stream.is_local || parameter.value == "linearizable"
+               ? std::nullopt
+               : must_be(parameter, "linearizable or local");
+}
+
+Error parse_heartbeat(const QueryParameter& parameter, Parameters& out) {
+    const auto time_ns = parse_duration(parameter.value);
+    if (!time_ns || *time_ns < 250 * ns_per_ms || *time_ns > 9000 * ns_per_ms) {
+        return must_be(parameter, "a duration from 250ms to 9s");
+    }
+    out.stream.heartbeat_ms = static_cast<int>(*time_ns / ns_per_ms);
+    return std::nullopt;
+}
+
+Error parse_founding_id(const QueryParameter& parameter, Parameters& out) {
+    const std::string& text = parameter.value;
+    const char* const end = text.data() + text.size();
+    const auto parsed = std::from_chars(text.data(), end, out.stream.cluster.emplace(), 16);
+    return text == "0" || (text.size() == 16 && parsed.ptr == end)
+               ? std::nullopt
+               : must_be(parameter, "the 16 hexadecimal digits of a stream message, or 0");
+}
+
 struct KnownParameter {
     std::string_view name;
     std::uint32_t input;
@@ -132,6 +157,9 @@ constexpr KnownParameter known_parameters[] = {
      [](const auto& given, auto& out) { return parse_flag(given, out.keys_only); }},
     {"at_index", Input::at_index, parse_at_index},
     {"cursor", Input::cursor, parse_cursor},
+    {"consistency", Input::stream_parameters, parse_stream_consistency},
+    {"heartbeat", Input::stream_parameters, parse_heartbeat},
+    {"cluster", Input::stream_parameters, parse_founding_id},
     {"names", Input::metric_names,
      [](const auto& given, auto& out) {
          out.metric_names = given.value;
@@ -140,6 +168,17 @@ constexpr KnownParameter known_parameters[] = {
 };
 
 }  // namespace
+
+std::optional<std::string> parse_parameter(const QueryParameter& given, std::uint32_t inputs,
+                                           Parameters& parameters) {
+    const auto* const known = std::ranges::find_if(known_parameters, [&](const auto& row) {
+        return row.name == given.name && (row.input & inputs) != 0;
+    });
+    if (known == std::end(known_parameters)) {
+        return "The query parameter " + shown(given.name) + " is not supported here.";
+    }
+    return known->parse(given, parameters);
+}
 
 std::optional<std::string> parse_parameters(std::string_view query, std::uint32_t inputs,
                                             Parameters& parameters) {
@@ -153,13 +192,7 @@ std::optional<std::string> parse_parameters(std::string_view query, std::uint32_
         return error;
     }
     for (const auto& given : all) {
-        const auto* const known = std::ranges::find_if(known_parameters, [&](const auto& row) {
-            return row.name == given.name && (row.input & inputs) != 0;
-        });
-        if (known == std::end(known_parameters)) {
-            return "The query parameter " + shown(given.name) + " is not supported here.";
-        }
-        if (auto refusal = known->parse(given, parameters)) {
+        if (auto refusal = parse_parameter(given, inputs, parameters)) {
             return refusal;
         }
     }

@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "fsm/history.h"
+#include "server/base/percent.h"
 #include "server/node/backend.h"
 
 namespace cairn::server {
@@ -41,6 +42,16 @@ struct Input {
     static constexpr std::uint32_t delimiter = 1U << 19;  // a query parameter, too
     static constexpr std::uint32_t search = 1U << 20;     // a query parameter, too
     static constexpr std::uint32_t metric_names = 1U << 21;
+    static constexpr std::uint32_t stream_parameters = 1U << 22;
+};
+
+// What a client may choose for a stream, in the query and in `subscribe`.
+struct StreamParameters {
+    bool is_local = false;  // stays open on a node that is cut off
+    int heartbeat_ms = 0;   // 0: not set
+    // The founding id of the cluster that gave out the cursor; 0: the client knows none. If set,
+    // `progress` and `gap` name the cluster.
+    std::optional<std::uint64_t> cluster;
 };
 
 struct Parameters {
@@ -61,6 +72,7 @@ struct Parameters {
     bool keys_only = false;
     std::uint64_t at_index = 0;  // 0: not set
     std::optional<fsm::Cursor> cursor;
+    StreamParameters stream;
     std::optional<std::uint64_t> known_index;  // set for a long poll
     int wait_ms = 0;                           // of a long poll; 0: not set
     std::string metric_names;                  // separated by commas; empty: all
@@ -72,5 +84,8 @@ constexpr int timeout_ms_max = 60'000;
 // Parses the query of a route that supports `inputs`. Returns an error message, or none.
 std::optional<std::string> parse_parameters(std::string_view query, std::uint32_t inputs,
                                             Parameters& parameters);
+// The same for one parameter that is already decoded.
+std::optional<std::string> parse_parameter(const QueryParameter& given, std::uint32_t inputs,
+                                           Parameters& parameters);
 
 }  // namespace cairn::server

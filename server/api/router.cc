@@ -42,7 +42,8 @@ constexpr std::uint32_t patch_input =
     timeout_input | Input::if_match | Input::idempotency_key | Input::body;
 constexpr std::uint32_t remove_all_input =
     timeout_input | Input::prefix_text | Input::idempotency_key;
-constexpr std::uint32_t stream_input = Input::prefix_flag | Input::cursor | Input::websocket;
+constexpr std::uint32_t stream_input =
+    Input::prefix_flag | Input::cursor | Input::stream_parameters | Input::websocket;
 
 constexpr Route routes[] = {
     {"/v1/values/{name}", "GET, HEAD", get_input, decide_get, render_value},
@@ -232,6 +233,13 @@ std::span<const Route> all_routes() {
 
 std::string_view route_name(std::size_t number) {
     return number == 0 || number > std::size(routes) ? "none" : routes[number - 1].path;
+}
+
+bool is_event_source(const HttpRequest& request) {
+    const Route* const route =
+        find_method(find_routes(split_target(request.target).first), request.method);
+    return route != nullptr && route->inputs == stream_input &&
+           transport_of(request) == StreamTransport::event_stream;
 }
 
 Decision decide(const HttpRequest& request, const ApiOptions& options, Operation& operation,

@@ -68,4 +68,7 @@ std::size_t body_bytes_max(const ApiOptions& options);
 // 413 for a larger body. Ends the connection, because the body isn't read.
 HttpResponse body_too_large_response(const HttpRequest& request, const ApiOptions& options);
 
+// Whether it asks for a stream of server-sent events.
+bool is_event_source(const HttpRequest& request);
+
 }  // namespace cairn::server

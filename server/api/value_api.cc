@@ -132,6 +132,7 @@ Decision open_stream(StreamKind kind, const HttpRequest& request, Exchange& exch
     stream.name = exchange.name;
     stream.prefix = exchange.parameters.is_prefix;
     stream.cursor = exchange.parameters.cursor;
+    stream.parameters = exchange.parameters.stream;
     stream.transport = transport_of(request);
     stream.encoding = StreamEncoding::json;  // the handshake may choose another
     if (stream.transport == StreamTransport::websocket) {

@@ -1,5 +1,7 @@
 #include "server/gateway/gateway.h"
 
+#include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <string_view>
 #include <utility>
@@ -27,6 +29,91 @@ std::string_view refusal_of(const GatewayOptions& options, const Socket& socket)
                "close some of them.";
     }
     return {};
+}
+
+// Of the whole process, which keeps few file descriptors in reserve.
+constexpr int waiting_refusals_max = 32;
+constexpr std::chrono::milliseconds refusal_wait{200};
+
+// A connection that is one too many gets 503, or the time to retry if it is an EventSource. Only
+// the request says which, so a few may wait a moment for it.
+class RefusedConnection {
+ public:
+    RefusedConnection(std::shared_ptr<GatewayState> gateway, Socket refused,
+                      std::string_view reason)
+        : socket(std::move(refused)),
+          timer(gateway->executor),
+          may_wait(++count_ <= waiting_refusals_max),
+          gateway_(std::move(gateway)),
+          reason_(reason) {}
+    ~RefusedConnection() { --count_; }
+    RefusedConnection(const RefusedConnection&) = delete;
+    RefusedConnection& operator=(const RefusedConnection&) = delete;
+
+    // Only the first call does something. What the socket doesn't take at once is not said.
+    void answer() {
+        if (!socket.is_open() || !gateway_->hub) {
+            return;
+        }
+        boost::system::error_code ignored;  // it is closed in any case
+        socket.non_blocking(true, ignored);
+        const GateLimits& limits = gateway_->options.gate;
+        std::string request(limits.target_bytes_max + limits.fields_bytes_max, '\0');
+        request.resize(socket.read_some(net::buffer(request), ignored));
+        socket.write_some(net::buffer(response_to(request)), ignored);
+        socket.shutdown(Socket::shutdown_both, ignored);
+        socket.close(ignored);
+        timer.cancel();
+    }
+
+    Socket socket;
+    Timer timer;
+    const bool may_wait;
+
+ private:
+    std::string response_to(std::string_view request) const {
+        ProblemExtras extras;
+        extras.outcome = Outcome::not_applied;
+        extras.retry_after_s = 1;
+        HttpResponse response = problem(Code::overloaded, reason_, extras);
+        append_standard_headers(gateway_->backend.view(), response);
+        const GatewayOptions& options = gateway_->options;
+        std::size_t scanned = 0;
+        const HeadScan scan = scan_head(request, scanned, options.gate);
+        RequestHead head;
+        std::string bytes;
+        if (scan.kind == HeadScan::Kind::complete &&
+            !check_head(request.substr(0, scan.head_bytes), options.gate, head) &&
+            is_event_source(head.request)) {
+            Cors cors;
+            read_cors(head.request, options.api.origins, cors);
+            append_cors_headers(cors, response);
+            append_retry_later(std::move(response), head.minor_version > 0, bytes);
+        } else {
+            append_response(response, false, bytes);
+        }
+        return bytes;
+    }
+
+    static inline std::atomic<int> count_{0};
+    std::shared_ptr<GatewayState> gateway_;
+    std::string_view reason_;
+};
+
+// `reason` has static storage.
+void refuse_connection(const std::shared_ptr<GatewayState>& gateway, Socket socket,
+                       std::string_view reason) {
+    const auto refused = std::make_shared<RefusedConnection>(gateway, std::move(socket), reason);
+    if (!refused->may_wait) {
+        refused->answer();
+        return;
+    }
+    const auto answer_it = [refused](const boost::system::error_code& /*or_cancelled*/) {
+        refused->answer();
+    };
+    refused->timer.expires_after(refusal_wait);
+    refused->timer.async_wait(answer_it);
+    refused->socket.async_wait(Socket::wait_read, answer_it);
 }
 
 bool prepare(Socket& socket) {
@@ -176,21 +263,9 @@ void Gateway::take(const std::shared_ptr<GatewayState>& state, Socket socket) {
     }
     state->statistics->connections_refused.add();
     state->statistics->count_problem(Code::overloaded);
-    if (state->options.tls) {
-        return;  // an answer would need a handshake
+    if (!state->options.tls) {  // otherwise an answer would need a handshake
+        refuse_connection(state, std::move(socket), refusal);
     }
-    // Nothing is kept for it: what the socket doesn't take at once is not said.
-    ProblemExtras extras;
-    extras.outcome = Outcome::not_applied;
-    extras.retry_after_s = 1;
-    HttpResponse response = problem(Code::overloaded, refusal, extras);
-    append_standard_headers(state->backend.view(), response);
-    std::string bytes;
-    append_response(response, false, bytes);
-    boost::system::error_code ignored;  // it is closed in any case
-    socket.non_blocking(true, ignored);
-    socket.write_some(net::buffer(bytes), ignored);
-    socket.shutdown(Socket::shutdown_both, ignored);
 }
 
 void Gateway::drain(std::function<void()> done) {
@@ -214,9 +289,17 @@ void Gateway::drain(std::function<void()> done) {
 
 Task Gateway::sweep_loop(std::shared_ptr<Sweeper> sweeper) {
     const std::chrono::milliseconds interval(sweeper->state->options.sweep_interval_ms);
+    TimePoint sweep_at{};
     while (!sweeper->stopped) {
-        sweeper->sweep();
-        sweeper->timer.expires_after(interval);
+        const TimePoint now = std::chrono::steady_clock::now();
+        StreamHub& hub = *sweeper->state->hub;
+        if (now >= sweep_at) {
+            sweep_at = now + interval;
+            sweeper->sweep();
+        } else {
+            hub.beat(now);
+        }
+        sweeper->timer.expires_at(std::min(sweep_at, now + hub.beat_interval()));
         co_await sweeper->timer.async_wait(as_value);
     }
 }

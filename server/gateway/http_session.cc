@@ -446,7 +446,12 @@ void HttpSession::respond(const Operation* asked) {
         large_body_.swap(response.body);
         response.later_bytes = large_body_.size();
     }
-    append_response(response, keep_alive, output_);
+    if ((response.status == 503 || response.status == 504) && is_event_source(head_.request)) {
+        append_retry_later(response, head_.minor_version > 0, output_);
+        response.close = true;
+    } else {
+        append_response(response, keep_alive, output_);
+    }
     finishing_ = !keep_alive || response.close;
     end_request();
 }

@@ -1,15 +1,12 @@
 #include "server/gateway/http_stream_session.h"
 
 #include <cerrno>
-#include <random>
 #include <utility>
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <spdlog/fmt/fmt.h>
 #include <sys/socket.h>
-
-#include "server/base/random_number.h"
 
 namespace cairn::server {
 
@@ -48,18 +45,11 @@ void HttpStreamSession::drain() {
 }
 
 void HttpStreamSession::begin_body(HttpResponse response) {
-    response.content_type = is_event_stream_ ? "text/event-stream" : "application/x-ndjson";
-    response.add_header("Cache-Control", "no-store");
-    response.add_header("X-Content-Type-Options", "nosniff");
-    response.add_header("X-Accel-Buffering", "no");  // of nginx
     std::string head;
-    append_endless_head(response, is_chunked_, head);
+    append_stream_head(std::move(response), subscription_->request().transport, is_chunked_, head);
     output_.add(head);
     if (is_event_stream_) {
-        // After a shutdown, clients reconnect at different times.
-        static thread_local std::mt19937_64 random(random_number());
-        std::uniform_int_distribution<int> retry_ms(500, 2999);
-        add(fmt::format("retry: {}\n\n", retry_ms(random)), nullptr, {});
+        add(retry_line(2999), nullptr, {});
     }
 }
 

@@ -1,8 +1,13 @@
 #include "server/http/stream_transport.h"
 
 #include <algorithm>
+#include <random>
 #include <string_view>
+#include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/random_number.h"
 #include "server/http/problem.h"
 
 namespace cairn::server {
@@ -42,6 +47,29 @@ std::optional<std::string> take_last_event_id(const HttpRequest& request,
     }
     cursor = parsed;
     return std::nullopt;
+}
+
+void append_stream_head(HttpResponse response, StreamTransport transport, bool is_chunked,
+                        std::string& out) {
+    response.content_type =
+        transport == StreamTransport::event_stream ? "text/event-stream" : "application/x-ndjson";
+    response.add_header("Cache-Control", "no-store");
+    response.add_header("X-Content-Type-Options", "nosniff");
+    response.add_header("X-Accel-Buffering", "no");  // of nginx
+    append_endless_head(response, is_chunked, out);
+}
+
+void append_retry_later(HttpResponse refusal, bool is_chunked, std::string& out) {
+    refusal.status = 200;
+    append_stream_head(std::move(refusal), StreamTransport::event_stream, is_chunked, out);
+    const std::string body = retry_line(1000);
+    out += is_chunked ? fmt::format("{:x}\r\n{}\r\n0\r\n\r\n", body.size(), body) : body;
+}
+
+std::string retry_line(int retry_ms_max) {
+    static thread_local std::mt19937_64 random(random_number());
+    std::uniform_int_distribution<int> retry_ms(500, retry_ms_max);
+    return fmt::format("retry: {}\n\n", retry_ms(random));
 }
 
 }  // namespace cairn::server

@@ -1,7 +1,7 @@
 // Which transport a stream uses, and where EventSource resumes it. The messages are the same on
 // all transports.
 //
-// Pure functions for any thread.
+// For any thread.
 #pragma once
 
 #include <array>
@@ -35,5 +35,18 @@ StreamTransport transport_of(const HttpRequest& request);
 // EventSource reconnects with its first URL. Returns an error message, or none.
 std::optional<std::string> take_last_event_id(const HttpRequest& request,
                                               std::optional<fsm::Cursor>& cursor);
+
+// Appends the head of a stream whose body follows; `response` has the headers of any response.
+void append_stream_head(HttpResponse response, StreamTransport transport, bool is_chunked,
+                        std::string& out);
+
+// An EventSource gives up for good at any status but 200, and reconnects when a stream ends. So
+// instead of a refusal that will pass, this appends a whole stream that only says when to retry.
+// The connection must end after it.
+void append_retry_later(HttpResponse refusal, bool is_chunked, std::string& out);
+
+// The line that tells an EventSource when to reconnect. The time is random, so that clients don't
+// come back all at once.
+std::string retry_line(int retry_ms_max);
 
 }  // namespace cairn::server

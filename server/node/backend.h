@@ -216,6 +216,9 @@ struct StreamOpen : Request {
     std::uint32_t after_position = UINT32_MAX;
     // List the current values of later names than this. None: only after a gap, from the first.
     std::optional<std::string> listed;
+    std::uint64_t cluster = 0;  // the founding id of the cluster that gave out the place; 0: any
+    bool is_first = false;      // the client has got nothing yet
+    bool is_local = false;      // the node may be cut off from its cluster
     std::size_t items_max = SIZE_MAX;       // events, and values
     std::atomic<bool> is_cancelled{false};  // set by the gateway: nobody will read the answer
 
@@ -223,6 +226,9 @@ struct StreamOpen : Request {
     bool gap = false;                // events since that place may be missing
     std::vector<fsm::Event> replay;  // if it has items_max events, there may be more
     fsm::Page present;               // current values, if the replay is complete
+    // The place is ahead of this node, which can't tell yet whether it only lags. Ask again.
+    bool is_undecided = false;
+    std::uint64_t founding_id = 0;  // NodeView::founding_id
     std::uint64_t applied_index = 0;
     std::int64_t utc_offset_ns = 0;
 };
@@ -278,6 +284,12 @@ struct NodeView {
     std::atomic<std::uint64_t> leader{0};
     std::atomic<std::uint64_t> applied_index{0};
     std::atomic<bool> draining{false};
+    // Tells this cluster from all others, whose indexes mean something else. 0: not known yet. It
+    // changes only from 0.
+    std::atomic<std::uint64_t> founding_id{0};
+    // For streams, see freshness.h. The time is steady.
+    std::atomic<bool> is_cut_off{false};
+    std::atomic<std::int64_t> current_until_ns{INT64_MAX};
     MemberAddresses http_addresses;  // of the members, as far as known
     TokenView tokens;
 };

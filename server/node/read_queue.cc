@@ -34,6 +34,7 @@ bool ReadQueue::submit(Read read) {
         return false;
     }
     ++count_;
+    read.number = ++last_number_;
     std::vector<Read>& list = read.lease ? leasing_ : read.linearizable ? queued_ : applying_;
     list.push_back(std::move(read));
     return true;
@@ -112,7 +113,15 @@ void ReadQueue::on_read(const raft::ReadState& state) {
 void ReadQueue::take_ready(raft::Index applied_index, std::size_t count_max,
                            std::vector<Read>& ready) {
     count_ -= move_if(applying_, ready, [&](const Read& read) {
-        return ready.size() < count_max && read.needed_index <= applied_index;
+        const bool is_settled =
+            read.doubt_from_ns && *read.doubt_from_ns <= now_ns_ && read.number < confirmed_number_;
+        if (ready.size() >= count_max || (read.needed_index > applied_index && !is_settled)) {
+            return false;
+        }
+        if (read.linearizable) {
+            confirmed_number_ = std::max(confirmed_number_, read.number);
+        }
+        return true;
     });
 }
 

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "raft/core/node.h"
@@ -31,7 +32,7 @@ struct ReadLimits {
     std::int64_t gather_ns = 300'000;
 };
 
-// Either `operation` or `open` is set.
+// Either `operation` or `open` is set. With neither it is a probe, see freshness.h.
 struct Read {
     std::shared_ptr<Operation> operation;
     std::shared_ptr<StreamOpen> open;
@@ -40,6 +41,11 @@ struct Read {
     bool linearizable = true;
     bool lease = false;              // use the lease; false afterwards if there was none
     std::int64_t wait_until_ns = 0;  // of a long poll; 0: don't wait for a change
+    std::int64_t asked_ns = 0;       // not after its arrival
+    std::uint64_t number = 0;        // in the order of arrival
+    // needed_index may be one that this cluster never gave out. From this time on, the read is also
+    // ready once a later linearizable read has been.
+    std::optional<std::int64_t> doubt_from_ns;
 };
 
 class ReadQueue {
@@ -56,7 +62,8 @@ class ReadQueue {
     // Whether start_turn() held reads back whose round may begin in the next turn.
     bool wants_turn() const { return is_held_back_ && has_room_for_round(); }
     void on_read(const raft::ReadState& state);
-    // Moves the reads that need at most `applied_index` to `ready`, up to `count_max` of them.
+    // Moves the reads that need at most `applied_index`, or whose doubt is settled, to `ready`, up
+    // to `count_max` of them.
     void take_ready(raft::Index applied_index, std::size_t count_max, std::vector<Read>& ready);
     // Moves the reads past their deadline to `expired`, and those that waited too long for a
     // leader. None has been known for `leaderless_ns`.
@@ -82,8 +89,10 @@ class ReadQueue {
     raft::Node& node_;
     ReadLimits limits_;
     std::size_t count_ = 0;
-    std::vector<Read> leasing_;  // since the last turn
-    std::vector<Read> queued_;   // for the next round
+    std::uint64_t last_number_ = 0;
+    std::uint64_t confirmed_number_ = 0;  // of the newest linearizable read that was ready
+    std::vector<Read> leasing_;           // since the last turn
+    std::vector<Read> queued_;            // for the next round
     std::deque<Round> rounds_;
     std::vector<Read> applying_;
     std::int64_t now_ns_ = 0;      // of this turn

@@ -25,19 +25,27 @@ constexpr std::int64_t quiet_publish_interval_ns = 1000 * ns_per_ms;
 // and new streams look at. The last of them may exceed it.
 constexpr std::size_t reads_max = 5'000;
 constexpr std::size_t looked_at_max = 5'000;
+// A stream that resumes waits this long for the leader before it opens without an answer.
+constexpr std::int64_t first_part_doubt_ns = 500 * ns_per_ms;
+constexpr std::int64_t later_part_doubt_ns = 3000 * ns_per_ms;
+// A list may ask for an index that is about to be written.
+constexpr std::int64_t coming_index_wait_ns = 1000 * ns_per_ms;
 
 }  // namespace
 
-ReadService::ReadService(raft::Node& node, const fsm::StateMachine& state_machine, Clock& clock,
-                         const ReadLimits& limits, Confirmed confirmed,
+ReadService::ReadService(raft::Node& node, const fsm::StateMachine& state_machine, NodeView& view,
+                         Clock& clock, const ReadLimits& limits, Confirmed confirmed,
                          std::function<void()> request_turn)
     : state_machine_(state_machine),
+      view_(view),
       clock_(clock),
       limits_(limits),
       confirmed_(std::move(confirmed)),
       request_turn_(std::move(request_turn)),
       queue_(node, limits),
-      is_catching_up_(node.core().options().joined && node.core().log().last_index() == 0) {}
+      is_catching_up_(node.core().options().joined && node.core().log().last_index() == 0) {
+    show_freshness();
+}
 
 void ReadService::submit(std::shared_ptr<Operation> operation) {
     Read read;
@@ -56,23 +64,103 @@ void ReadService::submit(std::shared_ptr<Operation> operation) {
     }
     read.linearizable = operation->consistency != Consistency::local;
     read.lease = operation->consistency == Consistency::lease;
+    const fsm::Index applied_index = state_machine_.applied_index();
+    const fsm::Index given = operation->wait_ms > 0 ? operation->known_index : operation->at_index;
+    const bool is_in_doubt =
+        !read.linearizable && given > applied_index && operation->min_index <= applied_index;
     read.operation = std::move(operation);
-    queue(std::move(read));
+    if (!is_in_doubt) {
+        queue(std::move(read));
+        return;
+    }
+    read.needed_index = given;
+    const bool is_poll = read.wait_until_ns != 0;
+    const std::int64_t until_ns = is_poll ? read.wait_until_ns : read.operation->deadline_ns;
+    queue_in_doubt(std::move(read), is_poll ? 0 : now_ns_ + coming_index_wait_ns, until_ns);
 }
 
 void ReadService::open_stream(std::shared_ptr<StreamOpen> open) {
     Read read;
     // A stream that resumes continues from its cursor; a new one must not start in the past.
-    read.linearizable = !open->after_index.has_value();
+    read.linearizable = is_catching_up_ || (!open->after_index && !open->is_local);
+    const bool needs_leader = open->is_first && !open->is_local && !is_current();
+    const fsm::Index needed_index = needs_leader ? UINT64_MAX : open->after_index.value_or(0);
+    const std::int64_t wait_ns = !open->is_first              ? later_part_doubt_ns
+                                 : freshness_.is_leaderless() ? 0
+                                                              : first_part_doubt_ns;
     read.open = std::move(open);
-    queue(std::move(read));
+    if (read.linearizable || needed_index <= state_machine_.applied_index()) {
+        queue(std::move(read));
+        return;
+    }
+    read.needed_index = needed_index;
+    queue_in_doubt(std::move(read), 0, clock_.steady_ns() + wait_ns);
 }
 
 void ReadService::queue(Read read) {
-    read.deadline_ns = read.open ? read.open->deadline_ns : read.operation->deadline_ns;
+    if (!read.doubt_from_ns) {
+        read.deadline_ns = read.open ? read.open->deadline_ns : read.operation->deadline_ns;
+    }
+    read.asked_ns = now_ns_;
     if (!queue_.submit(read)) {
         fail(read, Failure::overloaded);
     }
+}
+
+void ReadService::queue_in_doubt(Read read, std::int64_t from_ns, std::int64_t until_ns) {
+    read.doubt_from_ns = from_ns;
+    read.deadline_ns = until_ns;
+    doubts_until_ns_ = std::max(doubts_until_ns_, until_ns);
+    probe_at_ns_ = 0;
+    queue(std::move(read));
+}
+
+void ReadService::give_up_doubt(Read& read) {
+    if (!read.open) {  // a long poll, whose client knows more than this node
+        Operation& poll = *read.operation;
+        look_up(poll);
+        poll.output.index = poll.known_index;
+        poll.unchanged = true;
+        answer(read.operation);
+    } else if (!read.open->is_local && freshness_.is_cut_off()) {
+        fail(read, Failure::no_leader);
+    } else {
+        read.open->is_undecided = true;
+        queue_for_next_turn(std::move(read));
+    }
+}
+
+void ReadService::queue_for_next_turn(Read read) {
+    read.linearizable = false;
+    read.needed_index = 0;
+    read.doubt_from_ns.reset();
+    queue(std::move(read));
+    request_turn_();
+}
+
+bool ReadService::is_probed() const {
+    return !listeners_.empty() || !polls_.empty() || now_ns_ < doubts_until_ns_;
+}
+
+void ReadService::start_turn(std::int64_t steady_ns) {
+    if (steady_ns >= probe_at_ns_ && is_probed()) {
+        probe_at_ns_ = steady_ns + Freshness::probe_interval_ns;
+        // If too many reads wait, those prove as much.
+        queue_.submit({.deadline_ns = steady_ns + Freshness::age_ns_max, .asked_ns = steady_ns});
+    }
+    queue_.start_turn(steady_ns);
+}
+
+void ReadService::on_read(const raft::ReadState& read) {
+    if (read.ok) {
+        freshness_.on_confirmed();
+    }
+    queue_.on_read(read);
+}
+
+void ReadService::show_freshness() {
+    view_.is_cut_off.store(freshness_.is_cut_off(), std::memory_order_relaxed);
+    view_.current_until_ns.store(freshness_.current_until_ns(), std::memory_order_relaxed);
 }
 
 void ReadService::serve(std::int64_t now_ns) {
@@ -87,7 +175,16 @@ void ReadService::serve(std::int64_t now_ns) {
     }
     looked_at_ = 0;
     for (Read& read : ready_) {
-        is_catching_up_ = is_catching_up_ && !read.linearizable;
+        if (read.linearizable) {
+            is_catching_up_ = false;
+            freshness_.on_current(read.asked_ns);
+        }
+        if (!read.open && !read.operation) {
+            if (now_ns < doubts_until_ns_) {
+                request_turn_();  // the probe may have settled some
+            }
+            continue;
+        }
         if (read.open && read.open->is_cancelled) {
             answer(read.open, Failure::dropped);
             continue;
@@ -97,9 +194,10 @@ void ReadService::serve(std::int64_t now_ns) {
             serve(read);
             continue;
         }
-        read.linearizable = false;  // it is confirmed and only waits for the next turn
-        queue(std::move(read));
-        request_turn_();
+        queue_for_next_turn(std::move(read));
+    }
+    if (!ready_.empty()) {
+        show_freshness();
     }
     ready_.clear();
 }
@@ -136,6 +234,10 @@ void ReadService::serve(Read& read) {
 }
 
 void ReadService::serve_list(Operation& operation) {
+    if (operation.at_index > state_machine_.applied_index()) {  // of another cluster
+        operation.page = {.too_old = true};
+        return;
+    }
     operation.page = fsm::list(state_machine_, operation.list_query());
     looked_at_ += operation.page.work;
     if (operation.at_index != 0) {
@@ -212,13 +314,23 @@ void ReadService::end_wait(const Operation& end) {
         end_poll(end.ended, end.failure);
     } else if (Read* const read = queue_.find(*end.ended)) {
         read->wait_until_ns = 0;
+        read->deadline_ns = read->doubt_from_ns ? 0 : read->deadline_ns;
     }
 }
 
 void ReadService::serve_open(StreamOpen& open) {
     open.applied_index = state_machine_.applied_index();
     open.utc_offset_ns = state_machine_.utc_offset_ns();
-    if (open.after_index) {
+    open.founding_id = view_.founding_id;
+    const bool is_ahead = open.after_index > open.applied_index;
+    const bool is_foreign =
+        (is_ahead && !open.is_undecided) ||
+        (open.cluster != 0 && open.founding_id != 0 && open.cluster != open.founding_id);
+    open.is_undecided = is_ahead && !is_foreign;
+    if (is_foreign) {
+        open.gap = true;
+        open.after_index.reset();
+    } else if (open.after_index) {
         open.gap =
             !state_machine_.history().replay(*open.after_index, open.after_position, open.name,
                                              open.prefix, open.replay, open.items_max);
@@ -238,8 +350,10 @@ void ReadService::serve_open(StreamOpen& open) {
             state_machine_, {.prefix = open.name, .after = *open.listed, .limit = open.items_max});
         looked_at_ += open.present.work;
     } else if (const std::optional<fsm::Value> value = state_machine_.get(open.name)) {
-        open.gap = open.gap && !is_unchanged_since(*value, {*open.after_index, open.after_position},
-                                                   open.applied_index);
+        if (open.gap && open.after_index) {
+            open.gap = !is_unchanged_since(*value, {*open.after_index, open.after_position},
+                                           open.applied_index);
+        }
         if (open.gap || !open.after_index) {
             open.present.items.push_back({open.name, *value});
         }
@@ -249,6 +363,8 @@ void ReadService::serve_open(StreamOpen& open) {
 void ReadService::fail(Read& read, Failure failure) {
     if (read.open) {
         answer(read.open, failure);
+    }
+    if (!read.operation) {
         return;
     }
     Operation& operation = *read.operation;
@@ -292,16 +408,38 @@ void ReadService::on_installed(fsm::Index last) {
 }
 
 void ReadService::sweep(std::int64_t now_ns, std::int64_t leaderless_ns) {
+    freshness_.advance(now_ns, is_probed(), leaderless_ns, state_machine_.applied_index());
+    show_freshness();
     std::vector<Read> expired;
     queue_.take_expired(now_ns, leaderless_ns, expired);
     for (Read& read : expired) {
-        fail(read, leaderless_ns > 0 ? Failure::no_leader : Failure::timeout);
+        const bool follows = read.open || (read.operation && read.operation->wait_ms > 0);
+        if (follows && read.doubt_from_ns) {
+            give_up_doubt(read);
+        } else if (leaderless_ns > 0 || (follows && freshness_.is_cut_off())) {
+            fail(read, Failure::no_leader);
+        } else {
+            fail(read, Failure::timeout);
+        }
     }
+    sweep_polls();
+}
+
+void ReadService::sweep_polls() {
     auto& polls = polls_.get<by_deadline>();
-    while (!polls.empty() && (*polls.begin())->deadline_ns <= now_ns) {
-        const std::shared_ptr<Operation> poll = *polls.begin();
-        polls.erase(polls.begin());
-        end_poll(poll, Failure::none);
+    // Once is enough: while the node is cut off, only local polls are added.
+    const bool cuts = !std::exchange(has_cut_polls_, freshness_.is_cut_off()) && has_cut_polls_;
+    for (auto next = polls.begin(); next != polls.end();) {
+        const std::shared_ptr<Operation> poll = *next;
+        const bool is_local = poll->consistency == Consistency::local;
+        if (poll->deadline_ns <= now_ns_ || (cuts && !is_local)) {
+            next = polls.erase(next);
+            end_poll(poll, is_local || is_current() ? Failure::none : Failure::no_leader);
+        } else if (cuts) {
+            ++next;
+        } else {
+            return;
+        }
     }
 }
 
@@ -318,13 +456,13 @@ void ReadService::stop() {
     }
 }
 
-// A change would have given the value a later index. Restoring a cluster makes indexes leap, and
-// the old cluster may have gone on after the state that the new one started with.
+// A change would have given the value a later index. But a value from before a restore also lives
+// on in the old cluster and in other restored ones, whose cursors can be any later number. A value
+// that is less than one leap old was written by this cluster, and so was every index since.
 bool is_unchanged_since(const fsm::Value& value, const fsm::Cursor& cursor,
                         fsm::Index applied_index) {
-    const bool same_cluster =
-        applied_index < cursor.index || applied_index - cursor.index < index_leap / 2;
-    return same_cluster && fsm::Cursor{value.index} <= cursor;
+    return applied_index - value.index < index_leap && fsm::Cursor{value.index} <= cursor &&
+           cursor.index <= applied_index;
 }
 
 }  // namespace cairn::server

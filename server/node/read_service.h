@@ -3,6 +3,9 @@
 // Owned by the replica, on the Raft thread; it is told the time. A long poll is read once like any
 // other read. If the client knows that value already, it waits for an event of this name and costs
 // nothing until then; it returns the latest value, not each one in between.
+//
+// An index from a client that is ahead of this node is in doubt: the node may lag, or the index may
+// be of another cluster. The next linearizable read decides.
 #pragma once
 
 #include <array>
@@ -21,6 +24,7 @@
 #include "fsm/state_machine.h"
 #include "server/base/clock.h"
 #include "server/node/backend.h"
+#include "server/node/freshness.h"
 #include "server/node/read_queue.h"
 
 namespace cairn::server {
@@ -30,17 +34,18 @@ class ReadService {
     // Gets every other operation once it is confirmed (`linearizable`), or not and why.
     using Confirmed = std::function<void(std::shared_ptr<Operation>, Failure, bool linearizable)>;
 
-    ReadService(raft::Node& node, const fsm::StateMachine& state_machine, Clock& clock,
-                const ReadLimits& limits, Confirmed confirmed, std::function<void()> request_turn);
+    ReadService(raft::Node& node, const fsm::StateMachine& state_machine, NodeView& view,
+                Clock& clock, const ReadLimits& limits, Confirmed confirmed,
+                std::function<void()> request_turn);
 
     void submit(std::shared_ptr<Operation> operation);
     void open_stream(std::shared_ptr<StreamOpen> open);
     // The gateway wants the answer of a long poll now. It may already be on its way.
     void end_wait(const Operation& end);
 
-    void start_turn(std::int64_t steady_ns) { queue_.start_turn(steady_ns); }
+    void start_turn(std::int64_t steady_ns);
     void set_cpu_scarce(bool is_scarce) { queue_.set_cpu_scarce(is_scarce); }
-    void on_read(const raft::ReadState& read) { queue_.on_read(read); }
+    void on_read(const raft::ReadState& read);
     // Publishes the events of the entries that were applied, and clears them.
     void publish(std::vector<fsm::Event>& events, std::int64_t now_ns);
     // A snapshot replaced the state as it was at entry `last`.
@@ -75,6 +80,14 @@ class ReadService {
     enum Index : std::uint8_t { by_name, by_deadline, by_operation };
 
     void queue(Read read);
+    // Until the read's own deadline at the latest; then it is passed to give_up_doubt().
+    void queue_in_doubt(Read read, std::int64_t from_ns, std::int64_t until_ns);
+    void give_up_doubt(Read& read);
+    void queue_for_next_turn(Read read);
+    bool is_probed() const;
+    bool is_current() const { return now_ns_ < freshness_.current_until_ns(); }
+    void show_freshness();
+    void sweep_polls();
     void serve(Read& read);
     void serve_get(Read& read);
     void serve_list(Operation& operation);
@@ -86,11 +99,16 @@ class ReadService {
     void end_poll(std::shared_ptr<Operation> poll, Failure failure);
 
     const fsm::StateMachine& state_machine_;
+    NodeView& view_;
     Clock& clock_;
     const ReadLimits limits_;
     Confirmed confirmed_;
     std::function<void()> request_turn_;
     ReadQueue queue_;
+    Freshness freshness_;
+    std::int64_t probe_at_ns_ = 0;
+    std::int64_t doubts_until_ns_ = 0;  // no read is in doubt after it
+    bool has_cut_polls_ = false;        // since the node was cut off
     LongPolls polls_;
     std::vector<ReplyChannel*> listeners_;
     std::vector<Read> ready_;
@@ -103,7 +121,7 @@ class ReadService {
 };
 
 // Whether a value certainly didn't change after `cursor`, although the history no longer reaches
-// back to it. False if the cursor may be from before the cluster was restored (new_cluster.h).
+// back to it. False if the cursor may be of another cluster with the same past (new_cluster.h).
 bool is_unchanged_since(const fsm::Value& value, const fsm::Cursor& cursor,
                         fsm::Index applied_index);
 

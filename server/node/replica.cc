@@ -41,7 +41,7 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, raft::Storage& storag
       node_(std::move(core), storage, transport, *this, clock.steady_ns()),
       writes_(node_, transport, options.writes, options.random_seed >> 2U),
       reads_(
-          node_, state_machine_, clock, options.reads,
+          node_, state_machine_, view, clock, options.reads,
           [this](std::shared_ptr<Operation> operation, Failure failure, bool linearizable) {
               on_read_confirmed(std::move(operation), failure, linearizable);
           },
@@ -65,6 +65,7 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, raft::Storage& storag
     visible_tokens_ = view_.tokens.get();
     recover_tokens();
     view_.node = node_.core().id();
+    view_.founding_id = options.cluster_id;
     writes_.on_peers_write = options_.on_peers_write;
 }
 

@@ -14,8 +14,10 @@ constexpr std::size_t relieved_bytes_max = std::size_t{4} << 20;
 
 }  // namespace
 
-StreamHub::StreamHub(Backend& backend, const StreamLimits& limits, StreamStatistics& statistics)
+StreamHub::StreamHub(Backend& backend, const StreamLimits& limits, StreamStatistics& statistics,
+                     Clock& node_clock)
     : backend_(backend),
+      node_clock_(node_clock),
       limits_(limits),
       statistics_(statistics),
       relieve_above_(limits.queued_bytes_max) {
@@ -122,8 +124,21 @@ void StreamHub::tick(std::chrono::steady_clock::time_point now) {
     relieve_above_ = limits_.queued_bytes_max;
     review();
     relieve();
+    beat(now);
+}
+
+void StreamHub::beat(std::chrono::steady_clock::time_point now) {
+    const NodeView& view = backend_.view();
+    const Subscription::Beat beat{.now = now,
+                                  .before = std::exchange(beaten_at_, now).value_or(now),
+                                  .newest = {applied_index_},
+                                  .founding_id = view.founding_id,
+                                  .is_current = node_clock_.steady_ns() < view.current_until_ns,
+                                  .is_cut_off = view.is_cut_off};
+    beat_interval_ = Subscription::beat_interval_max;
     for (Subscription* subscription : subscriptions_) {
-        subscription->tick(fsm::Cursor{applied_index_}, now);
+        subscription->beat(beat);
+        beat_interval_ = std::min(beat_interval_, subscription->beat_interval());
     }
 }
 

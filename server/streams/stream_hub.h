@@ -13,12 +13,14 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <unordered_map>
 #include <unordered_set>
 
 #include "fsm/name_hash.h"
+#include "server/base/clock.h"
 #include "server/node/backend.h"
 #include "server/streams/subscription.h"
 #include "server/streams/topic.h"
@@ -31,7 +33,8 @@ inline constexpr std::string_view too_many_streams =
 class StreamHub : public EventListener {
  public:
     // Registers itself as the backend's listener until it is destroyed.
-    StreamHub(Backend& backend, const StreamLimits& limits, StreamStatistics& statistics);
+    StreamHub(Backend& backend, const StreamLimits& limits, StreamStatistics& statistics,
+              Clock& node_clock = system_clock());
     // Subscriptions may outlive the hub, but not be used any more.
     ~StreamHub() override;
     StreamHub(const StreamHub&) = delete;
@@ -45,8 +48,12 @@ class StreamHub : public EventListener {
 
     void on_events(const std::shared_ptr<const EventBatch>& batch) override;
 
-    // Frees memory and sends progress messages. To be called a few times per second.
+    // Frees memory, then beats. To be called a few times per second.
     void tick(std::chrono::steady_clock::time_point now);
+    // Sends progress messages, and ends streams if the node is cut off.
+    void beat(std::chrono::steady_clock::time_point now);
+    // When the streams need the next beat, counted from the last.
+    std::chrono::milliseconds beat_interval() const { return beat_interval_; }
 
  private:
     // What a queued message costs beside its text.
@@ -80,12 +87,15 @@ class StreamHub : public EventListener {
     void drop_largest(std::size_t target);
 
     Backend& backend_;
+    Clock& node_clock_;
     const StreamLimits limits_;
     StreamStatistics& statistics_;
     std::unordered_set<Subscription*> subscriptions_;  // order-free: each is treated alike
     std::array<Topics, 4> topics_;                     // see topics_of()
     fsm::Index applied_index_ = 0;                     // of the newest batch
     std::size_t relieve_above_;                        // queued bytes
+    std::optional<std::chrono::steady_clock::time_point> beaten_at_;
+    std::chrono::milliseconds beat_interval_ = Subscription::beat_interval_max;
 };
 
 }  // namespace cairn::server

@@ -6,6 +6,7 @@
 #include "server/api/value_json.h"
 #include "server/base/append.h"
 #include "server/base/json_text.h"
+#include "server/base/printable.h"
 #include "server/http/http_types.h"
 
 namespace cairn::server {
@@ -28,6 +29,24 @@ SharedMessage make_message(const fsm::Cursor& cursor, StreamEncoding encoding, W
         write_protobuf(message);
         message.AppendToString(&out);
     });
+}
+
+SharedMessage cluster_message(std::string_view type, const fsm::Cursor& cursor,
+                              StreamEncoding encoding, std::uint64_t cluster,
+                              void (*set_type)(v1::ServerMessage&)) {
+    const std::string id = cluster == 0 ? "" : hexadecimal(cluster);
+    return make_message(
+        cursor, encoding,
+        [&](std::string& out) {
+            append_all(out, "{\"type\":\"", type, "\"");
+            if (!id.empty()) {
+                append_all(out, ",\"cluster\":\"", id, "\"");
+            }
+        },
+        [&](v1::ServerMessage& message) {
+            set_type(message);
+            message.set_cluster(id);
+        });
 }
 
 void begin_json(std::string_view type, std::string_view name, std::string& out) {
@@ -176,10 +195,10 @@ SharedMessage subscribed_message(const fsm::Cursor& cursor, StreamEncoding encod
         [](v1::ServerMessage& message) { message.mutable_subscribed(); });
 }
 
-SharedMessage progress_message(const fsm::Cursor& cursor, StreamEncoding encoding) {
-    return make_message(
-        cursor, encoding, [](std::string& out) { out += "{\"type\":\"progress\""; },
-        [](v1::ServerMessage& message) { message.mutable_progress(); });
+SharedMessage progress_message(const fsm::Cursor& cursor, StreamEncoding encoding,
+                               std::uint64_t cluster) {
+    return cluster_message("progress", cursor, encoding, cluster,
+                           [](v1::ServerMessage& message) { message.mutable_progress(); });
 }
 
 SharedMessage synced_message(const fsm::Cursor& cursor, StreamEncoding encoding) {
@@ -188,10 +207,10 @@ SharedMessage synced_message(const fsm::Cursor& cursor, StreamEncoding encoding)
         [](v1::ServerMessage& message) { message.mutable_synced(); });
 }
 
-SharedMessage gap_message(const fsm::Cursor& cursor, StreamEncoding encoding) {
-    return make_message(
-        cursor, encoding, [](std::string& out) { out += "{\"type\":\"gap\""; },
-        [](v1::ServerMessage& message) { message.mutable_gap(); });
+SharedMessage gap_message(const fsm::Cursor& cursor, StreamEncoding encoding,
+                          std::uint64_t cluster) {
+    return cluster_message("gap", cursor, encoding, cluster,
+                           [](v1::ServerMessage& message) { message.mutable_gap(); });
 }
 
 }  // namespace cairn::server

@@ -60,9 +60,12 @@ SharedMessage present_message(const fsm::ListItem& item, std::int64_t utc_offset
                               const fsm::Cursor& cursor, StreamEncoding encoding);
 
 SharedMessage subscribed_message(const fsm::Cursor& cursor, StreamEncoding encoding);
-SharedMessage progress_message(const fsm::Cursor& cursor, StreamEncoding encoding);
 // After the current values of a prefix.
 SharedMessage synced_message(const fsm::Cursor& cursor, StreamEncoding encoding);
-SharedMessage gap_message(const fsm::Cursor& cursor, StreamEncoding encoding);
+// These two name the cluster, unless its id is 0.
+SharedMessage progress_message(const fsm::Cursor& cursor, StreamEncoding encoding,
+                               std::uint64_t cluster = 0);
+SharedMessage gap_message(const fsm::Cursor& cursor, StreamEncoding encoding,
+                          std::uint64_t cluster = 0);
 
 }  // namespace cairn::server

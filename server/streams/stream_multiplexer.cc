@@ -239,14 +239,21 @@ void StreamMultiplexer::subscribe(std::uint64_t id, const v1::Subscribe& subscri
     if (!is_name(request.name, request.prefix)) {
         return answer_problem(id, Code::invalid, name_rule);
     }
-    if (!subscribe.cursor().empty()) {
-        request.cursor = fsm::Cursor::parse(subscribe.cursor());
-        if (!request.cursor) {
-            return answer_problem(id, Code::invalid,
-                                  "cursor must be the cursor of a stream message, not " +
-                                      shown(subscribe.cursor()) + ".");
+    Parameters parameters;
+    for (const QueryParameter& given : {QueryParameter{"cursor", subscribe.cursor()},
+                                        {"consistency", subscribe.consistency()},
+                                        {"heartbeat", subscribe.heartbeat()},
+                                        {"cluster", subscribe.cluster()}}) {
+        if (given.value.empty()) {
+            continue;
+        }
+        constexpr std::uint32_t inputs = Input::cursor | Input::stream_parameters;
+        if (const auto error = parse_parameter(given, inputs, parameters)) {
+            return answer_problem(id, Code::invalid, *error);
         }
     }
+    request.cursor = parameters.cursor;
+    request.parameters = parameters.stream;
     Exchange exchange;
     exchange.caller = &caller_;
     if (!authorize(request, exchange)) {
@@ -436,11 +443,9 @@ bool StreamMultiplexer::take_from(std::uint64_t id, Channel& channel, StreamOutp
         return true;
     }
     Exchange exchange;
-    std::string cursor;
     if (subscription.state() == Subscription::State::failed) {
         render_failure(subscription.failure(), view_.leader.load(), exchange);
     } else if (subscription.state() == Subscription::State::overflowed) {
-        cursor = subscription.cursor() ? subscription.cursor()->format() : "";
         respond_problem(
             exchange, Code::overloaded,
             subscription.history_lost()
@@ -450,6 +455,7 @@ bool StreamMultiplexer::take_from(std::uint64_t id, Channel& channel, StreamOutp
     } else {
         return false;
     }
+    const std::string cursor = subscription.cursor() ? subscription.cursor()->format() : "";
     channels_.erase(id);
     answer_error(id, exchange, cursor);
     return false;

@@ -28,9 +28,12 @@ std::optional<CloseReason> SingleStream::end_reason() const {
     if (subscription_->state() == Subscription::State::open) {
         return std::nullopt;
     }
-    std::string text = subscription_->history_lost()
-                           ? "this node received a snapshot and missed changes; reconnect"
-                           : "the client reads too slowly; reconnect";
+    std::string text = "the client reads too slowly; reconnect";
+    if (subscription_->failure() == Failure::no_leader) {
+        text = "this node has no leader; reconnect to another";
+    } else if (subscription_->history_lost()) {
+        text = "this node received a snapshot and missed changes; reconnect";
+    }
     if (subscription_->cursor()) {
         text += " with cursor=" + subscription_->cursor()->format();
     }

@@ -44,10 +44,7 @@ Subscription::Subscription(StreamHub& hub, StreamRequest request)
 }
 
 Subscription::~Subscription() {
-    if (question_) {
-        question_->on_done = nullptr;
-        question_->is_cancelled = true;
-    }
+    cancel_question();
     if (hub_ != nullptr) {
         release_owed(owed_bytes_);
         hub_->forget(*this);
@@ -68,6 +65,9 @@ void Subscription::ask() {
     question_->name = request_.name;
     question_->prefix = request_.prefix;
     question_->listed = listed_;
+    question_->cluster = request_.parameters.cluster.value_or(0);
+    question_->is_first = !was_opened_ && !request_.is_continued;
+    question_->is_local = request_.parameters.is_local;
     question_->items_max = hub_->limits_.part_items_max;
     if (seen_) {
         question_->after_index = seen_->index;
@@ -84,31 +84,65 @@ void Subscription::ask() {
     hub_->backend_.open_stream(question_);
 }
 
+void Subscription::cancel_question() {
+    if (const std::shared_ptr<StreamOpen> question = std::exchange(question_, nullptr)) {
+        question->on_done = nullptr;
+        question->is_cancelled = true;
+    }
+}
+
 void Subscription::take_part(StreamOpen& part) {
-    const fsm::Cursor applied{part.applied_index};
     const bool is_first = !std::exchange(was_opened_, true);
     if (is_first) {
         state_ = State::open;
         hub_->count_open(*this, 1);
-        if (request_.kind == StreamKind::events && !request_.is_continued) {
-            const fsm::Cursor place = request_.cursor.value_or(applied);
-            owe(subscribed_message(place, request_.encoding), place);
-        }
     }
-    const bool starts_over = is_first && listed_ && request_.cursor;
-    if (part.gap || starts_over) {
+    if (request_.parameters.cluster && part.founding_id != 0) {
+        request_.parameters.cluster = cluster_ = part.founding_id;  // of all cursors from here on
+    }
+    part.gap = part.gap || (is_first && listed_ && request_.cursor);  // it starts over
+    owe_beginning(part, is_first && !request_.is_continued);
+    if (part.gap) {
         hub_->statistics_.gaps.add();
-        owe(gap_message(before_everything, request_.encoding), before_everything);
         listed_ = "";
+        seen_.reset();  // the cursor of another cluster can be ahead
     }
+    is_undecided_ = part.is_undecided;
     if (owe_events(part) && owe_values(part)) {
-        topic_ = hub_->topic_of(request_);
-        message_number_ = topic_->message_count();
+        if (!is_undecided_) {
+            topic_ = hub_->topic_of(request_);
+            message_number_ = topic_->message_count();
+        }
         if (is_first && owed_.empty() && !request_.is_continued) {
-            owe(progress_message(*seen_, request_.encoding), *seen_);
+            owe_progress(*seen_);
         }
     }
     signal();
+}
+
+// A client that names its cluster learns from the very first message whether its cursor is valid.
+void Subscription::owe_beginning(const StreamOpen& part, bool is_first) {
+    const auto owe_gap = [this] {
+        owe(gap_message(before_everything, request_.encoding, cluster_), before_everything);
+    };
+    const bool names_cluster = is_first && request_.parameters.cluster.has_value();
+    fsm::Cursor place = request_.cursor.value_or(fsm::Cursor{part.applied_index});
+    if (names_cluster && part.gap) {
+        owe_gap();
+        place = before_everything;
+    } else if (names_cluster) {
+        owe_progress(request_.cursor.value_or(before_everything));
+    }
+    if (is_first && request_.kind == StreamKind::events) {
+        owe(subscribed_message(place, request_.encoding), place);
+    }
+    if (part.gap && !names_cluster) {
+        owe_gap();
+    }
+}
+
+void Subscription::owe_progress(const fsm::Cursor& place) {
+    owe(progress_message(place, request_.encoding, cluster_), place);
 }
 
 bool Subscription::owe_events(StreamOpen& part) {
@@ -252,13 +286,41 @@ void Subscription::review() {
     }
 }
 
-void Subscription::tick(const fsm::Cursor& newest, std::chrono::steady_clock::time_point now) {
-    const std::chrono::milliseconds interval(hub_->limits_.progress_interval_ms);
-    if (std::exchange(is_active_, false) || has_next()) {
-        quiet_since_ = now;
-    } else if (state_ == State::open && topic_ && now - quiet_since_ >= interval) {
-        seen_ = std::max(*seen_, newest);
-        owe(progress_message(*seen_, request_.encoding), *seen_);
+std::chrono::milliseconds Subscription::heartbeat() const {
+    const int chosen_ms = request_.parameters.heartbeat_ms;
+    return std::chrono::milliseconds(chosen_ms != 0 ? chosen_ms
+                                                    : hub_->limits_.progress_interval_ms);
+}
+
+std::chrono::milliseconds Subscription::beat_interval() const {
+    return std::clamp(heartbeat() / 10, std::chrono::milliseconds(50), beat_interval_max);
+}
+
+void Subscription::beat(const Beat& beat) {
+    const bool is_local = request_.parameters.is_local;
+    if (state_ != State::open) {
+        return;
+    }
+    if (beat.is_cut_off && !is_local) {
+        cancel_question();
+        fail(Failure::no_leader);
+        return;
+    }
+    if (request_.parameters.cluster && cluster_ == 0 && beat.founding_id != 0 && topic_) {
+        // The node has learned its id. The next part compares it with the client's.
+        unlink();
+        topic_.reset();
+        signal();
+    }
+    if (std::exchange(is_active_, false)) {
+        quiet_since_ = beat.before;
+    }
+    const bool is_due = beat.now + beat_interval() - quiet_since_ >= heartbeat();
+    const bool has_all = (topic_ || is_undecided_) && state() == State::open && !has_next();
+    if (is_due && has_all && (beat.is_current || is_local)) {
+        // Without a topic it hasn't got the events up to there.
+        seen_ = topic_ ? std::max(*seen_, beat.newest) : seen_;
+        owe_progress(*seen_);
         signal();
     }
 }

@@ -9,6 +9,9 @@
 // it is being sent the current values of a prefix, the cursor is "0", from which it starts over.
 // Each part also brings the names that were already sent up to date, so at the end the client has
 // the state at one index: that of the message `synced` that follows.
+//
+// `progress` also says that the node is in touch with its cluster (server/node/freshness.h). If it
+// is cut off, the subscription fails, unless it is local.
 #pragma once
 
 #include <chrono>
@@ -43,7 +46,7 @@ struct StreamLimits {
     // One part of what a client has to catch up with. The last message may exceed the bytes.
     std::size_t part_items_max = 500;
     std::size_t part_bytes_max = std::size_t{256} << 10;
-    int progress_interval_ms = 9000;  // of quiet streams
+    int progress_interval_ms = 9000;  // of quiet streams that don't choose a heartbeat
 };
 
 class Subscription : public AutoUnlinkHook {
@@ -88,10 +91,23 @@ class Subscription : public AutoUnlinkHook {
         fsm::Cursor place;
     };
 
+    struct Beat {
+        std::chrono::steady_clock::time_point now;
+        std::chrono::steady_clock::time_point before;  // of the last one
+        fsm::Cursor newest;
+        std::uint64_t founding_id = 0;
+        bool is_current = false;
+        bool is_cut_off = false;
+    };
+    static constexpr std::chrono::milliseconds beat_interval_max{250};
+
     Subscription(StreamHub& hub, StreamRequest request);
 
     void ask();
+    void cancel_question();
     void take_part(StreamOpen& part);
+    void owe_beginning(const StreamOpen& part, bool is_first);
+    void owe_progress(const fsm::Cursor& place);
     // Both return false if the rest has to come with the next part.
     bool owe_events(StreamOpen& part);
     bool owe_values(StreamOpen& part);
@@ -104,7 +120,10 @@ class Subscription : public AutoUnlinkHook {
     // Tells the topic what it still needs; overflows if that was dropped.
     void review();
     // Sends a progress message if the stream has been quiet for long enough.
-    void tick(const fsm::Cursor& newest, std::chrono::steady_clock::time_point now);
+    void beat(const Beat& beat);
+    std::chrono::milliseconds heartbeat() const;
+    // The time between beats that keeps the heartbeat.
+    std::chrono::milliseconds beat_interval() const;
 
     SharedMessage take_owed();
     SharedMessage take_new();
@@ -117,7 +136,9 @@ class Subscription : public AutoUnlinkHook {
     Failure failure_ = Failure::none;
     bool history_lost_ = false;
     bool was_opened_ = false;
-    bool is_active_ = true;  // since the last tick
+    bool is_undecided_ = false;  // see StreamOpen
+    bool is_active_ = true;      // since the last beat
+    std::uint64_t cluster_ = 0;  // the founding id that its messages name; 0: none
     std::chrono::steady_clock::time_point quiet_since_{};
     std::optional<fsm::Cursor> cursor_;
     // What comes next is after this place. None: a new stream.

@@ -83,6 +83,8 @@ def test_a_list_of_the_future_waits_and_of_the_past_is_gone(make_cluster, name):
     index = client.put(name, "x").json["index"]
     answer = client.request("GET", f"/v1/values?at_index={index + 1000}&timeout=200ms")
     assert answer.status == 504, answer
+    answer = client.request("GET", f"/v1/values?at_index={index + 1000}")
+    assert answer.status == 410, answer
     client.put(name, "y")
     answer = client.request("GET", f"/v1/values?at_index={index}")
     assert [v["value"] for v in answer.json["values"]] == ["x"], answer

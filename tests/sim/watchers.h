@@ -36,7 +36,7 @@ class Watchers {
     class Gateway final : public server::Backend {
      public:
         Gateway(SimNode& node, const server::StreamLimits& limits)
-            : node_(node), hub(*this, limits, statistics_) {}
+            : node_(node), hub(*this, limits, statistics_, node) {}
 
         void submit(std::shared_ptr<server::Operation> operation) override {
             node_.submit(std::move(operation));
@@ -45,11 +45,10 @@ class Watchers {
             node_.open_stream(std::move(open));
         }
         void set_listener(server::EventListener* /*hub*/) override {}
-        const server::NodeView& view() const override { return view_; }
+        const server::NodeView& view() const override { return node_.view(); }
 
      private:
         SimNode& node_;
-        server::NodeView view_;
         server::StreamStatistics statistics_;
 
      public:

@@ -265,7 +265,7 @@ TEST_CASE("http stream: one that can't be opened is an ordinary answer, and one 
         open.on_done();
     };
     TestClient client = fixture.connect();
-    client.send(get("/v1/watch/a", event_stream));
+    client.send(get("/v1/watch/a"));
     const Answer answer = fixture.wait_for_answer(client);
     CHECK(answer.status == 503);
     CHECK(answer.headers.at("content-type") == "application/problem+json");

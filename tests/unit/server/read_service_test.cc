@@ -523,7 +523,11 @@ TEST_CASE("stream resume: a place in the life of the old cluster says nothing of
     const fsm::Value value{fsm::Bytes("x"), 50, 0};
     CHECK_FALSE(is_unchanged_since(value, {60}, 50 + index_leap));
     CHECK_FALSE(is_unchanged_since(value, {1'000'000}, 50 + 3 * index_leap));
-    CHECK(is_unchanged_since(value, {50 + index_leap}, 90 + index_leap));
+    // Another restore of the same backup, a moment earlier.
+    CHECK_FALSE(is_unchanged_since(value, {500 * index_leap}, 500 * index_leap + 1000));
+    const fsm::Value written_since{fsm::Bytes("x"), 60 + index_leap, 0};
+    CHECK(is_unchanged_since(written_since, {70 + index_leap}, 90 + index_leap));
+    CHECK_FALSE(is_unchanged_since(written_since, {91 + index_leap}, 90 + index_leap));
 }
 
 }  // namespace

@@ -399,7 +399,7 @@ TEST_CASE("router: streams") {
           "/v1/watch/a//?prefix=true", "/v1/watch/%ff?prefix=true", "/v1/watch//?prefix=true",
           "/v1/watch/a?prefix=1", "/v1/watch/a?prefix", "/v1/watch/a?cursor=",
           "/v1/watch/a?cursor=x", "/v1/watch/a?cursor=-1", "/v1/watch/a?cursor=1&cursor=2",
-          "/v1/watch/a?curser=1", "/v1/watch/a?consistency=local"}) {
+          "/v1/watch/a?curser=1", "/v1/watch/a?consistency=lease"}) {
         CAPTURE(target);
         CHECK(api.status("GET", target) == 400);
         CHECK(api.decision == Decision::respond);

@@ -311,9 +311,9 @@ TEST_CASE("stream hub: a quiet stream says how far it has come") {
     std::chrono::steady_clock::time_point now{};
     bench.hub.tick(now);
     bench.backend.publish({created("b", 40)}, 42);
-    bench.hub.tick(now + milliseconds(8999));
+    bench.hub.tick(now + milliseconds(8749));
     CHECK_FALSE(watch->has_next());
-    bench.hub.tick(now + milliseconds(9000));
+    bench.hub.tick(now + milliseconds(8750));  // the next tick could be too late
     const json message = take_one(*watch);
     CHECK(message.at("type") == "progress");
     CHECK(message.at("cursor") == "42");
@@ -321,11 +321,11 @@ TEST_CASE("stream hub: a quiet stream says how far it has come") {
     // What waits to be sent says more than a progress message.
     CHECK(take_one(*stuck).at("type") == "subscribed");
     // A progress message counts as one.
-    now += milliseconds(9000);
+    now += milliseconds(8750);
     bench.hub.tick(now + milliseconds(250));
-    bench.hub.tick(now + milliseconds(8999));
+    bench.hub.tick(now + milliseconds(8749));
     CHECK_FALSE(watch->has_next());
-    bench.hub.tick(now + milliseconds(9250));
+    bench.hub.tick(now + milliseconds(8750));
     CHECK(watch->has_next());
 }
 
