@@ -26,8 +26,9 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //   5  transactions and leases (transaction.h)
 //   6  transactions return and delete less; writes take less part in a mass expiry; followers
 //      forward writes in batches
+//   7  the members have a founding id (raft/core/configuration.h)
 using Version = std::uint32_t;
-constexpr Version latest_version = 6;
+constexpr Version latest_version = 7;
 constexpr Version tokens_version = 4;
 constexpr Version transactions_version = 5;
 constexpr Version short_turns_version = 6;

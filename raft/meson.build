@@ -7,6 +7,7 @@ raft_core_library = static_library(
     'core/core.cc',
     'core/core_configuration.cc',
     'core/core_election.cc',
+    'core/core_history.cc',
     'core/core_read.cc',
     'core/core_replication.cc',
     'core/core_snapshot.cc',

@@ -50,6 +50,7 @@ settings_sources = files(
 node_sources = files(
   'node/backup_service.cc',
   'node/cluster_status.cc',
+  'node/lineage.cc',
   'node/link_probe.cc',
   'node/membership.cc',
   'node/new_cluster.cc',
@@ -60,6 +61,7 @@ node_sources = files(
   'node/replica_leadership.cc',
   'node/snapshot_service.cc',
   'node/stall_detector.cc',
+  'node/version_keeper.cc',
   'node/write_queue.cc',
 )
 

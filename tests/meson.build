@@ -9,6 +9,7 @@ core_tests = executable(
     'scenario/chaos_scenarios.cc',
     'scenario/disk_scenarios.cc',
     'scenario/election_scenarios.cc',
+    'scenario/history_scenarios.cc',
     'scenario/learner_scenarios.cc',
     'scenario/lease_chaos.cc',
     'scenario/lease_scenarios.cc',

@@ -26,6 +26,7 @@ bool is_set_of_ids(const std::vector<NodeId>& ids) {
 }
 
 constexpr std::uint8_t format_version = 1;
+constexpr std::uint8_t format_version_with_founding = 2;
 constexpr std::uint8_t flag_stays_learner = 1;
 
 void put_ids(std::string& bytes, const std::vector<NodeId>& ids) {
@@ -130,8 +131,15 @@ std::string validate(const Configuration& configuration) {
 }
 
 // Little-endian: a version, the four lists of ids, the details. Each list begins with its length.
+// Version 2 has the founding id and the inherited index before the lists. It is written only if one
+// of them is set, because members of an earlier release can't read it.
 std::string encode_configuration(const Configuration& configuration) {
-    std::string bytes(little_endian(format_version));
+    const bool has_founding = configuration.founding_id != 0 || configuration.inherited_index != 0;
+    std::string bytes(little_endian(has_founding ? format_version_with_founding : format_version));
+    if (has_founding) {
+        bytes += little_endian(configuration.founding_id);
+        bytes += little_endian(configuration.inherited_index);
+    }
     put_ids(bytes, configuration.voters);
     put_ids(bytes, configuration.outgoing_voters);
     put_ids(bytes, configuration.learners);
@@ -149,10 +157,16 @@ std::string encode_configuration(const Configuration& configuration) {
 
 bool decode_configuration(std::string_view bytes, Configuration& configuration) {
     ByteReader reader(bytes);
-    if (reader.number<std::uint8_t>() != format_version) {
+    const auto version = reader.number<std::uint8_t>();
+    Configuration decoded;
+    if (version == format_version_with_founding) {
+        decoded.founding_id = reader.number<std::uint64_t>();
+        decoded.inherited_index = reader.number<Index>();
+    }
+    const bool has_founding = decoded.founding_id != 0 || decoded.inherited_index != 0;
+    if (version != (has_founding ? format_version_with_founding : format_version)) {
         return false;
     }
-    Configuration decoded;
     decoded.voters = take_ids(reader);
     decoded.outgoing_voters = take_ids(reader);
     decoded.learners = take_ids(reader);

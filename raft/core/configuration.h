@@ -16,9 +16,6 @@ inline constexpr std::size_t learners_max = 31;
 inline constexpr std::size_t removed_max = 4096;  // the smallest ids are forgotten first
 inline constexpr std::size_t member_address_bytes_max = 512;
 
-// For a transport only, never in a configuration: the member may have any data directory.
-inline constexpr std::uint64_t any_disk_id = ~std::uint64_t{0};
-
 struct Member {
     NodeId id = 0;
     std::string address;  // host:port of its Raft
@@ -35,6 +32,12 @@ struct Configuration {
     std::vector<NodeId> learners;
     std::vector<Member> details;  // of some or all members
     std::vector<NodeId> removed;  // former members, whose ids can't be used again
+    // Random, and set once: it tells this group from any other that was founded with the same
+    // members or from the same backup. 0: not yet.
+    std::uint64_t founding_id = 0;
+    // The last index that this group took over from an earlier one, whose state it continues; its
+    // own log begins higher (raft/core/core_history.cc). 0: it began empty.
+    Index inherited_index = 0;
 
     bool is_joint() const { return !outgoing_voters.empty(); }
     bool is_voter(NodeId id) const;

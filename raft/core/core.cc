@@ -45,6 +45,7 @@ std::string validate(const CoreOptions& options) {
 
 void Ready::clear() {
     messages.clear();
+    log_start.reset();
     sequence = 0;
     hard_state.reset();
     entries.clear();
@@ -62,15 +63,17 @@ Core::Core(const CoreOptions& options, CoreStart start)
       persisting_hard_state_(start.hard_state),
       log_(start.base, std::move(start.entries)),
       configurations_(start.base.index, std::move(start.configuration)),
-      commit_index_(start.base.index),
+      commit_index_(std::max(start.base.index, start.commit_index)),
       handed_out_commit_(start.base.index),
-      random_(options.random_seed) {
+      random_(options.random_seed),
+      may_leap_(start.is_base_inherited && commit_index_ == start.base.index) {
     RAFT_ASSERT(validate(options_).empty());
     RAFT_ASSERT(configuration() == Configuration{} || validate(configuration()).empty());
     for (Index index = log_.first_index(); index <= log_.last_index(); ++index) {
         note_configuration(log_.at(index));
     }
     RAFT_ASSERT(log_.last_term() <= hard_state_.term);
+    RAFT_ASSERT(commit_index_ <= log_.last_index());
     clock_ns_ = log_.last_stamp_ns();
     // Read ids must differ after a restart: a late reply to an old read could otherwise be taken
     // for the reply to a new one, with an index that is too old.
@@ -85,7 +88,7 @@ Core::Core(const CoreOptions& options, CoreStart start)
 }
 
 Header Core::header_for(NodeId to) const {
-    return Header{options_.group, options_.id, to, hard_state_.term};
+    return Header{options_.group, options_.id, to, hard_state_.term, configuration().founding_id};
 }
 
 // Nothing leaves before term and vote are durable, so that a node never forgets a term in which it
@@ -106,7 +109,7 @@ bool Core::accept_header(const Header& header) const {
 }
 
 void Core::step(Message message) {
-    if (!accept_header(header_of(message))) {
+    if (!accept_header(header_of(message)) || !accept_history(message)) {
         ++statistics_.rejected_messages;
         return;
     }

@@ -16,6 +16,8 @@
 //   entries.
 // - New members are learners and become voters once they keep up. Voters change by joint consensus
 //   (chapter 4).
+// - A node doesn't follow a leader of another history. That takes an operator's mistake, such as
+//   deleting or rolling back the data of a majority (raft/core/core_history.cc).
 // - Everything that can grow has a limit (raft/core/options.h).
 // - Messages that break the protocol are ignored and counted; they never fail an assertion.
 #pragma once
@@ -71,6 +73,8 @@ struct ReadState {
 // What the driver has to do after a turn. Vectors keep their memory from turn to turn.
 struct Ready {
     std::vector<Message> messages;  // send, in this order
+    // Before anything more is written: all entries on disk are void, and the next has this index.
+    std::optional<Index> log_start;
     // Write these in one piece, then call persisted(sequence). 0: nothing to write.
     Sequence sequence = 0;
     std::optional<HardState> hard_state;
@@ -95,6 +99,8 @@ struct CoreStart {
     Configuration configuration;  // in force at the base; empty: not known yet, nobody votes
     HardState hard_state;
     std::deque<Entry> entries;  // durable, consecutive from base.index + 1
+    Index commit_index = 0;     // an entry that is known to be committed; 0: none after the base
+    bool is_base_inherited = false;  // the snapshot is the state of an earlier group
 };
 
 enum class RoleName : std::uint8_t { follower, pre_candidate, candidate, leader };
@@ -123,6 +129,10 @@ class Core {
     // The steady time, to be set before tick(). Leases count from it, because it also advances
     // while the process or the machine stands still.
     void set_steady_time(std::int64_t steady_ns);
+
+    // If this node becomes the first leader of a group that inherited its state, the log begins
+    // after this index. It must be higher than any index of the earlier group.
+    void set_leap_index(Index index) { leap_index_ = index; }
 
     // How many of these payloads, from the first on, propose() accepts now if this node leads.
     std::size_t proposable(std::span<const Payload> payloads) const;
@@ -211,6 +221,11 @@ class Core {
     // write than the commit index can then have been acknowledged, so a read that arrived before
     // `steady_ns` may be served from the state up to there without a round (§6.4.1).
     bool holds_lease(std::int64_t steady_ns) const;
+    // The base is inherited, and this node doesn't know yet at which index the log continues.
+    bool may_leap() const { return may_leap_; }
+    // The last node that was refused as a leader of another history; 0: none since there was a
+    // leader of this one.
+    NodeId foreign_leader() const { return foreign_leader_; }
     bool is_durable() const { return durable_hard_state_ == hard_state_; }
 
  private:
@@ -246,6 +261,7 @@ class Core {
     struct ForwardedRead {
         ReadId read_id = 0;
         int age_ticks = 0;
+        Index commit_index = 0;  // this node's, when it asked
     };
     struct PersistRecord {
         Sequence sequence = 0;
@@ -291,6 +307,7 @@ class Core {
     void maybe_commit();
     void commit_to(Index index);
     bool accept_leader(NodeId from);
+    void reject_append(const AppendEntries& message);
     bool valid_entries(const AppendEntries& message) const;
     bool append_from_leader(AppendEntries& message);
     void truncate_from(Index index);
@@ -319,6 +336,14 @@ class Core {
     void finish_configuration_change();
     void step_down_for_removal();
     void tick_learners(Leader& leader);
+
+    // core_history.cc
+    bool accept_history(const Message& message);
+    bool contradicts(const LogPosition& position) const;
+    bool contradicts(const AppendEntries& message) const;
+    void refuse_leader(NodeId from);
+    void follow_leap(const AppendEntries& message);
+    void leap_to(Index index);
 
     // core_read.cc
     void begin_round(Leader& leader);
@@ -350,6 +375,11 @@ class Core {
     std::int64_t steady_ns_ = 0;
     // How long this node's promise not to vote still binds it, whatever the term.
     int promise_ticks_left_ = 0;
+
+    bool may_leap_ = false;
+    Index leap_index_ = 0;
+    NodeId foreign_leader_ = 0;
+    Term foreign_term_ = 0;  // in which its log contradicted this node's; 0: it didn't
 
     // Followers: up to where the log matches the leader's, what the leader was last told about
     // that, and the leader's newest round.

@@ -72,6 +72,10 @@ void Core::become_leader() {
     RAFT_ASSERT(std::holds_alternative<Candidate>(role_));
     RAFT_ASSERT(is_durable());
     RAFT_ASSERT(hard_state_.voted_for == options_.id);
+    if (may_leap_ && log_.last_index() == log_.base().index && leap_index_ > log_.base().index) {
+        leap_to(leap_index_);
+    }
+    foreign_leader_ = 0;
     Leader leading;
     match_progress_to_configuration(leading);
     role_ = std::move(leading);

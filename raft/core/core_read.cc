@@ -23,7 +23,7 @@ ReadId Core::read_index() {
     if (leader_id_ == 0 || forwarded_reads_.size() >= options_.pending_reads_max) {
         return 0;
     }
-    forwarded_reads_.push_back({++next_read_id_, 0});
+    forwarded_reads_.push_back({++next_read_id_, 0, may_leap_ ? 0 : commit_index_});
     send(ReadIndexRequest{header_for(leader_id_), next_read_id_});
     return next_read_id_;
 }
@@ -115,6 +115,10 @@ void Core::on(const ReadIndexReply& message) {
     const auto found =
         std::ranges::find(forwarded_reads_, message.read_id, &ForwardedRead::read_id);
     if (found == forwarded_reads_.end() || message.header.from != leader_id_) {
+        return;
+    }
+    if (!message.refused && message.read_index < found->commit_index) {
+        refuse_leader(message.header.from);  // it lacks entries that were committed before the read
         return;
     }
     next_.reads.push_back({message.read_id, !message.refused, message.read_index});

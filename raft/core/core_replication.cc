@@ -58,9 +58,9 @@ bool Core::send_append(Leader& leading, Progress& progress, bool even_if_empty) 
     const bool gets_snapshot = progress.state == Progress::State::snapshot;
     AppendEntries append;
     append.prev_log_index = gets_snapshot ? log_.base().index : progress.next_index - 1;
-    const std::optional<Term> prev_term = log_.term_at(append.prev_log_index);
-    RAFT_ASSERT(prev_term.has_value());
-    append.prev_log_term = *prev_term;
+    const LogPosition previous = log_.position_at(append.prev_log_index);
+    append.prev_log_term = previous.term;
+    append.prev_log_stamp_ns = previous.stamp_ns;
     std::size_t bytes = 0;
     if (!held_back && !gets_snapshot) {
         append.entries.reserve(std::min<std::size_t>(log_.last_index() - append.prev_log_index,
@@ -110,6 +110,7 @@ void Core::maybe_commit() {
 
 void Core::commit_to(Index index) {
     RAFT_ASSERT(index <= log_.last_index());
+    may_leap_ = may_leap_ && index <= commit_index_;
     commit_index_ = std::max(commit_index_, index);
 }
 
@@ -134,6 +135,11 @@ void Core::on(AppendEntries& message) {
     if (!accept_leader(from)) {
         return;
     }
+    follow_leap(message);
+    if (contradicts(message)) {
+        refuse_leader(from);
+        return;
+    }
     if (!valid_entries(message)) {
         ++statistics_.rejected_messages;
         return;
@@ -141,18 +147,11 @@ void Core::on(AppendEntries& message) {
     const bool new_round = message.read_id > leader_read_id_;
     leader_read_id_ = std::max(leader_read_id_, message.read_id);
     if (!log_.matches(message.prev_log_index, message.prev_log_term) &&
-        message.prev_log_index > commit_index_) {
-        AppendEntriesReply reply = reply_to(from);
-        reply.read_id = leader_read_id_;
-        reply.vote_promise_ns = options_.vote_promise_ns;
-        reply.rejected = true;
-        reply.rejected_prev_log_index = message.prev_log_index;
-        reply.hint_index =
-            log_.last_index_with_term_at_most(message.prev_log_index, message.prev_log_term);
-        reply.hint_term = log_.term_at(reply.hint_index).value_or(0);
-        send(reply);
+        (message.prev_log_index > commit_index_ || may_leap_)) {
+        reject_append(message);
         return;
     }
+    foreign_leader_ = 0;
     const Index covered = message.prev_log_index + message.entries.size();
     const bool empty = message.entries.empty();
     const bool appended = append_from_leader(message);
@@ -165,6 +164,23 @@ void Core::on(AppendEntries& message) {
     }
 }
 
+void Core::reject_append(const AppendEntries& message) {
+    AppendEntriesReply reply = reply_to(message.header.from);
+    reply.read_id = leader_read_id_;
+    reply.vote_promise_ns = options_.vote_promise_ns;
+    reply.rejected = true;
+    reply.rejected_prev_log_index = message.prev_log_index;
+    if (may_leap_) {  // this node's indexes may mean nothing to the leader: back to its base
+        reply.hint_index = message.prev_log_index;
+        reply.hint_term = log_.base().term;
+    } else {
+        reply.hint_index =
+            log_.last_index_with_term_at_most(message.prev_log_index, message.prev_log_term);
+        reply.hint_term = log_.term_at(reply.hint_index).value_or(0);
+    }
+    send(reply);
+}
+
 // Checks in a peer's message what the assertions of this code rely on.
 bool Core::valid_entries(const AppendEntries& message) const {
     if (message.prev_log_term > message.header.term) {
@@ -172,9 +188,6 @@ bool Core::valid_entries(const AppendEntries& message) const {
     }
     Index index = message.prev_log_index;
     Term term = message.prev_log_term;
-    if (index <= commit_index_ && log_.term_at(index).value_or(term) != term) {
-        return false;  // contradicts a committed entry
-    }
     std::int64_t stamp_ns = 0;
     // This node keeps its copies of the entries up to the first difference, so their timestamps
     // count.
@@ -200,9 +213,6 @@ bool Core::valid_entries(const AppendEntries& message) const {
         index = entry.index;
         term = entry.term;
         stamp_ns = entry.stamp_ns;
-        if (index <= commit_index_ && log_.term_at(index).value_or(term) != term) {
-            return false;
-        }
         note_own_stamp();
     }
     return true;

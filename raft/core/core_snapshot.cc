@@ -2,19 +2,11 @@
 // snapshots and reads their chunks.
 
 #include <algorithm>
-#include <limits>
 
 #include "raft/core/core.h"
 #include "raft/core/invariant.h"
 
 namespace cairn::raft {
-
-namespace {
-
-// No log counts this far. Later indexes must not overflow.
-constexpr Index index_max = std::numeric_limits<Index>::max() / 2;
-
-}  // namespace
 
 Index Core::compact(Index index) {
     // Drops only applied and durable entries.
@@ -47,6 +39,7 @@ bool Core::installed(const LogPosition& last_included, const Configuration& conf
             record.last_index = std::min(record.last_index, last_included.index);
         }
     }
+    may_leap_ = last_included.index == configuration.inherited_index;
     commit_index_ = last_included.index;
     handed_out_commit_ = last_included.index;
     verified_index_ = std::max(verified_index_, last_included.index);
@@ -109,17 +102,11 @@ bool Core::valid_snapshot(const InstallSnapshot& message) const {
     const LogPosition& last = message.last_included;
     const bool whole = message.offset <= message.content_bytes &&
                        message.data.size() <= message.content_bytes - message.offset;
-    if (!whole || !validate(message.configuration).empty() || last.index == 0 ||
-        last.index > index_max || last.term == 0 || last.term > message.header.term ||
-        last.stamp_ns > stamp_ns_max) {
-        return false;
-    }
-    // A snapshot that contradicts committed entries is invalid.
-    if (last.index <= commit_index_) {
-        return log_.term_at(last.index).value_or(last.term) == last.term;
-    }
-    const LogPosition committed = log_.position_at(commit_index_);
-    return last.term >= committed.term && last.stamp_ns >= committed.stamp_ns;
+    return whole && validate(message.configuration).empty() && last.index != 0 &&
+           last.index <= index_max && last.term != 0 && last.term <= message.header.term &&
+           last.stamp_ns <= stamp_ns_max &&
+           (last.index <= commit_index_ ||
+            last.stamp_ns >= log_.position_at(commit_index_).stamp_ns);
 }
 
 void Core::on(InstallSnapshot& message) {
@@ -128,6 +115,16 @@ void Core::on(InstallSnapshot& message) {
     }
     if (!valid_snapshot(message)) {
         ++statistics_.rejected_messages;
+        return;
+    }
+    if (may_leap_ && message.last_included.index <= commit_index_) {
+        if (message.last_included.term <= log_.base().term) {
+            return;  // the inherited state; the next append brings the leader's base
+        }
+        leap_to(configuration().inherited_index);  // this node's base was another leader's
+    }
+    if (contradicts(message.last_included)) {
+        refuse_leader(message.header.from);
         return;
     }
     if (message.last_included.index <= commit_index_) {

@@ -14,7 +14,8 @@ struct Header {
     GroupId group = 0;
     NodeId from = 0;
     NodeId to = 0;
-    Term term = 0;  // of the sender
+    Term term = 0;                  // of the sender
+    std::uint64_t founding_id = 0;  // in the sender's configuration, committed or not
 };
 
 // RequestVote (paper §5.2). A `pre_vote` (thesis §9.6) only asks whether the receiver would vote
@@ -47,6 +48,9 @@ struct AppendEntries {
     ReadId read_id = 0;                // the leader's newest round; the reply returns it
     std::int64_t leader_clock_ns = 0;  // the leader's log time
     std::vector<Entry> entries;        // consecutive, from prev_log_index + 1
+    // Tells the previous entry from one with the same index and term in another history; 0: not
+    // said.
+    std::int64_t prev_log_stamp_ns = 0;
 };
 
 struct AppendEntriesReply {

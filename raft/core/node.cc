@@ -86,6 +86,9 @@ void Node::tell_configuration() {
 
 bool Node::process() {
     core_.take_ready(persisting_ == 0, ready_);
+    if (ready_.log_start) {
+        storage_.reset_log(core_.options().group, *ready_.log_start);
+    }
     if (ready_.sequence != 0) {
         persisting_ = ready_.sequence;
         storage_.submit(

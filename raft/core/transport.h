@@ -27,6 +27,18 @@ struct PeerStatus {
     std::uint64_t received_bytes = 0;
     std::uint64_t queued_bytes = 0;
     std::uint64_t queued_frames = 0;
+    std::uint64_t founding_id = 0;  // that it knew when it connected; 0: none
+    // Its last connection was refused: it has lost this group's data, or has another group's.
+    bool has_other_data = false;
+};
+
+// What a node knows about its group besides the members. It decides who may connect.
+struct Standing {
+    std::uint64_t founding_id = 0;  // committed; 0: none yet
+    // Only a leader surely knows whether a member that lost its data has been added again. Other
+    // nodes may lag behind, and must not refuse it.
+    bool knows_readmissions = true;
+    friend bool operator==(const Standing&, const Standing&) = default;
 };
 
 class Transport {
@@ -45,10 +57,11 @@ class Transport {
     // Sends everything queued; called at the end of a turn.
     virtual void flush() = 0;
 
-    // The members from now on, each with its expected data directory or any_disk_id. Connections to
-    // other nodes are closed, and missing ones are made. Nodes in `removed` are told so. All others
-    // may connect and get replies. This node itself may be listed.
-    virtual void set_members(std::span<const Member> members, std::span<const NodeId> removed) = 0;
+    // The members from now on, each with its expected data directory. Connections to other nodes
+    // are closed, and missing ones are made. Nodes in `removed` are told so. All others may connect
+    // and get replies. This node itself may be listed.
+    virtual void set_members(std::span<const Member> members, std::span<const NodeId> removed,
+                             const Standing& standing) = 0;
 
     // The current cluster version. Connections with nodes that don't support it are closed.
     virtual void set_cluster_version(ClusterVersion version) = 0;

@@ -17,6 +17,9 @@ using GroupId = std::uint64_t;   // the Raft group of a record or frame
 using ReadId = std::uint64_t;    // of a read or a round of reads; grows until a restart, 0: none
 using Sequence = std::uint64_t;  // of a batch for the disk; grows until a restart, 0: none
 
+// No log counts this far. Later indexes must not overflow.
+constexpr Index index_max = ~Index{0} / 2;
+
 // No real log time is larger, and sums of two don't overflow.
 constexpr std::int64_t stamp_ns_max = (std::int64_t{1} << 62) - 1;
 
@@ -115,6 +118,13 @@ struct LogPosition {
     Term term = 0;
     std::int64_t stamp_ns = 0;
     friend bool operator==(const LogPosition&, const LogPosition&) = default;
+};
+
+// An entry that a node knows to be committed and has on its disk.
+struct CommittedEntry {
+    Index index = 0;  // 0: none
+    Term term = 0;
+    friend bool operator==(const CommittedEntry&, const CommittedEntry&) = default;
 };
 
 }  // namespace cairn::raft

@@ -23,6 +23,7 @@ constexpr std::string_view identity_name = "identity";
 constexpr std::string_view lock_name = "lock";
 constexpr std::string_view first_word = "cairn-identity";
 constexpr std::string_view format_version = "2";
+constexpr std::string_view format_version_with_commit = "3";
 constexpr std::string_view crc_word = "crc32c ";
 constexpr std::size_t crc_digits = 8;
 constexpr std::size_t identity_bytes_max = 1U << 20;
@@ -87,6 +88,10 @@ bool parse_line(std::string_view line, Identity& identity) {
         identity.has_log = line == "yes";
         return true;
     }
+    if (word == "committed") {
+        return parse_number(take_until(line, ' '), identity.committed.index) &&
+               parse_number(line, identity.committed.term);
+    }
     if (word == "founder") {
         return parse_address(line, identity.founders);
     }
@@ -134,13 +139,17 @@ std::string lock_file(int descriptor, const std::string& lock_path, const std::s
 
 std::string encode_identity(const Identity& identity) {
     std::string text(first_word);
-    text.append(" ").append(format_version).append("\n");
+    const bool has_commit = identity.committed.index != 0;
+    text.append(" ").append(has_commit ? format_version_with_commit : format_version).append("\n");
     text += "cluster_id " + std::to_string(identity.cluster_id) + "\n";
     text += "node_id " + std::to_string(identity.node_id) + "\n";
     text += "disk_id " + std::to_string(identity.disk_id) + "\n";
     text += "replaced_disk_id " + std::to_string(identity.replaced_disk_id) + "\n";
     text += std::string("joined ") + (identity.joined ? "yes" : "no") + "\n";
     text += std::string("has_log ") + (identity.has_log ? "yes" : "no") + "\n";
+    if (has_commit) {
+        text += fmt::format("committed {} {}\n", identity.committed.index, identity.committed.term);
+    }
     for (const auto& [id, address] : identity.founders) {
         text += "founder " + std::to_string(id) + " " + address + "\n";
     }
@@ -163,7 +172,7 @@ std::optional<Identity> decode_identity(std::string_view bytes, std::string& err
         error = "not an identity file; replace this node or restore a backup";
         return std::nullopt;
     }
-    if (first_line != format_version) {
+    if (first_line != format_version && first_line != format_version_with_commit) {
         error = fmt::format("unsupported format version {}; use the version of Cairn that wrote it",
                             first_line);
         return std::nullopt;
@@ -287,6 +296,10 @@ std::unique_ptr<DataDirectory> DataDirectory::open(FileSystem& files, const std:
         return nullptr;
     }
     error = lock_file(descriptor, lock_path, path);
+    if (error.empty()) {
+        const IoResult<void> given = give_to_owner_of_parent(lock_path);
+        error = given ? "" : lock_path + ": " + given.error().message();
+    }
     if (!error.empty()) {
         ::close(descriptor);
         return nullptr;
@@ -310,6 +323,12 @@ std::string DataDirectory::initialise(const Identity& identity) {
 std::string DataDirectory::note_members(std::vector<std::pair<NodeId, std::string>> members) {
     Identity identity = *identity_;
     identity.members = std::move(members);
+    return identity == *identity_ ? std::string() : write(identity);
+}
+
+std::string DataDirectory::note_committed(const CommittedEntry& committed) {
+    Identity identity = *identity_;
+    identity.committed = committed;
     return identity == *identity_ ? std::string() : write(identity);
 }
 
@@ -367,6 +386,7 @@ std::string DataDirectory::start_afresh(std::uint64_t disk_id) {
     identity.disk_id = disk_id;
     identity.joined = true;
     identity.has_log = false;
+    identity.committed = {};
     if (std::string error = write(identity); !error.empty()) {
         return error;
     }

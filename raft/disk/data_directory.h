@@ -32,6 +32,9 @@ struct Identity {
     bool joined = false;
     // A log was made; when there is none it is lost.
     bool has_log = false;
+    // Lets a node defend its entries after a restart, before a leader says what is committed. It
+    // may lag. An earlier release can't read a file that has it.
+    CommittedEntry committed = {};
     // Who formed the cluster, with the address (host:port) of each one's Raft; none when joined.
     std::vector<std::pair<NodeId, std::string>> founders;
     // Who the members were when that last changed.
@@ -72,6 +75,8 @@ class DataDirectory {
     std::string initialise(const Identity& identity);
     // Writes down who the members are now. Returns an empty string, or one line saying why not.
     std::string note_members(std::vector<std::pair<NodeId, std::string>> members);
+    // Writes down a committed entry. Returns an empty string, or one line saying why not.
+    std::string note_committed(const CommittedEntry& committed);
     // Writes down that there is a log now. Returns an empty string, or one line saying why not.
     std::string note_log();
     // There was one, and not a single segment is left of it.

@@ -238,13 +238,18 @@ class PosixFileSystem final : public FileSystem {
         if (number < 0) {
             return last_error();
         }
-        return std::unique_ptr<File>(std::make_unique<PosixFile>(number));
+        std::unique_ptr<File> file = std::make_unique<PosixFile>(number);
+        if (mode == OpenMode::create_new) {
+            RAFT_RETURN_IF_FAILED(give_to_owner_of_parent(path));
+        }
+        return file;
     }
 
     IoResult<void> create_directories(const std::string& path) override {
         for (std::size_t end = path.find('/', 1);; end = path.find('/', end + 1)) {
             const std::string directory = path.substr(0, end);
             if (::mkdir(directory.c_str(), 0700) == 0) {
+                RAFT_RETURN_IF_FAILED(give_to_owner_of_parent(directory));
                 RAFT_RETURN_IF_FAILED(sync_directory(parent_of(directory)));
             } else if (errno != EEXIST) {
                 return last_error();
@@ -336,6 +341,35 @@ class PosixFileSystem final : public FileSystem {
 FileSystem& posix_file_system() {
     static PosixFileSystem files;
     return files;
+}
+
+// That user can replace the name at any time, so the checks and the change use one descriptor: a
+// link to a file elsewhere is never given away.
+IoResult<void> give_to_owner_of_parent(const std::string& path) {
+    if (::geteuid() != 0) {
+        return {};
+    }
+    const Descriptor parent(open_directory(parent_of(path)));
+    struct stat owner{};
+    if (!parent.is_open() || ::fstat(parent.number(), &owner) != 0) {
+        return last_error();
+    }
+    if (owner.st_uid == 0) {
+        return {};
+    }
+    const std::string name = path.substr(path.find_last_of('/') + 1);
+    const Descriptor file(::openat(parent.number(), name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
+    struct stat status{};
+    if (!file.is_open() || ::fstat(file.number(), &status) != 0) {
+        return last_error();
+    }
+    const bool is_plain =
+        S_ISDIR(status.st_mode) || (S_ISREG(status.st_mode) && status.st_nlink == 1);
+    if (is_plain && ::fchownat(file.number(), "", owner.st_uid, owner.st_gid, AT_EMPTY_PATH) != 0 &&
+        errno != EPERM && errno != EINVAL) {
+        return last_error();
+    }
+    return {};
 }
 
 bool is_disk_full(const error_code& error) {

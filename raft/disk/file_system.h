@@ -71,8 +71,13 @@ class FileSystem {
     }
 };
 
-// The operating system's files.
+// The operating system's files. What it creates gets give_to_owner_of_parent().
 FileSystem& posix_file_system();
+
+// If this process runs as root in another user's directory, makes that user the owner of `path`: a
+// service must be able to use what an administrator made for it. Does nothing where that isn't
+// permitted, as in a container without the capability.
+IoResult<void> give_to_owner_of_parent(const std::string& path);
 
 // Whether the error says that the disk (or the quota) is full.
 bool is_disk_full(const boost::system::error_code& error);

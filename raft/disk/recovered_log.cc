@@ -5,11 +5,13 @@
 
 namespace cairn::raft {
 
-std::optional<RecoveredLog> recover_log(const LogPosition& base, const Configuration& configuration,
-                                        WalGroupState state, RecoveryFailure& failure) {
+std::optional<RecoveredLog> recover_log(const LogPosition& snapshot,
+                                        const Configuration& configuration, WalGroupState state,
+                                        RecoveryFailure& failure, const CommittedEntry& committed) {
     RecoveredLog recovered;
     CoreStart& start = recovered.start;
-    start.base = base;
+    start.base = snapshot;
+    const LogPosition& base = start.base;
     start.configuration = configuration;
     start.hard_state = state.hard_state;
     // A snapshot can be durable before its last entry's term is. The node didn't vote in that term,
@@ -20,6 +22,12 @@ std::optional<RecoveredLog> recover_log(const LogPosition& base, const Configura
     std::deque<Entry>& entries = state.entries;
     // 0: the log is empty.
     const Index first_index = entries.empty() ? state.next_index : entries.front().index;
+    // After an inherited state the log begins where its first leader chose, with that one's no-op.
+    start.is_base_inherited = base.index != 0 && base.index == configuration.inherited_index;
+    if (start.is_base_inherited && first_index > base.index &&
+        (entries.empty() || entries.front().kind == EntryKind::no_op)) {
+        start.base.index = first_index - 1;
+    }
     if (first_index > base.index + 1) {
         failure.is_damage = true;
         failure.text = "log entries are missing: the log begins at index " +
@@ -48,6 +56,10 @@ std::optional<RecoveredLog> recover_log(const LogPosition& base, const Configura
     }
     if (matches) {
         entries.erase(entries.begin(), after);
+        if (committed.index > base.index && committed.index - base.index <= entries.size() &&
+            entries[committed.index - base.index - 1].term == committed.term) {
+            start.commit_index = committed.index;
+        }
         start.entries = std::move(entries);
     } else {
         recovered.log_replaced = true;

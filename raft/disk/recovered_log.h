@@ -24,8 +24,9 @@ struct RecoveryFailure {
 
 // `base` and `configuration` are the newest snapshot's; without one, empty and the founders'.
 // Returns nothing and fills `failure` if entries between snapshot and log are missing, or have an
-// unknown format.
+// unknown format. `committed` is the data directory's; it counts only if the log has that entry.
 std::optional<RecoveredLog> recover_log(const LogPosition& base, const Configuration& configuration,
-                                        WalGroupState state, RecoveryFailure& failure);
+                                        WalGroupState state, RecoveryFailure& failure,
+                                        const CommittedEntry& committed = {});
 
 }  // namespace cairn::raft

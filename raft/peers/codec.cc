@@ -128,6 +128,7 @@ void to_wire(const AppendEntries& message, v1::PeerMessage& wire) {
     fields.set_read_id(message.read_id);
     fields.set_leader_clock_ns(message.leader_clock_ns);
     fields.set_entry_count(message.entries.size());
+    fields.set_prev_log_stamp_ns(message.prev_log_stamp_ns);
 }
 
 void to_wire(const AppendEntriesReply& message, v1::PeerMessage& wire) {
@@ -196,7 +197,8 @@ AppendEntries from_wire(const v1::AppendEntries& fields) {
             .leader_commit = fields.leader_commit(),
             .read_id = fields.read_id(),
             .leader_clock_ns = fields.leader_clock_ns(),
-            .entries = {}};
+            .entries = {},
+            .prev_log_stamp_ns = fields.prev_log_stamp_ns()};
 }
 
 AppendEntriesReply from_wire(const v1::AppendEntriesReply& fields) {
@@ -278,7 +280,7 @@ bool from_wire(const v1::PeerMessage& wire, Message& message) {
         case v1::PeerMessage::MESSAGE_NOT_SET:
             return false;
     }
-    const Header header{wire.group(), wire.from(), wire.to(), wire.term()};
+    const Header header{wire.group(), wire.from(), wire.to(), wire.term(), wire.founding_id()};
     std::visit([&header](auto& m) { m.header = header; }, message);
     return true;
 }
@@ -436,6 +438,7 @@ EncodeOutcome FrameEncoder::encode(const Message& message, Outbox& outbox) {
     wire.set_from(header.from);
     wire.set_to(header.to);
     wire.set_term(header.term);
+    wire.set_founding_id(header.founding_id);
     std::visit([&wire](const auto& m) { to_wire(m, wire); }, message);
     const std::size_t message_bytes = wire.ByteSizeLong();
     std::uint64_t body_bytes = sizeof(std::uint32_t) + message_bytes;

@@ -60,6 +60,7 @@ std::string encode_hello(const Hello& hello) {
     wire.set_disk_id(hello.disk_id);
     wire.set_replaced_disk_id(hello.replaced_disk_id);
     wire.set_supported_version(hello.supported_version);
+    wire.set_founding_id(hello.founding_id);
     return with_prefix(HandshakeKind::hello, wire.SerializeAsString());
 }
 
@@ -85,6 +86,7 @@ bool decode_hello(std::string_view body, Hello& hello) {
     hello.raft_address = wire.raft_address();
     hello.disk_id = wire.disk_id();
     hello.replaced_disk_id = wire.replaced_disk_id();
+    hello.founding_id = wire.founding_id();
     hello.supported_version = std::max(wire.supported_version(), 1U);
     return true;
 }
@@ -107,6 +109,10 @@ HandshakeReason validate_hello(const Hello& hello, const HandshakeExpectation& e
     if (hello.cluster_id != expected.cluster_id) {
         return HandshakeReason::wrong_cluster;
     }
+    if (hello.founding_id != 0 && expected.standing.founding_id != 0 &&
+        hello.founding_id != expected.standing.founding_id) {
+        return HandshakeReason::other_founding;
+    }
     if (hello.supported_version < expected.cluster_version) {
         return HandshakeReason::unsupported_version;
     }
@@ -121,14 +127,18 @@ HandshakeReason validate_hello(const Hello& hello, const HandshakeExpectation& e
     }
     const auto known = std::find_if(expected.members.begin(), expected.members.end(),
                                     [&](const Member& member) { return member.id == hello.from; });
-    if (known == expected.members.end() || known->disk_id == hello.disk_id ||
-        known->disk_id == any_disk_id || hello.disk_id == 0) {
+    if (known == expected.members.end() || known->disk_id == hello.disk_id || hello.disk_id == 0) {
         return HandshakeReason::accepted;
     }
     if (hello.replaced_disk_id != 0) {
-        return HandshakeReason::readmission;
+        return expected.standing.knows_readmissions ? HandshakeReason::readmission
+                                                    : HandshakeReason::accepted;
     }
     return known->disk_id == 0 ? HandshakeReason::accepted : HandshakeReason::other_disk;
+}
+
+bool means_other_data(HandshakeReason reason) {
+    return reason == HandshakeReason::other_disk || reason == HandshakeReason::other_founding;
 }
 
 std::string too_old_text(NodeId node, ClusterVersion supported, ClusterVersion needed) {
@@ -150,6 +160,10 @@ std::string refusal_text(HandshakeReason reason, const Hello& hello,
         case HandshakeReason::wrong_cluster:
             return fmt::format("{} belongs to a different cluster ({:016x}) than {}", there,
                                hello.cluster_id, here);
+        case HandshakeReason::other_founding:
+            return there + " and " + here +
+                   " belong to different clusters with the same options: one of them was set up or "
+                   "restored anew. Decide whose data to keep, and stop the other's nodes";
         case HandshakeReason::wrong_node:
             return fmt::format("{} expected node {} at this address, but it belongs to {}", there,
                                hello.to, here);

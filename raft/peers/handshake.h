@@ -15,6 +15,7 @@
 #include <string_view>
 
 #include "raft/core/configuration.h"
+#include "raft/core/transport.h"
 #include "raft/core/types.h"
 
 namespace cairn::raft {
@@ -33,6 +34,7 @@ struct Hello {
     std::uint64_t disk_id = 0;             // the speaker's data directory; 0: not said
     std::uint64_t replaced_disk_id = 0;    // the one it had before that was lost; 0: none
     ClusterVersion supported_version = 1;  // the highest that the speaker knows
+    std::uint64_t founding_id = 0;         // committed in the speaker's cluster; 0: it knows none
     friend bool operator==(const Hello&, const Hello&) = default;
 };
 
@@ -46,6 +48,7 @@ enum class HandshakeReason : std::uint8_t {
     other_disk = 6,
     readmission = 7,
     certificate = 8,  // decided by PeerAcceptor
+    other_founding = 9,
 };
 
 struct HelloReply {
@@ -63,6 +66,7 @@ struct HandshakeExpectation {
     std::span<const Member> members;
     std::span<const NodeId> removed;  // sorted
     ClusterVersion cluster_version = 1;
+    Standing standing = {};
 };
 
 // Printable ASCII without blanks, at most address_bytes_max bytes; may be empty.
@@ -79,6 +83,8 @@ bool decode_hello_reply(std::string_view body, HelloReply& reply);
 // of membership that this node hasn't heard of yet. Who came with another data directory than the
 // one that was noted isn't.
 HandshakeReason validate_hello(const Hello& hello, const HandshakeExpectation& expected);
+// Whether a node that is refused for this reason lacks the data of this cluster.
+bool means_other_data(HandshakeReason reason);
 std::string too_old_text(NodeId node, ClusterVersion supported, ClusterVersion needed);
 // Why a Hello is refused, for the log of either side. Doesn't name this node's cluster id: whoever
 // asks may be anybody.

@@ -31,6 +31,8 @@ constexpr std::size_t logged_refusals_max = 256;
 // Strangers' TLS handshakes get a tenth of the thread's time, and this much in advance.
 constexpr int tls_time_share = 10;
 constexpr std::chrono::milliseconds tls_time_advance{500};
+// A running member sends something to every other one more often than this.
+constexpr std::chrono::milliseconds running_silence_max{2500};
 
 }  // namespace
 
@@ -53,6 +55,7 @@ struct PeerAcceptor::Connection {
     bool is_from_peer_host = false;
     bool is_open = true;
     bool is_accepted = false;
+    steady_clock::time_point heard_at{};  // of its last frames
     Hello hello;
     HandshakeBuffer handshake{HandshakeKind::hello};
     FrameReader reader;
@@ -68,10 +71,12 @@ PeerAcceptor::PeerAcceptor(net::io_context& context, const TcpTransportOptions& 
       log_once_(logged_refusals_max) {}
 
 HandshakeExpectation PeerAcceptor::expectation() const {
-    return {options_.cluster_id, options_.node_id, members_, removed_, cluster_version_};
+    return {options_.cluster_id, options_.node_id, members_, removed_, cluster_version_, standing_};
 }
 
-void PeerAcceptor::set_members(std::span<const Member> members, std::span<const NodeId> removed) {
+void PeerAcceptor::set_members(std::span<const Member> members, std::span<const NodeId> removed,
+                               const Standing& standing) {
+    standing_ = standing;
     members_.assign(members.begin(), members.end());
     removed_.assign(removed.begin(), removed.end());
     close_unwelcome();
@@ -331,6 +336,22 @@ HandshakeReason PeerAcceptor::judge(const Connection& connection, std::string& t
     return reason;
 }
 
+// A copy of a data directory has its ids, and looks like a member that has moved. But then the
+// original doesn't run any more.
+std::string PeerAcceptor::copy_fault(const Hello& hello) const {
+    for (const ConnectionPointer& other : connections_) {
+        if (other->is_accepted && other->hello.from == hello.from &&
+            other->hello.disk_id == hello.disk_id &&
+            other->hello.raft_address != hello.raft_address &&
+            steady_clock::now() - other->heard_at < running_silence_max) {
+            return "node " + std::to_string(hello.from) +
+                   " already runs at another address; never run two nodes on copies of one data "
+                   "directory";
+        }
+    }
+    return {};
+}
+
 net::awaitable<bool> PeerAcceptor::receive_hello(ConnectionPointer connection) {
     HandshakeStatus status = HandshakeStatus::incomplete;
     while (status == HandshakeStatus::incomplete) {
@@ -370,6 +391,12 @@ net::awaitable<bool> PeerAcceptor::shake_hands(ConnectionPointer connection) {
     }
     HelloReply reply;
     reply.reason = judge(*connection, reply.text);
+    if (means_other_data(reply.reason)) {
+        transport_.on_peer_with_other_data(connection->hello.from);
+    } else if (reply.reason == HandshakeReason::accepted) {
+        reply.text = copy_fault(connection->hello);
+        reply.reason = reply.text.empty() ? reply.reason : HandshakeReason::other_disk;
+    }
     reply.supported_version = options_.supported_version;
     const bool welcome = reply.reason == HandshakeReason::accepted;
     if (welcome) {
@@ -452,6 +479,7 @@ net::awaitable<void> PeerAcceptor::receive_frames(ConnectionPointer connection) 
 // per turn of a busy event loop, small messages would wait for many turns behind a large one.
 // Returns false when the connection must be closed.
 bool PeerAcceptor::take_bytes(Connection& connection, std::size_t bytes_read) {
+    connection.heard_at = steady_clock::now();
     for (std::size_t total = bytes_read;; total += bytes_read) {
         connection.reader.commit(bytes_read);
         transport_.on_bytes_received(connection.hello.from, bytes_read);

@@ -2,8 +2,9 @@
 //
 // Runs on the Raft thread's io_context. Its coroutines keep it alive until they notice stop(), and
 // use neither the transport nor the receiver after that. The number of connections is limited. A
-// peer has at most one: a new one replaces the old one. A connection that breaks the protocol is
-// closed. TLS handshakes get a limited share of the thread's time.
+// peer has at most one: a new one replaces the old one, unless two processes use one id. A
+// connection that breaks the protocol is closed. TLS handshakes get a limited share of the thread's
+// time.
 #pragma once
 
 #include <chrono>
@@ -35,7 +36,8 @@ class PeerAcceptor : public std::enable_shared_from_this<PeerAcceptor> {
     void start();
     void stop();
     // Closes the connections of peers that are no longer welcome.
-    void set_members(std::span<const Member> members, std::span<const NodeId> removed);
+    void set_members(std::span<const Member> members, std::span<const NodeId> removed,
+                     const Standing& standing);
     void set_cluster_version(ClusterVersion version);
 
     std::uint16_t port() const { return port_; }
@@ -64,6 +66,7 @@ class PeerAcceptor : public std::enable_shared_from_this<PeerAcceptor> {
     void refuse_plaintext(Connection& connection);
     void note_unfinished(const Connection& connection);
     HandshakeReason judge(const Connection& connection, std::string& text) const;
+    std::string copy_fault(const Hello& hello) const;
     void adopt(const ConnectionPointer& connection);
     void remove(const ConnectionPointer& connection);
     void remove_connection_of(NodeId peer);
@@ -78,6 +81,7 @@ class PeerAcceptor : public std::enable_shared_from_this<PeerAcceptor> {
     // Empty until set_members(): the addresses in the options say nothing about data directories.
     std::vector<Member> members_;
     std::vector<NodeId> removed_;
+    Standing standing_;
     ClusterVersion cluster_version_ = 1;
     TcpTransport& transport_;
     TransportReceiver& receiver_;

@@ -331,7 +331,8 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
                                             .raft_address = options_.raft_address,
                                             .disk_id = options_.disk_id,
                                             .replaced_disk_id = options_.replaced_disk_id,
-                                            .supported_version = options_.supported_version});
+                                            .supported_version = options_.supported_version,
+                                            .founding_id = transport_.founding_id()});
     error_code error;  // reading shows why writing failed
     co_await write_peer(socket_, tls_.get(), bytes, error);
     reply_ = HandshakeBuffer(HandshakeKind::hello_reply);

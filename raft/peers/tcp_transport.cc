@@ -133,7 +133,9 @@ std::uint16_t TcpTransport::listen_port() const {
     return acceptor_ == nullptr ? 0 : acceptor_->port();
 }
 
-void TcpTransport::set_members(std::span<const Member> members, std::span<const NodeId> removed) {
+void TcpTransport::set_members(std::span<const Member> members, std::span<const NodeId> removed,
+                               const Standing& standing) {
+    founding_id_ = standing.founding_id;
     if (acceptor_ == nullptr || stopped_) {
         return;
     }
@@ -162,7 +164,7 @@ void TcpTransport::set_members(std::span<const Member> members, std::span<const 
             add(*address, false);
         }
     }
-    acceptor_->set_members(members, removed);
+    acceptor_->set_members(members, removed, standing);
 }
 
 void TcpTransport::set_cluster_version(ClusterVersion version) {
@@ -187,7 +189,9 @@ std::vector<PeerStatus> TcpTransport::peers() const {
                             .sent_bytes = link.sent_bytes(),
                             .received_bytes = peer.received_bytes,
                             .queued_bytes = link.outbox().bytes(),
-                            .queued_frames = link.outbox().frames()});
+                            .queued_frames = link.outbox().frames(),
+                            .founding_id = peer.founding_id,
+                            .has_other_data = peer.has_other_data});
     }
     return statuses;
 }
@@ -226,9 +230,17 @@ void TcpTransport::on_peer_heard(const Hello& hello) {
         }
         peer->disk_id = hello.disk_id;
         peer->supported_version = hello.supported_version;
+        peer->founding_id = hello.founding_id;
+        peer->has_other_data = false;
         peer->link->retry_now();
     }
     receiver_.on_peer_connected(hello.from);
+}
+
+void TcpTransport::on_peer_with_other_data(NodeId node) {
+    if (Peer* peer = find(node)) {
+        peer->has_other_data = true;
+    }
 }
 
 void TcpTransport::on_peer_lost(NodeId node) {
@@ -258,6 +270,7 @@ void TcpTransport::add(const PeerAddress& address, bool is_guest) {
     if (const Hello* hello = acceptor_->hello_of(address.id)) {  // connected to this node earlier
         peer.http_address = hello->http_address;
         peer.disk_id = hello->disk_id;
+        peer.founding_id = hello->founding_id;
         peer.supported_version = hello->supported_version;
     }
     peers_.push_back(std::move(peer));

@@ -100,7 +100,8 @@ class TcpTransport final : public Transport {
     void flush() override;
 
     std::uint16_t listen_port() const;  // the one in use
-    void set_members(std::span<const Member> members, std::span<const NodeId> removed) override;
+    void set_members(std::span<const Member> members, std::span<const NodeId> removed,
+                     const Standing& standing) override;
     void set_cluster_version(ClusterVersion version) override;
     std::vector<PeerStatus> peers() const override;
 
@@ -114,10 +115,13 @@ class TcpTransport final : public Transport {
         std::uint64_t disk_id = 0;
         ClusterVersion supported_version = 0;
         std::uint64_t received_bytes = 0;
+        std::uint64_t founding_id = 0;
+        bool has_other_data = false;
         bool is_guest = false;  // not a member that this node knows
     };
 
     ClusterVersion cluster_version() const { return cluster_version_; }
+    std::uint64_t founding_id() const { return founding_id_; }
     std::string own_certificate_fault() const;
     // Why `peer` at `address` can't have this certificate; empty if it can.
     std::string certificate_fault(const TlsSession& tls, NodeId peer,
@@ -128,6 +132,7 @@ class TcpTransport final : public Transport {
     void on_link_down(NodeId node);
     void on_link_refused_as_removed(NodeId node);
     void on_peer_heard(const Hello& hello);
+    void on_peer_with_other_data(NodeId node);
     void on_peer_lost(NodeId node);
     void on_room() { receiver_.on_delivered(); }
     void on_bytes_received(NodeId node, std::size_t bytes);
@@ -141,6 +146,7 @@ class TcpTransport final : public Transport {
     std::shared_ptr<PeerAcceptor> acceptor_;
     std::vector<Peer> peers_;
     ClusterVersion cluster_version_ = 1;
+    std::uint64_t founding_id_ = 0;
     bool stopped_ = false;
 };
 

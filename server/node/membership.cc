@@ -356,7 +356,9 @@ void Membership::note_members() {
     noted_ns_ = now_ns_;
     std::vector<raft::Member> seen{{core.id(), options_.raft_address, options_.disk_id}};
     for (const raft::PeerStatus& peer : transport_.peers()) {
-        seen.push_back({peer.id, peer.raft_address, peer.disk_id});
+        if (peer.founding_id == 0 || peer.founding_id == core.configuration().founding_id) {
+            seen.push_back({peer.id, peer.raft_address, peer.disk_id});
+        }
     }
     for (raft::Member& member : seen) {
         if (!is_possible(member, false)) {
@@ -400,14 +402,10 @@ void Membership::tell_members() {
         }
     }
     Members addresses;
-    for (raft::Member& member : members) {
+    for (const raft::Member& member : members) {
         addresses.emplace_back(member.id, member.address);
-        // Only the leader surely knows the latest directory. Another node may lag behind and must
-        // not reject a readmitted member. Raft ignores messages from a wrong one anyway
-        // (raft/core/core_configuration.cc).
-        member.disk_id = core.is_leader() ? member.disk_id : raft::any_disk_id;
     }
-    transport_.set_members(members, gone);
+    transport_.set_members(members, gone, {committed.founding_id, core.is_leader()});
     if (!is_settled()) {
         return;
     }

@@ -28,14 +28,15 @@ std::string write_snapshot(raft::FileSystem& files, const std::string& directory
     if (store->latest() != nullptr || !store->damaged().empty()) {
         return directory + ": the directory is not empty";
     }
-    const raft::LogPosition position = after_leap(beginning.last);
+    const raft::CommittedEntry position = inherited_entry(beginning.last);
     raft::SnapshotMeta meta;
     meta.cluster_id = beginning.cluster_id;
     meta.group = value_group;
     meta.last_included_index = position.index;
     meta.last_included_term = position.term;
-    meta.last_included_stamp_ns = position.stamp_ns;
+    meta.last_included_stamp_ns = beginning.last.stamp_ns;
     meta.configuration = beginning.configuration;
+    meta.configuration.inherited_index = position.index;
     raft::SnapshotWriter& writer = store->writer();
     raft::IoResult<void> written = writer.create(meta);
     std::string slice;
@@ -68,25 +69,36 @@ std::string write_log(raft::FileSystem& files, const std::string& directory,
     raft::WalAppend append;
     append.group = value_group;
     append.hard_state =
-        raft::HardState{std::max(beginning.term, after_leap(beginning.last).term), 0};
-    append.log_start = after_leap(beginning.last).index + 1;
+        raft::HardState{std::max(beginning.term, inherited_entry(beginning.last).term), 0};
+    append.log_start = inherited_entry(beginning.last).index + 1;
     const raft::IoResult<void> appended = log->append({&append, 1});
     return appended ? "" : directory + ": " + appended.error().message();
 }
 
 }  // namespace
 
-raft::LogPosition after_leap(const raft::LogPosition& last) {
-    return {last.index + index_leap, std::max<raft::Term>(last.term, 1), last.stamp_ns};
+raft::Index leap_index(raft::Index inherited_index, std::int64_t utc_ns) {
+    // Leaves room for the writes, and for many restores with a wrong clock.
+    constexpr raft::Index time_max = (raft::Index{1} << 53U) - 1000 * index_leap;
+    const auto time = static_cast<raft::Index>(std::max<std::int64_t>(utc_ns, 0) / 1000);
+    const bool is_plausible =
+        time > std::max(inherited_index, 1000 * index_leap) && time < time_max;
+    return is_plausible ? time : inherited_index + index_leap + time % index_leap;
+}
+
+// A snapshot includes at least one entry.
+raft::CommittedEntry inherited_entry(const raft::LogPosition& last) {
+    return {std::max<raft::Index>(last.index, 1), std::max<raft::Term>(last.term, 1)};
 }
 
 std::string write_cluster_beginning(raft::FileSystem& files, const std::string& snapshot_directory,
                                     const std::string& log_directory,
                                     const ClusterBeginning& beginning, fsm::StateMachine state,
                                     const raft::WalOptions& sizes) {
-    const raft::LogPosition position = after_leap(beginning.last);
-    std::vector<fsm::Event> nobody_hears_them;
-    state.apply(position.index, position.stamp_ns, {}, nobody_hears_them);
+    if (state.applied_index() == 0) {
+        std::vector<fsm::Event> none;
+        state.apply(inherited_entry(beginning.last).index, beginning.last.stamp_ns, {}, none);
+    }
     // The old cluster may have gone on after this state, so its cursors can't be continued.
     state.forget_history();
     std::string error = write_snapshot(files, snapshot_directory, beginning, state);

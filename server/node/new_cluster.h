@@ -4,9 +4,10 @@
 // Offline, on one thread. Every node of the new cluster starts from the same snapshot, which
 // includes the members, and an empty log. The caller writes DIR/identity.
 //
-// The indexes of the new cluster start index_leap later. The old one may have used indexes that
-// aren't in the state, and clients hold them as ETags, fencing tokens and cursors. After the leap
-// an old fencing token never wins, an old ETag never matches, and an old cursor reports a gap.
+// The old cluster may have used indexes that aren't in the state, and so may other clusters that
+// were made from it. Clients hold them as ETags, fencing tokens and cursors. So the first leader
+// continues at leap_index(): an old fencing token never wins, an old ETag never matches, and an old
+// cursor reports a gap.
 #pragma once
 
 #include <cstdint>
@@ -23,13 +24,17 @@ namespace cairn::server {
 // More than a cluster writes between two backups (115 days at 100,000 per second). Thousands of
 // leaps fit into a number in JSON (2^53).
 inline constexpr raft::Index index_leap = 1'000'000'000'000;
-// Larger indexes are invalid: no log gets so long.
-inline constexpr raft::Index last_index_max = ~raft::Index{0} / 2;
+
+// The index after which a cluster continues that inherits the state at `inherited_index`: the time
+// in microseconds since 1970, which stays below 2^53 until the year 2255. No cluster writes that
+// fast, so it is higher than every index so far, whichever state is restored and however often. If
+// the clock is obviously wrong, it is at least index_leap above `inherited_index`.
+raft::Index leap_index(raft::Index inherited_index, std::int64_t utc_ns);
 
 struct ClusterBeginning {
     std::uint64_t cluster_id = 0;
     raft::NodeId node_id = 0;
-    raft::LogPosition last;  // the last entry that `state` includes, before the leap
+    raft::LogPosition last;  // the last entry that `state` includes
     raft::Term term = 0;     // at least last.term
     raft::Configuration configuration;
     // See SnapshotOptions and WalOptions. They differ, because backups contain the snapshot's.
@@ -44,7 +49,7 @@ std::string write_cluster_beginning(raft::FileSystem& files, const std::string& 
                                     const ClusterBeginning& beginning, fsm::StateMachine state,
                                     const raft::WalOptions& sizes = {});
 
-// The position before the first entry of the new log.
-raft::LogPosition after_leap(const raft::LogPosition& last);
+// The position of the new cluster's first snapshot, for Identity::committed.
+raft::CommittedEntry inherited_entry(const raft::LogPosition& last);
 
 }  // namespace cairn::server

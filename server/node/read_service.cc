@@ -36,7 +36,8 @@ constexpr std::int64_t coming_index_wait_ns = 1000 * ns_per_ms;
 ReadService::ReadService(raft::Node& node, const fsm::StateMachine& state_machine, NodeView& view,
                          Clock& clock, const ReadLimits& limits, Confirmed confirmed,
                          std::function<void()> request_turn)
-    : state_machine_(state_machine),
+    : node_(node),
+      state_machine_(state_machine),
       view_(view),
       clock_(clock),
       limits_(limits),
@@ -351,7 +352,8 @@ void ReadService::serve_open(StreamOpen& open) {
         looked_at_ += open.present.work;
     } else if (const std::optional<fsm::Value> value = state_machine_.get(open.name)) {
         if (open.gap && open.after_index) {
-            open.gap = !is_unchanged_since(*value, {*open.after_index, open.after_position},
+            open.gap = value->index <= node_.core().configuration().inherited_index ||
+                       !is_unchanged_since(*value, {*open.after_index, open.after_position},
                                            open.applied_index);
         }
         if (open.gap || !open.after_index) {
@@ -457,8 +459,9 @@ void ReadService::stop() {
 }
 
 // A change would have given the value a later index. But a value from before a restore also lives
-// on in the old cluster and in other restored ones, whose cursors can be any later number. A value
-// that is less than one leap old was written by this cluster, and so was every index since.
+// on in the old cluster and in other restored ones, whose cursors can be any later number. The
+// caller rules those out by the inherited index. Before version 7 there was none, but a value that
+// is less than one leap old was written by this cluster, and so was every index since.
 bool is_unchanged_since(const fsm::Value& value, const fsm::Cursor& cursor,
                         fsm::Index applied_index) {
     return applied_index - value.index < index_leap && fsm::Cursor{value.index} <= cursor &&

@@ -98,6 +98,7 @@ class ReadService {
     void answer_changed(LongPolls::iterator first, LongPolls::iterator last);
     void end_poll(std::shared_ptr<Operation> poll, Failure failure);
 
+    const raft::Node& node_;
     const fsm::StateMachine& state_machine_;
     NodeView& view_;
     Clock& clock_;

@@ -55,6 +55,8 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, raft::Storage& storag
       membership_(
           node_, transport, options.membership, [this] { return cluster_status(); },
           [this] { hand_over_leadership(); }, options.on_members),
+      lineage_(node_, transport, options.lineage),
+      versions_(node_, transport, state_machine_, writes_, options.supported_version),
       disk_(options.disk_stall_ns),
       links_(transport, node_.core().id(), clock.steady_ns()),
       steady_ns_(clock.steady_ns()),
@@ -65,7 +67,7 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, raft::Storage& storag
     visible_tokens_ = view_.tokens.get();
     recover_tokens();
     view_.node = node_.core().id();
-    view_.founding_id = options.cluster_id;
+    view_.founding_id = lineage_.founding_id();
     writes_.on_peers_write = options_.on_peers_write;
 }
 
@@ -82,17 +84,11 @@ void Replica::submit(std::shared_ptr<Operation> operation, ReplyChannel& channel
     }
     switch (operation->kind) {
         case Operation::Kind::change_tokens:
-            if (state_machine_.version() < fsm::tokens_version) {
-                operation->error = std::string(no_tokens_yet);
-                return answer(operation);
-            }
-            return writes_.submit(std::move(operation), steady_ns_);
+            return versions_.submit(std::move(operation), fsm::tokens_version, no_tokens_yet,
+                                    steady_ns_);
         case Operation::Kind::transaction:
-            if (state_machine_.version() < fsm::transactions_version) {
-                operation->error = std::string(no_transactions_yet);
-                return answer(operation);
-            }
-            return writes_.submit(std::move(operation), steady_ns_);
+            return versions_.submit(std::move(operation), fsm::transactions_version,
+                                    no_transactions_yet, steady_ns_);
         case Operation::Kind::write:
             return writes_.submit(std::move(operation), steady_ns_);
         case Operation::Kind::take_snapshot:
@@ -146,7 +142,12 @@ void Replica::turn() {
     }
     reads_.publish(events_, steady_ns_);
     snapshots_.turn(steady_ns_);
+    lineage_.turn(state_machine_.version(), steady_ns_);
     membership_.turn(steady_ns_);
+    if (versions_.turn(steady_ns_)) {
+        request_turn_();
+    }
+    view_.founding_id.store(lineage_.founding_id(), std::memory_order_relaxed);
     reads_.serve(steady_ns_);
     backups_.turn(steady_ns_);
     finish_pending();
@@ -178,15 +179,17 @@ void Replica::tick() {
     steady_ns_ = clock_.steady_ns();
     watch_disk();
     snapshots_.tick(is_cpu_scarce_);
+    lineage_.tick(clock_.utc_ns());
     node_.on_tick(steady_ns_);
     const bool is_due = links_.is_due(steady_ns_);
     if (is_due) {
         links_.tick(node_.core().configuration().members(), node_.core().log().stable_index(),
                     steady_ns_);
         note_addresses();
+        lineage_.report();
     }
-    if (is_due || raised_in_term_ != node_.core().term()) {
-        maybe_raise_version(is_due);
+    if (may_propose()) {
+        versions_.maybe_raise(is_due);
     }
     confirm_tokens();
     maybe_create_operator_token();
@@ -231,33 +234,6 @@ void Replica::maybe_propose_clock() {
     clock_proposed_ns_ = now_ns;
 }
 
-// Members that aren't connected count with the version that they had last. Only a cluster without
-// data doesn't wait for those that have never connected: one of its founders may never start.
-void Replica::maybe_raise_version(bool all_had_time) {
-    const raft::Core& core = node_.core();
-    if (state_machine_.version() >= options_.supported_version || !may_propose()) {
-        return;
-    }
-    const std::vector<raft::PeerStatus> peers = transport_.peers();
-    const bool is_new = all_had_time && state_machine_.version() == 1 &&
-                        state_machine_.size() == 0 && core.log().first_index() == 1;
-    fsm::Version supported = options_.supported_version;
-    for (const raft::NodeId member : core.configuration().members()) {
-        const auto peer = std::find_if(peers.begin(), peers.end(),
-                                       [member](const auto& each) { return each.id == member; });
-        const fsm::Version known = peer == peers.end() ? 0 : peer->supported_version;
-        if (member != core.id() && (known != 0 || !is_new)) {
-            supported = std::min(supported, known);
-        }
-    }
-    if (supported > state_machine_.version()) {
-        std::string command;
-        fsm::encode_version(supported, command);
-        writes_.submit_internal(std::move(command));
-        raised_in_term_ = core.term();
-    }
-}
-
 void Replica::note_version() {
     if (version_ == state_machine_.version()) {
         return;
@@ -296,8 +272,12 @@ bool Replica::on_committed(const raft::Entry& entry) {
     }
     const bool command = entry.kind == raft::EntryKind::command;
     const std::size_t events_before = events_.size();
+    const bool has_leapt = entry.index > state_machine_.applied_index() + 1;
     const fsm::Output output = state_machine_.apply(
         entry.index, entry.stamp_ns, command ? entry.payload.view() : std::string_view(), events_);
+    if (has_leapt) {
+        state_machine_.forget_history();  // cursors from below the leap are another cluster's
+    }
     note_version();
     note_tokens();
     if (command && output.kind == fsm::Output::Kind::none) {
@@ -445,7 +425,9 @@ void Replica::on_read_confirmed(std::shared_ptr<Operation> operation, Failure fa
     // A confirmed read proves that the cluster works; otherwise it's what this node believes.
     status.ready = failure == Failure::none && can_write() && (linearizable || status.ready) &&
                    visible_tokens_;
-    if (failure == Failure::timeout) {
+    if (std::string refusal = lineage_.refusal(); !refusal.empty()) {
+        status.not_ready_reason = std::move(refusal);
+    } else if (failure == Failure::timeout) {
         status.not_ready_reason = "The leader didn't respond in time.";
     } else if (failure == Failure::no_leader) {
         status.not_ready_reason = "There is no leader, or it can't be reached.";
@@ -493,6 +475,7 @@ void Replica::stop() {
     stopped_ = true;
     writes_.fail_all();
     membership_.stop();
+    versions_.stop();
     reads_.stop();
     backups_.stop();
     for (std::shared_ptr<Operation>& operation : pending_) {

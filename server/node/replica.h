@@ -24,11 +24,13 @@
 #include "server/base/clock.h"
 #include "server/node/backend.h"
 #include "server/node/backup_service.h"
+#include "server/node/lineage.h"
 #include "server/node/link_probe.h"
 #include "server/node/membership.h"
 #include "server/node/read_service.h"
 #include "server/node/snapshot_service.h"
 #include "server/node/stall_detector.h"
+#include "server/node/version_keeper.h"
 #include "server/node/write_queue.h"
 
 namespace cairn::server {
@@ -50,6 +52,7 @@ struct ReplicaOptions {
     std::int64_t disk_stall_ns = 1'000'000'000;
     std::uint64_t random_seed = 0;
     MembershipOptions membership;
+    LineageOptions lineage;
     // Created with all rights if the cluster doesn't have it.
     std::optional<fsm::Token> operator_token;
     // Nobody is served before the cluster has a token.
@@ -127,6 +130,7 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     const ReadService& reads() const { return reads_; }
     const SnapshotService& snapshots() const { return snapshots_; }
     const Membership& membership() const { return membership_; }
+    const Lineage& lineage() const { return lineage_; }
 
     // raft::NodeHandler
     bool on_committed(const raft::Entry& entry) override;
@@ -161,7 +165,6 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     };
 
     void maybe_propose_clock();
-    void maybe_raise_version(bool all_had_time);
     bool may_propose() const;
     void prefetch_from(raft::Index first);
     void note_version();
@@ -198,6 +201,8 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     SnapshotService snapshots_;
     BackupService backups_;
     Membership membership_;
+    Lineage lineage_;
+    VersionKeeper versions_;
     StallDetector disk_;
     LinkProbe links_;
     std::vector<ReplyChannel*> channels_;
@@ -210,8 +215,7 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     std::int64_t last_sweep_ns_ = 0;
     std::int64_t clock_proposed_ns_ = 0;  // log time at which the last clock command was proposed
     bool clock_pending_ = false;
-    fsm::Version version_ = 0;       // the state machine's, as the transport knows it
-    raft::Term raised_in_term_ = 0;  // the last in which this node proposed another one
+    fsm::Version version_ = 0;  // the state machine's, as the transport knows it
     OwnRequests own_requests_;
     fsm::SharedTokens visible_tokens_;  // NodeView::tokens
     bool knows_tokens_ = false;

@@ -34,10 +34,11 @@ SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage,
       cluster_id_(cluster_id),
       install_(std::move(install)),
       request_turn_(std::move(request_turn)),
-      last_index_(node.core().log().base().index),
+      last_index_(std::min(node.core().log().base().index, state_machine.applied_index())),
       log_bytes_due_(limits.log_bytes_max) {
     // The disk may still have entries from before the snapshot, which every start would read.
-    if (last_index_ != 0) {
+    // A base that may still move down must not be released.
+    if (last_index_ != 0 && !node.core().may_leap()) {
         trim_to_ = last_index_;
     }
 }

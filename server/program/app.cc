@@ -187,6 +187,7 @@ RaftThreadOptions App::raft_options() {
     raft.replica.membership.hear_ns =
         std::max(raft.replica.membership.hear_ns, 2 * options_.election_timeout_ms * ns_per_ms);
     raft.replica.membership.first_request_id = random_number() >> 1U;
+    raft.replica.lineage.founding_id = random_number();
     raft.replica.on_removed = [this] { end_as_removed(); };
     raft.replica.on_unsupported = [](const std::string& why) {
         spdlog::critical("{}; stopping", why);

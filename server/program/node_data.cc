@@ -44,6 +44,70 @@ std::optional<StartRefusal> NodeData::open(const ServeOptions& options) {
             return refusal;
         }
     }
+    const std::optional<StartRefusal> refusal = open_or_start_afresh(options);
+    return refusal ? refusal : check_cluster_options(options);
+}
+
+// The options can't change the cluster of a node that has data. If that would leave the operator
+// with several clusters in place of the one that the options describe, the node doesn't start. At
+// most one cluster can have a majority of a list.
+std::optional<StartRefusal> NodeData::check_cluster_options(const ServeOptions& options) const {
+    if (identity().joined) {
+        return std::nullopt;
+    }
+    const std::set<raft::NodeId> known = ids_ever_known();
+    const std::string has_data = options.data_dir + " has the data of the cluster " +
+                                 initial_cluster_text(members_of(identity().members));
+    if (options.join && known.size() == 1) {
+        return StartRefusal{2,
+                            "--join: " + has_data +
+                                ", which was started on its own and can't merge with another; to "
+                                "join, use an empty data directory; to stay alone, remove --join"};
+    }
+    if (!options.initial_cluster) {
+        return std::nullopt;
+    }
+    const auto known_count =
+        std::ranges::count_if(*options.initial_cluster,
+                              [&](const InitialMember& each) { return known.contains(each.id); });
+    if (2 * static_cast<std::size_t>(known_count) <= options.initial_cluster->size()) {
+        return StartRefusal{
+            2,
+            "--initial-cluster: " + has_data +
+                ", which was started without the other nodes of this list; to form a new cluster, "
+                "use an empty data directory on every node; to keep the data, remove "
+                "--initial-cluster and start the other nodes with --join"};
+    }
+    const InitialCluster stored = members_of(identity().founders);
+    if (match_initial_cluster(stored, options.initial_cluster) == ClusterMatch::stored_wins) {
+        spdlog::warn("ignoring --initial-cluster: {} was created with another list, {}",
+                     options.data_dir, initial_cluster_text(stored));
+    }
+    return std::nullopt;
+}
+
+// Founders, members and former members. A recovery counts the other members as removed.
+std::set<raft::NodeId> NodeData::ids_ever_known() const {
+    std::set<raft::NodeId> ids;
+    for (const Addresses* known : {&identity().founders, &identity().members}) {
+        for (const auto& [id, address] : *known) {
+            ids.insert(id);
+        }
+    }
+    raft::Configuration newest = data_.log.start.configuration;
+    for (const raft::Entry& entry : data_.log.start.entries) {
+        if (entry.kind == raft::EntryKind::configuration) {
+            (void)raft::decode_configuration(entry.payload.view(),
+                                             newest);  // checked when it was read
+        }
+    }
+    const std::vector<raft::NodeId> members = newest.members();
+    ids.insert(members.begin(), members.end());
+    ids.insert(newest.removed.begin(), newest.removed.end());
+    return ids;
+}
+
+std::optional<StartRefusal> NodeData::open_or_start_afresh(const ServeOptions& options) {
     std::string damage;
     std::optional<StartRefusal> refusal = open_all(options, damage);
     if (damage.empty()) {
@@ -87,18 +151,10 @@ std::optional<StartRefusal> NodeData::claim(const ServeOptions& options) {
     if (stored.empty()) {
         return std::nullopt;  // it joined
     }
-    switch (match_initial_cluster(stored, options.initial_cluster)) {
-        case ClusterMatch::same:
-            break;
-        case ClusterMatch::stored_wins:
-            spdlog::warn("ignoring --initial-cluster: {} was created with another list, {}",
-                         options.data_dir, initial_cluster_text(stored));
-            break;
-        case ClusterMatch::another_cluster:
-            return StartRefusal{2, "--data-dir: " + options.data_dir +
-                                       " belongs to another cluster, " +
-                                       initial_cluster_text(stored) +
-                                       "; choose another directory or correct --initial-cluster"};
+    if (match_initial_cluster(stored, options.initial_cluster) == ClusterMatch::another_cluster) {
+        return StartRefusal{2, "--data-dir: " + options.data_dir + " belongs to another cluster, " +
+                                   initial_cluster_text(stored) +
+                                   "; choose another directory or correct --initial-cluster"};
     }
     return std::nullopt;
 }
@@ -226,8 +282,8 @@ std::optional<StartRefusal> NodeData::restore_log(const ServeOptions& serve,
         configuration = latest->meta.configuration;
     }
     raft::RecoveryFailure log_failure;
-    std::optional<raft::RecoveredLog> log =
-        raft::recover_log(base, configuration, std::move(recovered), log_failure);
+    std::optional<raft::RecoveredLog> log = raft::recover_log(
+        base, configuration, std::move(recovered), log_failure, identity().committed);
     if (!log) {
         const std::string reason = serve.data_dir + ": " + log_failure.text;
         damage = log_failure.is_damage ? reason : std::string();

@@ -7,6 +7,7 @@
 
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "raft/disk/data_directory.h"
@@ -46,6 +47,8 @@ class NodeData {
 
  private:
     std::optional<StartRefusal> found_or_join(const ServeOptions& options);
+    std::optional<StartRefusal> open_or_start_afresh(const ServeOptions& options);
+    std::optional<StartRefusal> check_cluster_options(const ServeOptions& options) const;
     std::optional<StartRefusal> open_all(const ServeOptions& options, std::string& damage);
     std::optional<StartRefusal> open_snapshots(const ServeOptions& options, std::string& damage);
     std::optional<StartRefusal> load_state(std::string& damage);
@@ -53,6 +56,7 @@ class NodeData {
     std::optional<StartRefusal> restore_log(const ServeOptions& options,
                                             raft::WalGroupState recovered, std::string& damage);
     raft::Configuration founding_configuration() const;
+    std::set<raft::NodeId> ids_ever_known() const;
 
     std::unique_ptr<raft::DataDirectory> directory_;
     RaftThread::Data data_;

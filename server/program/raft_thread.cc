@@ -78,7 +78,7 @@ class RaftThread::Runner final : public SnapshotRunner {
 
 RaftThread::RaftThread(const RaftThreadOptions& options, Data data, raft::DataDirectory& directory,
                        NodeView& view)
-    : options_(options), relay_(std::make_unique<Relay>()) {
+    : options_(options), directory_(directory), relay_(std::make_unique<Relay>()) {
     transport_ = std::make_unique<raft::TcpTransport>(context_, options_.transport, *relay_);
     disk_ = std::make_unique<raft::DiskThread>(
         std::move(data.wal), [this](const std::vector<raft::Persisted>& persisted) {
@@ -96,6 +96,9 @@ RaftThread::RaftThread(const RaftThreadOptions& options, Data data, raft::DataDi
                 }
             },
             [] {});
+    };
+    options_.replica.lineage.save_committed = [this](const raft::CommittedEntry& committed) {
+        runner_->run([this, committed](raft::SnapshotStore&) { save_committed(committed); }, [] {});
     };
     options_.replica.request_turn_at = [this](std::int64_t at_ns) { request_turn_at(at_ns); };
     options_.replica.on_metrics = [this](std::shared_ptr<Operation> operation) {
@@ -121,6 +124,17 @@ RaftThread::~RaftThread() {
     metrics_.stop();
     runner_->stop();
     disk_->stop();
+    save_committed(replica_->lineage().committed());
+}
+
+// On the snapshot thread, or after its end.
+void RaftThread::save_committed(const raft::CommittedEntry& committed) {
+    if (committed.index == 0) {
+        return;
+    }
+    if (const std::string error = directory_.note_committed(committed); !error.empty()) {
+        spdlog::warn("can't save the commit index in the data directory: {}", error);
+    }
 }
 
 std::string RaftThread::start(const std::string& http_address) {

@@ -65,6 +65,7 @@ class RaftThread {
     class Relay;
     class Runner;
 
+    void save_committed(const raft::CommittedEntry& committed);
     void make_metrics(std::shared_ptr<Operation> operation);
     void request_turn();
     void request_turn_at(std::int64_t at_ns);
@@ -74,6 +75,7 @@ class RaftThread {
     void check_hand_over();
 
     RaftThreadOptions options_;
+    raft::DataDirectory& directory_;
     boost::asio::io_context context_{1};
     boost::asio::steady_timer tick_timer_{context_};
     boost::asio::steady_timer turn_timer_{context_};

@@ -162,7 +162,7 @@ void Recovery::read_data(std::string& text) {
     if (old_.report["segments"].empty() || old_.report["fits"] != true) {
         throw RecoverRefusal(path_ + ": nothing to recover, because there is no log yet");
     }
-    if (old_.last.index > last_index_max) {
+    if (old_.last.index > raft::index_max) {
         throw RecoverRefusal(
             fmt::format("{}: index {} is too large to be valid", path_, old_.last.index));
     }
@@ -205,10 +205,10 @@ std::string Recovery::plan() const {
     std::string text = fmt::format(
         "Node {} of cluster {:016x} has {} value{}. Its log ends at index {}, term {}.\n"
         "It becomes the only member of the new cluster {:016x}, with Raft address {}.\n"
-        "New writes start at index {}.\n",
+        "New writes get higher indexes than any before.\n",
         identity_.node_id, identity_.cluster_id, old_.state.size(),
         old_.state.size() == 1 ? "" : "s", old_.last.index, old_.last.term, numbers_.cluster_id,
-        address_, after_leap(old_.last).index + 1);
+        address_);
     if (!others_.empty()) {
         text += fmt::format("Node{} {} can't return with their old data or their old ids.\n",
                             others_.size() == 1 ? "" : "s", fmt::join(others_, ", "));
@@ -265,6 +265,7 @@ void Recovery::prepare() {
                         .node_id = identity_.node_id,
                         .disk_id = numbers_.disk_id,
                         .has_log = true,
+                        .committed = inherited_entry(old_.last),
                         .founders = {{identity_.node_id, address_}},
                         .members = {{identity_.node_id, address_}}};
     for (const auto& [name, content] :

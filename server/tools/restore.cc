@@ -12,7 +12,7 @@ namespace cairn::server {
 std::optional<LoadedSnapshot> read_backup(raft::FileSystem& files, const std::string& path,
                                           std::string& error) {
     const auto objection = [](const raft::SnapshotMeta& meta) {
-        return meta.group == value_group && meta.last_included_index <= last_index_max
+        return meta.group == value_group && meta.last_included_index <= raft::index_max
                    ? ""
                    : "not a Cairn backup";
     };
@@ -47,21 +47,23 @@ std::string restore_backup(raft::FileSystem& files, const std::string& directory
     }
     const raft::SnapshotMeta& meta = backup.meta;
     const bool has_tokens = !backup.state.tokens()->empty();
+    const raft::LogPosition last{meta.last_included_index, meta.last_included_term,
+                                 meta.last_included_stamp_ns};
     const raft::Identity identity{
         .cluster_id = restored_cluster_id(founders, meta, backup.content, has_tokens),
         .node_id = id,
         .disk_id = numbers.disk_id,
         .has_log = true,
+        .committed = inherited_entry(last),
         .founders = members,
         .members = members};
-    const ClusterBeginning beginning{
-        .cluster_id = identity.cluster_id,
-        .node_id = id,
-        .last = {meta.last_included_index, meta.last_included_term, meta.last_included_stamp_ns},
-        .term = meta.last_included_term,
-        .configuration = std::move(configuration),
-        .snapshot_salt = numbers.snapshot_salt,
-        .log_salt = numbers.log_salt};
+    const ClusterBeginning beginning{.cluster_id = identity.cluster_id,
+                                     .node_id = id,
+                                     .last = last,
+                                     .term = meta.last_included_term,
+                                     .configuration = std::move(configuration),
+                                     .snapshot_salt = numbers.snapshot_salt,
+                                     .log_salt = numbers.log_salt};
     const std::string error = write_cluster_beginning(files, raft::snapshot_directory_of(directory),
                                                       raft::wal_directory_of(directory), beginning,
                                                       std::move(backup.state), log_sizes);

@@ -13,7 +13,6 @@
 #include "raft/disk/shared_lock.h"
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
-#include "server/node/new_cluster.h"
 #include "server/tools/restore.h"
 #include "server/tools/verify.h"
 
@@ -92,7 +91,7 @@ int run_recover(const RecoverOptions& options) {
         return print_refusal("nothing was changed; to do this, add --yes");
     }
     print(
-        fmt::format("Done. Start the node without --initial-cluster:\n"
+        fmt::format("Done. Start the node with its old options, or with:\n"
                     "    cairn serve --id {} --data-dir {} ...\n"
                     "Then add nodes with new ids, using cairn serve --join.\n",
                     directory->identity() ? std::to_string(directory->identity()->node_id) : "N",
@@ -129,14 +128,15 @@ int run_restore(const RestoreOptions& options) {
     const raft::SnapshotMeta& meta = backup->meta;
     std::string text = fmt::format(
         "{}: intact, {} bytes, {} value{}, index {}, term {}, cluster {:016x}, digest {:016x}\n"
-        "Restored as node {} of the new cluster {:016x} ({}). New writes start at index {}.\n",
+        "Restored as node {} of the new cluster {:016x} ({}). New writes get higher indexes than "
+        "any "
+        "before.\n",
         printable(options.file), backup->file_bytes, backup->state.size(),
         backup->state.size() == 1 ? "" : "s", meta.last_included_index, meta.last_included_term,
         meta.cluster_id, digest, options.id,
         restored_cluster_id(options.founders, meta, backup->content,
                             !backup->state.tokens()->empty()),
-        initial_cluster_text(options.founders),
-        after_leap({meta.last_included_index, meta.last_included_term, 0}).index + 1);
+        initial_cluster_text(options.founders));
     if (token_count > 0) {
         text += options.keep_tokens
                     ? fmt::format("Access tokens kept: {}.\n", token_count)

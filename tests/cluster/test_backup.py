@@ -424,6 +424,6 @@ def test_recovering_twice(make_cluster, name):
         client = node.client()
         assert client.get(name).json == {"name": name, "value": str(round_number - 1), "index": index}
         again = client.put(name, str(round_number)).json["index"]
-        assert again > index + LEAP
+        assert again > index + 1000  # more than the old cluster can have written since
         index = again
         assert os.path.isdir(os.path.join(node.data_dir, f"before-recovery-{round_number}"))

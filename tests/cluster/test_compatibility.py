@@ -1,12 +1,15 @@
 """Nodes of this version go on with what each earlier version wrote: see tests/compatibility/record.py."""
 import json
 import os
+import shutil
 import socket
 import subprocess
 import tarfile
 
 import cluster as harness
 from client import wait_until
+from test_backup import recover
+from test_histories import start_all, stop, wait_founded
 
 RECORDED = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "compatibility")
 PORT = 7080
@@ -112,4 +115,27 @@ def test_what_a_peer_sent(make_cluster):
             peer.settimeout(5)
             peer.sendall(b"\0" * 64)  # no frame: now it must
             assert peer.recv(1) == b""
+        cluster.stop()
+
+
+def test_an_upgraded_cluster_knows_a_majority_that_was_deleted(make_cluster):
+    """With a founding id, and before it has one."""
+    for upgrades_first in (True, False):
+        cluster = open_recorded(make_cluster, "6")
+        survivor, *others = cluster.nodes
+        cluster.initial_cluster = ",".join(f"{node.id}={node.raft_address}" for node in cluster.nodes)
+        if upgrades_first:
+            start(cluster, cluster.nodes)
+            wait_founded(cluster)
+            stop(cluster.nodes)
+        for node in others:
+            shutil.rmtree(node.data_dir)
+        start_all(cluster, others)
+        start(cluster, [survivor])
+        wait_until(lambda node=survivor: "cairn recover" in node.client().request("GET", "/readyz").json["detail"],
+                   15 * harness.slowness, "the survivor says what happened")
+        stop(cluster.nodes)
+        recover(survivor, "--yes")
+        start_all(cluster, [survivor])
+        assert values_of(survivor) == recorded_values("6")
         cluster.stop()

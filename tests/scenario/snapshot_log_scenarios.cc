@@ -223,7 +223,8 @@ TEST_CASE("snapshot: one of a term before what is committed is ignored and count
     REQUIRE(node.commit_index() == 2);
     node.step(whole(2, 1, 3, entries_of_terms({1, 1, 2})));
     CHECK(node.statistics().rejected_messages == 1);
-    node.step(whole(2, 1, 3, entries_of_terms({1, 3, 3})));
+    CHECK(node.foreign_leader() == 2);
+    node.step(whole(3, 1, 4, entries_of_terms({1, 3, 3})));
     CHECK(node.statistics().rejected_messages == 1);
 }
 

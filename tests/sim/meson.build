@@ -11,6 +11,7 @@ sim_library = static_library(
     'faults.cc',
     'faults_aside.cc',
     'judge.cc',
+    'mistakes.cc',
     'network.cc',
     'node.cc',
     'observer.cc',

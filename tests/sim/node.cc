@@ -5,6 +5,7 @@
 
 #include "raft/core/read_lease.h"
 #include "raft/disk/wal_format.h"
+#include "server/node/new_cluster.h"
 #include "server/node/value_group.h"
 #include "tests/sim/administrator.h"
 
@@ -179,6 +180,11 @@ server::ReplicaOptions SimNode::replica_options() {
         1 * second, std::int64_t{2} * swarm.election_ticks * swarm.tick_ms * ms);
     options.random_seed = random_.stream("replica", starts_).next();
     options.membership.disk_id = identity_.disk_id;
+    options.lineage.founding_id = random_.stream("founding", starts_).next() | 1;
+    options.lineage.save_interval_ns = 500 * ms;
+    options.lineage.save_committed = [this](const raft::CommittedEntry& committed) {
+        schedule(world_.swarm.write_ns, [this, committed] { identity_.committed = committed; });
+    };
     options.on_members = [this](const auto& members) { note_members(members); };
     options.on_applied = [this](const auto& entry, const auto& output, auto events) {
         require(applied_in_turn_ < world_.swarm.applied_per_turn_max, "node ", id_,
@@ -279,7 +285,8 @@ SimNode::Found SimNode::open_data(Data& data, std::string& detail) {
     }
     raft::RecoveryFailure failure;
     std::optional<raft::RecoveredLog> log =
-        raft::recover_log(base, configuration, std::move(recovered[server::value_group]), failure);
+        raft::recover_log(base, configuration, std::move(recovered[server::value_group]), failure,
+                          identity_.committed);
     if (!log) {
         detail = failure.text;
         return failure.is_damage ? Found::damaged : Found::refused;
@@ -297,10 +304,42 @@ void SimNode::begin_afresh(const std::string& detail) {
     }
     identity_.disk_id = random_.next() | 1;
     identity_.joined = true;
+    identity_.committed = {};
     world_.observer.on_disk_lost(id_, durable_);
     durable_ = {};
     files_ = std::make_unique<raft::test::MemoryFileSystem>();
     files_->set_tells_free_bytes(true);
+}
+
+void SimNode::put_back(const DirectoryCopy& copy) {
+    files_ = copy.files->clone();
+    identity_ = copy.identity;
+    durable_ = {};
+}
+
+void SimNode::wipe() {
+    put_back({std::make_shared<raft::test::MemoryFileSystem>(),
+              {.disk_id = random_.next() | 1,
+               .founders = identity_.founders,
+               .peers = identity_.peers}});
+}
+
+// As server/tools/restore.cc.
+void SimNode::restore(fsm::StateMachine state, const raft::LogPosition& last) {
+    wipe();
+    server::ClusterBeginning beginning{
+        .cluster_id = sim_cluster_id, .node_id = id_, .last = last, .term = last.term};
+    beginning.configuration = raft::configuration_of(identity_.founders);
+    for (const raft::NodeId founder : identity_.founders) {
+        beginning.configuration.details.push_back({founder, raft_address_of(founder), 0, false});
+    }
+    raft::WalOptions sizes;
+    sizes.record_bytes_max = world_.swarm.record_bytes_max;
+    sizes.segment_bytes = world_.swarm.segment_bytes;
+    const std::string error = server::write_cluster_beginning(
+        *files_, snapshot_directory, wal_directory, beginning, std::move(state), sizes);
+    require(error.empty(), "node ", id_, " can't be restored: ", error);
+    identity_.committed = server::inherited_entry(last);
 }
 
 void SimNode::start() {

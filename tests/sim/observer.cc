@@ -7,6 +7,9 @@
 namespace cairn::sim {
 
 void Observer::on_start(raft::NodeId id, const raft::CoreStart& start, const Durable& durable) {
+    if (on_entry_) {
+        return;
+    }
     Watched& one = nodes_[id];
     require(start.hard_state.term >= durable.hard_state.term, "node ", id, " forgot its term");
     require(start.hard_state.term > durable.hard_state.term ||
@@ -55,6 +58,9 @@ void Observer::on_disk_lost(raft::NodeId id, const Durable& durable) {
 }
 
 void Observer::on_step(raft::NodeId id, const server::Replica& replica, std::int64_t steady_ns) {
+    if (on_entry_) {
+        return;
+    }
     Watched& one = nodes_.at(id);
     const raft::Core& core = replica.node().core();
     require(core.term() >= one.term, "the term of node ", id, " went back");
@@ -197,6 +203,10 @@ void Observer::check_applied(Watched& one, const server::Replica& replica) {
 // What is committed is known only after the step.
 void Observer::on_applied(raft::NodeId id, const raft::Entry& entry, const fsm::Output& output,
                           std::span<const fsm::Event> events, const fsm::StateMachine& machine) {
+    if (on_entry_) {
+        on_entry_(id, entry);
+        return;
+    }
     Applied applied{entry.index, digest_of(output, events), {}};
     if (Reference::is_digest_due(entry.index)) {
         applied.state = machine.digest();
@@ -215,6 +225,9 @@ void Observer::check_same_state(raft::NodeId id, const server::Replica& replica)
 
 // A message may only say what its sender will still know after a crash.
 void Observer::on_send(raft::NodeId id, const raft::Core& core, const raft::Message& message) {
+    if (on_entry_) {
+        return;
+    }
     check_promise(id, message);
     const auto found = nodes_.find(id);
     if (found == nodes_.end() || found->second.durable == nullptr) {

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -38,6 +39,11 @@ class Observer {
     void on_send(raft::NodeId id, const raft::Core& core, const raft::Message& message);
     // At the end: everybody's state is that of the reference.
     void check_same_state(raft::NodeId id, const server::Replica& replica);
+
+    // For runs with several histories: nothing is checked, and `on_entry` gets what is applied.
+    void look_away(std::function<void(raft::NodeId, const raft::Entry&)> on_entry) {
+        on_entry_ = std::move(on_entry);
+    }
 
     Reference& reference() { return reference_; }
     const Reference& reference() const { return reference_; }
@@ -83,6 +89,7 @@ class Observer {
     Trace& trace_;
     const Swarm& swarm_;
     Reference reference_;
+    std::function<void(raft::NodeId, const raft::Entry&)> on_entry_;
     std::map<raft::NodeId, Watched> nodes_;
     std::map<raft::Term, raft::NodeId> leaders_;
     std::map<std::pair<raft::Index, raft::Term>, Appended> appended_;

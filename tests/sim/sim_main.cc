@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "tests/checker/history_html.h"
+#include "tests/sim/mistakes.h"
 #include "tests/sim/world.h"
 
 namespace {
@@ -93,7 +94,10 @@ bool run_one(std::uint64_t seed, const Options& options, Totals& totals) {
                   static_cast<unsigned long long>(seed));
     Overrides overrides;
     overrides.hash_secret = {options.hash_secret, options.hash_secret};
-    const Report report = run(seed, overrides);
+    Report report = run(seed, overrides);
+    if (report.violation.empty()) {
+        report.violation = run_mistake(seed);
+    }
     ++totals.runs;
     totals.events += report.events;
     totals.entries += report.entries;

@@ -8,6 +8,7 @@
 #include <doctest/doctest.h>
 #include <spdlog/spdlog.h>
 
+#include "tests/sim/mistakes.h"
 #include "tests/sim/world.h"
 
 using namespace cairn::sim;
@@ -85,6 +86,13 @@ TEST_CASE("sim: a seed determines the run, event by event") {
         hashes.insert(once.hash);
     }
     CHECK(hashes.size() == 10);
+}
+
+TEST_CASE("sim: an operator's mistake never mixes two histories or reuses an index") {
+    for (std::uint64_t seed = 0; seed < 200; ++seed) {
+        CAPTURE(seed);
+        CHECK(run_mistake(seed) == "");
+    }
 }
 
 TEST_CASE("sim: another order in the tables of names is the same run, byte for byte") {

@@ -80,7 +80,8 @@ void SimTransport::dial(raft::NodeId peer) {
                             raft_address_of(options_.node_id),
                             options_.disk_id,
                             options_.replaced_disk_id,
-                            options_.supported_version};
+                            options_.supported_version,
+                            standing_.founding_id};
     network_.send(link->connection, options_.node_id, raft::encode_hello(hello));
     schedule_(dial_timeout_ns, [this, peer, attempt = ++link->attempt] {
         Link* dialling = link_to(peer);
@@ -177,7 +178,9 @@ void SimTransport::flush() {
 }
 
 void SimTransport::set_members(std::span<const raft::Member> members,
-                               std::span<const raft::NodeId> removed) {
+                               std::span<const raft::NodeId> removed,
+                               const raft::Standing& standing) {
+    standing_ = standing;
     members_.assign(members.begin(), members.end());
     removed_.assign(removed.begin(), removed.end());
     const auto is_member = [&](raft::NodeId id) {
@@ -229,6 +232,8 @@ std::vector<raft::PeerStatus> SimTransport::peers() const {
         status.http_address = link.http_address;
         status.disk_id = link.disk_id;
         status.supported_version = link.supported_version;
+        status.founding_id = link.founding_id;
+        status.has_other_data = link.has_other_data;
         status.connected = link.state == State::up;
         status.heard = hears(peer);
         status.dropped_frames = link.dropped_frames;
@@ -244,7 +249,7 @@ bool SimTransport::hears(raft::NodeId peer) const {
 }
 
 raft::HandshakeExpectation SimTransport::expectation() const {
-    return {sim_cluster_id, options_.node_id, members_, removed_, cluster_version_};
+    return {sim_cluster_id, options_.node_id, members_, removed_, cluster_version_, standing_};
 }
 
 void SimTransport::on_dialled(ConnectionId connection) {
@@ -331,6 +336,9 @@ void SimTransport::shake_hands(ConnectionId connection, const std::string& bytes
     reply.supported_version = options_.supported_version;
     const bool welcome = reply.reason == raft::HandshakeReason::accepted;
     reply.http_address = welcome ? http_address_of(options_.node_id) : std::string();
+    if (Link* link = link_to(hello.from); link != nullptr && raft::means_other_data(reply.reason)) {
+        link->has_other_data = true;
+    }
     if (reply.reason == raft::HandshakeReason::readmission) {
         trace_.sometimes("damaged node asks to be taken in again");
         close_incoming_of(hello.from);
@@ -351,6 +359,8 @@ void SimTransport::shake_hands(ConnectionId connection, const std::string& bytes
     link.http_address = hello.http_address;
     link.supported_version = hello.supported_version;
     link.disk_id = hello.disk_id;
+    link.founding_id = hello.founding_id;
+    link.has_other_data = false;
     schedule_(0, [this, peer = hello.from] { dial(peer); });
     receiver_->on_peer_connected(hello.from);
     if (!rest.empty()) {

@@ -50,8 +50,8 @@ class SimTransport final : public raft::Transport {
     bool send_application(raft::NodeId to, std::string_view bytes) override;
     bool has_room(raft::NodeId to, std::size_t bytes) override;
     void flush() override;
-    void set_members(std::span<const raft::Member> members,
-                     std::span<const raft::NodeId> removed) override;
+    void set_members(std::span<const raft::Member> members, std::span<const raft::NodeId> removed,
+                     const raft::Standing& standing) override;
     void set_cluster_version(raft::ClusterVersion version) override { cluster_version_ = version; }
     std::vector<raft::PeerStatus> peers() const override;
 
@@ -75,6 +75,8 @@ class SimTransport final : public raft::Transport {
         std::string http_address;
         std::uint64_t disk_id = 0;
         raft::ClusterVersion supported_version = 0;
+        std::uint64_t founding_id = 0;
+        bool has_other_data = false;
         std::uint64_t dropped_frames = 0;
         std::unique_ptr<raft::HandshakeBuffer> reply;
         std::unique_ptr<raft::FrameEncoder> encoder;
@@ -112,6 +114,7 @@ class SimTransport final : public raft::Transport {
     raft::TransportReceiver* receiver_ = nullptr;
     std::vector<raft::Member> members_;
     std::vector<raft::NodeId> removed_;
+    raft::Standing standing_;
     raft::ClusterVersion cluster_version_ = 1;
     std::map<raft::NodeId, Link> links_;
     std::map<ConnectionId, Incoming> incoming_;

@@ -192,14 +192,18 @@ TEST_CASE("handshake: who is welcome") {
     hello.replaced_disk_id = 0;
     CHECK(validate_hello(hello, expected) == HandshakeReason::other_disk);
     {
-        // Who doesn't lead may lag behind the change that took it in.
-        const std::vector<Member> any{{3, "c:1", any_disk_id, false}};
-        CHECK(validate_hello(hello, {0xfeedfacecafebeefU, 2, any, removed}) ==
-              HandshakeReason::accepted);
+        // Who doesn't lead may lag behind the change that took it in, but knows a deleted
+        // directory.
+        HandshakeExpectation follower = expected;
+        follower.standing = {.founding_id = 7, .knows_readmissions = false};
+        CHECK(validate_hello(hello, follower) == HandshakeReason::other_disk);
         Hello replaced = hello;
         replaced.replaced_disk_id = 32;
-        CHECK(validate_hello(replaced, {0xfeedfacecafebeefU, 2, any, removed}) ==
-              HandshakeReason::accepted);
+        CHECK(validate_hello(replaced, follower) == HandshakeReason::accepted);
+        replaced.founding_id = 7;
+        CHECK(validate_hello(replaced, follower) == HandshakeReason::accepted);
+        replaced.founding_id = 8;
+        CHECK(validate_hello(replaced, follower) == HandshakeReason::other_founding);
     }
     hello.from = 4;  // a member by a change that hasn't come here yet
     CHECK(validate_hello(hello, expected) == HandshakeReason::accepted);

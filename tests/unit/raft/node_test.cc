@@ -31,8 +31,8 @@ class FakeTransport : public Transport {
     bool send_application(NodeId /*to*/, std::string_view /*bytes*/) override { return false; }
     bool has_room(NodeId /*to*/, std::size_t /*bytes*/) override { return false; }
     void flush() override { unflushed = false; }
-    void set_members(std::span<const Member> /*members*/,
-                     std::span<const NodeId> /*removed*/) override {}
+    void set_members(std::span<const Member> /*members*/, std::span<const NodeId> /*removed*/,
+                     const Standing& /*standing*/) override {}
     void set_cluster_version(ClusterVersion /*version*/) override {}
     std::vector<PeerStatus> peers() const override { return {}; }
 

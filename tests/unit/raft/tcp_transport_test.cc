@@ -497,7 +497,7 @@ TEST_CASE("transport: who doesn't know the members hears one that lost its data 
     CHECK(empty.recorder.replaced_disks.empty());
     // Once it knows the members, what their disks are counts: with none noted, it must be.
     empty.transport->set_members(
-        std::vector<Member>{{1, "127.0.0.1:" + std::to_string(port_1), 0, false}}, {});
+        std::vector<Member>{{1, "127.0.0.1:" + std::to_string(port_1), 0, false}}, {}, {});
     REQUIRE(run_until(context, [&] { return !empty.recorder.replaced_disks.empty(); }));
     CHECK(empty.recorder.replaced_disks == std::map<NodeId, std::uint64_t>{{1, 12}});
 }

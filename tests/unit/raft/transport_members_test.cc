@@ -77,7 +77,7 @@ struct Rig {
         return dialer.reply().reason;
     }
     void set_members(const std::vector<Member>& members, const std::vector<NodeId>& removed = {}) {
-        node->transport->set_members(members, removed);
+        node->transport->set_members(members, removed, {});
     }
     bool run(const std::function<bool()>& done) { return run_until(context, done); }
 
@@ -152,7 +152,7 @@ TEST_CASE("transport members: members without an address that can be dialled are
 
 TEST_CASE("transport members: who was removed is told so, now and whenever it comes again") {
     Pair pair;
-    pair.a->transport->set_members({}, std::array<NodeId, 1>{2});
+    pair.a->transport->set_members({}, std::array<NodeId, 1>{2}, {});
     CHECK(pair.a->transport->peers().empty());
     CHECK(pair.a->recorder.disconnects[2] == 1);
     REQUIRE(run_until(pair.context, [&] { return pair.b->recorder.removals[1] >= 2; }));
@@ -363,16 +363,16 @@ TEST_CASE("transport members: callbacks may change the members, or stop") {
                 } else {
                     // Everybody goes, everybody comes back: each drops what may be in use.
                     const std::vector<NodeId> removed{1, 3, 9};
-                    transport.set_members({}, removed);
+                    transport.set_members({}, removed, {});
                     const std::vector<Member> members{member_at(1, one.port(), 12),
                                                       member_at(3, rig.port)};
-                    transport.set_members(members, {});
+                    transport.set_members(members, {}, {});
                 }
                 busy = false;
                 done = true;
             };
             const std::vector<Member> members{member_at(1, one.port(), 11), member_at(3, rig.port)};
-            transport.set_members(members, {});
+            transport.set_members(members, {}, {});
             const auto hello = [&](NodeId from, std::uint64_t disk, std::uint64_t replaced) {
                 Hello text{cluster, from, 2, "raw:80", at_port(from == 1 ? one.port() : 9)};
                 text.disk_id = disk;
@@ -402,14 +402,14 @@ TEST_CASE("transport members: callbacks may change the members, or stop") {
             dial(1, 12, 11);  // that lost its data
             dial(3, 31, 0);
             if (calls_at_stop < 0) {
-                transport.set_members({}, std::array<NodeId, 2>{3, 9});
+                transport.set_members({}, std::array<NodeId, 2>{3, 9}, {});
             }
             up.close();
             rig.context.restart();
             rig.context.run_for(milliseconds(2));
             // Refused as removed by whom it dials.
             if (calls_at_stop < 0) {
-                transport.set_members(members, {});
+                transport.set_members(members, {}, {});
                 std::vector<tcp::socket> refused;
                 REQUIRE(run_until(rig.context, [&] {
                     if (std::optional<tcp::socket> next = one.try_accept()) {

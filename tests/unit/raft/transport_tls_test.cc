@@ -212,9 +212,9 @@ TEST_CASE("transport tls: who isn't a member yet is held against its address onc
     REQUIRE(nodes.run([&] { return nodes.is_linked(1, 2); }));
     const std::vector<Member> members{{1, nodes.address_of(1), 0, false},
                                       {2, nodes.address_of(2), 0, false}};
-    nodes.at(1).transport->set_members(members, {});
+    nodes.at(1).transport->set_members(members, {}, {});
     CHECK_FALSE(nodes.is_linked(1, 2));
-    nodes.at(2).transport->set_members(members, {});
+    nodes.at(2).transport->set_members(members, {}, {});
     REQUIRE(nodes.run([&] { return nodes.is_linked(1, 2) && nodes.is_linked(2, 1); }));
     nodes.exchange(1, 2);
     CHECK(impostor.recorder.messages.empty());

@@ -96,7 +96,7 @@ void check_recovered(MemoryFileSystem& files, const SampleData& data, std::uint6
     const VerifyResult& verified = *result;
     REQUIRE_MESSAGE(verified.is_sound(), verified.report["damage"].dump());
     REQUIRE(verified.report["fits"] == true);
-    CHECK(verified.last == raft::LogPosition{9 + index_leap, 4, 9 * 1000 + 4});
+    CHECK(verified.last == raft::LogPosition{9, 4, 9 * 1000 + 4});
     CHECK(verified.hard_state == raft::HardState{5, 0});
     CHECK(verified.configuration.voters == std::vector<raft::NodeId>{2});
     CHECK(verified.configuration.removed.empty());
@@ -231,7 +231,7 @@ TEST_CASE("recover: what an attempt left doesn't outlive writes that came after 
         const auto result = verify_data_directory(*goes_on.files, sample_directory, refusal);
         REQUIRE(result.has_value());
         const VerifyResult& verified = *result;
-        CHECK(verified.last.index == 10 + index_leap);
+        CHECK(verified.last.index == 10);
         CHECK(verified.state.get("name/0")->bytes.size() == 33);
         CHECK(identity_of(*goes_on.files).cluster_id == 1900);
         break;

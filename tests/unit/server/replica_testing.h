@@ -77,7 +77,8 @@ class FakeTransport final : public raft::Transport {
         }
     }
     void set_members(std::span<const raft::Member> new_members,
-                     std::span<const raft::NodeId> new_removed) override {
+                     std::span<const raft::NodeId> new_removed,
+                     const raft::Standing& /*standing*/) override {
         members.assign(new_members.begin(), new_members.end());
         removed.assign(new_removed.begin(), new_removed.end());
         ++times_told;

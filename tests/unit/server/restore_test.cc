@@ -83,8 +83,8 @@ TEST_CASE("restore: every founder begins with the same state, later by the leap"
         CHECK(identity->has_log);
         CHECK(identity->founders.size() == 3);
         CHECK(verified.hard_state == raft::HardState{4, 0});
-        CHECK(verified.last == raft::LogPosition{5 + index_leap, 4, 5004});
-        CHECK(verified.state.applied_index() == 5 + index_leap);
+        CHECK(verified.last == raft::LogPosition{5, 4, 5004});
+        CHECK(verified.state.applied_index() == 5);
         CHECK(verified.state.time_ns() == 5004);
         CHECK(verified.state.size() == 4);
         CHECK(verified.state.get("name/1")->index == 5);
@@ -176,13 +176,27 @@ TEST_CASE("restore: with the power lost at any operation no start takes what the
                 std::string refusal;
                 const auto result = verify_data_directory(*files, target, refusal);
                 REQUIRE(result->is_sound());
-                REQUIRE(result->last.index == 5 + index_leap);
+                REQUIRE(result->last.index == 5);
             } else {
                 // Nothing at all, or something that a start refuses.
                 REQUIRE((!error.empty() || !*files->exists(target + "/snapshot")));
             }
         }
     }
+}
+
+TEST_CASE("restore: the first index grows with the time, and with a wrong clock too") {
+    constexpr std::int64_t now_ns = 1'800'000'000'000'000'000;
+    constexpr raft::Index now = now_ns / 1000;
+    CHECK(leap_index(5, now_ns) == now);
+    CHECK(leap_index(now - 1, now_ns) == now);
+    for (const std::int64_t wrong_ns : {std::int64_t{-1}, std::int64_t{0}, INT64_MAX - 1'000'000}) {
+        for (const raft::Index inherited : {raft::Index{5}, now}) {
+            CHECK(leap_index(inherited, wrong_ns) >= inherited + index_leap);
+            CHECK(leap_index(inherited, wrong_ns) < raft::Index{1} << 53U);
+        }
+    }
+    CHECK(leap_index(now + 5000, now_ns + 1000) > leap_index(now + 5000, now_ns));
 }
 
 }  // namespace

@@ -1,0 +1,60 @@
+// Which history this node belongs to. Draws the cluster's founding id, chooses the first index of a
+// restored cluster, saves what is committed, and explains why this node refuses other members.
+// raft/core/core_history.cc has the rules that rely on it.
+//
+// Owned by the replica, on the Raft thread; it is told the time.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "fsm/types.h"
+#include "raft/core/node.h"
+#include "raft/core/transport.h"
+
+namespace cairn::server {
+
+// From this cluster version on, all members can read a configuration with a founding id.
+inline constexpr fsm::Version founding_version = 7;
+
+struct LineageOptions {
+    // Random. It becomes the cluster's if this node leads while there is none. 0: never (tests).
+    std::uint64_t founding_id = 0;
+    // Saves an entry for the next start, without blocking. That may fail or be late.
+    std::function<void(const raft::CommittedEntry&)> save_committed = [](const auto&) {};
+    // Within a term. Each save syncs a directory, which delays the log.
+    std::int64_t save_interval_ns = 10'000'000'000;
+};
+
+class Lineage {
+ public:
+    Lineage(raft::Node& node, const raft::Transport& transport, LineageOptions options);
+
+    // After the turn's entries have been applied. `version` is the state machine's.
+    void turn(fsm::Version version, std::int64_t steady_ns);
+    // Before the core's tick.
+    void tick(std::int64_t utc_ns);
+    // Logs refusal() when it is new. About once a second.
+    void report();
+
+    // The committed one; 0: none yet.
+    std::uint64_t founding_id() const { return node_.core().committed_configuration().founding_id; }
+    // What to save. None without a founding id, so that an upgrade can still be undone.
+    raft::CommittedEntry committed() const;
+    // If this node has no leader because other members have other data: what happened and what to
+    // do, in sentences. Otherwise empty.
+    std::string refusal() const;
+
+ private:
+    void found(fsm::Version version, std::int64_t steady_ns);
+
+    raft::Node& node_;
+    const raft::Transport& transport_;
+    const LineageOptions options_;
+    raft::CommittedEntry saved_;
+    std::int64_t saved_ns_ = 0;
+    std::string reported_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,58 @@
+// Raises the cluster version when all members support a higher one, and holds the requests that
+// need it. A new cluster starts at version 1, and its first clients must not notice that.
+//
+// Owned by the replica, on the Raft thread; it is told the time.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string_view>
+#include <vector>
+
+#include "fsm/state_machine.h"
+#include "raft/core/node.h"
+#include "raft/core/transport.h"
+#include "server/node/backend.h"
+#include "server/node/write_queue.h"
+
+namespace cairn::server {
+
+class VersionKeeper {
+ public:
+    // `supported` is this program's highest version.
+    VersionKeeper(const raft::Node& node, const raft::Transport& transport,
+                  const fsm::StateMachine& state_machine, WriteQueue& writes,
+                  fsm::Version supported);
+
+    // Passes a write on once the cluster has the version `needed`. If that is not about to happen,
+    // it is answered with the error `refusal`, which must be a constant.
+    void submit(std::shared_ptr<Operation> write, fsm::Version needed, std::string_view refusal,
+                std::int64_t now_ns);
+    // For a leader that may propose. `all_had_time`: members that run have connected by now.
+    void maybe_raise(bool all_had_time);
+    // After the turn's entries have been applied. Returns whether writes were passed on.
+    bool turn(std::int64_t now_ns);
+    // Answers everything that waits.
+    void stop();
+
+ private:
+    struct Waiting {
+        std::shared_ptr<Operation> write;
+        fsm::Version needed = 0;
+        std::string_view refusal;
+        std::int64_t until_ns = 0;
+    };
+
+    fsm::Version assumed_version(raft::NodeId member, bool all_had_time) const;
+
+    const raft::Node& node_;
+    const raft::Transport& transport_;
+    const fsm::StateMachine& state_machine_;
+    WriteQueue& writes_;
+    const fsm::Version supported_;
+    const bool began_empty_;         // the cluster was founded while this process ran
+    raft::Term raised_in_term_ = 0;  // the last in which this node proposed a version
+    std::vector<Waiting> waiting_;
+};
+
+}  // namespace cairn::server
