@@ -51,6 +51,7 @@ raft_io_library = static_library(
     'peers/peer_socket.cc',
     'peers/tcp_transport.cc',
     'peers/tls.cc',
+    'peers/tls_chain.cc',
   ),
   include_directories: root_include,
   dependencies: [boost_asio, openssl, proto, isal, spdlog],

@@ -159,7 +159,9 @@ client_sources = files(
 # the node put together, and main
 program_sources = files(
   'program/app.cc',
+  'program/certificate_keeper.cc',
   'program/command_line.cc',
+  'program/deprecated_options.cc',
   'program/join.cc',
   'program/node_data.cc',
   'program/raft_thread.cc',

@@ -29,7 +29,7 @@ groups:
         expr: cairn_certificate_expiry_timestamp_seconds > 0 < time() + 21 * 86400
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "A certificate of {{ $labels.instance }} expires in less than 3 weeks"}
+        annotations: {summary: "A certificate or CA of {{ $labels.instance }} expires in less than 3 weeks"}
       - alert: CairnNodeBehind
         expr: instance:cairn_raft_lag > 10000
         for: 1m

@@ -187,7 +187,11 @@ TlsContext::~TlsContext() {
 std::shared_ptr<TlsContext> TlsContext::load(const TlsFiles& files, std::string& error) {
     std::shared_ptr<TlsContext> loaded(new TlsContext);
     error = loaded->use(files);
-    return error.empty() ? loaded : nullptr;
+    if (!error.empty()) {
+        return nullptr;
+    }
+    loaded->chain_ = read_tls_chain(loaded->context_, files);
+    return loaded;
 }
 
 std::string TlsContext::use(const TlsFiles& files) {
@@ -246,19 +250,50 @@ std::string TlsContext::hosts() const {
 }
 
 std::int64_t TlsContext::expires_s() const {
-    std::tm time{};
-    ASN1_TIME_to_tm(X509_get0_notAfter(SSL_CTX_get0_certificate(context_)), &time);
-    return ::timegm(&time);
+    std::int64_t first_s = INT64_MAX;
+    for (const auto* certificates : {&chain_.own, &chain_.other_cas}) {
+        for (const TlsCertificate& certificate : *certificates) {
+            first_s = std::min(first_s, certificate.until_s);
+        }
+    }
+    return first_s;
 }
 
 std::string TlsIdentity::load() {
     std::string error;
     std::shared_ptr<TlsContext> loaded = TlsContext::load(files_, error);
     if (loaded) {
-        const std::lock_guard lock(mutex_);
-        context_ = std::move(loaded);
+        set(std::move(loaded));
     }
     return error;
+}
+
+// Apart from its time, the new certificate needs to be only as good as the present one, which may
+// work in a way that this node can't see: other members can have other CAs, clients other names.
+std::string TlsIdentity::renew(const std::string& host) {
+    std::string error;
+    std::shared_ptr<TlsContext> loaded = TlsContext::load(files_, error);
+    if (!loaded) {
+        return error;
+    }
+    const std::shared_ptr<TlsContext> present = get();
+    if (error = loaded->chain().time_fault(std::time(nullptr)); !error.empty()) {
+        return error;
+    }
+    if (!loaded->chain().objection.empty() && present->chain().objection.empty()) {
+        return loaded->chain().objection;
+    }
+    if (!loaded->covers(host) && present->covers(host)) {
+        return "the certificate in " + files_.certificate + " is for " + loaded->hosts() +
+               ", not for " + host + "; if that is intended, restart the node";
+    }
+    set(std::move(loaded));
+    return {};
+}
+
+void TlsIdentity::set(std::shared_ptr<TlsContext> context) {
+    const std::lock_guard lock(mutex_);
+    context_ = std::move(context);
 }
 
 TlsSession::TlsSession(std::shared_ptr<TlsContext> context, int socket, Side side,

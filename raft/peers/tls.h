@@ -17,6 +17,8 @@
 #include <openssl/types.h>
 #include <sys/uio.h>
 
+#include "raft/peers/tls_chain.h"
+
 namespace cairn::raft {
 
 // PEM files.
@@ -40,7 +42,8 @@ class TlsContext {
     bool covers(const std::string& host) const;
     // The names and addresses in it, for people; possibly cut off.
     std::string hosts() const;
-    // Unix time at which the certificate is no longer valid.
+    const TlsChain& chain() const { return chain_; }
+    // Unix time at which the first certificate of chain() expires.
     std::int64_t expires_s() const;
 
     SSL_CTX* handle() { return context_; }
@@ -50,6 +53,7 @@ class TlsContext {
     std::string use(const TlsFiles& files);
 
     SSL_CTX* context_;
+    TlsChain chain_;
 };
 
 // The current TlsContext, which can be replaced while the program runs. For any thread.
@@ -60,6 +64,9 @@ class TlsIdentity {
     // Reads the files (again); connections that exist aren't affected. Returns an empty string, or
     // what is wrong, and then keeps what it had. Blocks on the files.
     std::string load();
+    // Like load(), after one that succeeded, but also keeps what it had if others would reject the
+    // new certificate. They know this node as `host`.
+    std::string renew(const std::string& host);
     // Null before the first load() that succeeded.
     std::shared_ptr<TlsContext> get() const {
         const std::lock_guard lock(mutex_);
@@ -67,6 +74,8 @@ class TlsIdentity {
     }
 
  private:
+    void set(std::shared_ptr<TlsContext> context);
+
     const TlsFiles files_;
     mutable std::mutex mutex_;
     std::shared_ptr<TlsContext> context_;

@@ -23,8 +23,8 @@ bool MetricsThread::submit(MetricsBuilder node, std::function<void(std::string)>
                           add_gateway_metrics(gateways_, metrics);
                           add_process_metrics(metrics);
                           metrics.gauge("cairn_certificate_expiry_timestamp_seconds",
-                                        "Unix time at which the first certificate of this node "
-                                        "expires; 0 without TLS.",
+                                        "Unix time at which the first certificate that this node "
+                                        "depends on expires, including CAs; 0 without TLS.",
                                         certificate_expires_s());
                           done(metrics.text());
                           --waiting_;

@@ -26,6 +26,7 @@
 #include "server/gateway/gateway_port.h"
 #include "server/log/access_log.h"
 #include "server/log/logging.h"
+#include "server/program/deprecated_options.h"
 #include "server/program/node_data.h"
 #include "server/program/raft_thread.h"
 #include "server/program/security.h"
@@ -214,7 +215,7 @@ RaftThreadOptions App::raft_options() {
     raft.replica.random_seed = random_number();
     raft.replica.disk_stall_ns =
         std::max(raft.replica.disk_stall_ns, 2 * options_.election_timeout_ms * ns_per_ms);
-    raft.replica.reads.long_polls_max = static_cast<std::size_t>(options_.max_connections);
+    raft.replica.reads.long_polls_max = long_polls_max(options_);
     raft.replica.snapshots.entries_between = options_.snapshot_entries;
     raft.replica.snapshots.entries_kept = options_.snapshot_entries / 10;
     return raft;
@@ -244,6 +245,7 @@ GatewayOptions App::gateway_options(std::uint64_t files_max) const {
             ? static_cast<std::size_t>(*options_.max_connections_per_address)
             : gateway.connections_max - gateway.connections_max / 8;
     set_client_limits(options_, gateways, gateway);
+    apply_deprecated_options(options_, gateways, gateway);
     return gateway;
 }
 
@@ -318,6 +320,9 @@ std::optional<StartRefusal> App::start() {
     if (!error.empty()) {
         return StartRefusal{1, error};
     }
+    const Address own = node_data_.advertised_address(options_);
+    security_.start(options_.advertised_http(own, port).address.host, own.host);
+    log_deprecated_options(options_);
     std::vector<Gateway*> others;
     for (std::size_t i = 1; i < gateways_.size(); ++i) {
         gateways_[i]->start();

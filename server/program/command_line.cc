@@ -14,6 +14,7 @@
 #include "server/base/version.h"
 #include "server/client/completion.h"
 #include "server/client/flags.h"
+#include "server/program/deprecated_options.h"
 #include "server/settings/cli_option.h"
 #include "server/settings/settings_file.h"
 
@@ -376,6 +377,8 @@ CommandLineResult parse_command_line(const std::vector<std::string>& arguments,
         if (!arguments.empty() && arguments.front() == "complete") {
             complete(app, {arguments.begin() + 1, arguments.end()}, environment, result);
         } else {
+            // Only here, so that shells don't complete them.
+            add_deprecated_options(*app.get_subcommand("serve"), result.options);
             parse(app, in_order(arguments), environment, config, result);
         }
         return result;

@@ -2,8 +2,7 @@
 
 #include <string>
 #include <utility>
-
-#include <spdlog/spdlog.h>
+#include <vector>
 
 #include "server/base/token_text.h"
 
@@ -33,18 +32,6 @@ fsm::Token administrator(const std::string& text) {
     return token;
 }
 
-void reload_identity(const char* option, const std::shared_ptr<raft::TlsIdentity>& identity) {
-    if (!identity) {
-        return;
-    }
-    const std::string error = identity->load();
-    if (error.empty()) {
-        spdlog::info("{}: reloaded; new connections use it", option);
-    } else {
-        spdlog::error("{}: keeping the present certificate: {}", option, error);
-    }
-}
-
 }  // namespace
 
 std::optional<StartRefusal> NodeSecurity::load(const ServeOptions& options) {
@@ -69,16 +56,23 @@ std::optional<StartRefusal> NodeSecurity::load(const ServeOptions& options) {
     return refusal;
 }
 
+// A certificate that isn't valid doesn't prevent the start: the clock may be wrong for a moment,
+// the other certificate may work, and SIGHUP can replace it.
+void NodeSecurity::start(const std::string& http_host, const std::string& raft_host) {
+    std::vector<CertificateKeeper::Kept> kept = {{"--tls-cert", clients_, http_host},
+                                                 {"--peer-cert", members_, raft_host}};
+    std::erase_if(kept, [](const CertificateKeeper::Kept& one) { return !one.identity; });
+    if (!kept.empty()) {
+        keeper_.emplace(std::move(kept));
+    }
+}
+
 void NodeSecurity::reload() {
     if (audit_log_) {
         audit_log_->reopen();
     }
-    if (clients_ || members_) {
-        // On a thread of its own, because a file can be on a slow disk.
-        reloading_ = std::jthread([clients = clients_, members = members_] {
-            reload_identity("--tls-cert", clients);
-            reload_identity("--peer-cert", members);
-        });
+    if (keeper_) {
+        keeper_->reload();
     }
 }
 

@@ -6,11 +6,12 @@
 
 #include <memory>
 #include <optional>
-#include <thread>
+#include <string>
 
 #include "fsm/tokens.h"
 #include "raft/peers/tls.h"
 #include "server/log/audit_log.h"
+#include "server/program/certificate_keeper.h"
 #include "server/program/node_data.h"
 #include "server/settings/options.h"
 
@@ -20,6 +21,8 @@ class NodeSecurity {
  public:
     // Reads the files that the options name.
     std::optional<StartRefusal> load(const ServeOptions& options);
+    // After load(): begins to log about the certificates. Others know this node by these hosts.
+    void start(const std::string& http_host, const std::string& raft_host);
     // After SIGHUP: reads the certificates again and reopens the audit log, without blocking.
     void reload();
     bool can_reload() const { return clients_ || members_ || audit_log_; }
@@ -35,7 +38,7 @@ class NodeSecurity {
     std::shared_ptr<raft::TlsIdentity> members_;
     std::optional<fsm::Token> operator_token_;
     std::shared_ptr<AuditLog> audit_log_;
-    std::jthread reloading_;
+    std::optional<CertificateKeeper> keeper_;
 };
 
 // Refuses an address that other machines can reach and that isn't protected, unless --insecure

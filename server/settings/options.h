@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -63,6 +64,9 @@ struct ServeOptions {
     int default_timeout_ms = 5000;
     int client_timeout_ms = 10000;
     std::uint64_t max_buffered_bytes = std::uint64_t{256} << 20U;
+
+    // Those that were given, by name. See server/program/deprecated_options.h.
+    std::map<std::string, std::uint64_t> deprecated;
 
     // The members of a new cluster.
     InitialCluster founders() const { return initial_cluster.value_or(InitialCluster{{id, raft}}); }

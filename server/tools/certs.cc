@@ -275,6 +275,8 @@ std::string make_certs(const CertsOptions& options, std::string& text) {
         const Pair ca = is_new ? make_ca() : read_pair(ca_path);
         if (is_new) {
             write_pair(ca_path, ca);
+        } else if (X509_cmp_current_time(X509_get0_notAfter(ca.certificate.get())) <= 0) {
+            throw CertsError{ca_path + ".crt has expired; create a new CA in another directory"};
         }
         if (!exists(token_path)) {
             create_file(token_path, 0600, [](std::FILE* file) {

@@ -1,0 +1,115 @@
+#include "server/program/deprecated_options.h"
+
+#include <string>
+#include <string_view>
+
+#include <spdlog/spdlog.h>
+
+#include "server/gateway/gateway_options.h"
+#include "server/settings/cli_option.h"
+
+namespace cairn::server {
+namespace {
+
+struct DeprecatedOption {
+    std::string_view name;
+    std::uint64_t lowest;
+    std::uint64_t highest;
+    std::string_view successor;  // empty: none
+};
+
+constexpr std::string_view timeout_successor = "--client-timeout-ms";
+constexpr std::string_view memory_successor = "--max-buffered-bytes";
+
+constexpr DeprecatedOption deprecated_options[] = {
+    {"header-timeout-ms", 100, 600'000, timeout_successor},
+    {"body-timeout-ms", 100, 600'000, timeout_successor},
+    {"write-timeout-ms", 100, 600'000, timeout_successor},
+    {"idle-timeout-ms", 100, 86'400'000, timeout_successor},
+    {"linger-timeout-ms", 100, 60'000, timeout_successor},
+    {"websocket-idle-timeout-ms", 1000, 86'400'000, timeout_successor},
+    {"large-body-timeout-ms", 100, 600'000, timeout_successor},
+    {"min-bytes-per-second", 1, 1'000'000'000, timeout_successor},
+    {"max-stream-queue-bytes", 1U << 20U, std::uint64_t{1} << 40U, memory_successor},
+    {"max-large-body-bytes", 1U << 16U, std::uint64_t{1} << 40U, memory_successor},
+    {"max-large-body-work-bytes", 1U << 16U, 1U << 26U, memory_successor},
+    {"max-large-bodies-waiting", 1, 1'000'000, memory_successor},
+    {"max-long-polls", 1, 1'000'000, "--max-connections"},
+    {"max-header-bytes", 1024, 16'384, ""},
+    {"max-message-bytes", 125, 1U << 26U, ""},
+    {"max-socket-subscriptions", 1, 100'000, ""},
+    {"max-socket-commands", 1, 10'000, ""},
+};
+
+// If the option was given, sets `limit` to one of `shares` of it, rounded up.
+template <class Number>
+void override_limit(const ServeOptions& options, const std::string& name, Number& limit,
+                    std::size_t shares = 1) {
+    if (const auto given = options.deprecated.find(name); given != options.deprecated.end()) {
+        limit = static_cast<Number>((given->second + shares - 1) / shares);
+    }
+}
+
+}  // namespace
+
+void add_deprecated_options(CLI::App& serve, ServeOptions& options) {
+    for (const DeprecatedOption& option : deprecated_options) {
+        const std::string flag = "--" + std::string(option.name);
+        CLI::callback_t read = [&options, &option, flag](const CLI::results_t& texts) {
+            options.deprecated[std::string(option.name)] =
+                parse_or_throw(flag, whole_number(option.lowest, option.highest), texts.front());
+            return true;
+        };
+        // An option has a variable if its description names one. The empty group hides it.
+        serve.add_option(flag, std::move(read), "[" + environment_name(option.name) + "]")
+            ->allow_extra_args(false)
+            ->group("");
+    }
+}
+
+void log_deprecated_options(const ServeOptions& options) {
+    for (const DeprecatedOption& option : deprecated_options) {
+        if (!options.deprecated.contains(std::string(option.name))) {
+            continue;
+        }
+        if (option.successor.empty()) {
+            spdlog::warn(
+                "--{} is deprecated, but still applies; it has no successor: remove it to use the "
+                "built-in limit",
+                option.name);
+        } else {
+            spdlog::warn("--{} is deprecated, but still applies; use {} instead", option.name,
+                         option.successor);
+        }
+    }
+}
+
+void apply_deprecated_options(const ServeOptions& options, std::size_t gateways,
+                              GatewayOptions& gateway) {
+    override_limit(options, "header-timeout-ms", gateway.head_timeout_ms);
+    override_limit(options, "body-timeout-ms", gateway.body_timeout_ms);
+    override_limit(options, "write-timeout-ms", gateway.write_timeout_ms);
+    override_limit(options, "idle-timeout-ms", gateway.idle_timeout_ms);
+    override_limit(options, "linger-timeout-ms", gateway.linger_timeout_ms);
+    override_limit(options, "websocket-idle-timeout-ms", gateway.websocket_idle_timeout_ms);
+    override_limit(options, "large-body-timeout-ms", gateway.large_body_wait_ms);
+    override_limit(options, "min-bytes-per-second", gateway.bytes_per_second_min);
+    override_limit(options, "max-stream-queue-bytes", gateway.streams.queued_bytes_max, gateways);
+    override_limit(options, "max-large-body-bytes", gateway.large_bodies_read_max, gateways);
+    override_limit(options, "max-large-body-work-bytes", gateway.large_bodies_in_work_max,
+                   gateways);
+    override_limit(options, "max-large-bodies-waiting", gateway.large_bodies_waiting_max, gateways);
+    override_limit(options, "max-header-bytes", gateway.gate.target_bytes_max);
+    override_limit(options, "max-header-bytes", gateway.gate.fields_bytes_max);
+    override_limit(options, "max-message-bytes", gateway.websocket_message_bytes_max);
+    override_limit(options, "max-socket-subscriptions", gateway.multiplex.subscriptions_max);
+    override_limit(options, "max-socket-commands", gateway.multiplex.commands_max);
+}
+
+std::size_t long_polls_max(const ServeOptions& options) {
+    auto limit = static_cast<std::size_t>(options.max_connections);
+    override_limit(options, "max-long-polls", limit);
+    return limit;
+}
+
+}  // namespace cairn::server
