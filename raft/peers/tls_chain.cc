@@ -66,7 +66,7 @@ using Certificates = std::unique_ptr<STACK_OF(X509), FreeCertificates>;
 // The chain that a peer with the same CAs builds. It prefers issuers that are valid now.
 Certificates build_chain(SSL_CTX* context, int& error) {
     STACK_OF(X509)* intermediates = nullptr;
-    SSL_CTX_get0_chain_certs(context, &intermediates);
+    SSL_CTX_get0_chain_certs(context, static_cast<void*>(&intermediates));
     const std::unique_ptr<X509_STORE_CTX, decltype(&X509_STORE_CTX_free)> check(
         X509_STORE_CTX_new(), X509_STORE_CTX_free);
     if (!check || X509_STORE_CTX_init(check.get(), SSL_CTX_get_cert_store(context),
