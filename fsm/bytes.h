@@ -23,6 +23,8 @@ class Bytes {
                      Block{1, static_cast<std::uint32_t>(bytes.size())}) {
         std::memcpy(block_ + 1, bytes.data(), bytes.size());
     }
+    // For texts that are optional: null if empty.
+    static Bytes or_null(std::string_view text) { return text.empty() ? Bytes() : Bytes(text); }
     Bytes(const Bytes& other) noexcept : block_(other.block_) {
         if (block_ != nullptr) {
             block_->references.fetch_add(1, std::memory_order_relaxed);
@@ -44,6 +46,8 @@ class Bytes {
 
     // Starts to load the size and the first bytes into the CPU's cache.
     void prefetch() const { __builtin_prefetch(block_); }
+
+    std::string_view or_empty() const { return block_ == nullptr ? std::string_view() : **this; }
 
     // Not for null.
     const char* data() const { return reinterpret_cast<const char*>(block_ + 1); }

@@ -8,6 +8,8 @@
 #include <google/protobuf/io/coded_stream.h>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/state_machine.h"
+#include "fsm/text.h"
 
 namespace cairn::fsm {
 
@@ -115,13 +117,18 @@ void encode_value(const Value& value, server::v1::StoredValue& message) {
     message.set_bytes(value.bytes.data(), value.bytes.size());
     message.set_index(value.index);
     message.set_deadline_ns(value.deadline_ns);
+    if (value.lease) {
+        message.set_lease(value.lease.data(), value.lease.size());
+    }
 }
 
 std::optional<Value> decode_value(const server::v1::StoredValue& message) {
-    if (message.index() == 0 || message.deadline_ns() < 0) {
+    if (message.index() == 0 || message.deadline_ns() < 0 ||
+        (!message.lease().empty() && !valid_name(message.lease()))) {
         return std::nullopt;
     }
-    return Value{Bytes(message.bytes()), message.index(), message.deadline_ns()};
+    return Value{Bytes(message.bytes()), message.index(), message.deadline_ns(),
+                 Bytes::or_null(message.lease())};
 }
 
 void encode_seed_value(const Value& value, seed::Value& message) {
@@ -181,6 +188,24 @@ void encode_clock(std::optional<std::int64_t> utc_offset_ns, std::string& out) {
 void encode_version(Version version, std::string& out) {
     server::v1::Command command;
     command.mutable_version()->set_version(version);
+    command.AppendToString(&out);
+}
+
+void encode_version(Version version, const StateMachine& machine, std::string& out) {
+    server::v1::Command command;
+    server::v1::VersionCommand& message = *command.mutable_version();
+    message.set_version(version);
+    if (machine.version() < attributes_version && version >= attributes_version) {
+        message.set_known_index(machine.applied_index());
+        for (const ClockPeriod& period : machine.write_times().periods()) {
+            server::v1::ClockPeriod& added = *message.add_clock_periods();
+            added.set_first(period.first);
+            added.set_offset_ns(period.offset_ns);
+        }
+        for (const TokenId id : machine.early_revocations().ids()) {
+            message.add_revoked_tokens(id);
+        }
+    }
     command.AppendToString(&out);
 }
 
@@ -249,6 +274,14 @@ bool changes_tokens(std::string_view command) {
     return command.starts_with(tag);
 }
 
+TokenId token_revoked_by(std::string_view command) {
+    server::v1::Command parsed;
+    return changes_tokens(command) &&
+                   parsed.ParseFromArray(command.data(), static_cast<int>(command.size()))
+               ? parsed.tokens().revoke()
+               : 0;
+}
+
 bool needs_room(std::string_view command) {
     // Enough for the largest name and idempotency key, but not for padding.
     constexpr std::size_t plain_bytes_max = 1024;
@@ -285,6 +318,11 @@ std::optional<std::int64_t> ttl_ns_of(const google::protobuf::Duration& ttl) {
         return std::nullopt;
     }
     return ttl_ns;
+}
+
+void set_timestamp(std::int64_t utc_ns, google::protobuf::Timestamp& message) {
+    message.set_seconds(utc_ns / nanoseconds_per_second);
+    message.set_nanos(static_cast<std::int32_t>(utc_ns % nanoseconds_per_second));
 }
 
 bool is_coherent(const Output& output) {

@@ -16,7 +16,8 @@
 
 namespace google::protobuf {
 class Duration;
-}
+class Timestamp;
+}  // namespace google::protobuf
 namespace atomix::multiraft::atomic::value::v1 {
 class AtomicValueOutput;
 }
@@ -26,6 +27,8 @@ class Transaction;
 }  // namespace cairn::server::v1
 
 namespace cairn::fsm {
+
+class StateMachine;
 
 // The key under which the outcome is kept, and a hash of the request that detects another one with
 // the same key. Without a key, nothing is kept.
@@ -54,9 +57,13 @@ bool needs_room(std::string_view command);
 
 // Whether it creates or revokes access tokens.
 bool changes_tokens(std::string_view command);
+// The token that it revokes, or 0.
+TokenId token_revoked_by(std::string_view command);
 
 void encode_clock(std::optional<std::int64_t> utc_offset_ns, std::string& out);
 void encode_version(Version version, std::string& out);
+// With what version 7 adds to the state from the knowledge of this node, the leader.
+void encode_version(Version version, const StateMachine& machine, std::string& out);
 
 // Creates all of these tokens or none. Their deadline_ns is the time to live, 0: permanent. A login
 // or session gets the name and the rights of its parent: the sender, or a login before it in
@@ -64,7 +71,7 @@ void encode_version(Version version, std::string& out);
 void encode_create_tokens(std::span<const Token> tokens, std::string& out);
 void encode_revoke_token(TokenId id, std::string& out);
 // For a node's --admin-token-file: needs no sender. Changes nothing if there is such a token with
-// all rights, and replaces one without.
+// all rights, and replaces one without. Status::forbidden if it was revoked.
 void encode_operator_token(const Token& token, std::string& out);
 
 // A set without ttl, condition and idempotency key. Views of the command.
@@ -81,6 +88,9 @@ void append_sender(TokenId sender, std::string& command);
 
 // None when the duration is malformed, not positive or longer than ttl_ns_max.
 std::optional<std::int64_t> ttl_ns_of(const google::protobuf::Duration& ttl);
+
+// `utc_ns` is positive.
+void set_timestamp(std::int64_t utc_ns, google::protobuf::Timestamp& message);
 
 // Whether apply() could have returned this output.
 bool is_coherent(const Output& output);

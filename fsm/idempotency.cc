@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "fsm/invariant.h"
+#include "fsm/name_hash.h"
 
 namespace cairn::fsm {
 
@@ -12,15 +13,22 @@ namespace {
 std::size_t bytes_of(const KeptOutcome& outcome) {
     std::size_t bytes = outcome.key.size();
     if (outcome.output.value) {
-        bytes += outcome.output.value->bytes.size();
+        bytes += outcome.output.value->bytes.size() + outcome.output.value->lease.or_empty().size();
     }
     if (outcome.output.prev_value) {
-        bytes += outcome.output.prev_value->bytes.size();
+        bytes += outcome.output.prev_value->bytes.size() +
+                 outcome.output.prev_value->lease.or_empty().size();
     }
     return bytes;
 }
 
 }  // namespace
+
+// Hashed, because the key may have the maximum length already.
+std::string private_key(std::uint64_t owner, std::string_view key) {
+    return '\0' + std::to_string(owner) + ' ' + std::to_string(siphash({0, 0}, key)) + ' ' +
+           std::to_string(siphash({1, 1}, key));
+}
 
 std::int64_t idempotency_deadline_ns(std::int64_t time_ns) {
     constexpr std::int64_t end_of_time = std::numeric_limits<std::int64_t>::max();
@@ -37,14 +45,15 @@ const KeptOutcome* IdempotencyTable::find(std::string_view key, std::int64_t tim
 }
 
 void IdempotencyTable::keep(Index index, std::int64_t time_ns, std::string key,
-                            std::uint64_t fingerprint, const Output& output,
-                            PinnedOutcomes* pinned) {
+                            std::uint64_t fingerprint, const Output& output, PinnedOutcomes* pinned,
+                            std::uint64_t owner) {
     // An old outcome that expire() hasn't removed yet.
     if (const auto* const old = by_key_.find(key)) {
         FSM_INVARIANT(old->second.deadline_ns <= time_ns);
         forget(outcomes_.find(old->first), pinned);
     }
-    KeptOutcome outcome{.key = std::move(key), .fingerprint = fingerprint, .output = output};
+    KeptOutcome outcome{
+        .key = std::move(key), .fingerprint = fingerprint, .output = output, .owner = owner};
     outcome.deadline_ns = idempotency_deadline_ns(time_ns);
     outcome.output.replayed = true;
     outcome.output.first_applied_index = index;

@@ -30,11 +30,16 @@ struct KeptOutcome {
     std::string key;
     std::uint64_t fingerprint = 0;
     std::int64_t deadline_ns = 0;
-    Output output;  // with `replayed` set
+    Output output;            // with `replayed` set
+    std::uint64_t owner = 0;  // the token that sent the command; 0: none, or before version 7
 };
 
 // By the index of the command's entry.
 using KeptOutcomes = std::map<Index, KeptOutcome>;
+
+// The key under which the token `owner` keeps `key` if another token uses it. Clients can't send
+// such keys.
+std::string private_key(std::uint64_t owner, std::string_view key);
 
 // The deadline of an outcome kept at `time_ns`.
 std::int64_t idempotency_deadline_ns(std::int64_t time_ns);
@@ -57,7 +62,7 @@ class IdempotencyTable {
     // Keeps the outcome of the entry at `index`, which is later than all before, for a key that
     // isn't known. `pinned` is null when no snapshot is taken.
     void keep(Index index, std::int64_t time_ns, std::string key, std::uint64_t fingerprint,
-              const Output& output, PinnedOutcomes* pinned);
+              const Output& output, PinnedOutcomes* pinned, std::uint64_t owner = 0);
 
     // Forgets outcomes whose deadline has passed, oldest first, at most `count_max`.
     void expire(std::int64_t time_ns, PinnedOutcomes* pinned, std::size_t count_max);

@@ -32,6 +32,24 @@ Output::Kind kind_of(seed::AtomicValueInput::InputCase input) {
     }
 }
 
+// The token that a sender is, or has signed in with; 0: none.
+TokenId owner_of(TokenId sender, const TokenTable& tokens) {
+    const Token* token = tokens.find(sender);
+    while (token != nullptr && token->parent != 0) {
+        token = tokens.find(token->parent);
+    }
+    return token == nullptr ? 0 : token->id;
+}
+
+// Snapshots before version 7 have no place for them.
+void remove_leases(Output& output) {
+    for (std::optional<Value>* const value : {&output.value, &output.prev_value}) {
+        if (*value) {
+            (*value)->lease = nullptr;
+        }
+    }
+}
+
 }  // namespace
 
 StateMachine::Interpreter::ValueInput StateMachine::Interpreter::input_of(
@@ -84,12 +102,10 @@ Output StateMachine::Interpreter::parse_and_run(StateMachine& machine, std::stri
             return run(machine, command->sender(), input_of(command->value()), events);
         case server::v1::Command::kClock:
             machine.reduce_backlog(backlog_values_per_clock, events);
-            if (command->clock().has_utc_offset_ns()) {
-                machine.utc_offset_ns_ = command->clock().utc_offset_ns();
-            }
+            set_clock(machine, command->clock());
             return {};
         case server::v1::Command::kVersion:
-            machine.version_ = std::max(machine.version_, command->version().version());
+            raise_version(machine, command->version());
             return {};
         case server::v1::Command::kTokens:
             return run(machine, command->sender(), command->tokens());
@@ -104,13 +120,63 @@ Output StateMachine::Interpreter::parse_and_run(StateMachine& machine, std::stri
     return invalid;
 }
 
+void StateMachine::Interpreter::set_clock(StateMachine& machine,
+                                          const server::v1::ClockCommand& command) {
+    if (!command.has_utc_offset_ns()) {
+        return;
+    }
+    machine.utc_offset_ns_ = command.utc_offset_ns();
+    if (machine.version_ < attributes_version) {
+        machine.write_times_.note_offset(machine.applied_index_, machine.time_ns_,
+                                         machine.utc_offset_ns_);
+    }
+}
+
+void StateMachine::Interpreter::raise_version(StateMachine& machine,
+                                              const server::v1::VersionCommand& command) {
+    const Version before =
+        std::exchange(machine.version_, std::max(machine.version_, command.version()));
+    if (before >= attributes_version || machine.version_ < attributes_version) {
+        return;
+    }
+    std::vector<ClockPeriod> periods;
+    for (const server::v1::ClockPeriod& period : command.clock_periods()) {
+        periods.push_back({period.first(), period.offset_ns()});
+    }
+    machine.write_times_.freeze(periods, command.known_index(), machine.utc_offset_ns_,
+                                machine.applied_index_);
+    if (command.revoked_tokens_size() == 0) {
+        return;
+    }
+    auto tokens = std::make_shared<TokenTable>(*machine.tokens_);
+    for (const TokenId id : command.revoked_tokens()) {
+        if (tokens->find(id) == nullptr) {
+            tokens->remember_revoked(id, true);
+        }
+    }
+    machine.tokens_ = std::move(tokens);
+}
+
 Output StateMachine::Interpreter::run(StateMachine& machine, TokenId sender,
                                       const server::v1::TokenCommand& command) {
     if (machine.version_ < tokens_version) {
         return {.status = Status::invalid, .kind = Output::Kind::tokens};
     }
-    return run_token_command(command, {sender, machine.applied_index_, machine.time_ns_},
-                             machine.tokens_);
+    const Token* const target = machine.tokens_->find(command.revoke());
+    const bool revokes_admin = target != nullptr && target->is_permanent_admin();
+    Output output = run_token_command(
+        command, {sender, machine.applied_index_, machine.time_ns_, machine.version_},
+        machine.tokens_);
+    if (output.status != Status::ok) {
+        return output;
+    }
+    if (revokes_admin && machine.version_ < strict_access_version) {
+        machine.early_revocations_.add(command.revoke());
+    }
+    for (const server::v1::Token& created : command.create()) {
+        machine.early_revocations_.remove(created.id());
+    }
+    return output;
 }
 
 void StateMachine::Interpreter::set_author(StateMachine& machine, TokenId sender) {
@@ -146,8 +212,13 @@ Output StateMachine::Interpreter::run(StateMachine& machine, TokenId sender,
     if (authorized != Status::ok) {
         return {.status = authorized, .kind = input.kind};
     }
-    return run_once(machine, input.kind, input.idempotency,
-                    [&] { return run(machine, input, events); });
+    return run_once(machine, sender, input.kind, input.idempotency, [&] {
+        Output output = run(machine, input, events);
+        if (machine.version_ < attributes_version) {
+            remove_leases(output);
+        }
+        return output;
+    });
 }
 
 Output StateMachine::Interpreter::run(StateMachine& machine, TokenId sender,
@@ -155,28 +226,44 @@ Output StateMachine::Interpreter::run(StateMachine& machine, TokenId sender,
                                       std::vector<Event>& events) {
     constexpr Output::Kind kind = Output::Kind::transaction;
     const server::v1::Transaction& transaction = command.transaction();
-    if (machine.version_ < transactions_version || !transaction_fault(transaction).empty() ||
+    if (machine.version_ < version_needed(transaction) || !transaction_fault(transaction).empty() ||
         command.idempotency_key().size() > idempotency_key_bytes_max) {
         return {.status = Status::invalid, .kind = kind};
     }
-    for (const NameUse& use : uses_of(transaction)) {
+    for (const NameUse& use : uses_of(transaction, machine.version_)) {
         const Status allowed = authorize(machine, sender, use.access, use.name);
         if (allowed != Status::ok) {
             return {.status = allowed, .kind = kind};
         }
     }
     machine.reduce_backlog(static_cast<std::size_t>(transaction.operations_size()), events);
-    return run_once(machine, kind, {command.idempotency_key(), command.idempotency_fingerprint()},
+    return run_once(machine, sender, kind,
+                    {command.idempotency_key(), command.idempotency_fingerprint()},
                     [&] { return TransactionRun(machine, transaction, events).run(); });
 }
 
 template <typename Run>
-Output StateMachine::Interpreter::run_once(StateMachine& machine, Output::Kind kind,
+Output StateMachine::Interpreter::run_once(StateMachine& machine, TokenId sender, Output::Kind kind,
                                            const Idempotency& idempotency, Run run) {
     if (idempotency.key.empty()) {
         return run();
     }
-    const KeptOutcome* kept = machine.kept_.find(idempotency.key, machine.time_ns_);
+    const TokenId owner =
+        machine.version_ >= strict_access_version ? owner_of(sender, *machine.tokens_) : 0;
+    std::string key(idempotency.key);
+    const KeptOutcome* kept = machine.kept_.find(key, machine.time_ns_);
+    // The same request is a retry with any token, because tokens get replaced. But whoever guesses
+    // a key must not be able to make the write with that key fail.
+    if (owner != 0) {
+        std::string own_key = private_key(owner, key);
+        const KeptOutcome* const own = machine.kept_.find(own_key, machine.time_ns_);
+        const bool is_taken = kept != nullptr && kept->owner != 0 && kept->owner != owner &&
+                              kept->fingerprint != idempotency.fingerprint;
+        if (own != nullptr || is_taken) {
+            kept = own;
+            key = std::move(own_key);
+        }
+    }
     if (kept != nullptr) {
         return kept->fingerprint == idempotency.fingerprint
                    ? kept->output
@@ -184,8 +271,8 @@ Output StateMachine::Interpreter::run_once(StateMachine& machine, Output::Kind k
     }
     Output output = run();
     if (output.status != Status::invalid) {
-        machine.kept_.keep(machine.applied_index_, machine.time_ns_, std::string(idempotency.key),
-                           idempotency.fingerprint, output, machine.pinned_outcomes());
+        machine.kept_.keep(machine.applied_index_, machine.time_ns_, std::move(key),
+                           idempotency.fingerprint, output, machine.pinned_outcomes(), owner);
     }
     return output;
 }

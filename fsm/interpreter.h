@@ -44,6 +44,8 @@ class StateMachine::Interpreter {
     }
 
     Output parse_and_run(StateMachine& machine, std::string_view bytes, std::vector<Event>& events);
+    static void set_clock(StateMachine& machine, const server::v1::ClockCommand& command);
+    static void raise_version(StateMachine& machine, const server::v1::VersionCommand& command);
     void set_author(StateMachine& machine, TokenId sender);
     static Status authorize(const StateMachine& machine, TokenId sender, Access access,
                             std::string_view name);
@@ -54,8 +56,8 @@ class StateMachine::Interpreter {
     static Output run(StateMachine& machine, TokenId sender,
                       const server::v1::TransactionCommand& command, std::vector<Event>& events);
     template <typename Run>
-    static Output run_once(StateMachine& machine, Output::Kind kind, const Idempotency& idempotency,
-                           Run run);
+    static Output run_once(StateMachine& machine, TokenId sender, Output::Kind kind,
+                           const Idempotency& idempotency, Run run);
     static Output run(StateMachine& machine, const ValueInput& input, std::vector<Event>& events);
     static std::optional<Value> new_value(const StateMachine& machine, const ValueInput& input);
 

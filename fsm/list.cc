@@ -4,6 +4,7 @@
 #include <cstring>
 #include <iterator>
 #include <map>
+#include <unordered_set>
 #include <utility>
 
 #include "fsm/invariant.h"
@@ -119,6 +120,47 @@ const Value* ended_by(const Event& event) {
     return event.kind == Event::Kind::deleted ? &event.value : &*event.prev_value;
 }
 
+// Which values readers could see right after an entry. Overdue ones were still stored.
+class PastVisibility {
+ public:
+    PastVisibility(const StateMachine& machine, Index at_index)
+        : values_(machine.values()),
+          at_index_(at_index),
+          overdue_ns_(machine.history().overdue_time_ns(at_index)) {
+        if (overdue_ns_ == 0) {
+            return;
+        }
+        machine.history().for_each_after(at_index, [this](const Event& event) {
+            const Value* const ended = ended_by(event);
+            if (ended != nullptr && was_overdue(ended->index, ended->deadline_ns)) {
+                ended_overdue_.insert(event.name);
+            }
+        });
+    }
+
+    bool includes(Index index, std::int64_t deadline_ns, const Bytes& lease) const {
+        if (index > at_index_ || was_overdue(index, deadline_ns)) {
+            return false;
+        }
+        if (!lease || overdue_ns_ == 0) {
+            return true;
+        }
+        const Stored* const stored = values_.find(*lease);
+        return !ended_overdue_.contains(*lease) &&
+               (stored == nullptr || !was_overdue(stored->index(), stored->deadline_ns()));
+    }
+
+ private:
+    bool was_overdue(Index index, std::int64_t deadline_ns) const {
+        return index <= at_index_ && deadline_ns != 0 && deadline_ns <= overdue_ns_;
+    }
+
+    const StoredValues& values_;
+    Index at_index_;
+    std::int64_t overdue_ns_;  // 0: nothing was overdue
+    std::unordered_set<std::string_view, NameHash> ended_overdue_;
+};
+
 // Needs no copy of the past: a value with an older index is unchanged, and each value that is gone
 // since is in the event that ended it.
 Page list_past(const StateMachine& machine, const ListQuery& query) {
@@ -126,12 +168,9 @@ Page list_past(const StateMachine& machine, const ListQuery& query) {
     if (Cursor{query.at_index} < history.oldest()) {
         return {.too_old = true};
     }
-    const std::int64_t overdue_ns = history.overdue_time_ns(query.at_index);
-    const auto was_visible = [&](Index index, std::int64_t deadline_ns) {
-        return index <= query.at_index && (deadline_ns == 0 || deadline_ns > overdue_ns);
-    };
+    const PastVisibility visible(machine, query.at_index);
     Page page = scan(machine.values(), query, [&](const Stored& stored) {
-        return was_visible(stored.index(), stored.deadline_ns());
+        return visible.includes(stored.index(), stored.deadline_ns(), stored.lease());
     });
     const std::vector<ListItem> unchanged = std::exchange(page.items, {});
     std::map<std::string_view, const Value*> found;
@@ -140,9 +179,10 @@ Page list_past(const StateMachine& machine, const ListQuery& query) {
     }
     page.work += history.for_each_after(query.at_index, [&](const Event& event) {
         const Value* const ended = ended_by(event);
-        if (ended == nullptr || !was_visible(ended->index, ended->deadline_ns) ||
-            event.name <= query.after || !event.name.starts_with(query.prefix) ||
-            (!page.next.empty() && event.name > page.next)) {
+        if (ended == nullptr || event.name <= query.after ||
+            !event.name.starts_with(query.prefix) ||
+            (!page.next.empty() && event.name > page.next) ||
+            !visible.includes(ended->index, ended->deadline_ns, ended->lease)) {
             return;
         }
         found.emplace(event.name, ended);
@@ -161,11 +201,18 @@ Page list_past(const StateMachine& machine, const ListQuery& query) {
 
 Page list(const StateMachine& machine, const ListQuery& query) {
     FSM_INVARIANT(query.limit > 0 && query.at_index <= machine.applied_index());
-    if (query.at_index != 0 && query.at_index != machine.applied_index()) {
-        return list_past(machine, query);
+    const auto is_readable = [&machine](const Stored& stored) {
+        return !machine.is_overdue(stored);
+    };
+    const bool is_past = query.at_index != 0 && query.at_index != machine.applied_index();
+    Page page = is_past ? list_past(machine, query) : scan(machine.values(), query, is_readable);
+    if (query.details) {
+        for (ListItem& item : page.items) {
+            item.notes = machine.notes_of(item.name, item.value.index);
+        }
+        page.work += page.items.size();
     }
-    return scan(machine.values(), query,
-                [&machine](const Stored& stored) { return !machine.is_overdue(stored); });
+    return page;
 }
 
 }  // namespace cairn::fsm

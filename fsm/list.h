@@ -32,6 +32,7 @@ struct ListQuery {
     std::string_view search = {};
     // The values right after this entry, which has been applied; 0: the current ones.
     Index at_index = 0;
+    bool details = false;  // fills in ListItem::notes
 };
 
 struct Page {

@@ -44,10 +44,7 @@ bool StateMachine::PinnedState::read(const StateMachine& machine, std::size_t by
     while (phase_ != Phase::done && part.bytes_left > 0) {
         switch (phase_) {
             case Phase::header:
-                snapshot::append_header(header_, out);
-                snapshot::add_header(header_, digest_);
-                part.spend(snapshot::header_bytes);
-                phase_ = Phase::values;
+                read_header(machine, part);
                 break;
             case Phase::values:
                 read_values(machine, part);
@@ -70,6 +67,19 @@ bool StateMachine::PinnedState::read(const StateMachine& machine, std::size_t by
         }
     }
     return phase_ != Phase::done;
+}
+
+void StateMachine::PinnedState::read_header(const StateMachine& machine, Part& part) {
+    snapshot::append_header(header_, part.out);
+    snapshot::add_header(header_, digest_);
+    part.spend(snapshot::header_bytes);
+    if (header_.version >= attributes_version) {  // from then on the periods don't change
+        const std::size_t before = part.out.size();
+        snapshot::append_periods(machine.write_times_.periods(), part.out);
+        digest_.add(std::string_view(part.out).substr(before));
+        part.spend(part.out.size() - before);
+    }
+    phase_ = Phase::values;
 }
 
 void StateMachine::PinnedState::read_values(const StateMachine& machine, Part& part) {
@@ -178,6 +188,9 @@ void StateMachine::PinnedState::read_events(const StateMachine& machine, Part& p
         }
         const Event* const next = history.from_newest(age++);
         const Event* const event = event_bytes_ < event_bytes_max ? next : nullptr;
+        if (event != nullptr && header_.version >= attributes_version) {
+            write_leases(*event, part);
+        }
         const std::size_t before = part.out.size();
         if (event != nullptr) {
             event_ = {event->at_index, event->at_position};
@@ -199,6 +212,19 @@ void StateMachine::PinnedState::read_events(const StateMachine& machine, Part& p
         }
         event_bytes_ +=
             part.out.size() - before + bytes_.size() + (next_bytes_ ? next_bytes_.size() : 0);
+    }
+}
+
+void StateMachine::PinnedState::write_leases(const Event& event, Part& part) {
+    const std::size_t before = part.out.size();
+    snapshot::append_extras({.lease = event.value.lease,
+                             .prev_lease = event.prev_value ? event.prev_value->lease : nullptr},
+                            part.out);
+    const std::string_view written = std::string_view(part.out).substr(before);
+    if (!written.empty()) {
+        digest_.add(written);
+        part.spend(written.size());
+        event_bytes_ += written.size();
     }
 }
 

@@ -56,6 +56,7 @@ class StateMachine::PinnedState {
         void spend(std::size_t bytes) { bytes_left -= std::min(bytes, bytes_left); }
     };
 
+    void read_header(const StateMachine& machine, Part& part);
     void read_values(const StateMachine& machine, Part& part);
     void read_deletions(const StateMachine& machine, Part& part);
     void read_outcomes(const StateMachine& machine, Part& part);
@@ -63,6 +64,7 @@ class StateMachine::PinnedState {
     void read_events(const StateMachine& machine, Part& part);
     // The next of records_, or the next bytes of the last one. False if nothing is left.
     bool write_record(Part& part);
+    void write_leases(const Event& event, Part& part);
     void write_outcome(Index index, const KeptOutcome& outcome, Part& part);
     // The next bytes of the value whose head is written.
     void write_bytes(Part& part);

@@ -94,6 +94,27 @@ void SnapshotLoader::on_header() {
     tokens_left_ = header_.version >= tokens_version;
     events_left_ = header_.version >= transactions_version;
     wait_for_tag();
+    if (header_.version >= attributes_version) {
+        expect(snapshot::periods_head_bytes, &SnapshotLoader::on_periods_head);
+    } else if (header_.utc_offset_ns != 0) {
+        machine_.write_times_.note_offset(0, 0, header_.utc_offset_ns);
+    }
+}
+
+void SnapshotLoader::on_periods_head() {
+    const std::size_t count = snapshot::decode_periods_head(record_);
+    if (record_[0] != snapshot::periods_tag || count > WriteTimes::periods_max) {
+        return fail("the clock periods are missing, or too many");
+    }
+    expect(count * snapshot::period_bytes, &SnapshotLoader::on_periods);
+}
+
+void SnapshotLoader::on_periods() {
+    if (!machine_.write_times_.restore(snapshot::decode_periods(record_))) {
+        return fail("the clock periods are not sorted");
+    }
+    digest_.add(record_);
+    wait_for_tag();
 }
 
 void SnapshotLoader::on_tag() {
@@ -107,7 +128,8 @@ void SnapshotLoader::on_tag() {
     // Notes come before each value, and after the values before each deletion.
     const bool has_notes = header_.version >= transactions_version;
     const bool may_be_notes = values_left || (outcomes_ == 0 && tokens_left_);
-    if (has_notes && !next_.has_notes && may_be_notes && record_[0] == snapshot::notes_tag) {
+    if (has_notes && !next_.has_notes && may_be_notes && extras_.empty() &&
+        record_[0] == snapshot::notes_tag) {
         return expect(snapshot::notes_head_bytes - 1, &SnapshotLoader::on_notes_head);
     }
     if (has_notes && (next_.has_notes || values_left || past_.exists())) {
@@ -115,7 +137,13 @@ void SnapshotLoader::on_tag() {
                    ? expect(snapshot::value_head_bytes - 1, &SnapshotLoader::on_value_head)
                    : fail("unexpected record type");
     }
-    if (expected == snapshot::event_tag && record_[0] == snapshot::oldest_tag) {
+    const bool may_have_extras =
+        header_.version >= attributes_version &&
+        (expected == snapshot::outcome_tag || expected == snapshot::event_tag);
+    if (may_have_extras && extras_.empty() && record_[0] == snapshot::extras_tag) {
+        return expect(snapshot::extras_head_bytes - 1, &SnapshotLoader::on_extras_head);
+    }
+    if (expected == snapshot::event_tag && extras_.empty() && record_[0] == snapshot::oldest_tag) {
         return expect(snapshot::oldest_bytes - 1, &SnapshotLoader::on_oldest);
     }
     if (record_[0] != expected) {
@@ -134,11 +162,35 @@ void SnapshotLoader::on_tag() {
     }
 }
 
+void SnapshotLoader::on_extras_head() {
+    const snapshot::ExtrasHead head = snapshot::decode_extras_head(record_);
+    expect(head.lease_bytes + head.prev_lease_bytes, &SnapshotLoader::on_extras);
+}
+
+void SnapshotLoader::on_extras() {
+    const snapshot::ExtrasHead head = snapshot::decode_extras_head(record_);
+    const std::string_view leases = record_.substr(snapshot::extras_head_bytes);
+    extras_ = {head.owner, Bytes::or_null(leases.substr(0, head.lease_bytes)),
+               Bytes::or_null(leases.substr(head.lease_bytes))};
+    const auto is_lease = [](const Bytes& lease) { return !lease || valid_name(*lease); };
+    const bool is_of_outcome = outcomes_ < header_.outcomes;
+    if (extras_.empty() || !is_lease(extras_.lease) || !is_lease(extras_.prev_lease) ||
+        (is_of_outcome ? extras_.prev_lease != nullptr : extras_.owner != 0)) {
+        return fail("invalid lease or token of an idempotency result or event");
+    }
+    if (!is_of_outcome) {
+        digest_.add(record_);
+    }
+    wait_for_tag();
+}
+
 void SnapshotLoader::on_notes_head() {
     const std::optional<snapshot::NotesHead> head = snapshot::decode_notes_head(record_);
-    if (!head || head->notes.time_ns < 0 || head->notes.time_ns > header_.time_ns ||
+    const bool is_before_7 = header_.version < attributes_version;
+    if (!head || head->notes.time_ns < 0 ||
+        (is_before_7 && head->notes.time_ns > header_.time_ns) ||
         head->by_bytes > token_name_bytes_max || (head->notes.expired && !head->is_deletion) ||
-        (head->lease_bytes > 0 && (head->is_deletion || head->is_older))) {
+        (head->lease_bytes > 0 && (head->is_deletion || (is_before_7 && head->is_older)))) {
         return fail("invalid notes of a value");
     }
     const bool has_all = values_ == header_.values;
@@ -153,12 +205,11 @@ void SnapshotLoader::on_notes_head() {
 
 void SnapshotLoader::on_notes() {
     const std::string_view texts = record_.substr(snapshot::notes_head_bytes);
-    const auto shared = [](std::string_view text) { return text.empty() ? nullptr : Bytes(text); };
     if (!last_author_ || *last_author_ != texts.substr(0, by_bytes_)) {
-        last_author_ = shared(texts.substr(0, by_bytes_));
+        last_author_ = Bytes::or_null(texts.substr(0, by_bytes_));
     }
     next_.notes.by = last_author_;
-    next_.lease = shared(texts.substr(by_bytes_));
+    next_.lease = Bytes::or_null(texts.substr(by_bytes_));
     if ((next_.lease && !valid_name(*next_.lease)) ||
         (next_.notes.by && !valid_name(*next_.notes.by))) {
         return fail("invalid name of a lease or token");
@@ -214,7 +265,7 @@ void SnapshotLoader::on_outcome_head() {
         return fail("invalid expiry time of an idempotency result");
     }
     const bool has_value = outcome_.value_index != 0;
-    if (!has_value && (outcome_.bytes != 0 || outcome_.value_deadline_ns != 0)) {
+    if (!has_value && (outcome_.bytes != 0 || outcome_.value_deadline_ns != 0 || extras_.lease)) {
         return fail("incomplete value in an idempotency result");
     }
     if (outcome_.status > static_cast<std::uint8_t>(Status::idempotency_mismatch) ||
@@ -278,10 +329,18 @@ bool SnapshotLoader::is_event(const snapshot::EventHead& head) const {
            (is_update || is_deletion || head.kind == 0) && (is_deletion || !head.expired) &&
            is_value(head.value) && (is_deletion || head.value.index == head.at_index) &&
            (is_update ? is_value(prev)
-                      : prev.bytes == 0 && prev.index == 0 && prev.deadline_ns == 0);
+                      : prev.bytes == 0 && prev.index == 0 && prev.deadline_ns == 0 &&
+                            !extras_.prev_lease);
+}
+
+// Events before version 7 were written without leases. Only those of current values are known.
+Bytes SnapshotLoader::lease_if_current(std::string_view name, Index index) const {
+    const Stored* const stored = machine_.tied_.empty() ? nullptr : machine_.values_.find(name);
+    return stored != nullptr && stored->index() == index ? stored->lease() : nullptr;
 }
 
 void SnapshotLoader::on_event() {
+    snapshot::Extras extras = std::exchange(extras_, {});
     const std::string_view all = record_;
     const std::size_t value_at = snapshot::event_head_bytes + event_.name_bytes;
     const auto value_of = [&](const snapshot::ValueHead& head, std::size_t at) {
@@ -293,10 +352,14 @@ void SnapshotLoader::on_event() {
                 .at_position = event_.at_position,
                 .name = std::string(all.substr(snapshot::event_head_bytes, event_.name_bytes)),
                 .value = value_of(event_.value, value_at)};
+    event.value.lease = header_.version >= attributes_version
+                            ? std::move(extras.lease)
+                            : lease_if_current(event.name, event.value.index);
     digest_.add(all.substr(0, value_at));
     digest_.add_part(*event.value.bytes);
     if (event_.prev_value.index != 0) {
         event.prev_value = value_of(event_.prev_value, value_at + event_.value.bytes);
+        event.prev_value->lease = std::move(extras.prev_lease);
         digest_.add_part(*event.prev_value->bytes);
     }
     if (!valid_name(event.name) ||
@@ -354,7 +417,8 @@ void SnapshotLoader::on_value() {
         return fail("truncated in the middle");
     }
     past_.is_truncated = past_.is_truncated || is_truncated;
-    PastValue version{std::move(record.bytes), record.index, std::move(record.notes)};
+    PastValue version{std::move(record.bytes), record.index, std::move(record.notes),
+                      std::move(record.lease)};
     if (record.is_older) {
         machine_.history_bytes_ += StateMachine::size_of(version);
         if (past_.add(std::move(version))) {
@@ -369,10 +433,10 @@ void SnapshotLoader::on_value() {
         machine_.deleted_.add(std::move(deleted));
     } else {
         machine_.track(machine_.values_.load(
-            last_name_, {{std::move(version.bytes), record.index, record.deadline_ns},
-                         std::move(record.lease),
-                         std::move(version.notes),
-                         std::exchange(past_, {})}));
+            last_name_,
+            {{std::move(version.bytes), record.index, record.deadline_ns, std::move(version.lease)},
+             std::move(version.notes),
+             std::exchange(past_, {})}));
         if (++values_ == header_.values) {
             machine_.values_.finish_loading();
         }
@@ -381,6 +445,7 @@ void SnapshotLoader::on_value() {
 }
 
 void SnapshotLoader::on_outcome() {
+    snapshot::Extras extras = std::exchange(extras_, {});
     KeptOutcome kept{std::string(record_.substr(snapshot::outcome_head_bytes, outcome_.key_bytes)),
                      outcome_.fingerprint,
                      outcome_.deadline_ns,
@@ -389,12 +454,13 @@ void SnapshotLoader::on_outcome() {
                       .created = outcome_.created != 0,
                       .index = outcome_.index,
                       .replayed = true,
-                      .first_applied_index = outcome_.entry_index}};
+                      .first_applied_index = outcome_.entry_index},
+                     extras.owner};
     Output& output = kept.output;
     if (outcome_.value_index != 0) {
         (output.kind == Output::Kind::update ? output.prev_value : output.value) =
             Value{Bytes(record_.substr(snapshot::outcome_head_bytes + outcome_.key_bytes)),
-                  outcome_.value_index, outcome_.value_deadline_ns};
+                  outcome_.value_index, outcome_.value_deadline_ns, std::move(extras.lease)};
     }
     if (!is_output(output)) {
         return fail("inconsistent idempotency result");

@@ -42,7 +42,11 @@ class SnapshotLoader {
     void expect(std::size_t bytes, Step step);
     void wait_for_tag();
     void on_header();
+    void on_periods_head();
+    void on_periods();
     void on_tag();
+    void on_extras_head();
+    void on_extras();
     void on_notes_head();
     void on_notes();
     void on_value_head();
@@ -57,6 +61,7 @@ class SnapshotLoader {
     void on_oldest();
     void on_footer();
     void on_excess();
+    Bytes lease_if_current(std::string_view name, Index index) const;
     bool is_name_in_order(std::string_view name) const;
     void fail(const char* reason);
 
@@ -75,6 +80,7 @@ class SnapshotLoader {
     snapshot::ValueHead value_;
     snapshot::OutcomeHead outcome_;
     snapshot::EventHead event_;
+    snapshot::Extras extras_;   // of the next outcome or event
     snapshot::Record next_;     // of the next value, once there are notes
     std::size_t by_bytes_ = 0;  // of its notes
     bool is_deletion_ = false;

@@ -45,8 +45,9 @@ std::uint64_t flags_of(const Record& record) {
            (record.is_older ? older_flag : 0) | (record.notes.is_truncated ? truncated_flag : 0);
 }
 
-std::string_view text_of(const Bytes& text) {
-    return text ? std::string_view(*text) : std::string_view();
+Extras extras_of(const KeptOutcome& outcome) {
+    const Value* const value = value_of(outcome.output);
+    return {.owner = outcome.owner, .lease = value == nullptr ? nullptr : value->lease};
 }
 
 void take_older(const Past& past, std::vector<Record>& records) {
@@ -59,6 +60,7 @@ void take_older(const Past& past, std::vector<Record>& records) {
                            .index = older.index,
                            .has_notes = true,
                            .is_older = true,
+                           .lease = older.lease,
                            .notes = older.notes});
     }
     records.back().notes.is_truncated = past.is_truncated;
@@ -91,6 +93,24 @@ void append_header(const Header& header, std::string& out) {
                              header.utc_offset_ns, header.values, header.outcomes);
 }
 
+void append_periods(std::span<const ClockPeriod> periods, std::string& out) {
+    append<1, 4>(out, periods_tag, periods.size());
+    for (const ClockPeriod& period : periods) {
+        append<8, 8>(out, period.first, period.offset_ns);
+    }
+}
+
+void append_extras(const Extras& extras, std::string& out) {
+    if (extras.empty()) {
+        return;
+    }
+    const std::string_view lease = extras.lease.or_empty();
+    const std::string_view prev_lease = extras.prev_lease.or_empty();
+    append<1, 8, 2, 2>(out, extras_tag, extras.owner, lease.size(), prev_lease.size());
+    out += lease;
+    out += prev_lease;
+}
+
 void take_apart(const Stored& stored, Version version, std::vector<Record>& records) {
     records.push_back({.bytes = stored.bytes(),
                        .index = stored.index(),
@@ -109,8 +129,8 @@ void take_apart(const DeletedValue& deleted, std::vector<Record>& records) {
 
 void append_record(std::string_view name, const Record& record, std::string& out) {
     if (record.has_notes) {
-        const std::string_view by = text_of(record.notes.by);
-        const std::string_view lease = text_of(record.lease);
+        const std::string_view by = record.notes.by.or_empty();
+        const std::string_view lease = record.lease.or_empty();
         append<1, 1, 8, 1, 2>(out, notes_tag, flags_of(record), record.notes.time_ns, by.size(),
                               lease.size());
         out += by;
@@ -124,6 +144,7 @@ void append_record(std::string_view name, const Record& record, std::string& out
 void append_outcome_head(Index entry_index, const KeptOutcome& outcome, std::string& out) {
     const Output& output = outcome.output;
     const ValueHead value = head_of(value_of(output));
+    append_extras(extras_of(outcome), out);
     append<1, 1, 4>(out, outcome_tag, outcome.key.size(), value.bytes);
     append<8, 8, 8>(out, entry_index, outcome.deadline_ns, outcome.fingerprint);
     append<1, 1, 1, 8>(out, output.status, output.kind, output.created, output.index);
@@ -173,6 +194,25 @@ bool decode_header(std::string_view bytes, Header& header) {
     header.values = fields.next(8);
     header.outcomes = fields.next(8);
     return true;
+}
+
+std::size_t decode_periods_head(std::string_view bytes) {
+    return Fields(bytes.substr(1)).next(4);
+}
+
+std::vector<ClockPeriod> decode_periods(std::string_view bytes) {
+    std::vector<ClockPeriod> periods(decode_periods_head(bytes));
+    Fields fields(bytes.substr(periods_head_bytes));
+    for (ClockPeriod& period : periods) {
+        period = {.first = fields.next(8), .offset_ns = fields.next_signed()};
+    }
+    return periods;
+}
+
+ExtrasHead decode_extras_head(std::string_view bytes) {
+    Fields fields(bytes.substr(1));
+    return {
+        .owner = fields.next(8), .lease_bytes = fields.next(2), .prev_lease_bytes = fields.next(2)};
 }
 
 std::optional<NotesHead> decode_notes_head(std::string_view bytes) {
@@ -265,8 +305,8 @@ void add_record(std::string_view name, const Record& record, Digest& digest) {
     if (record.has_notes) {
         digest.add(flags_of(record));
         digest.add(static_cast<std::uint64_t>(record.notes.time_ns));
-        digest.add(text_of(record.notes.by));
-        digest.add(text_of(record.lease));
+        digest.add(record.notes.by.or_empty());
+        digest.add(record.lease.or_empty());
     }
     digest.add(name);
     digest.add(record.index);
@@ -276,6 +316,10 @@ void add_record(std::string_view name, const Record& record, Digest& digest) {
 
 void add_outcome_head(Index entry_index, const KeptOutcome& outcome, Digest& digest) {
     const Output& output = outcome.output;
+    if (const Extras extras = extras_of(outcome); !extras.empty()) {
+        digest.add(extras.owner);
+        digest.add(extras.lease.or_empty());
+    }
     digest.add(outcome.key);
     digest.add(entry_index);
     digest.add(static_cast<std::uint64_t>(outcome.deadline_ns));

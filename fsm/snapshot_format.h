@@ -1,14 +1,18 @@
 // The format of a snapshot's bytes, and how records go into the digest of the state. Plain
 // functions, for any thread. fsm/pinned_state.h writes snapshots, fsm/snapshot.h reads them.
 //
-// A snapshot is a header, the values sorted by name (by byte), from version 5 each with notes and
-// after its earlier versions, then deleted names in the order of their deletion, the outcomes kept
-// for idempotency keys in the order of their entries, from version 4 the access tokens, from
-// version 5 the recent events, newest first, and a footer. Numbers are little-endian:
+// A snapshot is a header, from version 7 the clock periods (fsm/write_times.h), the values sorted
+// by name (by byte), from version 5 each with notes and after its earlier versions, then deleted
+// names in the order of their deletion, the outcomes kept for idempotency keys in the order of
+// their entries, from version 4 the access tokens, from version 5 the recent events, newest first,
+// and a footer. Numbers are little-endian:
 //
 //   header   magic[8] version:4 applied_index:8 time_ns:8 utc_offset_ns:8 values:8 outcomes:8
+//   periods  'p' count:4 {first:8 offset_ns:8}[]
 //   notes    'n' flags:1 time_ns:8 by_bytes:1 lease_bytes:2 by[] lease[]   before each value
 //   value    'v' name_bytes:2 bytes:4 index:8 deadline_ns:8 name[] bytes[]
+//   extras   'x' owner:8 lease_bytes:2 prev_lease_bytes:2 lease[] prev_lease[]   from version 7,
+//            before each outcome or event that has one of these
 //   outcome  'k' key_bytes:1 bytes:4 entry_index:8 deadline_ns:8 fingerprint:8 status:1 kind:1
 //            created:1 index:8 value_index:8 value_deadline_ns:8 key[] bytes[]
 //   tokens   't' bytes:4 bytes[]
@@ -26,6 +30,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -35,6 +40,7 @@
 #include "fsm/idempotency.h"
 #include "fsm/stored.h"
 #include "fsm/types.h"
+#include "fsm/write_times.h"
 
 namespace cairn::fsm {
 
@@ -85,6 +91,8 @@ namespace cairn::fsm::snapshot {
 
 constexpr std::string_view magic = "CairnFSM";
 
+constexpr char periods_tag = 'p';
+constexpr char extras_tag = 'x';
 constexpr char notes_tag = 'n';
 constexpr char value_tag = 'v';
 constexpr char outcome_tag = 'k';
@@ -95,6 +103,9 @@ constexpr char footer_tag = 'e';
 
 // A record without its name or key and without its value.
 constexpr std::size_t header_bytes = 52;
+constexpr std::size_t periods_head_bytes = 5;
+constexpr std::size_t period_bytes = 16;
+constexpr std::size_t extras_head_bytes = 13;
 constexpr std::size_t notes_head_bytes = 13;
 constexpr std::size_t value_head_bytes = 23;
 constexpr std::size_t outcome_head_bytes = 57;
@@ -138,6 +149,21 @@ struct ValueHead {
     std::int64_t deadline_ns = 0;
 };
 
+// What version 7 adds to an outcome or an event.
+struct Extras {
+    std::uint64_t owner = 0;  // of an outcome
+    Bytes lease = {};
+    Bytes prev_lease = {};  // of an event
+
+    bool empty() const { return owner == 0 && !lease && !prev_lease; }
+};
+
+struct ExtrasHead {
+    std::uint64_t owner = 0;
+    std::size_t lease_bytes = 0;
+    std::size_t prev_lease_bytes = 0;
+};
+
 struct OutcomeHead {
     std::size_t key_bytes = 0;
     std::size_t bytes = 0;
@@ -170,6 +196,9 @@ struct Footer {
 };
 
 void append_header(const Header& header, std::string& out);
+void append_periods(std::span<const ClockPeriod> periods, std::string& out);
+// Nothing if they are empty.
+void append_extras(const Extras& extras, std::string& out);
 // The records of a name, in reverse: the first is the last to write.
 void take_apart(const Stored& stored, Version version, std::vector<Record>& records);
 void take_apart(const DeletedValue& deleted, std::vector<Record>& records);
@@ -178,6 +207,7 @@ inline std::string_view bytes_in(const Record& record) {
 }
 // All of the record but the value's bytes.
 void append_record(std::string_view name, const Record& record, std::string& out);
+// With its extras.
 void append_outcome_head(Index entry_index, const KeptOutcome& outcome, std::string& out);
 void append_tokens_head(std::size_t bytes, std::string& out);
 // All of the record but the bytes of its values.
@@ -187,6 +217,10 @@ void append_footer(const Footer& footer, std::string& out);
 
 // False when it isn't a snapshot. Of a later version only `version` is filled in.
 bool decode_header(std::string_view bytes, Header& header);
+std::size_t decode_periods_head(std::string_view bytes);
+// Of the whole record.
+std::vector<ClockPeriod> decode_periods(std::string_view bytes);
+ExtrasHead decode_extras_head(std::string_view bytes);
 std::optional<NotesHead> decode_notes_head(std::string_view bytes);
 ValueHead decode_value_head(std::string_view bytes);
 OutcomeHead decode_outcome_head(std::string_view bytes);

@@ -47,6 +47,8 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
     Output output;
     if (!command.empty()) {
         output = interpreter_->run(*this, command, events);
+    } else {
+        write_times_.note_empty_entry(index, time_ns_);
     }
     for (std::size_t i = first_event; i < events.size(); ++i) {
         events[i].at_index = index;
@@ -95,6 +97,12 @@ void StateMachine::expire_tokens() {
     }
     auto remaining = std::make_shared<TokenTable>(*tokens_);
     remaining->expire(time_ns_);
+    tokens_ = std::move(remaining);
+}
+
+void StateMachine::remove_tokens() {
+    auto remaining = std::make_shared<TokenTable>(*tokens_);
+    remaining->remove_all();
     tokens_ = std::move(remaining);
 }
 
@@ -170,7 +178,7 @@ void StateMachine::replace(Stored& stored, StoredValue&& value, std::vector<Even
     if (keeps_versions()) {
         value.notes = notes();
         value.past = std::move(old.past);
-        remember({std::move(old.bytes), old.index, std::move(old.notes)}, value.past);
+        remember(to_past(old), value.past);
     }
     stored.put(std::move(value));
     tie(stored);
@@ -264,6 +272,11 @@ std::uint64_t StateMachine::digest() const {
     snapshot::add_header({applied_index_, time_ns_, utc_offset_ns_, values_.size(),
                           kept_.outcomes().size(), version_},
                          digest);
+    if (version_ >= attributes_version) {
+        std::string periods;
+        snapshot::append_periods(write_times_.periods(), periods);
+        digest.add(periods);
+    }
     std::vector<snapshot::Record> records;
     const auto add_all = [&](std::string_view name) {
         for (; !records.empty(); records.pop_back()) {

@@ -13,7 +13,8 @@
 //
 // The output of a command with an idempotency key is kept for a while (fsm/idempotency.h), except
 // Status::invalid. Another command with that key gets the same output, or
-// Status::idempotency_mismatch if its fingerprint differs, and changes nothing.
+// Status::idempotency_mismatch if its fingerprint differs, and changes nothing. From version 7
+// on, a different request of another token is no mismatch: it has a key of its own.
 //
 // A value can have a lease, which is another value: it is removed at the same index. So it can't be
 // read any more once the lease is overdue.
@@ -42,6 +43,7 @@
 #include "fsm/stored_values.h"
 #include "fsm/tokens.h"
 #include "fsm/types.h"
+#include "fsm/write_times.h"
 
 namespace google::protobuf {
 class Duration;
@@ -87,8 +89,10 @@ class StateMachine {
 
     std::optional<Value> get(std::string_view name) const;
 
-    // The versions of a name, newest first; the first can be a deletion.
+    // The versions of a name, newest first; the first can be a deletion. Their times are UTC.
     std::vector<PastValue> versions(std::string_view name) const;
+    // Of the version that entry `index` wrote, with its time in UTC. Empty if it is no longer kept.
+    ValueNotes notes_of(std::string_view name, Index index) const;
 
     // Including those that are overdue. Readers use list() in list.h.
     const StoredValues& values() const { return values_; }
@@ -120,8 +124,13 @@ class StateMachine {
     // Never null. Another pointer after each change; any thread may keep it.
     const SharedTokens& tokens() const { return tokens_; }
 
+    const WriteTimes& write_times() const { return write_times_; }
+    // Administrators' tokens that were revoked before version 7, as far as this node has seen it.
+    // Not replicated until the leader raises the version.
+    const RevokedTokens& early_revocations() const { return early_revocations_; }
+
     // For a restored cluster, before its first entry: all nodes must do the same.
-    void remove_tokens() { tokens_ = std::make_shared<const TokenTable>(); }
+    void remove_tokens();
     void forget_history() { history_.reset(applied_index_); }
 
     // Hash of the whole state. O(n).
@@ -186,7 +195,12 @@ class StateMachine {
     // ---- earlier versions, from cluster version 5 on
     bool keeps_versions() const { return version_ >= transactions_version; }
     // Of what the current entry writes.
-    ValueNotes notes() const { return {.time_ns = time_ns_, .by = author_}; }
+    ValueNotes notes() const;
+    // Moves what is kept of a replaced or removed value out of it.
+    PastValue to_past(StoredValue& value) const;
+    // As in versions(), until `use` returns false.
+    template <typename Use>
+    void for_each_version(std::string_view name, Use use) const;
     // `old` is the version before the current one, `past` what came before that.
     void remember(PastValue old, Past& past);
     void keep_deletion(std::string name, StoredValue&& removed, bool expired);
@@ -202,6 +216,8 @@ class StateMachine {
     DeletedValues deleted_;
     std::uint64_t history_bytes_ = 0;  // of all earlier versions and deleted names
     Bytes author_;                     // name of the token that sent the current command
+    WriteTimes write_times_;
+    RevokedTokens early_revocations_;
     History history_;
     IdempotencyTable kept_;
     SharedTokens tokens_ = std::make_shared<const TokenTable>();

@@ -31,7 +31,7 @@ Stored::~Stored() {
 }
 
 std::unique_ptr<Stored> Stored::copy() const {
-    return create(name(), {value(), lease(), notes(), past()});
+    return create(name(), {value(), notes(), past()});
 }
 
 StoredValue Stored::take() {

@@ -32,7 +32,7 @@ class Stored {
         return {.time_ns = time_ns_, .by = has_details_ ? details_->by : by_};
     }
     // What readers get.
-    Value value() const { return {bytes_, index_, deadline_ns()}; }
+    Value value() const { return {bytes_, index_, deadline_ns(), lease()}; }
     std::unique_ptr<Stored> copy() const;
 
     // Moves the value out. Only the name can be used until put() is called.

@@ -76,6 +76,9 @@ Output add(Token token, const TokenCommandEntry& entry, const Token* sender, boo
     if (!is_valid_token(token)) {
         return {.status = Status::invalid, .kind = kind};
     }
+    if (table.is_revoked(token.id)) {
+        return {.status = Status::forbidden, .kind = kind};
+    }
     if (const Token* const existing = table.find(token.id)) {
         return {.status = Status::already_exists, .kind = kind, .index = existing->index};
     }
@@ -94,7 +97,9 @@ Output create(const server::v1::TokenCommand& command, const TokenCommandEntry& 
     next->make_room(static_cast<std::size_t>(command.create_size()));
     Output output;
     for (const server::v1::Token& created : command.create()) {
-        output = add(decode_token(created), entry, sender, may_create, *next);
+        Token token = decode_token(created);
+        token.is_from_file = command.by_operator() && entry.version >= strict_access_version;
+        output = add(std::move(token), entry, sender, may_create, *next);
         if (output.status != Status::ok) {
             return output;
         }
@@ -116,9 +121,16 @@ Output create_for_operator(const server::v1::TokenCommand& command, const TokenC
         return {.status = Status::invalid, .kind = kind};
     }
     const Token* const existing = tokens->find(token.id);
-    return existing != nullptr && existing->is_permanent_admin()
-               ? Output{.kind = kind, .index = existing->index}
-               : create(command, entry, tokens);
+    if (existing == nullptr || !existing->is_permanent_admin()) {
+        return create(command, entry, tokens);
+    }
+    const Index index = existing->index;
+    if (!existing->is_from_file && entry.version >= strict_access_version) {
+        auto next = std::make_shared<TokenTable>(*tokens);
+        next->mark_from_file(token.id);
+        tokens = std::move(next);
+    }
+    return {.kind = kind, .index = index};
 }
 
 bool may_revoke(const Token* sender, const Token* target, const TokenTable& table) {
@@ -152,6 +164,9 @@ Output revoke(TokenId id, const TokenCommandEntry& entry, SharedTokens& tokens) 
     }
     auto next = std::make_shared<TokenTable>(*tokens);
     next->remove(id);
+    if (target->kind == Token::Kind::token && entry.version >= strict_access_version) {
+        next->remember_revoked(id, target->is_from_file);
+    }
     tokens = std::move(next);
     return output;
 }

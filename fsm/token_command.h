@@ -13,11 +13,12 @@ class TokenCommand;
 
 namespace cairn::fsm {
 
-// The entry of a command: who sent it (0: no token), its index and log time.
+// The entry of a command: who sent it (0: no token), its index, log time and cluster version.
 struct TokenCommandEntry {
     TokenId sender = 0;
     Index index = 0;
     std::int64_t time_ns = 0;
+    Version version = tokens_version;
 };
 
 // Replaces `tokens` if the command changes something.
@@ -25,7 +26,8 @@ struct TokenCommandEntry {
 // The first token must be a permanent administrator's; anybody may create it. After that, only an
 // administrator creates tokens and revokes those of others. A token can create its own logins, and
 // a login its own sessions. Each of them can end itself and what it created, and a session its
-// login. The last permanent administrator stays: Status::conflict.
+// login. The last permanent administrator stays: Status::conflict. From cluster version 7 on, a
+// revoked token can't be created again: Status::forbidden.
 Output run_token_command(const server::v1::TokenCommand& command, const TokenCommandEntry& entry,
                          SharedTokens& tokens);
 

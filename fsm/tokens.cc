@@ -42,6 +42,30 @@ bool Token::allows(Access access, std::string_view names) const {
            });
 }
 
+bool RevokedTokens::contains(TokenId id) const {
+    return std::ranges::find(ids_, id) != ids_.end();
+}
+
+void RevokedTokens::add(TokenId id) {
+    if (ids_.size() == revoked_tokens_max) {
+        ids_.erase(ids_.begin());
+    }
+    ids_.push_back(id);
+}
+
+bool TokenTable::is_revoked(TokenId id) const {
+    return revoked_from_files_.contains(id) || revoked_others_.contains(id);
+}
+
+void TokenTable::remember_revoked(TokenId id, bool is_from_file) {
+    (is_from_file ? revoked_from_files_ : revoked_others_).add(id);
+}
+
+void TokenTable::remove_all() {
+    tokens_.clear();
+    note_deadlines();
+}
+
 const Token* TokenTable::find(TokenId id) const {
     const auto found = tokens_.find(id);
     return found == tokens_.end() ? nullptr : &found->second;
@@ -122,6 +146,9 @@ std::string TokenTable::encode() const {
     for (const auto& [id, token] : tokens_) {
         encode_token(token, *message.add_tokens());
     }
+    message.mutable_revoked_from_files()->Add(revoked_from_files_.ids_.begin(),
+                                              revoked_from_files_.ids_.end());
+    message.mutable_revoked_others()->Add(revoked_others_.ids_.begin(), revoked_others_.ids_.end());
     return message.SerializeAsString();
 }
 
@@ -132,6 +159,14 @@ std::optional<TokenTable> TokenTable::decode(std::string_view bytes) {
         return std::nullopt;
     }
     TokenTable table;
+    table.revoked_from_files_.ids_.assign(message.revoked_from_files().begin(),
+                                          message.revoked_from_files().end());
+    table.revoked_others_.ids_.assign(message.revoked_others().begin(),
+                                      message.revoked_others().end());
+    if (table.revoked_from_files_.ids_.size() > revoked_tokens_max ||
+        table.revoked_others_.ids_.size() > revoked_tokens_max) {
+        return std::nullopt;
+    }
     for (const server::v1::Token& token : message.tokens()) {
         Token decoded = decode_token(token);
         if (!is_valid_token(decoded)) {
@@ -189,6 +224,7 @@ void encode_token(const Token& token, server::v1::Token& message) {
     }
     message.set_deadline_ns(token.deadline_ns);
     message.set_index(token.index);
+    message.set_is_from_file(token.is_from_file);
 }
 
 Token decode_token(const server::v1::Token& message) {
@@ -199,7 +235,8 @@ Token decode_token(const server::v1::Token& message) {
                 .hash = message.hash(),
                 .name = message.name(),
                 .deadline_ns = message.deadline_ns(),
-                .index = message.index()};
+                .index = message.index(),
+                .is_from_file = message.is_from_file()};
     for (const server::v1::Grant& grant : message.grants()) {
         token.grants.push_back(
             {grant.prefix(), static_cast<Access>(std::min(grant.access(), invalid))});

@@ -39,6 +39,9 @@ constexpr std::size_t token_table_bytes_max = std::size_t{32} << 20;
 // Sessions and sign-ins of one token; the oldest end when there are more.
 constexpr std::size_t token_children_max = 32;
 
+// Remembered of each kind, see TokenTable::is_revoked().
+constexpr std::size_t revoked_tokens_max = 10'000;
+
 // Each includes those before.
 enum class Access : std::uint8_t { read = 1, write = 2, admin = 3 };
 
@@ -64,11 +67,25 @@ struct Token {
     std::vector<Grant> grants;
     std::int64_t deadline_ns = 0;  // log time; 0: permanent
     Index index = 0;               // log index of the command that created it
+    bool is_from_file = false;     // a node has it in --admin-token-file; since cluster version 7
 
     // Whether it may do this with all names that start with `name`, or for Access::admin, with
     // everything. A login may do nothing.
     bool allows(Access access, std::string_view name) const;
     bool is_permanent_admin() const { return deadline_ns == 0 && allows(Access::admin, {}); }
+};
+
+// The ids of the latest revoked_tokens_max, oldest first.
+class RevokedTokens {
+ public:
+    bool contains(TokenId id) const;
+    const std::vector<TokenId>& ids() const { return ids_; }
+    void add(TokenId id);
+    void remove(TokenId id) { std::erase(ids_, id); }
+
+ private:
+    friend class TokenTable;
+    std::vector<TokenId> ids_;
 };
 
 class TokenTable {
@@ -81,11 +98,23 @@ class TokenTable {
     // The next deadline, or 0 if nothing expires.
     std::int64_t next_deadline_ns() const { return next_deadline_ns_; }
 
+    // Such a token can't be created again. Those from files are remembered apart, so that no number
+    // of other revocations brings one back.
+    bool is_revoked(TokenId id) const;
+    const RevokedTokens& revoked_from_files() const { return revoked_from_files_; }
+    const RevokedTokens& revoked_others() const { return revoked_others_; }
+
     // Changes, on a copy that isn't published yet. `token` is valid (is_valid_token) and new. If
     // its parent has too many children, the oldest ends.
     void add(Token token);
     // Also removes what ends with it.
     void remove(TokenId id);
+    // `id` isn't in the table and isn't revoked yet.
+    void remember_revoked(TokenId id, bool is_from_file);
+    // `id` is in the table.
+    void mark_from_file(TokenId id) { tokens_.at(id).is_from_file = true; }
+    // What was revoked stays revoked.
+    void remove_all();
     // Ends the oldest sessions and sign-ins until `count` more tokens fit, if that is possible.
     void make_room(std::size_t count);
     void expire(std::int64_t time_ns);
@@ -103,6 +132,8 @@ class TokenTable {
     bool has_valid_parent(const Token& token) const;
 
     std::map<TokenId, Token> tokens_;
+    RevokedTokens revoked_from_files_;
+    RevokedTokens revoked_others_;
     std::int64_t next_deadline_ns_ = 0;
 };
 

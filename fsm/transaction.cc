@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "fsm/command.h"
+#include "fsm/invariant.h"
 #include "fsm/text.h"
 
 namespace cairn::fsm {
@@ -52,6 +53,12 @@ std::string put_fault(const Operation::Put& put) {
     }
     if (put.create() && put.has_prev_index()) {
         return "use only one of \"create\" and \"prev_index\"";
+    }
+    if (put.keep_expiry() && (put.has_ttl() || !put.lease().empty())) {
+        return "\"keep_expiry\" can't be used with \"ttl\" or \"lease\"";
+    }
+    if (put.keep_expiry() && put.create()) {
+        return "\"keep_expiry\" needs an existing value, so it can't be used to create one";
     }
     if (!put.lease().empty() && (!valid_name(put.lease()) || put.lease() == put.name())) {
         return "\"lease\" must be the name of another value";
@@ -104,12 +111,20 @@ std::string transaction_fault(const server::v1::Transaction& transaction) {
     return {};
 }
 
-std::vector<NameUse> uses_of(const server::v1::Transaction& transaction) {
+Version version_needed(const server::v1::Transaction& transaction) {
+    const auto keeps_expiry = [](const Operation& each) { return each.put().keep_expiry(); };
+    return std::ranges::any_of(transaction.operations(), keeps_expiry) ? attributes_version
+                                                                       : transactions_version;
+}
+
+std::vector<NameUse> uses_of(const server::v1::Transaction& transaction, Version version) {
+    // A tie restricts what the owner of the lease can do with it.
+    const Access to_lease = version >= strict_access_version ? Access::write : Access::read;
     std::vector<NameUse> uses;
     for (const Operation& operation : transaction.operations()) {
         uses.push_back({writes(operation) ? Access::write : Access::read, name_of(operation)});
         if (!operation.put().lease().empty()) {
-            uses.push_back({Access::read, operation.put().lease()});
+            uses.push_back({to_lease, operation.put().lease()});
         }
     }
     return uses;
@@ -213,9 +228,10 @@ void StateMachine::TransactionRun::check(int number) {
     switch (operation.operation_case()) {
         case Operation::kPut: {
             const Put& put = operation.put();
-            holds = put.create() ? current == 0
-                                 : !put.has_prev_index() || is_expected(put.prev_index());
+            const bool must_exist = put.has_prev_index() || put.keep_expiry();
+            holds = put.create() ? current == 0 : !must_exist || is_expected(put.prev_index());
             check_lease(number, put);
+            check_kept_lease(number, put);
             break;
         }
         case Operation::kDelete:
@@ -265,7 +281,7 @@ void StateMachine::TransactionRun::check_lease(int number, const Put& put) {
         const Operation& other = transaction_.operations(i);
         if (i < number && writes(other) && name_of(other) == lease) {
             exists = other.has_put();
-            is_tied = !other.put().lease().empty();
+            is_tied = other.put().keep_expiry() ? is_tied : !other.put().lease().empty();
         }
         if (other.put().lease() == lease) {
             const Stored* const before = machine_.find_readable(name_of(other));
@@ -283,6 +299,20 @@ void StateMachine::TransactionRun::check_lease(int number, const Put& put) {
     }
 }
 
+// If an operation before deletes the lease, the value is gone and has no expiry to keep.
+void StateMachine::TransactionRun::check_kept_lease(int number, const Put& put) {
+    const Stored* const value = put.keep_expiry() ? machine_.find_readable(put.name()) : nullptr;
+    if (value == nullptr || !value->lease()) {
+        return;
+    }
+    for (int i = 0; i < number; ++i) {
+        const Operation& earlier = transaction_.operations(i);
+        if (earlier.has_delete_() && earlier.delete_().name() == *value->lease()) {
+            fail(number, *value->lease(), Failure::NO_LEASE);
+        }
+    }
+}
+
 void StateMachine::TransactionRun::apply(const Operation& operation, Result& result) {
     switch (operation.operation_case()) {
         case Operation::kPut:
@@ -292,10 +322,7 @@ void StateMachine::TransactionRun::apply(const Operation& operation, Result& res
             result.mutable_delete_()->set_deleted(remove(operation.delete_().name()) ? 1 : 0);
             break;
         case Operation::kGet:
-            result.mutable_get();
-            if (const std::optional<Value> value = machine_.get(operation.get().name())) {
-                set_value(*value, *result.mutable_get()->mutable_value());
-            }
+            apply_get(operation.get().name(), *result.mutable_get());
             break;
         case Operation::kTouch: {
             Stored* const stored = machine_.values_.find(operation.touch().name());
@@ -327,14 +354,38 @@ void StateMachine::TransactionRun::apply_put(const Put& put, Result::Put& result
     result.set_index(index);
     Stored* const found = machine_.find_for_command(put.name(), events_);
     if (found == nullptr) {
+        FSM_INVARIANT(!put.keep_expiry());
         result.set_created(true);
         machine_.create(put.name(), std::move(value), events_);
         return;
     }
     if (put.has_prev_index()) {
         set_value(found->value(), *result.mutable_prev_value());
+        if (found->lease() && machine_.version_ >= attributes_version) {
+            result.set_prev_lease(std::string(*found->lease()));
+        }
+    }
+    if (put.keep_expiry()) {
+        value.deadline_ns = found->deadline_ns();
+        value.lease = found->lease();
     }
     machine_.replace(*found, std::move(value), events_);
+}
+
+void StateMachine::TransactionRun::apply_get(std::string_view name, Result::Get& result) const {
+    const std::optional<Value> value = machine_.get(name);
+    if (!value) {
+        return;
+    }
+    set_value(*value, *result.mutable_value());
+    if (machine_.version_ < attributes_version) {
+        return;
+    }
+    result.set_lease(std::string(value->lease.or_empty()));
+    if (value->deadline_ns != 0) {
+        set_timestamp(utc_of(value->deadline_ns, machine_.utc_offset_ns_),
+                      *result.mutable_expire());
+    }
 }
 
 bool StateMachine::TransactionRun::remove(std::string_view name) {

@@ -25,12 +25,16 @@ constexpr std::size_t returned_bytes_max = std::size_t{4} << 20;
 // Why no state allows this transaction; empty: one may.
 std::string transaction_fault(const server::v1::Transaction& transaction);
 
+// The first cluster version that has all it uses.
+Version version_needed(const server::v1::Transaction& transaction);
+
 // A right that it needs. Views of the transaction.
 struct NameUse {
     Access access = Access::read;
     std::string_view name;  // or a prefix
 };
-std::vector<NameUse> uses_of(const server::v1::Transaction& transaction);
+std::vector<NameUse> uses_of(const server::v1::Transaction& transaction,
+                             Version version = latest_version);
 
 class StateMachine::TransactionRun {
  public:
@@ -52,6 +56,7 @@ class StateMachine::TransactionRun {
     Index index_of(std::string_view name) const;
     void check(int number);
     void check_lease(int number, const Put& put);
+    void check_kept_lease(int number, const Put& put);
     void fail(int number, std::string_view name, Failure::Reason reason);
     // Counts the values that end with `name`; true if the transaction now deletes too many.
     bool ends_too_many(std::string_view name);
@@ -62,6 +67,7 @@ class StateMachine::TransactionRun {
 
     void apply(const Operation& operation, Result& result);
     void apply_put(const Put& put, Result::Put& result);
+    void apply_get(std::string_view name, Result::Get& result) const;
     bool remove(std::string_view name);
     std::size_t remove_prefix(std::string_view prefix);
 

@@ -26,12 +26,17 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //   5  transactions and leases (transaction.h)
 //   6  transactions return and delete less; writes take less part in a mass expiry; followers
 //      forward writes in batches
-//   7  the members have a founding id (raft/core/configuration.h)
+//   7  the members have a founding id (raft/core/configuration.h); keep_expiry; results and earlier
+//      versions have their lease; times of writes are UTC (write_times.h); revoked tokens are
+//      remembered; tying needs write access to the lease; a token can't take another's idempotency
+//      key
 using Version = std::uint32_t;
 constexpr Version latest_version = 7;
 constexpr Version tokens_version = 4;
 constexpr Version transactions_version = 5;
 constexpr Version short_turns_version = 6;
+constexpr Version attributes_version = 7;
+constexpr Version strict_access_version = 7;
 
 using Index = std::uint64_t;
 
@@ -39,11 +44,12 @@ struct Value {
     Bytes bytes;                   // never null in a stored value
     Index index = 0;               // log index of the command that wrote it
     std::int64_t deadline_ns = 0;  // log time; 0: permanent
+    Bytes lease = {};              // the name of the value that this one ends with; null: none
 };
 
 // Since cluster version 5, like everything below.
 struct ValueNotes {
-    std::int64_t time_ns = 0;   // log time of the write; 0: not known
+    std::int64_t time_ns = 0;   // of the write, see write_times.h; 0: not known
     Bytes by = {};              // name of the token that wrote it; null: none
     bool expired = false;       // a deletion: by the deadline
     bool is_truncated = false;  // the oldest that is left: older versions were dropped
@@ -54,6 +60,7 @@ struct PastValue {
     Bytes bytes = {};  // null: a deletion
     Index index = 0;
     ValueNotes notes = {};
+    Bytes lease = {};  // of earlier versions only since cluster version 7
 };
 
 // The last versions of a name before the current one.
@@ -80,7 +87,6 @@ class Past {
 };
 
 struct StoredValue : Value {
-    Bytes lease = {};  // the name of the value that this one ends with; null: none
     ValueNotes notes = {};
     Past past = {};
 };
@@ -137,6 +143,7 @@ struct Event {
 struct ListItem {
     std::string name;
     Value value;
+    ValueNotes notes = {};  // only with ListQuery::details
 };
 
 }  // namespace cairn::fsm

@@ -26,6 +26,16 @@ void Past::clear() {
     next_ = 0;
 }
 
+ValueNotes StateMachine::notes() const {
+    return {.time_ns = version_ >= attributes_version ? utc_of(time_ns_, utc_offset_ns_) : time_ns_,
+            .by = author_};
+}
+
+PastValue StateMachine::to_past(StoredValue& value) const {
+    return {std::move(value.bytes), value.index, std::move(value.notes),
+            version_ >= attributes_version ? std::move(value.lease) : nullptr};
+}
+
 void StateMachine::remember(PastValue old, Past& past) {
     history_bytes_ += size_of(old);
     if (const std::optional<PastValue> oldest = past.add(std::move(old))) {
@@ -54,7 +64,7 @@ void StateMachine::keep_deletion(std::string name, StoredValue&& removed, bool e
     if (expired) {
         deletion.notes.by = nullptr;
     }
-    remember({std::move(removed.bytes), removed.index, std::move(removed.notes)}, removed.past);
+    remember(to_past(removed), removed.past);
     DeletedValue deleted{std::move(name), std::move(deletion), std::move(removed.past)};
     history_bytes_ += size_of(deleted);
     deleted_.add(std::move(deleted));
@@ -63,7 +73,7 @@ void StateMachine::keep_deletion(std::string name, StoredValue&& removed, bool e
 // With the memory around them, about.
 std::uint64_t StateMachine::size_of(const PastValue& version) {
     constexpr std::uint64_t overhead_bytes = 150;
-    return overhead_bytes + (version.bytes ? version.bytes.size() : 0);
+    return overhead_bytes + version.bytes.or_empty().size() + version.lease.or_empty().size();
 }
 
 std::uint64_t StateMachine::size_of(const DeletedValue& deleted) {
@@ -71,22 +81,47 @@ std::uint64_t StateMachine::size_of(const DeletedValue& deleted) {
     return overhead_bytes + deleted.name.size();
 }
 
-std::vector<PastValue> StateMachine::versions(std::string_view name) const {
-    std::vector<PastValue> found;
+template <typename Use>
+void StateMachine::for_each_version(std::string_view name, Use use) const {
+    PastValue newest;
     const Past* past = nullptr;
     if (const Stored* const stored = values_.find(name)) {
-        found.push_back({stored->bytes(), stored->index(), stored->notes()});
+        newest = {stored->bytes(), stored->index(), stored->notes(), stored->lease()};
         past = &stored->past();
     } else if (const DeletedValue* const deleted = deleted_.find(name)) {
-        found.push_back(deleted->deletion);
+        newest = deleted->deletion;
         past = &deleted->past;
+    } else {
+        return;
     }
-    for (std::size_t age = 0; past && age < past->size(); ++age) {
-        found.push_back(past->at(age));
+    for (std::size_t age = 0; age <= past->size(); ++age) {
+        PastValue version = age == 0 ? newest : past->at(age - 1);
+        version.notes.time_ns = write_times_.utc_ns(version.index, version.notes.time_ns);
+        version.notes.is_truncated = age == past->size() && past->is_truncated;
+        if (!use(version)) {
+            return;
+        }
     }
-    if (past) {
-        found.back().notes.is_truncated = past->is_truncated;
-    }
+}
+
+std::vector<PastValue> StateMachine::versions(std::string_view name) const {
+    std::vector<PastValue> found;
+    for_each_version(name, [&](PastValue& version) {
+        found.push_back(std::move(version));
+        return true;
+    });
+    return found;
+}
+
+ValueNotes StateMachine::notes_of(std::string_view name, Index index) const {
+    ValueNotes found;
+    for_each_version(name, [&](PastValue& version) {
+        const bool is_it = version.index == index && version.bytes;
+        if (is_it) {
+            found = std::move(version.notes);
+        }
+        return !is_it;
+    });
     return found;
 }
 

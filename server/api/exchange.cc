@@ -20,6 +20,7 @@ void Exchange::reset() {
     is_read = false;
     is_binary = false;
     is_conditional = false;
+    has_prev_index_0 = false;
     idempotency_key.clear();
     if_match = {};
     if_none_match.kind = IfNoneMatch::Kind::absent;
@@ -56,6 +57,7 @@ Decision begin_operation(const Exchange& exchange, const ApiOptions& options, Op
     next.search = parameters.search;
     next.limit = parameters.limit;
     next.at_index = parameters.at_index;
+    next.details = parameters.details;
     next.min_index = parameters.min_index;
     next.consistency = parameters.consistency;
     if (next.consistency == Consistency::lease && !options.lease_reads) {

@@ -85,14 +85,15 @@ struct Exchange {
     std::uint8_t method = 0;
     bool is_multiplexed = false;  // open GET /v1/stream, not `stream`
 
-    Render* render = nullptr;     // set if the decision is `operate`
-    std::string name;             // what the path has for {name}, {id} or {file}
-    bool is_public = false;       // needs no token
-    bool is_write = false;        // errors then say whether it was applied
-    bool is_read = false;         // the response says with which consistency
-    bool is_binary = false;       // POST in binary protobuf
-    bool is_conditional = false;  // with If-Match, a missing value is 412
-    std::string idempotency_key;  // empty: none
+    Render* render = nullptr;       // set if the decision is `operate`
+    std::string name;               // what the path has for {name}, {id} or {file}
+    bool is_public = false;         // needs no token
+    bool is_write = false;          // errors then say whether it was applied
+    bool is_read = false;           // the response says with which consistency
+    bool is_binary = false;         // POST in binary protobuf
+    bool is_conditional = false;    // with If-Match, a missing value is 412
+    bool has_prev_index_0 = false;  // people mistake it for "create"
+    std::string idempotency_key;    // empty: none
     IfMatch if_match;
     IfNoneMatch if_none_match;
     bool takes_gzip = false;  // read only where the response may be compressed

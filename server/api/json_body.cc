@@ -187,15 +187,16 @@ std::optional<std::string> take_put_member(const std::string& name, nlohmann::js
         body.prev_index = member.get<fsm::Index>();
         return std::nullopt;
     }
-    if (name == "create") {
-        body.create = member.is_boolean() && member.get<bool>();
-        return member.is_boolean()
-                   ? std::nullopt
-                   : std::optional<std::string>("\"create\" must be true or false.");
+    if (name == "create" || name == "keep_expiry") {
+        if (!member.is_boolean()) {
+            return '"' + name + "\" must be true or false.";
+        }
+        (name == "create" ? body.create : body.keep_expiry) = member.get<bool>();
+        return std::nullopt;
     }
     if (name != "value" && name != "value_base64" && name != "ttl" && name != "lease") {
         return "The body has an unknown member " + shown(name) +
-               "; supported: value, value_base64, ttl, prev_index, create, lease.";
+               "; supported: value, value_base64, ttl, prev_index, create, lease, keep_expiry.";
     }
     if (!member.is_string()) {
         return shown(name) + " must be a string.";

@@ -40,11 +40,12 @@ struct PutBody {
     std::optional<fsm::Index> prev_index;
     bool create = false;  // the value must not exist
     std::string lease;    // empty: none
+    bool keep_expiry = false;
 };
 
-// Parses {"value" or "value_base64", "ttl"?, "prev_index"?, "create"?, "lease"?}. Unknown members
-// are errors, because a mistyped one would otherwise change what the write does. Returns an error
-// message, or none.
+// Parses {"value" or "value_base64", "ttl"?, "prev_index"?, "create"?, "lease"?, "keep_expiry"?}.
+// Unknown members are errors, because a mistyped one would otherwise change what the write does.
+// Returns an error message, or none.
 std::optional<std::string> parse_put_body(std::string_view body, PutBody& result);
 std::optional<std::string> parse_put_members(nlohmann::json& object, PutBody& result);
 

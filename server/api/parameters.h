@@ -43,6 +43,8 @@ struct Input {
     static constexpr std::uint32_t search = 1U << 20;     // a query parameter, too
     static constexpr std::uint32_t metric_names = 1U << 21;
     static constexpr std::uint32_t stream_parameters = 1U << 22;
+    static constexpr std::uint32_t keep_expiry = 1U << 23;  // a query parameter, like the next one
+    static constexpr std::uint32_t details = 1U << 24;
 };
 
 // What a client may choose for a stream, in the query and in `subscribe`.
@@ -63,6 +65,8 @@ struct Parameters {
     Consistency consistency = Consistency::linearizable;
     std::uint64_t min_index = 0;
     std::optional<std::int64_t> ttl_ns;
+    bool keep_expiry = false;
+    bool details = false;
     std::string prefix;
     bool is_prefix = false;
     char delimiter = 0;  // 0: not set

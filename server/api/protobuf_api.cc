@@ -96,6 +96,7 @@ Decision decide_input(const seed::AtomicValueInput& input, const ApiOptions& opt
             }
             break;
         case seed::AtomicValueInput::kUpdate:
+            exchange.has_prev_index_0 = input.update().prev_index() == 0;
             if (refuse_value(input.update(), options, exchange)) {
                 return Decision::respond;
             }
@@ -126,6 +127,7 @@ void render_protobuf(const Operation& operation, Exchange& exchange) {
     if (operation.output.index != 0) {
         set_entity_tag(operation.output.index, response);
     }
+    add_attribute_headers(operation, response);
     if (exchange.is_binary) {
         response.content_type = protobuf_type;
         output.SerializeToString(&response.body);

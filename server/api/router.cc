@@ -31,10 +31,10 @@ using Kind = Operation::Kind;
 constexpr std::uint32_t timeout_input = Input::timeout;
 constexpr std::uint32_t read_input = timeout_input | Input::consistency | Input::min_index;
 constexpr std::uint32_t get_input = read_input | Input::lease | Input::after_index | Input::wait |
-                                    Input::if_match | Input::if_none_match;
+                                    Input::if_match | Input::if_none_match | Input::details;
 constexpr std::uint32_t list_input = read_input | Input::lease | Input::prefix_text | Input::limit |
                                      Input::after_name | Input::keys_only | Input::at_index |
-                                     Input::delimiter | Input::search;
+                                     Input::delimiter | Input::search | Input::details;
 constexpr std::uint32_t remove_input = timeout_input | Input::if_match | Input::idempotency_key;
 constexpr std::uint32_t put_input = remove_input | Input::if_none_match | Input::body;
 constexpr std::uint32_t post_input = timeout_input | Input::idempotency_key | Input::body;
@@ -52,7 +52,8 @@ constexpr Route routes[] = {
     {"/v1/values/{name}", "PATCH", patch_input, decide_touch, nullptr},
     {"/v1/values/{name}", "POST", post_input, decide_post, render_protobuf},
     {"/v1/raw/{name}", "GET, HEAD", get_input, decide_get, render_bytes},
-    {"/v1/raw/{name}", "PUT", put_input | Input::ttl, decide_put_bytes, render_written},
+    {"/v1/raw/{name}", "PUT", put_input | Input::ttl | Input::keep_expiry, decide_put_bytes,
+     render_written},
     {"/v1/raw/{name}", "DELETE", remove_input, decide_delete, render_deleted_bytes},
     {"/v1/values", "GET, HEAD", list_input, decide_list, render_list},
     {"/v1/values", "DELETE", remove_all_input, decide_delete_prefix, nullptr},

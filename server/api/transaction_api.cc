@@ -8,6 +8,7 @@
 #include "server/api/value_json.h"
 #include "server/base/duration.h"
 #include "server/base/json_text.h"
+#include "server/base/rfc3339.h"
 
 namespace cairn::server {
 namespace {
@@ -24,6 +25,7 @@ void set_ttl(std::int64_t ttl_ns, google::protobuf::Duration& message) {
 void set_put(PutBody& body, Message::Put& put) {
     put.set_value(std::move(body.value));
     put.set_create(body.create);
+    put.set_keep_expiry(body.keep_expiry);
     put.set_lease(std::move(body.lease));
     if (body.ttl_ns) {
         set_ttl(*body.ttl_ns, *put.mutable_ttl());
@@ -132,6 +134,7 @@ Decision begin(const v1::Transaction& transaction, Render* render, const ApiOpti
         fsm::encode_transaction(transaction, operation.command, idempotency);
     });
     operation.kind = Operation::Kind::transaction;
+    operation.needed_version = fsm::version_needed(transaction);
     return Decision::operate;
 }
 
@@ -219,12 +222,26 @@ bool respond_failure(const Operation& operation, bool has_list, v1::TransactionO
     respond_problem(
         exchange,
         failure.reason() == TransactionFailure::LEASE_TIED ? Code::invalid : Code::conflict,
-        reason_text(failure), extras);
+        reason_text(failure) + std::string(is_condition && failure.current_index() == 0
+                                               ? missing_value_hint(exchange)
+                                               : ""),
+        extras);
     return true;
 }
 
-fsm::Value value_of(const atomix::multiraft::atomic::value::v1::Value& message) {
-    return {fsm::Bytes(message.value()), message.index()};
+fsm::Value value_of(const atomix::multiraft::atomic::value::v1::Value& message,
+                    std::string_view lease) {
+    return {fsm::Bytes(message.value()), message.index(), 0, fsm::Bytes::or_null(lease)};
+}
+
+void append_found(const v1::TransactionResult::Get& get, std::string& out) {
+    append_value_member(get.value().value(), out);
+    out += ",\"index\":" + std::to_string(get.value().index());
+    if (get.has_expire()) {
+        const std::int64_t expire_ns = get.expire().seconds() * ns_per_s + get.expire().nanos();
+        out += ",\"expire\":\"" + rfc3339_text(expire_ns) + '"';
+    }
+    append_lease_member(fsm::Bytes::or_null(get.lease()), out);
 }
 
 void append_result(const v1::TransactionResult& result, std::string& out) {
@@ -233,15 +250,15 @@ void append_result(const v1::TransactionResult& result, std::string& out) {
         out += "\"index\":" + std::to_string(result.put().index());
         if (result.put().has_prev_value()) {
             out += ",\"prev_value\":";
-            append_bare_value_json(value_of(result.put().prev_value()), out);
+            append_bare_value_json(value_of(result.put().prev_value(), result.put().prev_lease()),
+                                   out);
         }
     } else if (result.has_delete_()) {
         out += result.delete_().deleted() > 0 ? "\"deleted\":true" : "\"deleted\":false";
     } else if (result.has_get() && !result.get().has_value()) {
         out += "\"value\":null";
     } else if (result.has_get()) {
-        append_value_member(result.get().value().value(), out);
-        out += ",\"index\":" + std::to_string(result.get().value().index());
+        append_found(result.get(), out);
     }
     out += '}';
 }
@@ -274,12 +291,13 @@ void render_put(const Operation& operation, Exchange& exchange) {
     const v1::TransactionResult::Put& put = output.results(0).put();
     exchange.response.status = put.created() ? 201 : 200;
     set_entity_tag(put.index(), exchange.response);
-    const fsm::Value prev_value = value_of(put.prev_value());
+    const fsm::Value prev_value = value_of(put.prev_value(), put.prev_lease());
     append_written_json(exchange.name, put.index(), put.has_prev_value() ? &prev_value : nullptr,
                         exchange.response.body);
 }
 
-void render_touched(const Operation& operation, Exchange& exchange) {
+// Of a touch, or a put with keep_expiry: both need a value.
+void render_changed(const Operation& operation, Exchange& exchange) {
     v1::TransactionOutput output;
     const bool is_missing =
         operation.output.status == fsm::Status::conflict && operation.output.value &&
@@ -306,6 +324,10 @@ void render_prefix_deleted(const Operation& operation, Exchange& exchange) {
 
 Decision begin_transaction(const v1::Transaction& transaction, const ApiOptions& options,
                            Operation& operation, Exchange& exchange) {
+    exchange.has_prev_index_0 =
+        std::ranges::any_of(transaction.operations(), [](const Message& message) {
+            return message.put().has_prev_index() && message.put().prev_index() == 0;
+        });
     return begin(transaction, render_transaction, options, operation, exchange);
 }
 
@@ -328,12 +350,13 @@ Decision decide_transaction(const HttpRequest& request, const ApiOptions& option
     return begin_transaction(transaction, options, operation, exchange);
 }
 
-Decision decide_tied_put(const ApiOptions& options, Operation& operation, Exchange& exchange) {
+Decision decide_single_put(const ApiOptions& options, Operation& operation, Exchange& exchange) {
     v1::Transaction transaction;
     Message::Put& put = *transaction.add_operations()->mutable_put();
     set_put(exchange.put_body, put);
     put.set_name(exchange.name);
-    return begin(transaction, render_put, options, operation, exchange);
+    return begin(transaction, put.keep_expiry() ? render_changed : render_put, options, operation,
+                 exchange);
 }
 
 Decision decide_touch(const HttpRequest& request, const ApiOptions& options, Operation& operation,
@@ -360,7 +383,7 @@ Decision decide_touch(const HttpRequest& request, const ApiOptions& options, Ope
     touch.set_name(exchange.name);
     touch.set_prev_index(exchange.if_match.index);
     set_ttl(*ttl_ns, *touch.mutable_ttl());
-    return begin(transaction, render_touched, options, operation, exchange);
+    return begin(transaction, render_changed, options, operation, exchange);
 }
 
 Decision decide_delete_prefix(const HttpRequest& /*request*/, const ApiOptions& options,

@@ -11,8 +11,8 @@ Decide decide_transaction;
 Decide decide_touch;          // PATCH
 Decide decide_delete_prefix;  // DELETE of a list
 
-// Writes exchange.put_body, which has a lease.
-Decision decide_tied_put(const ApiOptions& options, Operation& operation, Exchange& exchange);
+// Writes exchange.put_body, which has a lease or keep_expiry.
+Decision decide_single_put(const ApiOptions& options, Operation& operation, Exchange& exchange);
 // For GET /v1/stream. `transaction` can be anything.
 Decision begin_transaction(const v1::Transaction& transaction, const ApiOptions& options,
                            Operation& operation, Exchange& exchange);

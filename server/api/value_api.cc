@@ -3,6 +3,8 @@
 #include "fsm/command.h"
 #include "server/api/transaction_api.h"
 #include "server/api/value_json.h"
+#include "server/base/percent.h"
+#include "server/base/rfc3339.h"
 
 namespace cairn::server {
 namespace {
@@ -35,12 +37,13 @@ Decision write_value(const ApiOptions& options, Operation& operation, Exchange& 
         return respond_invalid(
             exchange, "Writes only support If-None-Match: *, for a value that must not exist yet.");
     }
+    exchange.has_prev_index_0 = body.prev_index == fsm::Index{0};
     if (exchange.is_conditional) {
         body.prev_index = prev_index_of(exchange.if_match);
     }
     body.create = body.create || has_if_none_match(exchange);
-    if (!body.lease.empty()) {
-        return decide_tied_put(options, operation, exchange);
+    if (!body.lease.empty() || body.keep_expiry) {
+        return decide_single_put(options, operation, exchange);
     }
     return begin_write(exchange, options, operation, [&](const fsm::Idempotency& idempotency) {
         if (body.prev_index) {
@@ -68,6 +71,14 @@ void set_raw_body(const fsm::Value& value, HttpResponse& response) {
     response.add_header("X-Content-Type-Options", "nosniff");
     response.add_header("Content-Security-Policy", "sandbox; default-src 'none'");
     response.body = *value.bytes;
+}
+
+void add_name_header(std::string_view field, const fsm::Bytes& name, HttpResponse& response) {
+    if (name) {
+        std::string encoded;
+        percent_encode_path(*name, encoded);
+        response.add_header(field, encoded);
+    }
 }
 
 // The value that a GET returns; null if the response is complete without it.
@@ -187,6 +198,7 @@ Decision decide_put_bytes(const HttpRequest& request, const ApiOptions& options,
     exchange.put_body = {.value = std::move(exchange.put_body.value)};  // keeps its memory
     exchange.put_body.value.assign(request.body);
     exchange.put_body.ttl_ns = exchange.parameters.ttl_ns;
+    exchange.put_body.keep_expiry = exchange.parameters.keep_expiry;
     return write_value(options, operation, exchange);
 }
 
@@ -229,13 +241,31 @@ Decision decide_socket(const HttpRequest& request, const ApiOptions& /*options*/
 
 void render_value(const Operation& operation, Exchange& exchange) {
     if (const fsm::Value* value = find_value(operation, exchange)) {
-        append_value_json(exchange.name, *value, operation.utc_offset_ns, exchange.response.body);
+        append_value_json(exchange.name, *value, operation.utc_offset_ns, exchange.response.body,
+                          operation.notes);
     }
+}
+
+void add_attribute_headers(const Operation& operation, HttpResponse& response) {
+    if (operation.kind != Operation::Kind::get || !operation.output.value) {
+        return;
+    }
+    const fsm::Value& value = *operation.output.value;
+    if (value.deadline_ns != 0) {
+        response.add_header("Cairn-Expire",
+                            rfc3339_text(expire_utc_ns(value, operation.utc_offset_ns)));
+    }
+    add_name_header("Cairn-Lease", value.lease, response);
+    if (operation.notes.time_ns != 0) {
+        response.add_header("Cairn-Time", rfc3339_text(operation.notes.time_ns));
+    }
+    add_name_header("Cairn-By", operation.notes.by, response);
 }
 
 void render_bytes(const Operation& operation, Exchange& exchange) {
     if (const fsm::Value* value = find_value(operation, exchange)) {
         set_raw_body(*value, exchange.response);
+        add_attribute_headers(operation, exchange.response);
     }
 }
 
@@ -254,7 +284,7 @@ void render_written(const Operation& operation, Exchange& exchange) {
 
 void render_deleted(const Operation& operation, Exchange& exchange) {
     if (const fsm::Value* value = find_deleted(operation.output, exchange)) {
-        const fsm::Value without_ttl = {value->bytes, value->index, 0};
+        const fsm::Value without_ttl = {value->bytes, value->index, 0, value->lease};
         append_value_json(exchange.name, without_ttl, 0, exchange.response.body);
     }
 }
@@ -262,6 +292,7 @@ void render_deleted(const Operation& operation, Exchange& exchange) {
 void render_deleted_bytes(const Operation& operation, Exchange& exchange) {
     if (const fsm::Value* value = find_deleted(operation.output, exchange)) {
         set_raw_body(*value, exchange.response);
+        add_name_header("Cairn-Lease", value->lease, exchange.response);
     }
 }
 
@@ -305,13 +336,19 @@ void render_history(const Operation& operation, Exchange& exchange) {
         }
         body += count++ > 0 ? "," : "";
         last = &version;
-        append_version_json(version, operation.utc_offset_ns, body);
+        append_version_json(version, body);
     }
     if (last == nullptr) {
         render_output_problem({.status = fsm::Status::not_found}, exchange);
         return;
     }
     body += last->notes.is_truncated ? "],\"truncated\":true}" : "]}";
+}
+
+std::string_view missing_value_hint(const Exchange& exchange) {
+    return exchange.has_prev_index_0 ? " \"prev_index\":0 means any existing value; to create a "
+                                       "value only if it doesn't exist, use \"create\":true."
+                                     : "";
 }
 
 void render_output_problem(const fsm::Output& output, Exchange& exchange) {
@@ -321,7 +358,9 @@ void render_output_problem(const fsm::Output& output, Exchange& exchange) {
             // RFC 9110 §13.1.1: If-Match fails if there is no value.
             extras.status = exchange.is_conditional ? 412 : 404;
             respond_problem(exchange, Code::not_found,
-                            "The value " + shown(exchange.name) + " does not exist.", extras);
+                            "The value " + shown(exchange.name) + " does not exist." +
+                                std::string(missing_value_hint(exchange)),
+                            extras);
             return;
         case fsm::Status::conflict:
             respond_conflict(output.index, exchange);

@@ -32,4 +32,11 @@ void render_output_problem(const fsm::Output& output, Exchange& exchange);
 // True if the value is too large and the response says so.
 bool refuse_size(std::size_t value_bytes, const ApiOptions& options, Exchange& exchange);
 
+// Cairn-Expire, Cairn-Lease, Cairn-Time and Cairn-By of the value that a get has found, for bodies
+// that have no place for them.
+void add_attribute_headers(const Operation& operation, HttpResponse& response);
+
+// What to add to the error for a missing value; may be empty.
+std::string_view missing_value_hint(const Exchange& exchange);
+
 }  // namespace cairn::server

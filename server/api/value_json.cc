@@ -30,25 +30,56 @@ void append_index(fsm::Index index, std::string& out) {
     append_all(out, ",\"index\":", index);
 }
 
+void append_notes(const fsm::ValueNotes& notes, std::string& out) {
+    if (notes.time_ns != 0) {
+        out += ",\"time\":\"";
+        append_rfc3339(notes.time_ns, out);
+        out += '"';
+    }
+    if (notes.by) {
+        out += ",\"by\":";
+        append_json_string(*notes.by, out);
+    }
+}
+
+// From "index" to the end of the object.
+void end_value(const fsm::Value& value, const fsm::ValueNotes& notes, std::int64_t utc_offset_ns,
+               std::string& out) {
+    append_index(value.index, out);
+    append_expire_member(value, utc_offset_ns, out);
+    append_lease_member(value.lease, out);
+    append_notes(notes, out);
+    out += '}';
+}
+
 }  // namespace
+
+std::int64_t expire_utc_ns(const fsm::Value& value, std::int64_t utc_offset_ns) {
+    return saturating_add(value.deadline_ns, utc_offset_ns);
+}
+
+void append_lease_member(const fsm::Bytes& lease, std::string& out) {
+    if (lease) {
+        out += ",\"lease\":";
+        append_json_string(*lease, out);
+    }
+}
 
 void append_expire_member(const fsm::Value& value, std::int64_t utc_offset_ns, std::string& out) {
     if (value.deadline_ns == 0) {
         return;
     }
     out += ",\"expire\":\"";
-    append_rfc3339(saturating_add(value.deadline_ns, utc_offset_ns), out);
+    append_rfc3339(expire_utc_ns(value, utc_offset_ns), out);
     out += '"';
 }
 
 void append_value_json(std::string_view name, const fsm::Value& value, std::int64_t utc_offset_ns,
-                       std::string& out) {
+                       std::string& out, const fsm::ValueNotes& notes) {
     begin_object(name, out);
     out += ',';
     append_value_member(*value.bytes, out);
-    append_index(value.index, out);
-    append_expire_member(value, utc_offset_ns, out);
-    out += '}';
+    end_value(value, notes, utc_offset_ns, out);
 }
 
 void append_written_json(std::string_view name, fsm::Index index, const fsm::Value* prev_value,
@@ -66,11 +97,11 @@ void append_bare_value_json(const fsm::Value& value, std::string& out) {
     out += '{';
     append_value_member(*value.bytes, out);
     append_index(value.index, out);
+    append_lease_member(value.lease, out);
     out += '}';
 }
 
-void append_version_json(const fsm::PastValue& version, std::int64_t utc_offset_ns,
-                         std::string& out) {
+void append_version_json(const fsm::PastValue& version, std::string& out) {
     out += '{';
     if (version.bytes) {
         append_value_member(*version.bytes, out);
@@ -78,15 +109,8 @@ void append_version_json(const fsm::PastValue& version, std::int64_t utc_offset_
         out += version.notes.expired ? "\"deleted\":true,\"expired\":true" : "\"deleted\":true";
     }
     append_index(version.index, out);
-    if (version.notes.time_ns != 0) {
-        out += ",\"time\":\"";
-        append_rfc3339(saturating_add(version.notes.time_ns, utc_offset_ns), out);
-        out += '"';
-    }
-    if (version.notes.by) {
-        out += ",\"by\":";
-        append_json_string(*version.notes.by, out);
-    }
+    append_lease_member(version.lease, out);
+    append_notes(version.notes, out);
     out += '}';
 }
 
@@ -113,13 +137,11 @@ void append_list_json(const ListPage& page, bool keys_only, std::int64_t utc_off
             out += ',';
         }
         if (!keys_only) {
-            append_value_json(item.name, item.value, utc_offset_ns, out);
+            append_value_json(item.name, item.value, utc_offset_ns, out, item.notes);
             continue;
         }
         begin_object(item.name, out);
-        append_index(item.value.index, out);
-        append_expire_member(item.value, utc_offset_ns, out);
-        out += '}';
+        end_value(item.value, item.notes, utc_offset_ns, out);
     }
     out += ']';
     if (page.has_folders) {

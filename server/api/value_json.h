@@ -15,24 +15,29 @@
 
 namespace cairn::server {
 
+// The deadline of a value that has one, in UTC.
+std::int64_t expire_utc_ns(const fsm::Value& value, std::int64_t utc_offset_ns);
+
 // ,"expire":"2026-01-02T03:04:05.678Z" if the value has a deadline.
 void append_expire_member(const fsm::Value& value, std::int64_t utc_offset_ns, std::string& out);
 
-// {"name","value","index","expire"?}
+// ,"lease":"name" unless it is null.
+void append_lease_member(const fsm::Bytes& lease, std::string& out);
+
+// {"name","value","index","expire"?,"lease"?} and from the notes "time"? and "by"?
 void append_value_json(std::string_view name, const fsm::Value& value, std::int64_t utc_offset_ns,
-                       std::string& out);
+                       std::string& out, const fsm::ValueNotes& notes = {});
 
 // {"name","index"} and, unless `prev_value` is null, "prev_value":{"value","index"}
 void append_written_json(std::string_view name, fsm::Index index, const fsm::Value* prev_value,
                          std::string& out);
 
-// {"value","index"}
+// {"value","index","lease"?}
 void append_bare_value_json(const fsm::Value& value, std::string& out);
 
-// {"value","index","time"?,"by"?}, or for a deletion "deleted":true instead of the value, and
-// "expired":true if its ttl ended it.
-void append_version_json(const fsm::PastValue& version, std::int64_t utc_offset_ns,
-                         std::string& out);
+// {"value","index","lease"?,"time"?,"by"?}, or for a deletion "deleted":true instead of the value,
+// and "expired":true if its ttl ended it.
+void append_version_json(const fsm::PastValue& version, std::string& out);
 
 struct ListPage {
     std::span<const fsm::ListItem> items;

@@ -127,7 +127,8 @@ void append_cors_headers(const Cors& cors, HttpResponse& response) {
         response.add_header("Access-Control-Allow-Origin", cors.origin);
         response.add_header("Access-Control-Expose-Headers",
                             "ETag, Retry-After, Allow, Idempotency-Replayed, Cairn-Index, "
-                            "Cairn-Node, Cairn-Leader, Cairn-Consistency");
+                            "Cairn-Node, Cairn-Leader, Cairn-Consistency, Cairn-Expire, "
+                            "Cairn-Lease, Cairn-Time, Cairn-By");
     }
 }
 

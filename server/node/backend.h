@@ -150,9 +150,10 @@ struct Operation final : Request {
     Kind kind = Kind::get;
 
     // write
-    std::string command;      // a serialized cairn.server.v1.Command
-    fsm::TokenId sender = 0;  // whose token it has; 0: none
-    std::string request_id;   // for the log of a node that it is forwarded to; may be empty
+    std::string command;              // a serialized cairn.server.v1.Command
+    fsm::TokenId sender = 0;          // whose token it has; 0: none
+    fsm::Version needed_version = 0;  // transaction: the cluster must have reached it
+    std::string request_id;           // for the log of a node that it is forwarded to; may be empty
     std::string trace_id;
 
     // get, list
@@ -162,6 +163,7 @@ struct Operation final : Request {
     std::string search;
     std::size_t limit = 0;
     std::uint64_t at_index = 0;
+    bool details = false;  // also answer with the notes of values
     // `lease` becomes `linearizable` when the leader had no lease.
     Consistency consistency = Consistency::linearizable;
     std::uint64_t min_index = 0;  // wait until the node has applied this index
@@ -180,6 +182,7 @@ struct Operation final : Request {
     // The answer.
     fsm::Output output;      // write, get
     bool unchanged = false;  // get: the wait is over and the index is still known_index
+    fsm::ValueNotes notes;   // get with `details`
     fsm::Page page;          // list
     std::vector<fsm::PastValue> versions;  // history: newest first
     std::uint64_t served_index = 0;        // applied index of the answering node
@@ -190,7 +193,9 @@ struct Operation final : Request {
     std::string piece;  // next_piece, metrics
     WriteTiming timing;
 
-    fsm::ListQuery list_query() const { return {name, after, limit, delimiter, search, at_index}; }
+    fsm::ListQuery list_query() const {
+        return {name, after, limit, delimiter, search, at_index, details};
+    }
 };
 
 // The changes of one turn, shared by all streams.

@@ -266,6 +266,9 @@ bool ReadService::look_up(Operation& operation) const {
     operation.output.kind = fsm::Output::Kind::get;
     operation.output.status = value ? fsm::Status::ok : fsm::Status::not_found;
     if (value) {
+        if (operation.details) {
+            operation.notes = state_machine_.notes_of(operation.name, value->index);
+        }
         operation.output.index = value->index;
         operation.output.value = std::move(value);
     }

@@ -25,6 +25,12 @@ constexpr std::string_view no_transactions_yet =
 constexpr std::string_view no_tokens_yet =
     "Access tokens are not available yet: every member must run a version of Cairn that supports "
     "them, and must have connected to the leader once.";
+constexpr std::string_view no_keep_expiry_yet =
+    "keep_expiry is not available yet: every member must run a version of Cairn that supports it, "
+    "and must have connected to the leader once.";
+constexpr std::string_view no_revocation_yet =
+    "This token is in --admin-token-file, and members that run an earlier version of Cairn would "
+    "create it again. Upgrade all members first, or restart them with a new token in the file.";
 
 }  // namespace
 
@@ -84,9 +90,17 @@ void Replica::submit(std::shared_ptr<Operation> operation, ReplyChannel& channel
     }
     switch (operation->kind) {
         case Operation::Kind::change_tokens:
+            if (revokes_operator_token(*operation)) {
+                return versions_.submit(std::move(operation), fsm::strict_access_version,
+                                        no_revocation_yet, steady_ns_);
+            }
             return versions_.submit(std::move(operation), fsm::tokens_version, no_tokens_yet,
                                     steady_ns_);
         case Operation::Kind::transaction:
+            if (operation->needed_version >= fsm::attributes_version) {
+                return versions_.submit(std::move(operation), fsm::attributes_version,
+                                        no_keep_expiry_yet, steady_ns_);
+            }
             return versions_.submit(std::move(operation), fsm::transactions_version,
                                     no_transactions_yet, steady_ns_);
         case Operation::Kind::write:
@@ -210,9 +224,13 @@ bool Replica::may_propose() const {
 }
 
 // Without writes, the leader advances log time when a value expires. It also replicates the time of
-// day when its wall clock was changed.
+// day when it differs from its wall clock. A new leader does that at once: after an outage, the
+// first writes would otherwise keep a wrong time.
 void Replica::maybe_propose_clock() {
-    if (!may_propose()) {
+    const raft::Core& core = node_.core();
+    const bool is_new_leader =
+        core.is_leader() && std::exchange(clocked_term_, core.term()) != core.term();
+    if (!is_new_leader && !may_propose()) {
         return;
     }
     const std::int64_t now_ns = node_.log_time_ns(steady_ns_);
@@ -223,7 +241,7 @@ void Replica::maybe_propose_clock() {
     const bool offset_changed =
         std::llabs(offset_ns - state_machine_.utc_offset_ns()) > utc_tolerance_ns;
     const std::int64_t deadline_ns = state_machine_.next_deadline_ns();
-    const bool deadline_passed = deadline_ns != 0 && deadline_ns <= now_ns;
+    const bool deadline_passed = deadline_ns != 0 && deadline_ns <= now_ns && may_propose();
     if (!offset_changed && !deadline_passed) {
         return;
     }
@@ -280,7 +298,7 @@ bool Replica::on_committed(const raft::Entry& entry) {
     }
     note_version();
     note_tokens();
-    if (command && output.kind == fsm::Output::Kind::none) {
+    if (command && output.kind == fsm::Output::Kind::none && entry.term == node_.core().term()) {
         clock_pending_ = false;
     }
     if (options_.on_applied) {
@@ -301,7 +319,8 @@ void Replica::on_leadership_changed() {
     const raft::Core& core = node_.core();
     spdlog::info("{} in term {}; leader: {}", role_text(core.role()), core.term(),
                  core.leader_id() == 0 ? std::string("unknown") : std::to_string(core.leader_id()));
-    clock_pending_ = false;
+    // A new leader may have proposed one earlier in this turn.
+    clock_pending_ = clock_pending_ && core.is_leader() && clocked_term_ == core.term();
     note_leader();
     membership_.on_change();
     // A failed election doesn't restart the wait for a leader.

@@ -53,7 +53,7 @@ struct ReplicaOptions {
     std::uint64_t random_seed = 0;
     MembershipOptions membership;
     LineageOptions lineage;
-    // Created with all rights if the cluster doesn't have it.
+    // Created with all rights if the cluster doesn't have it and hasn't revoked it.
     std::optional<fsm::Token> operator_token;
     // Nobody is served before the cluster has a token.
     bool needs_tokens = false;
@@ -172,6 +172,8 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     void note_tokens();
     void confirm_tokens();
     void maybe_create_operator_token();
+    bool is_operator_token_revoked() const;
+    bool revokes_operator_token(const Operation& operation) const;
     bool may_administrate(fsm::TokenId sender) const;
     void watch_disk();
     bool can_write() const { return !disk_.is_stalled() && !storage_.is_full(); }
@@ -215,12 +217,14 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     std::int64_t last_sweep_ns_ = 0;
     std::int64_t clock_proposed_ns_ = 0;  // log time at which the last clock command was proposed
     bool clock_pending_ = false;
-    fsm::Version version_ = 0;  // the state machine's, as the transport knows it
+    raft::Term clocked_term_ = 0;  // the last in which this node, as leader, checked the clock
+    fsm::Version version_ = 0;     // the state machine's, as the transport knows it
     OwnRequests own_requests_;
     fsm::SharedTokens visible_tokens_;  // NodeView::tokens
     bool knows_tokens_ = false;
     bool is_confirming_tokens_ = false;
     bool is_creating_token_ = false;
+    bool has_reported_revocation_ = false;
     std::int64_t create_token_after_ns_ = 0;
     raft::NodeId handed_to_ = 0;  // the last attempt because of a stalled disk
     v1::PeerNote note_;

@@ -1,7 +1,11 @@
 // Replica: access tokens. What the gateways may rely on, and who may administrate the cluster.
 #include <algorithm>
+#include <utility>
+
+#include <spdlog/spdlog.h>
 
 #include "fsm/command.h"
+#include "server/base/printable.h"
 #include "server/node/replica.h"
 
 namespace cairn::server {
@@ -35,7 +39,8 @@ void Replica::recover_tokens() {
 void Replica::note_tokens() {
     static const fsm::SharedTokens unknown;
     const fsm::SharedTokens& tokens = state_machine_.tokens();
-    const bool is_open = options_.needs_tokens && tokens->empty();
+    // After a restore without tokens, a revoked one in the file must not leave the cluster open.
+    const bool is_open = tokens->empty() && (options_.needs_tokens || is_operator_token_revoked());
     const fsm::SharedTokens& visible = knows_tokens_ && !is_open ? tokens : unknown;
     if (visible != visible_tokens_) {
         visible_tokens_ = visible;
@@ -58,17 +63,39 @@ void Replica::confirm_tokens() {
     submit(std::move(read), own_requests_);
 }
 
+bool Replica::is_operator_token_revoked() const {
+    return options_.operator_token &&
+           (state_machine_.tokens()->is_revoked(options_.operator_token->id) ||
+            state_machine_.early_revocations().contains(options_.operator_token->id));
+}
+
+bool Replica::revokes_operator_token(const Operation& operation) const {
+    return options_.operator_token &&
+           fsm::token_revoked_by(operation.command) == options_.operator_token->id;
+}
+
 void Replica::maybe_create_operator_token() {
     if (!options_.operator_token || state_machine_.version() < fsm::tokens_version ||
-        is_creating_token_ || stopped_ || steady_ns_ < create_token_after_ns_) {
+        !knows_tokens_ || is_creating_token_ || stopped_ || steady_ns_ < create_token_after_ns_) {
         return;
     }
     const fsm::Token* const existing = state_machine_.tokens()->find(options_.operator_token->id);
-    if (existing != nullptr && existing->is_permanent_admin()) {
+    if (existing != nullptr && existing->is_permanent_admin() &&
+        (existing->is_from_file || state_machine_.version() < fsm::strict_access_version)) {
+        return;
+    }
+    create_token_after_ns_ = steady_ns_ + operator_retry_ns;
+    if (is_operator_token_revoked()) {
+        if (!std::exchange(has_reported_revocation_, true)) {
+            spdlog::warn(
+                "--admin-token-file: the token {} was revoked and is ignored; remove the option, "
+                "or "
+                "write a new token into the file and restart this node",
+                hexadecimal(options_.operator_token->id));
+        }
         return;
     }
     is_creating_token_ = true;
-    create_token_after_ns_ = steady_ns_ + operator_retry_ns;
     auto write = std::make_shared<Operation>();
     write->kind = Operation::Kind::change_tokens;
     fsm::encode_operator_token(*options_.operator_token, write->command);

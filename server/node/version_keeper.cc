@@ -97,7 +97,7 @@ void VersionKeeper::maybe_raise(bool all_had_time) {
     }
     if (version > state_machine_.version()) {
         std::string command;
-        fsm::encode_version(version, command);
+        fsm::encode_version(version, state_machine_, command);
         writes_.submit_internal(std::move(command));
         raised_in_term_ = core.term();
     }

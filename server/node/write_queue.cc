@@ -62,7 +62,7 @@ void WriteQueue::submit(std::shared_ptr<Operation> operation, std::int64_t now_n
 }
 
 void WriteQueue::submit_internal(std::string command) {
-    queued_.emplace_back().command = std::move(command);
+    queued_.insert(queued_.begin(), Write())->command = std::move(command);
 }
 
 void WriteQueue::on_forward_request(raft::NodeId from, v1::ForwardRequest& request,

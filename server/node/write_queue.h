@@ -65,7 +65,7 @@ class WriteQueue {
         : node_(node), transport_(transport), limits_(limits), next_forward_id_(first_forward_id) {}
 
     void submit(std::shared_ptr<Operation> operation, std::int64_t now_ns);
-    // A command of the replica itself, without an answer.
+    // A command of the replica itself, without an answer. It goes before the queued writes.
     void submit_internal(std::string command);
     void on_forward_request(raft::NodeId from, v1::ForwardRequest& request, std::int64_t now_ns);
     void on_forward_reply(raft::NodeId from, v1::ForwardReply& reply, std::int64_t now_ns);

@@ -87,6 +87,7 @@ void set_value(const fsm::Event& event, Message& message) {
     message.set_name(event.name);
     message.set_value(event.value.bytes.data(), event.value.bytes.size());
     message.set_index(event.value.index);
+    message.set_lease(std::string(event.value.lease.or_empty()));
 }
 
 // Without bytes, the value isn't set since value.index.
@@ -104,6 +105,7 @@ SharedMessage watch_message(std::string_view name, const fsm::Value& value, bool
             }
             append_index("index", value.index, out);
             append_expire_member(value, utc_offset_ns, out);
+            append_lease_member(value.lease, out);
             out += expired ? ",\"expired\":true" : "";
         },
         [&](v1::ServerMessage& message) {
@@ -115,6 +117,7 @@ SharedMessage watch_message(std::string_view name, const fsm::Value& value, bool
             watched.set_index(value.index);
             set_expire(value, utc_offset_ns, watched);
             watched.set_expired(expired);
+            watched.set_lease(std::string(value.lease.or_empty()));
         });
 }
 
@@ -132,6 +135,7 @@ void append_event_json(const fsm::Event& event, std::int64_t utc_offset_ns, std:
     } else {
         append_expire_member(event.value, utc_offset_ns, out);
     }
+    append_lease_member(event.value.lease, out);
     if (event.prev_value) {
         out += ",\"prev_value\":";
         append_bare_value_json(*event.prev_value, out);
@@ -151,6 +155,8 @@ void set_event(const fsm::Event& event, std::int64_t utc_offset_ns, v1::ServerMe
                 auto& before = *message.mutable_updated()->mutable_prev_value();
                 before.set_value(event.prev_value->bytes.data(), event.prev_value->bytes.size());
                 before.set_index(event.prev_value->index);
+                message.mutable_updated()->set_prev_lease(
+                    std::string(event.prev_value->lease.or_empty()));
             }
             break;
         case fsm::Event::Kind::deleted:

@@ -11,6 +11,7 @@
 #include "server/api/protobuf_api.h"
 #include "server/api/router.h"
 #include "server/api/transaction_api.h"
+#include "server/api/value_json.h"
 #include "server/base/duration.h"
 #include "server/base/json_text.h"
 #include "server/base/name_check.h"
@@ -484,16 +485,28 @@ SharedMessage StreamMultiplexer::result_message(std::uint64_t id, const Command&
     }
     const bool is_replayed = command.operation->output.replayed;
     const std::string& body = command.exchange.response.body;
+    // The AtomicValue protocol has no place for these.
+    const Operation& operation = *command.operation;
+    const fsm::Value found = operation.kind == Operation::Kind::get
+                                 ? operation.output.value.value_or(fsm::Value())
+                                 : fsm::Value();
     return StreamMessage::make(encoding, [&](std::string& out) {
         out += id_prefix(id, encoding);
         if (encoding == StreamEncoding::json) {
             out += is_replayed ? "\"replayed\":true,\"output\":" : "\"output\":";
             out += body;
+            append_expire_member(found, operation.utc_offset_ns, out);
+            append_lease_member(found.lease, out);
             out += '}';
             return;
         }
         v1::ServerMessage message;
         message.set_replayed(is_replayed);
+        message.set_lease(std::string(found.lease.or_empty()));
+        if (found.deadline_ns != 0) {
+            fsm::set_timestamp(fsm::utc_of(found.deadline_ns, operation.utc_offset_ns),
+                               *message.mutable_expire());
+        }
         if (command.operation->kind == Operation::Kind::transaction) {
             message.mutable_txn()->ParseFromString(body);
         } else {

@@ -74,6 +74,19 @@ void describe_input(const Input& input, bool with_values, Json& json) {
     }
 }
 
+Json describe_put(const v1::TransactionOperation::Put& put, bool with_values) {
+    Json json;
+    describe_text("name", put.name(), json);
+    describe_written(put, with_values, json);
+    if (!put.lease().empty()) {
+        describe_text("lease", put.lease(), json);
+    }
+    if (put.keep_expiry()) {
+        json["keep_expiry"] = true;
+    }
+    return json;
+}
+
 // Without its hash.
 void describe_token(const fsm::Token& token, Json& json) {
     constexpr std::array kinds{"token", "login", "session"};
@@ -135,6 +148,11 @@ void describe_command(std::string_view bytes, bool with_values, Json& json) {
     if (command.has_transaction()) {
         json["does"] = "transaction";
         json["operations"] = command.transaction().transaction().operations_size();
+        for (const auto& operation : command.transaction().transaction().operations()) {
+            if (operation.has_put()) {
+                json["puts"].push_back(describe_put(operation.put(), with_values));
+            }
+        }
         return;
     }
     if (command.has_clock()) {
@@ -381,6 +399,13 @@ bool Dump::show_tokens(const fsm::TokenTable& tokens) {
             return false;
         }
     }
+    for (const auto* const revoked : {&tokens.revoked_from_files(), &tokens.revoked_others()}) {
+        for (const fsm::TokenId id : revoked->ids()) {
+            if (!show_counted({{"record", "revoked token"}, {"id", hexadecimal(id)}})) {
+                return false;
+            }
+        }
+    }
     return true;
 }
 
@@ -392,6 +417,9 @@ void Dump::show_values(const fsm::StateMachine& state) {
         describe_value(*stored.bytes(), options_.values, json);
         if (stored.deadline_ns() != 0) {
             json["deadline_ns"] = stored.deadline_ns();
+        }
+        if (stored.lease()) {
+            describe_text("lease", *stored.lease(), json);
         }
         if (!state.is_overdue(stored) && !show_counted(json)) {
             return;

@@ -28,7 +28,9 @@ def without_time(values):
 
 def recorded_values(version):
     with open(recorded(version, "values.json"), encoding="utf-8") as file:
-        return without_time(json.load(file))
+        values = without_time(json.load(file))
+    # Before version 7, no read showed a lease.
+    return [{"lease": "session", **value} if value["name"] == "tied" else value for value in values]
 
 
 def recorded_token(version):

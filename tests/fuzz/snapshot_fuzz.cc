@@ -144,6 +144,28 @@ void run_damage(Fields fields) {
     require(!found || *found == content, "what a file gives is what was written");
 }
 
+// Takes a record of version 7 from the front and returns its size; 0: there is none.
+std::size_t seal_newer(std::string_view rest, bool is_before_events, snapshot::Extras& extras,
+                       fsm::Digest& digest) {
+    std::size_t size = 0;
+    if (rest.front() == snapshot::periods_tag && rest.size() >= snapshot::periods_head_bytes) {
+        size = snapshot::periods_head_bytes +
+               snapshot::decode_periods_head(rest) * snapshot::period_bytes;
+    } else if (rest.front() == snapshot::extras_tag && rest.size() >= snapshot::extras_head_bytes) {
+        const snapshot::ExtrasHead head = snapshot::decode_extras_head(rest);
+        size = snapshot::extras_head_bytes + head.lease_bytes + head.prev_lease_bytes;
+        extras = {head.owner,
+                  fsm::Bytes::or_null(rest.substr(snapshot::extras_head_bytes, head.lease_bytes))};
+    }
+    if (size == 0 || size > rest.size()) {
+        return 0;
+    }
+    if (rest.front() == snapshot::periods_tag || !is_before_events) {
+        digest.add(rest.substr(0, size));
+    }
+    return size;
+}
+
 // The digest that a state's records have, put where it belongs, as far as they are records.
 void seal(std::string& bytes) {
     fsm::Digest digest;
@@ -156,9 +178,14 @@ void seal(std::string& bytes) {
     snapshot::add_header(header, digest);
     std::size_t at = snapshot::header_bytes;
     snapshot::Record record;  // the next value, once there are notes
+    snapshot::Extras extras;  // of the next outcome
+    bool is_before_events = true;
     while (at < bytes.size()) {
         const std::string_view rest = std::string_view(bytes).substr(at);
-        if (rest.front() == snapshot::notes_tag && rest.size() >= snapshot::notes_head_bytes) {
+        if (const std::size_t taken = seal_newer(rest, is_before_events, extras, digest)) {
+            at += taken;
+        } else if (rest.front() == snapshot::notes_tag &&
+                   rest.size() >= snapshot::notes_head_bytes) {
             const auto head =
                 snapshot::decode_notes_head(rest.substr(0, snapshot::notes_head_bytes));
             const std::size_t size =
@@ -202,6 +229,7 @@ void seal(std::string& bytes) {
             fsm::KeptOutcome kept;
             kept.key = rest.substr(snapshot::outcome_head_bytes, head.key_bytes);
             kept.fingerprint = head.fingerprint;
+            kept.owner = extras.owner;
             kept.deadline_ns = head.deadline_ns;
             kept.output.status = static_cast<fsm::Status>(head.status);
             kept.output.kind = static_cast<fsm::Output::Kind>(head.kind);
@@ -214,6 +242,7 @@ void seal(std::string& bytes) {
                     rest.substr(snapshot::outcome_head_bytes + head.key_bytes, head.bytes));
                 value.index = head.value_index;
                 value.deadline_ns = head.value_deadline_ns;
+                value.lease = extras.lease;
                 (kept.output.kind == fsm::Output::Kind::update ? kept.output.prev_value
                                                                : kept.output.value) = value;
                 snapshot::add_outcome_head(head.entry_index, kept, digest);
@@ -221,6 +250,7 @@ void seal(std::string& bytes) {
             } else {
                 snapshot::add_outcome_head(head.entry_index, kept, digest);
             }
+            extras = {};
             at += size;
         } else if (rest.front() == snapshot::tokens_tag &&
                    rest.size() >= snapshot::tokens_head_bytes) {
@@ -231,6 +261,7 @@ void seal(std::string& bytes) {
             }
             digest.add(rest.substr(snapshot::tokens_head_bytes, size));
             at += snapshot::tokens_head_bytes + size;
+            is_before_events = false;
         } else if (rest.front() == snapshot::event_tag &&
                    rest.size() >= snapshot::event_head_bytes) {
             const auto head =

@@ -101,6 +101,11 @@ void TransactionDraw::put(const std::string& name) {
     } else if (random_.chance(2000)) {
         put.set_prev_index(known_index(name));
     }
+    if (!put.create() && random_.chance(1500)) {
+        put.set_keep_expiry(true);
+        part.ttl_ns = 1;  // it may end at any time
+        return;
+    }
     if (random_.chance(swarm_.ttl_of_10000)) {
         part.ttl_ns = random_.around(swarm_.ttl_ns) + 1 * ms;
         set_duration(*part.ttl_ns, *put.mutable_ttl());

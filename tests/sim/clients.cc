@@ -125,10 +125,11 @@ void Clients::begin_write(Client& client, HistoryOperation& operation) {
     } else {
         draw_write(client, operation, idempotency);
     }
-    const fsm::TokenId sender =
-        client.last ? operator_token().id : administrator_.pick(client.random);
-    if (sender != 0) {
-        fsm::append_sender(sender, client.command);
+    client.sender = client.last          ? operator_token().id
+                    : client.misuses_key ? client.used_sender
+                                         : administrator_.pick(client.random);
+    if (client.sender != 0) {
+        fsm::append_sender(client.sender, client.command);
     }
     const bool unique = client.keyed || !operation.value.empty();
     payload_hashes_.back() = unique ? hash_of(client.command) : 0;
@@ -340,6 +341,7 @@ void Clients::check_write(Client& client, const server::Operation& answer) {
             static_cast<int>(answer.output.status));
     if (client.keyed && !client.misuses_key && !refused) {
         client.used_key = client.key;
+        client.used_sender = client.sender;
     }
     operation.status = static_cast<int>(answer.output.status);
     operation.index = answer.output.index;

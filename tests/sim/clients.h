@@ -48,6 +48,8 @@ class Clients {
         bool misuses_key = false;  // that of a write that was done
         std::string key;
         std::string used_key;
+        fsm::TokenId sender = 0;       // of the current write
+        fsm::TokenId used_sender = 0;  // of used_key; another token would have a key of its own
         bool maybe_applied = false;
         bool waits = false;  // for an answer
         bool last = false;

@@ -26,8 +26,12 @@ std::int64_t ns_of(const google::protobuf::Duration& duration) {
     return duration.seconds() * 1'000'000'000 + duration.nanos();
 }
 
-std::string short_text(const std::string& bytes, Index index) {
-    return bytes + "#" + number_text(index);
+std::string short_text(const std::string& bytes, Index index, std::string_view lease = {}) {
+    return bytes + "#" + number_text(index) + (lease.empty() ? "" : " with " + std::string(lease));
+}
+
+std::string short_text(const ModelValue& value) {
+    return short_text(value.bytes, value.index, value.lease);
 }
 
 std::string written_name(const TransactionOperation& operation) {
@@ -46,7 +50,8 @@ std::string result_text(const TransactionResult& result) {
         const TransactionResult::Put& put = result.put();
         return std::string(put.created() ? " created " : " put ") + number_text(put.index()) +
                (put.has_prev_value()
-                    ? " was " + short_text(put.prev_value().value(), put.prev_value().index())
+                    ? " was " + short_text(put.prev_value().value(), put.prev_value().index(),
+                                           put.prev_lease())
                     : "") +
                ";";
     }
@@ -55,8 +60,10 @@ std::string result_text(const TransactionResult& result) {
     }
     if (result.has_get()) {
         const auto& value = result.get().value();
-        return result.get().has_value() ? " got " + short_text(value.value(), value.index()) + ";"
-                                        : " got nothing;";
+        return result.get().has_value()
+                   ? " got " + short_text(value.value(), value.index(), result.get().lease()) +
+                         (result.get().has_expire() ? " expires;" : ";")
+                   : " got nothing;";
     }
     return result.has_check() ? " checked;" : "?";
 }
@@ -123,7 +130,7 @@ std::string first_text(const Output& output) {
 }  // namespace
 
 std::string ModelValue::text() const {
-    return short_text(bytes, index) + "@" + std::to_string(deadline_ns);
+    return short_text(*this) + "@" + std::to_string(deadline_ns);
 }
 
 std::string ValueModel::apply(Index index, std::int64_t stamp_ns, std::string_view command,
@@ -136,7 +143,11 @@ std::string ValueModel::apply(Index index, std::int64_t stamp_ns, std::string_vi
     if (!parsed.ParseFromArray(command.data(), static_cast<int>(command.size()))) {
         return "invalid";
     }
-    if (parsed.has_transaction() && version_ < transactions_version) {
+    const bool keeps_expiry =
+        std::ranges::any_of(parsed.transaction().transaction().operations(),
+                            [](const auto& each) { return each.put().keep_expiry(); });
+    if (parsed.has_transaction() &&
+        version_ < (keeps_expiry ? attributes_version : transactions_version)) {
         return "invalid";
     }
     if (is_refused) {
@@ -195,7 +206,7 @@ std::string ValueModel::run(const server::v1::ValueCommand& command) {
     if (found == values.end()) {
         return "not found";
     }
-    const ModelValue old = found->second;
+    const ModelValue old = kept_of(found->second);
     if (input.has_get()) {
         return "got " + old.text();
     }
@@ -238,9 +249,10 @@ std::string ValueModel::failures_of(const Transaction& transaction, int number) 
     };
     if (operation.has_put()) {
         const TransactionOperation::Put& put = operation.put();
-        const bool holds = put.create()           ? !values.contains(put.name())
-                           : put.has_prev_index() ? is_there(put.name(), put.prev_index())
-                                                  : true;
+        const bool holds = put.create() ? !values.contains(put.name())
+                           : put.has_prev_index() || put.keep_expiry()
+                               ? is_there(put.name(), put.prev_index())
+                               : true;
         return lease_failure(transaction, number) + unless(holds, put.name());
     }
     if (operation.has_delete_()) {
@@ -263,6 +275,16 @@ std::string ValueModel::failures_of(const Transaction& transaction, int number) 
 std::string ValueModel::lease_failure(const Transaction& transaction, int number) const {
     const TransactionOperation::Put& put = transaction.operations(number).put();
     const std::string& lease = put.lease();
+    if (put.keep_expiry() && values.contains(put.name())) {
+        const std::string& kept = values.at(put.name()).lease;
+        const auto deletes_it = [&](const TransactionOperation& other) {
+            return other.has_delete_() && other.delete_().name() == kept;
+        };
+        const auto first = transaction.operations().begin();
+        if (std::any_of(first, first + number, deletes_it)) {
+            return failure_text(number, kept, index_of(kept), TransactionFailure::NO_LEASE);
+        }
+    }
     if (lease.empty()) {
         return {};
     }
@@ -274,7 +296,7 @@ std::string ValueModel::lease_failure(const Transaction& transaction, int number
         const TransactionOperation& other = transaction.operations(i);
         if (i < number && written_name(other) == lease) {
             exists = other.has_put();
-            has_lease = !other.put().lease().empty();
+            has_lease = !other.put().lease().empty() || (other.put().keep_expiry() && has_lease);
         }
         is_lease = is_lease || other.put().lease() == put.name();
     }
@@ -292,11 +314,15 @@ std::string ValueModel::run(const TransactionOperation& operation) {
         output += number_text(index_);
         // It can have ended with a lease that this transaction deletes.
         if (put.has_prev_index() && values.contains(put.name())) {
-            const ModelValue& old = values.at(put.name());
-            output += " was " + short_text(old.bytes, old.index);
+            output += " was " + short_text(kept_of(values.at(put.name())));
         }
-        write(put.name(),
-              {put.value(), index_, put.has_ttl() ? time_ns + ns_of(put.ttl()) : 0, put.lease()});
+        ModelValue value{put.value(), index_, put.has_ttl() ? time_ns + ns_of(put.ttl()) : 0,
+                         put.lease()};
+        if (put.keep_expiry()) {
+            value.deadline_ns = values.at(put.name()).deadline_ns;
+            value.lease = values.at(put.name()).lease;
+        }
+        write(put.name(), value);
         return output + ";";
     }
     if (operation.has_touch()) {
@@ -306,9 +332,11 @@ std::string ValueModel::run(const TransactionOperation& operation) {
     }
     if (operation.has_get()) {
         const auto found = values.find(operation.get().name());
-        return found == values.end()
-                   ? " got nothing;"
-                   : " got " + short_text(found->second.bytes, found->second.index) + ";";
+        if (found == values.end()) {
+            return " got nothing;";
+        }
+        const bool expires = found->second.deadline_ns != 0 && version_ >= attributes_version;
+        return " got " + short_text(kept_of(found->second)) + (expires ? " expires;" : ";");
     }
     if (operation.has_check()) {
         return " checked;";
@@ -335,6 +363,13 @@ std::string ValueModel::run(const TransactionOperation& operation) {
     return " deleted " +
            number_text(static_cast<std::uint64_t>(std::count_if(first, events.end(), is_counted))) +
            ";";
+}
+
+ModelValue ValueModel::kept_of(ModelValue value) const {
+    if (version_ < attributes_version) {
+        value.lease.clear();
+    }
+    return value;
 }
 
 Index ValueModel::index_of(const std::string& name) const {
@@ -365,7 +400,7 @@ void ValueModel::write(const std::string& name, const ModelValue& value) {
     if (version_ >= transactions_version) {
         Past& past = past_[name];
         if (found != values.end()) {
-            remember(past, short_text(found->second.bytes, found->second.index));
+            remember(past, short_text(kept_of(found->second)));
         } else if (!past.deletion.empty()) {
             remember(past, std::exchange(past.deletion, ""));
         }
@@ -383,7 +418,7 @@ void ValueModel::remove(const std::string& name, const std::string& how) {
     events.push_back(how + " " + name + " " + old.text());
     if (version_ >= transactions_version) {
         Past& past = past_[name];
-        remember(past, short_text(old.bytes, old.index));
+        remember(past, short_text(kept_of(old)));
         past.deletion = how + "#" + number_text(index_);
     }
     std::vector<std::string> ending;
@@ -409,7 +444,7 @@ std::vector<std::string> ValueModel::versions(const std::string& name) const {
     std::vector<std::string> all;
     const auto past = past_.find(name);
     if (const auto found = values.find(name); found != values.end()) {
-        all.push_back(short_text(found->second.bytes, found->second.index));
+        all.push_back(short_text(found->second));
     } else if (past != past_.end()) {
         all.push_back(past->second.deletion);
     }
@@ -421,7 +456,9 @@ std::vector<std::string> ValueModel::versions(const std::string& name) const {
 }
 
 std::string text(const Value& value) {
-    return ModelValue{std::string(*value.bytes), value.index, value.deadline_ns}.text();
+    return ModelValue{std::string(*value.bytes), value.index, value.deadline_ns,
+                      std::string(value.lease.or_empty())}
+        .text();
 }
 
 std::string text(const Output& output) {
@@ -445,9 +482,9 @@ std::vector<std::string> texts(const std::vector<PastValue>& versions) {
     std::vector<std::string> lines;
     for (const PastValue& version : versions) {
         const char* const deletion = version.notes.expired ? "expired" : "deleted";
-        lines.push_back(
-            short_text(std::string(version.bytes ? *version.bytes : deletion), version.index) +
-            (version.notes.is_truncated ? " and others" : ""));
+        lines.push_back(short_text(std::string(version.bytes ? *version.bytes : deletion),
+                                   version.index, version.lease.or_empty()) +
+                        (version.notes.is_truncated ? " and others" : ""));
     }
     return lines;
 }

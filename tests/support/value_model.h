@@ -65,6 +65,8 @@ class ValueModel {
     std::string lease_failure(const server::v1::Transaction& transaction, int number) const;
     std::string run(const server::v1::TransactionOperation& operation);
 
+    // What a result, and the history of its name, have of a value.
+    ModelValue kept_of(ModelValue value) const;
     Index index_of(const std::string& name) const;
     void expire();
     void write(const std::string& name, const ModelValue& value);

@@ -132,6 +132,10 @@ class Generator {
         if (!put.create() && below(4) == 0) {
             put.set_prev_index(some_index(model, name));
         }
+        if (!put.create() && below(4) == 0) {
+            put.set_keep_expiry(true);
+            return;
+        }
         if (below(3) == 0) {
             set_ttl(static_cast<std::int64_t>(1 + below(60)), *put.mutable_ttl());
         }

@@ -112,7 +112,7 @@ TEST_CASE("stored values: loaded ones are found like inserted ones") {
 TEST_CASE("stored values: one keeps its author when it gets a deadline, and frees it in the end") {
     const Bytes author("ci");
     const std::string name(512, 'n');
-    auto plain = Stored::create(name, {{Bytes("x"), 4}, {}, {.time_ns = 9, .by = author}});
+    auto plain = Stored::create(name, {{Bytes("x"), 4}, {.time_ns = 9, .by = author}});
     auto expiring = plain->copy();
     StoredValue value = expiring->take();
     value.deadline_ns = 20;

@@ -118,7 +118,7 @@ TEST_CASE("replica: an exposed node serves nobody before there is a token") {
     CHECK(knows(rig.view, administrator('a')));
 }
 
-TEST_CASE("replica: the operator's token is created on any node, and again after it was revoked") {
+TEST_CASE("replica: the operator's token is created on any node, and stays revoked") {
     ReplicaOptions options = options_with_tokens();
     options.operator_token = administrator('o');
     Group group(3, false, options);
@@ -135,8 +135,38 @@ TEST_CASE("replica: the operator's token is created on any node, and again after
     const fsm::Token other = administrator('x');
     group.write(*group.leader(), creation(other, options.operator_token->id));
     group.write(*group.leader(), revocation(*options.operator_token, other));
+    const raft::Index revoked = group.leader()->core().log().last_index();
+    group.pass(5000 * ms);
     CHECK_FALSE(all_know());
-    CHECK(group.pass_until(all_know, 1500 * ms));
+    CHECK(group.leader()->core().log().last_index() == revoked);  // nobody proposes it
+}
+
+TEST_CASE("replica: during an upgrade, a revocation of the operator's token is refused or lasts") {
+    ReplicaOptions options = options_with_tokens();
+    const fsm::Token file = administrator('o');
+    const fsm::Token other = administrator('x');
+    options.operator_token = file;
+    raft::Configuration configuration = raft::configuration_of({1});
+    configuration.learners = {2};
+    Rig rig(configuration, options, core_options(), {entry(1, version_command())});
+    rig.transport.statuses.emplace_back().id = 2;
+    rig.transport.statuses[0].supported_version = fsm::strict_access_version - 1;
+    rig.pass(2000 * ms);
+    rig.write(creation(other, file.id));
+
+    auto change = make_write(revocation(file, other));
+    change->kind = Operation::Kind::change_tokens;
+    rig.replica.submit(change, rig.port);
+    rig.pass(6000 * ms);
+    CHECK(change->error.find("--admin-token-file") != std::string::npos);
+    CHECK(knows(rig.view, file));
+
+    rig.write(revocation(file, other));  // as if through a member without the file
+    rig.pass(2000 * ms);
+    CHECK_FALSE(knows(rig.view, file));
+    rig.transport.statuses[0].supported_version = fsm::latest_version;
+    rig.pass(2000 * ms);
+    CHECK(rig.view.tokens.get()->is_revoked(file.id));
 }
 
 TEST_CASE("replica: a follower forwards the operator's token, one at a time") {

@@ -77,7 +77,7 @@ TEST_CASE("PUT with a lease, and with create") {
           R"(201 {"name":"x","index":4})");
     CHECK(api.header("ETag") == "\"4\"");
     CHECK(api.ask("PUT", "/v1/values/x", R"({"value":"2","lease":"s","prev_index":4})") ==
-          R"(200 {"name":"x","index":5,"prev_value":{"value":"1","index":4}})");
+          R"(200 {"name":"x","index":5,"prev_value":{"value":"1","index":4,"lease":"s"}})");
     CHECK(api.ask("PUT", "/v1/values/x", R"({"value":"3","lease":"s","prev_index":4})")
               .starts_with("412 "));
     CHECK(api.json()["current_index"] == 5);
