@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "fsm/command.h"
+#include "server/node/new_cluster.h"
 #include "tests/sim/node.h"
 
 namespace cairn::sim {
@@ -47,8 +48,7 @@ class MistakeRun final : public BatchListener {
             all_.push_back(static_cast<raft::NodeId>(id));
         }
         for (const raft::NodeId id : all_) {
-            SimIdentity identity{.founders = all_, .peers = all_};
-            std::erase(identity.peers, id);
+            const SimIdentity identity = empty_directory(id).identity;
             nodes_[id] = std::make_unique<SimNode>(
                 Surroundings{queue_, trace_, swarm_, network_, observer_, random_}, id, identity,
                 *this);
@@ -65,7 +65,7 @@ class MistakeRun final : public BatchListener {
     }
 
     void wipe_majority() {
-        replace_majority([](SimNode& node) { node.wipe(); });
+        replace_majority([this](SimNode& node) { node.put_back(empty_directory(node.id())); });
     }
 
     void restore_majority() {
@@ -141,9 +141,33 @@ class MistakeRun final : public BatchListener {
         return state;
     }
 
-    static void restore(SimNode& node, const Log& backup) {
+    SimNode::DirectoryCopy empty_directory(raft::NodeId id) {
+        SimIdentity identity{.disk_id = random_.next() | 1, .founders = all_, .peers = all_};
+        std::erase(identity.peers, id);
+        return {std::make_shared<raft::test::MemoryFileSystem>(), identity};
+    }
+
+    // As server/tools/restore.cc.
+    void restore(SimNode& node, const Log& backup) {
         const raft::Entry& last = backup.rbegin()->second;
-        node.restore(state_of(backup), {last.index, last.term, last.stamp_ns});
+        server::ClusterBeginning beginning{.cluster_id = sim_cluster_id,
+                                           .node_id = node.id(),
+                                           .last = {last.index, last.term, last.stamp_ns},
+                                           .term = last.term,
+                                           .configuration = raft::configuration_of(all_)};
+        for (const raft::NodeId id : all_) {
+            beginning.configuration.details.push_back({id, raft_address_of(id), 0, false});
+        }
+        raft::WalOptions sizes;
+        sizes.record_bytes_max = swarm_.record_bytes_max;
+        sizes.segment_bytes = swarm_.segment_bytes;
+        SimNode::DirectoryCopy directory = empty_directory(node.id());
+        const std::string error =
+            server::write_cluster_beginning(*directory.files, snapshot_directory, wal_directory,
+                                            beginning, state_of(backup), sizes);
+        require(error.empty(), "node ", node.id(), " can't be restored: ", error);
+        directory.identity.committed = server::inherited_entry(beginning.last);
+        node.put_back(directory);
     }
 
     void replace_majority(const std::function<void(SimNode&)>& replace) {

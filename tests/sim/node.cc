@@ -5,7 +5,6 @@
 
 #include "raft/core/read_lease.h"
 #include "raft/disk/wal_format.h"
-#include "server/node/new_cluster.h"
 #include "server/node/value_group.h"
 #include "tests/sim/administrator.h"
 
@@ -13,8 +12,6 @@ namespace cairn::sim {
 
 namespace {
 
-const std::string wal_directory = "/data/wal";
-const std::string snapshot_directory = "/data/snapshot";
 constexpr std::int64_t begin_of_utc_ns = 1'700'000'000LL * second;
 
 }  // namespace
@@ -315,31 +312,6 @@ void SimNode::put_back(const DirectoryCopy& copy) {
     files_ = copy.files->clone();
     identity_ = copy.identity;
     durable_ = {};
-}
-
-void SimNode::wipe() {
-    put_back({std::make_shared<raft::test::MemoryFileSystem>(),
-              {.disk_id = random_.next() | 1,
-               .founders = identity_.founders,
-               .peers = identity_.peers}});
-}
-
-// As server/tools/restore.cc.
-void SimNode::restore(fsm::StateMachine state, const raft::LogPosition& last) {
-    wipe();
-    server::ClusterBeginning beginning{
-        .cluster_id = sim_cluster_id, .node_id = id_, .last = last, .term = last.term};
-    beginning.configuration = raft::configuration_of(identity_.founders);
-    for (const raft::NodeId founder : identity_.founders) {
-        beginning.configuration.details.push_back({founder, raft_address_of(founder), 0, false});
-    }
-    raft::WalOptions sizes;
-    sizes.record_bytes_max = world_.swarm.record_bytes_max;
-    sizes.segment_bytes = world_.swarm.segment_bytes;
-    const std::string error = server::write_cluster_beginning(
-        *files_, snapshot_directory, wal_directory, beginning, std::move(state), sizes);
-    require(error.empty(), "node ", id_, " can't be restored: ", error);
-    identity_.committed = server::inherited_entry(last);
 }
 
 void SimNode::start() {

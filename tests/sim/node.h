@@ -22,6 +22,9 @@
 
 namespace cairn::sim {
 
+inline constexpr const char* wal_directory = "/data/wal";
+inline constexpr const char* snapshot_directory = "/data/snapshot";
+
 // What all nodes share.
 struct Surroundings {
     EventQueue& queue;
@@ -88,16 +91,13 @@ class SimNode final : public Host,
     void empty_disk();
     // While it is down: a bit of what is durable flips. False when there is none that may.
     bool flip_bit();
-    // What an operator can do to the data directory while it is down.
+    // For an operator, while it is down.
     struct DirectoryCopy {
         std::shared_ptr<raft::test::MemoryFileSystem> files;
         SimIdentity identity;
     };
     DirectoryCopy copy_directory() const { return {files_->clone(), identity_}; }
     void put_back(const DirectoryCopy& copy);
-    void wipe();
-    // Wipes it first. `last` is the last entry that `state` includes.
-    void restore(fsm::StateMachine state, const raft::LogPosition& last);
     void stop_mischief();
     // For a test of the simulation itself: a storage that reports what isn't durable.
     void break_storage() { broken_storage_ = true; }
