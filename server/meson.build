@@ -142,18 +142,26 @@ tools_sources = files(
 
 # the commands that speak with a cluster
 client_sources = files(
+  'client/backup.cc',
   'client/child_process.cc',
   'client/completion.cc',
+  'client/descendants.cc',
+  'client/edit.cc',
   'client/endpoints.cc',
+  'client/exec.cc',
+  'client/expiry.cc',
+  'client/failure.cc',
   'client/flags.cc',
   'client/follow.cc',
+  'client/guard.cc',
   'client/http_client.cc',
+  'client/import.cc',
   'client/lock.cc',
   'client/output.cc',
   'client/request.cc',
   'client/run.cc',
+  'client/stream.cc',
   'client/text.cc',
-  'client/transfer.cc',
 )
 
 # the node put together, and main

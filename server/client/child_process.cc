@@ -1,118 +1,231 @@
 #include "server/client/child_process.h"
 
-#include <algorithm>
+#include <array>
 #include <cerrno>
-#include <cstdio>
+#include <chrono>
 #include <cstring>
-#include <ctime>
+#include <thread>
+#include <utility>
 
+#include <fcntl.h>
+#include <poll.h>
+#include <spdlog/fmt/fmt.h>
+#include <sys/eventfd.h>
 #include <sys/prctl.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include "server/base/clock.h"
+#include "server/client/descendants.h"
+#include "server/client/output.h"
 
 namespace cairn::client {
 namespace {
 
-constexpr int passed_on[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT};
+// For what is left when a command has ended. The first lets a `tee` write its last lines.
+constexpr std::int64_t leftovers_terminate_ns = 200'000'000;
+constexpr std::int64_t leftovers_kill_ns = 1'200'000'000;
 
-[[noreturn]] void become(const std::vector<std::string>& command, pid_t parent,
-                         const sigset_t& signals, bool has_terminal) {
-    ::setpgid(0, 0);
-    if (has_terminal) {
-        ::tcsetpgrp(STDIN_FILENO, ::getpid());
-    }
-    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (::getppid() != parent) {
-        ::_exit(126);
-    }
-    ::pthread_sigmask(SIG_SETMASK, &signals, nullptr);
-    std::vector<char*> arguments;
-    arguments.reserve(command.size() + 1);
-    for (const std::string& argument : command) {
-        arguments.push_back(const_cast<char*>(argument.c_str()));
-    }
-    arguments.push_back(nullptr);
-    ::execvp(arguments.front(), arguments.data());
-    const int error = errno;
-    std::fprintf(stderr, "cairn: can't run %s: %s\n", arguments.front(), std::strerror(error));
-    ::_exit(error == ENOENT ? 127 : 126);
+bool has_controlling_terminal() {
+    return Descriptor(::open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC)).is_open();
+}
+
+bool has_children() {
+    siginfo_t child{};
+    return ::waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0;
+}
+
+bool is_ignored(int signal) {
+    struct sigaction action{};
+    return ::sigaction(signal, nullptr, &action) == 0 && action.sa_handler == SIG_IGN;
 }
 
 }  // namespace
 
-void ChildProcess::wake() {
-    ::kill(::getpid(), wake_signal);
+ChildProcess::ChildProcess(std::vector<std::string> command, Role role)
+    : role_(role), wakeups_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
+    const bool is_job = role == Role::job;
+    command_.words = std::move(command);
+    command_.inherits_input = is_job;
+    command_.takes_terminal = is_job && ::tcgetpgrp(STDIN_FILENO) == ::getpgrp();
+    command_.shared_group = !is_job && has_controlling_terminal() ? ::getpgrp() : 0;
+    block_signals();
+    if (has_children()) {
+        inherited_ = find_descendants();
+    }
+    std::array<int, 2> ends{-1, -1};
+    const bool is_ready = signals_.is_open() && wakeups_.is_open() &&
+                          ::prctl(PR_SET_CHILD_SUBREAPER, 1) == 0 &&
+                          ::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) == 0;
+    Descriptor ours(ends[0]);
+    const Descriptor theirs(ends[1]);
+    guard_ = is_ready ? ::fork() : -1;
+    if (guard_ == 0) {
+        ours.close();
+        run_guard(command_, theirs.get());
+    }
+    if (guard_ < 0) {
+        complain(std::string("can't run the command: ") + std::strerror(errno));
+        return;
+    }
+    socket_ = std::move(ours);
 }
 
-ChildProcess::ChildProcess(const std::vector<std::string>& command) {
-    ::sigemptyset(&signals_);
-    for (const int signal : passed_on) {
-        ::sigaddset(&signals_, signal);
+void ChildProcess::block_signals() {
+    std::signal(SIGCHLD, SIG_DFL);  // if the parent ignored it, exit statuses would be lost
+    sigset_t signals;
+    ::sigemptyset(&signals);
+    ::sigaddset(&signals, SIGCHLD);
+    for (const int signal : {SIGINT, SIGTERM, SIGHUP, SIGQUIT}) {
+        if (role_ == Role::job || !is_ignored(signal)) {  // as under nohup
+            ::sigaddset(&signals, signal);
+        }
     }
-    ::sigaddset(&signals_, SIGCHLD);
-    ::sigaddset(&signals_, wake_signal);
-    sigset_t blocked = signals_;
-    ::sigaddset(&blocked, SIGTTOU);  // or giving away the terminal would stop us
-    ::pthread_sigmask(SIG_BLOCK, &blocked, &signals_before_);
-    has_terminal_ = ::tcgetpgrp(STDIN_FILENO) == ::getpgrp();  // not in the background
-    const pid_t parent = ::getpid();
-    id_ = ::fork();
-    if (id_ == 0) {
-        become(command, parent, signals_before_, has_terminal_);
+    signals_ = Descriptor(::signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK));
+    if (command_.takes_terminal) {
+        ::sigaddset(&signals, SIGTTOU);  // or taking the terminal back would stop us
     }
-    ::setpgid(id_, id_);  // both do it, since either can be first
+    ::pthread_sigmask(SIG_BLOCK, &signals, &command_.signal_mask);
 }
 
 ChildProcess::~ChildProcess() {
-    if (has_terminal_) {
+    // Not if a shell has taken the terminal meanwhile.
+    const pid_t foreground = command_.takes_terminal ? ::tcgetpgrp(STDIN_FILENO) : 0;
+    if (foreground > 1 && ::kill(-foreground, 0) != 0 && errno == ESRCH) {
         ::tcsetpgrp(STDIN_FILENO, ::getpgrp());
     }
-    // A late wake() must not end this process; a signal to stop must.
-    sigset_t own;
-    ::sigemptyset(&own);
-    ::sigaddset(&own, wake_signal);
-    const timespec at_once{};
-    while (::sigtimedwait(&own, nullptr, &at_once) > 0) {
-    }
-    ::pthread_sigmask(SIG_SETMASK, &signals_before_, nullptr);
+    ::prctl(PR_SET_CHILD_SUBREAPER, 0);
+    ::pthread_sigmask(SIG_SETMASK, &command_.signal_mask, nullptr);
 }
 
-void ChildProcess::send(int signal) const {
-    if (id_ > 0) {
-        ::kill(-id_, signal);
-    }
+// If the guard is gone, wait() finds that out.
+void ChildProcess::send(const GuardOrder& order, std::string_view variables,
+                        std::string_view input) {
+    const std::lock_guard lock(sending_);
+    (void)(send_whole(socket_.get(), &order, sizeof order) &&
+           send_whole(socket_.get(), variables.data(), variables.size()) &&
+           send_whole(socket_.get(), input.data(), input.size()));
 }
 
-std::optional<int> ChildProcess::wait(std::int64_t timeout_ns) {
-    if (const std::optional<int> status = reap()) {
-        return status;
+void ChildProcess::start(const std::vector<std::string>& variables, std::string_view input) {
+    std::string joined;
+    for (const std::string& variable : variables) {
+        joined += variable + '\0';
     }
-    constexpr std::int64_t ns_per_s = 1'000'000'000;
-    timeout_ns = std::max<std::int64_t>(timeout_ns, 0);
-    const timespec timeout{timeout_ns / ns_per_s, timeout_ns % ns_per_s};
-    const int signal = ::sigtimedwait(&signals_, nullptr, &timeout);
-    if (std::ranges::find(passed_on, signal) != std::end(passed_on)) {
-        is_told_to_stop_ = true;
-        send(signal);
-    }
-    return reap();
+    is_running_ = true;
+    send({.kind = GuardOrder::Kind::start,
+          .variables_bytes = joined.size(),
+          .input_bytes = input.size()},
+         joined, input);
 }
 
-std::optional<int> ChildProcess::reap() const {
-    if (id_ < 0) {
-        return 126;  // no process could be created
+void ChildProcess::set_deadline(std::int64_t terminate_at_ns, std::int64_t kill_at_ns) {
+    send({.kind = GuardOrder::Kind::deadline,
+          .terminate_at_ns = terminate_at_ns,
+          .kill_at_ns = kill_at_ns});
+}
+
+void ChildProcess::kill_all() {
+    send({.kind = GuardOrder::Kind::end});
+}
+
+void ChildProcess::wake() const {
+    ::eventfd_write(wakeups_.get(), 1);
+}
+
+std::optional<ChildProcess::Ended> ChildProcess::wait(int timeout_ms) {
+    std::optional<Ended> ended = Ended{.status = 126};
+    if (has_guard()) {
+        std::array<pollfd, 3> sources{
+            {{socket_.get(), POLLIN, 0}, {signals_.get(), POLLIN, 0}, {wakeups_.get(), POLLIN, 0}}};
+        ::poll(sources.data(), sources.size(), timeout_ms);
+        eventfd_t count = 0;
+        ::eventfd_read(wakeups_.get(), &count);
+        take_signals();
+        ended = sources[0].revents != 0 ? take_report() : std::nullopt;
     }
-    int status = 0;
-    if (::waitpid(id_, &status, WNOHANG | WUNTRACED) != id_) {
-        return std::nullopt;
-    }
-    if (WIFSTOPPED(status)) {
-        if (WSTOPSIG(status) == SIGTSTP) {  // nobody could continue it after Ctrl-Z
-            send(SIGCONT);
+    return ended && std::exchange(is_running_, false) ? ended : std::nullopt;
+}
+
+void ChildProcess::take_signals() {
+    for (signalfd_siginfo taken{}; ::read(signals_.get(), &taken, sizeof taken) > 0;) {
+        const auto signal = static_cast<int>(taken.ssi_signo);
+        if (signal == SIGCHLD) {
+            reap_children();
+            continue;
         }
+        stop_signal_ = signal;
+        ++stop_signals_;
+        if (role_ == Role::job) {
+            send({.kind = GuardOrder::Kind::signal, .signal = signal});
+        }
+    }
+}
+
+void ChildProcess::reap_children() {
+    int status = 0;
+    for (pid_t id = 0; (id = ::waitpid(-1, &status, WNOHANG | WUNTRACED | __WALL)) > 0;) {
+        if (id == guard_ && WIFSTOPPED(status)) {
+            ::kill(guard_, SIGCONT);  // or it would miss the deadline
+        } else if (id == guard_) {
+            guard_status_ = status;
+        }
+    }
+}
+
+std::optional<ChildProcess::Ended> ChildProcess::take_report() {
+    GuardReport report;
+    if (!receive_whole(socket_.get(), &report, sizeof report)) {
+        return bury_guard();
+    }
+    if (report.kind == GuardReport::Kind::refused) {
+        note_refusal(report.number);
         return std::nullopt;
     }
-    return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
+    return Ended{report.number, report.kind == GuardReport::Kind::cut_short};
+}
+
+// Returns what has become of a command whose end wasn't reported.
+ChildProcess::Ended ChildProcess::bury_guard() {
+    is_guard_gone_ = true;
+    int status = guard_status_.value_or(0);
+    if (!guard_status_) {
+        ::waitpid(guard_, &status, 0);
+    }
+    if (WIFEXITED(status)) {  // with 0: the deadline came before the order to start
+        has_survivor_ = false;
+        return {.status = 126, .is_cut_short = WEXITSTATUS(status) == 0};
+    }
+    Killed killed;
+    while ((killed = kill_descendants(::getsid(0), inherited_)).found_any && killed.refused == 0) {
+        std::this_thread::sleep_for(std::chrono::milliseconds(2));
+        reap_children();
+    }
+    complain("the process that guards the command was killed, so the command was ended");
+    if (killed.refused != 0) {
+        note_refusal(killed.refused);
+    }
+    return {.status = 128 + SIGKILL};
+}
+
+void ChildProcess::note_refusal(pid_t id) {
+    has_survivor_ = true;
+    complain(fmt::format("can't end process {} of the command: it runs as another user", id));
+}
+
+bool ChildProcess::finish() {
+    const std::int64_t begun_ns = server::system_clock().steady_ns();
+    send({.kind = GuardOrder::Kind::end,
+          .terminate_at_ns = begun_ns + leftovers_terminate_ns,
+          .kill_at_ns = begun_ns + leftovers_kill_ns});
+    const unsigned signals_before = stop_signals_;
+    while (has_guard() &&
+           !(has_survivor_ && (role_ == Role::handler || stop_signals_ != signals_before))) {
+        (void)wait();
+    }
+    return !has_survivor_;
 }
 
 }  // namespace cairn::client

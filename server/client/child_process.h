@@ -1,49 +1,95 @@
-// A command that runs while a condition holds, with its whole process group.
+// Runs a command so that no process that it starts outlives this object or this process.
 //
-// For the main thread, one at a time: signals of the process belong to it meanwhile.
+// A guard process (guard.h) does the work. If the guard is killed, this process inherits its tree
+// and ends it. For the main thread, one at a time, and before other threads start: the signals of
+// the process belong to it meanwhile. Times are those of Clock::steady_ns().
 #pragma once
 
 #include <csignal>
 #include <cstdint>
+#include <mutex>
 #include <optional>
+#include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include <sys/types.h>
+
+#include "server/client/descriptor.h"
+#include "server/client/guard.h"
 
 namespace cairn::client {
 
 class ChildProcess {
  public:
-    // Sent by another thread with wake(), it ends wait().
-    static constexpr int wake_signal = SIGUSR1;
-    static void wake();
+    enum class Role : std::uint8_t {
+        // Runs once, in place of this process: it gets standard input, the terminal, and the
+        // signals with which people end programs.
+        job,
+        // Runs many times, each with its own input, and shares the terminal with this process.
+        handler,
+    };
 
-    // The command gets the terminal if this process has it. Its first process is killed when this
-    // one dies. If it can't be started, it exits with 126 or 127, as in a shell.
-    explicit ChildProcess(const std::vector<std::string>& command);
+    struct Ended {
+        // As in a shell: 128 and the signal if one ended it, 126 or 127 if it couldn't be run.
+        int status = 0;
+        bool is_cut_short = false;  // by a deadline or kill_all()
+    };
+
+    ChildProcess(std::vector<std::string> command, Role role);
+    // Without finish(), the guard kills what is left.
     ~ChildProcess();
     ChildProcess(const ChildProcess&) = delete;
     ChildProcess& operator=(const ChildProcess&) = delete;
 
-    // To all processes of the group.
-    void send(int signal) const;
+    // Only while the command isn't running. `variables` are "NAME=value".
+    void start(const std::vector<std::string>& variables, std::string_view input = {});
 
-    // Waits up to `timeout_ns`, and passes on the signals with which people end programs. Returns
-    // the exit status once the command has ended, 128 and the signal if one ended it.
-    std::optional<int> wait(std::int64_t timeout_ns);
+    // Any thread. Replaces when all processes get SIGTERM and SIGKILL, unless it is too late.
+    void set_deadline(std::int64_t terminate_at_ns, std::int64_t kill_at_ns);
+    // Any thread.
+    void kill_all();
+    // Any thread. Ends the current or the next wait().
+    void wake() const;
 
-    // Whether one of those signals came.
-    bool is_told_to_stop() const { return is_told_to_stop_; }
+    // Waits until something happens, or for `timeout_ms` unless that is -1. Returns how the command
+    // ended, once for each start(). The processes that it started may go on.
+    std::optional<Ended> wait(int timeout_ms = -1);
+
+    // Ends all processes, first gently, and waits for that. False: one of another user goes on. A
+    // job waits even for those, until another signal tells it to stop.
+    bool finish();
+
+    // The last signal that asked this process to end, or 0.
+    int stop_signal() const { return stop_signal_; }
+    // False: nothing can be started any more.
+    bool has_guard() const { return socket_.is_open() && !is_guard_gone_; }
 
  private:
-    std::optional<int> reap() const;
+    void block_signals();
+    void send(const GuardOrder& order, std::string_view variables = {},
+              std::string_view input = {});
+    void take_signals();
+    void reap_children();
+    std::optional<Ended> take_report();
+    Ended bury_guard();
+    void note_refusal(pid_t id);
 
-    pid_t id_ = 0;
-    sigset_t signals_{};
-    sigset_t signals_before_{};
-    bool has_terminal_ = false;
-    bool is_told_to_stop_ = false;
+    const Role role_;
+    GuardedCommand command_;
+    Descriptor signals_;
+    Descriptor wakeups_;
+    Descriptor socket_;
+    std::mutex sending_;
+    std::set<pid_t> inherited_;  // from the program that this process was before exec
+    pid_t guard_ = -1;
+    std::optional<int> guard_status_;  // of waitpid()
+    bool is_guard_gone_ = false;
+    bool is_running_ = false;
+    bool has_survivor_ = false;
+    int stop_signal_ = 0;
+    unsigned stop_signals_ = 0;
 };
 
 }  // namespace cairn::client

@@ -1,7 +1,8 @@
 #include "server/client/endpoints.h"
 
 #include <algorithm>
-#include <thread>
+#include <condition_variable>
+#include <mutex>
 #include <utility>
 
 #include <nlohmann/json.hpp>
@@ -99,6 +100,21 @@ Endpoints::Endpoints(std::vector<server::Endpoint> endpoints, milliseconds timeo
     begin();
 }
 
+Endpoints Endpoints::copy(milliseconds timeout, std::stop_token stop) const {
+    Endpoints other = *this;
+    other.timeout_ = timeout;
+    other.attempt_ = attempt_time(timeout, size());
+    other.stop_ = std::move(stop);
+    return other;
+}
+
+bool Endpoints::pause(std::chrono::nanoseconds time) const {
+    std::mutex mutex;
+    std::unique_lock lock(mutex);
+    std::condition_variable_any().wait_for(lock, stop_, time, [] { return false; });
+    return !stop_.stop_requested();
+}
+
 void Endpoints::begin() {
     tried_ = 0;
     give_up_at_ = Clock::now() + timeout_;
@@ -112,14 +128,14 @@ bool Endpoints::next(const server::HttpReply& reply) {
     current_ = (current_ + 1) % endpoints_.size();
     ++tried_;
     if (tried_ % endpoints_.size() == 0) {
-        const auto round = static_cast<unsigned>(tried_ / endpoints_.size() - 1);
         const auto left = std::chrono::duration_cast<milliseconds>(give_up_at_ - Clock::now());
-        std::this_thread::sleep_for(std::min(round_pause(round), left));
+        pause(std::min(round_pause(round() - 1), left));
     }
-    return Clock::now() < give_up_at_;
+    return Clock::now() < give_up_at_ && !stop_.stop_requested();
 }
 
-Asked Endpoints::ask(const server::HttpQuestion& question, Repeat repeat, milliseconds extra) {
+Asked Endpoints::ask(const server::HttpQuestion& question, Repeat repeat, milliseconds extra,
+                     bool (*is_last)(const Asked&)) {
     begin();
     give_up_at_ += extra;
     Asked asked;
@@ -131,10 +147,11 @@ Asked Endpoints::ask(const server::HttpQuestion& question, Repeat repeat, millis
             add_deadline(server_deadline(patience), sent);
         }
         asked.endpoint = current();
-        asked.reply = client_.ask(asked.endpoint, sent,
-                                  {.timeout = patience, .answer_bytes_max = answer_bytes_max});
+        asked.reply =
+            client_.ask(asked.endpoint, sent,
+                        {.timeout = patience, .answer_bytes_max = answer_bytes_max, .stop = stop_});
         asked.verdict = judge(asked.reply, repeat, asked.verdict.unknown);
-        if (!asked.verdict.again || !next(asked.reply)) {
+        if (!asked.verdict.again || (is_last != nullptr && is_last(asked)) || !next(asked.reply)) {
             return asked;
         }
     }

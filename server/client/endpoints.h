@@ -1,12 +1,13 @@
 // Sends a request to one node after the other until one can answer or time is up.
 //
-// For the main thread; blocks. Starts with the first endpoint and stays with the one that answered
+// For one thread; blocks. Starts with the first endpoint and stays with the one that answered
 // last. A write is never sent again if it could be applied twice, and "nothing was changed" is only
 // said if no attempt can have changed anything.
 #pragma once
 
 #include <chrono>
 #include <cstdint>
+#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -52,9 +53,19 @@ class Endpoints {
     Endpoints(std::vector<server::Endpoint> endpoints, std::chrono::milliseconds timeout,
               server::HttpAccess access = {});
 
+    // For another thread, starting with the current node. `stop` ends its requests and pauses.
+    Endpoints copy(std::chrono::milliseconds timeout, std::stop_token stop) const;
+
     const server::Endpoint& current() const { return endpoints_[current_]; }
     server::HttpClient& client() { return client_; }
     std::chrono::milliseconds attempt() const { return attempt_; }
+    std::size_t size() const { return endpoints_.size(); }
+    // How often all nodes were tried since begin().
+    unsigned round() const { return static_cast<unsigned>(tried_ / endpoints_.size()); }
+    const std::stop_token& stop() const { return stop_; }
+
+    // Sleeps. False: the stop token has ended that.
+    bool pause(std::chrono::nanoseconds time) const;
 
     // The timeout starts now.
     void begin();
@@ -62,9 +73,11 @@ class Endpoints {
     // False: time is up, or no node can respond until somebody changes a setting.
     bool next(const server::HttpReply& reply);
 
-    // `extra` is how much longer the server may take because the request tells it to wait.
+    // `extra` is how much longer the server may take because the request tells it to wait. No other
+    // node is tried after a response for which `is_last` returns true.
     Asked ask(const server::HttpQuestion& question, Repeat repeat,
-              std::chrono::milliseconds extra = std::chrono::milliseconds(0));
+              std::chrono::milliseconds extra = std::chrono::milliseconds(0),
+              bool (*is_last)(const Asked&) = nullptr);
 
  private:
     std::vector<server::Endpoint> endpoints_;
@@ -75,6 +88,7 @@ class Endpoints {
     std::size_t tried_ = 0;            // since begin()
     std::size_t failed_for_good_ = 0;  // how many in a row
     Clock::time_point give_up_at_;
+    std::stop_token stop_;
 };
 
 }  // namespace cairn::client

@@ -113,11 +113,53 @@ ParseResult<std::string> any_text(const std::string& text) {
     return ParseResult<std::string>(text);
 }
 
+ParseResult<std::string> parse_shell_command(const std::string& text) {
+    if (text.empty()) {
+        return parse_error("the command is empty");
+    }
+    return ParseResult<std::string>(text);
+}
+
+// Standard input belongs to values and commands.
+ParseResult<std::string> parse_credentials_path(const std::string& text) {
+    if (text == "-") {
+        return parse_error("must be a file; for standard input, write /dev/stdin");
+    }
+    return server::parse_path(text);
+}
+
+// `cairn members --endpoint A remove 3`: the option counts as given to `remove`, so that the
+// environment doesn't override it.
+void inherit_options(CLI::App& command) {
+    for (const CLI::Option* given : command.get_parent()->get_options()) {
+        CLI::Option* const own = command.get_option_no_throw(given->get_name());
+        if (given->count() == 0 || own == nullptr) {
+            continue;
+        }
+        if (own->count() > 0) {
+            throw CLI::ValidationError(given->get_name(), "given more than once");
+        }
+        own->add_result(given->results());
+    }
+}
+
+void check_curl(const Options& options) {
+    const Verb verb = options.verb;
+    if (verb == Verb::lock || verb == Verb::elect || verb == Verb::edit ||
+        verb == Verb::import_values || !options.on_update.empty() || options.restored_index != 0) {
+        throw CLI::ValidationError("--curl", "can't show a command that sends several requests");
+    }
+    if ((verb == Verb::watch || verb == Verb::events) && options.limit != 0) {
+        throw CLI::ValidationError("--curl", "can't be used with --count");
+    }
+}
+
 // Checks that need more than one option.
 void finish(const CLI::App& command, Options& options) {
     const Verb verb = options.verb;
+    options.has_timeout = command.count("--timeout") > 0;
     if (verb == Verb::watch || verb == Verb::events) {
-        options.timeout = command.count("--timeout") > 0 ? options.timeout : stream_timeout;
+        options.timeout = options.has_timeout ? options.timeout : stream_timeout;
     }
     if (command.get_option_no_throw("NAME") != nullptr && !options.is_prefix &&
         !fsm::valid_name(options.name)) {
@@ -143,10 +185,8 @@ void finish(const CLI::App& command, Options& options) {
     if ((verb == Verb::lock || verb == Verb::elect) && options.ttl.empty()) {
         options.ttl = "15s";
     }
-    const bool is_several = verb == Verb::lock || verb == Verb::elect || verb == Verb::edit ||
-                            verb == Verb::import_values;
-    if (options.curl && (is_several || !options.on_update.empty())) {
-        throw CLI::ValidationError("--curl", "can't show a command that sends several requests");
+    if (options.curl) {
+        check_curl(options);
     }
     if (verb == Verb::update && options.if_match.empty()) {
         options.if_match = "*";
@@ -171,10 +211,10 @@ CLI::App& add(Verb verb, CLI::App& parent, const std::string& name, const std::s
         "one can't respond, the next is tried. Write https:// before a node\n"
         "that uses TLS\n"
         "[CAIRN_ENDPOINT, default 127.0.0.1:8080]");
-    add_option(command, "--ca", "FILE", options.ca, server::parse_path,
+    add_option(command, "--ca", "FILE", options.ca, parse_credentials_path,
                "PEM file with the CAs to trust for https:// nodes\n"
                "[CAIRN_CA, default those of this machine]");
-    add_option(command, "--token-file", "FILE", options.token_file, server::parse_path,
+    add_option(command, "--token-file", "FILE", options.token_file, parse_credentials_path,
                "File with the access token. The environment variable CAIRN_TOKEN\n"
                "can contain the token itself");
     add_option(command, "--timeout", "DURATION", options.timeout, duration_up_to(timeout_max),
@@ -187,6 +227,7 @@ CLI::App& add(Verb verb, CLI::App& parent, const std::string& name, const std::s
     command.callback([&command, &options, verb] {
         if (command.get_subcommands().empty()) {  // otherwise it's `members`, and theirs has run
             options.verb = verb;
+            inherit_options(command);
             finish(command, options);
         }
     });
@@ -220,7 +261,7 @@ void add_reads(CLI::App& app, Options& options) {
     add_name(get, options);
     add_read(get, options);
     add_option(get, "--output,-o", "FILE", options.output, server::parse_path,
-               "Write the value to this file");
+               "Write the value to this file; - is standard output");
     CLI::Option& after =
         add_option(get, "--after", "INDEX", options.after_index, index_from(0),
                    "Wait until the value has another index than this; needs --wait");
@@ -246,7 +287,16 @@ void add_reads(CLI::App& app, Options& options) {
     add_name(history, options);
     add_option(history, "--restore", "INDEX", options.restored_index,
                server::whole_number<std::uint64_t>(1, UINT64_MAX),
-               "Set the value to its version with this index again");
+               "Set the value to its version with this index again. An existing\nvalue keeps its "
+               "expiry and lease");
+    add_option(history, "--ttl", "DURATION", options.ttl, parse_ttl,
+               "Expire the restored value after this time instead")
+        .needs("--restore");
+    history
+        .add_flag("--keep-expiry", options.keep_expiry,
+                  "Fail if the value is deleted, instead of restoring it without expiry")
+        ->needs("--restore")
+        ->excludes("--ttl");
 }
 
 void add_writes(CLI::App& app, Options& options) {
@@ -261,13 +311,18 @@ void add_writes(CLI::App& app, Options& options) {
         CLI::Option& value = add_option(*write, "VALUE", "", options.value, any_text,
                                         "Value to store; - reads it from standard input");
         add_option(*write, "--file", "FILE", options.value, any_text,
-                   "Read the value from this file")
+                   "Read the value from this file; - is standard input")
             .excludes(&value);
         add_option(*write, "--ttl", "DURATION", options.ttl, parse_ttl,
                    "Expire the value after this time, such as 30s or 1h30m\n[default never]");
+        write
+            ->add_flag("--keep-expiry", options.keep_expiry,
+                       "Keep the expiry and the lease; the value must exist")
+            ->excludes("--ttl");
         add_key(*write, options);
     }
-    set.add_flag("--create", options.create, "Fail if the value already exists");
+    set.add_flag("--create", options.create, "Fail if the value already exists")
+        ->excludes("--keep-expiry");
     add_index(update, options);
     CLI::App& remove = *add(Verb::remove, app, "delete", "Delete a value", options).group("Values");
     add_name(remove, options);
@@ -302,8 +357,8 @@ void add_locks(CLI::App& app, Options& options) {
         command->footer(
             "Exit status: that of COMMAND; 125 if the lock was lost or not obtained in time. "
             "COMMAND\n"
-            "gets the index of the lock in CAIRN_LOCK_INDEX. It is ended before somebody else can\n"
-            "have the lock.");
+            "gets the index of the lock in CAIRN_LOCK_INDEX. It and all processes that it starts\n"
+            "are ended before the lock is released or can expire.");
         add_name(*command, options);
     }
     add_option(elect, "VALUE", "", options.value, any_text, "What others see, such as an address")
@@ -331,10 +386,15 @@ void add_streams(CLI::App& app, Options& options) {
         add_option(*stream, "--cursor", "CURSOR", options.cursor, any_text,
                    "Resume after the message with this cursor");
         if (stream == &watch) {
-            add_option(*stream, "--exec", "COMMAND", options.on_update, any_text,
+            add_option(*stream, "--exec", "COMMAND", options.on_update, parse_shell_command,
                        "Run this shell command for the current value and for each update,\n"
                        "with the value on its standard input. CAIRN_NAME and CAIRN_INDEX\n"
                        "say which one; CAIRN_DELETED=1 that there is none");
+            stream
+                ->add_flag("--retry", options.retry,
+                           "Repeat the command until it succeeds or the name has a newer\n"
+                           "value, with pauses from 500ms to 30s")
+                ->needs("--exec");
         }
         add_option(*stream, "--count", "N", options.limit,
                    server::whole_number<std::uint64_t>(0, UINT64_MAX),
@@ -346,8 +406,8 @@ void add_transfers(CLI::App& app, Options& options) {
     CLI::App& edit =
         *add(Verb::edit, app, "edit", "Change a value in your editor", options).group("Values");
     edit.footer(
-        "Uses $VISUAL, $EDITOR or vi, and keeps the ttl. Saves only if nobody else has\n"
-        "changed the value meanwhile.\n\n" +
+        "Uses $VISUAL, $EDITOR or vi, and keeps the expiry and the lease. Saves only if\n"
+        "nobody else has changed the value meanwhile.\n\n" +
         std::string(exit_statuses));
     add_name(edit, options);
     CLI::App& exporting =
@@ -364,7 +424,8 @@ void add_transfers(CLI::App& app, Options& options) {
         *add(Verb::backup, app, "backup", "Download a backup of the cluster", options)
              .group("Cluster");
     add_option(backup, "FILE", "", options.output, server::parse_path,
-               "File for cairn restore; replaced if it exists")
+               "File for cairn restore; replaced if it exists. The backup is streamed\nto a pipe, "
+               "a device, or - for standard output")
         .required();
 }
 

@@ -1,121 +1,104 @@
 #include "server/client/follow.h"
 
-#include <csignal>
-#include <cstdio>
+#include <chrono>
 #include <cstdlib>
-#include <optional>
+#include <set>
+#include <string>
 #include <utility>
 
 #include <nlohmann/json.hpp>
 
+#include "server/client/failure.h"
 #include "server/client/output.h"
-#include "server/client/request.h"
 #include "server/client/text.h"
 
 namespace cairn::client {
 namespace {
 
-// More than any node sends: an event has two values, and JSON may need six bytes for each byte.
-constexpr std::size_t line_bytes_max = std::size_t{1} << 30U;
-// Streams send something at least every ten seconds.
-constexpr std::chrono::milliseconds silence{30'000};
+// Just under the default heartbeat of nodes.
+constexpr std::chrono::milliseconds progress_interval{8'500};
 
-// Runs the command for a value, or for its deletion.
-void run_for(const Json& message, const std::string& command) {
+// After a gap, a node sends the values that exist but not the deletions. This finds them.
+class VanishedNames {
+ public:
+    explicit VanishedNames(const Options& options)
+        : knows_all_(options.cursor.empty() || options.cursor == "0") {}
+
+    // Gives `sink` the messages that belong before this one. False: the sink ended the stream.
+    bool take(const Json& message, const MessageSink& sink);
+
+ private:
+    std::set<std::string> existing_;
+    std::set<std::string> unconfirmed_;  // existed before a gap, and haven't been listed since
+    bool knows_all_;                     // false after --cursor: an earlier run got some names
+};
+
+bool VanishedNames::take(const Json& message, const MessageSink& sink) {
     const std::string type = string_of(message, "type");
-    const std::optional<std::string> bytes = value_bytes(message);
-    if (type != "value" && type != "deleted") {
-        return;
+    if (type == "gap") {
+        unconfirmed_.merge(existing_);
+        existing_.clear();
+        if (!std::exchange(knows_all_, true)) {
+            complain("changes since --cursor are lost, so some deleted names may not be reported");
+        }
+    } else if (type == "value") {
+        std::string name = string_of(message, "name");
+        unconfirmed_.erase(name);
+        if (member_of(message, "value").is_null() && !message.contains("value_base64")) {
+            existing_.erase(name);
+        } else {
+            existing_.insert(std::move(name));
+        }
+    } else if (type == "synced") {
+        const std::uint64_t index =
+            std::strtoull(string_of(message, "cursor").c_str(), nullptr, 10);
+        for (const std::string& name : std::exchange(unconfirmed_, {})) {
+            // The cursor is that of all messages before `synced`.
+            const Json gone{{"type", "value"},
+                            {"name", name},
+                            {"value", nullptr},
+                            {"index", index},
+                            {"cursor", "0"}};
+            if (!sink(gone, gone.dump())) {
+                return false;
+            }
+        }
     }
-    ::setenv("CAIRN_NAME", string_of(message, "name").c_str(), 1);
-    const std::string index =
-        std::to_string(number_of(message, type == "deleted" ? "deleted_index" : "index"));
-    ::setenv("CAIRN_INDEX", index.c_str(), 1);
-    ::setenv("CAIRN_DELETED", bytes ? "" : "1", 1);
-    std::FILE* const input = ::popen(command.c_str(), "w");
-    std::signal(SIGPIPE, SIG_IGN);  // not every command reads its input
-    if (input != nullptr && bytes) {
-        std::fwrite(bytes->data(), 1, bytes->size(), input);
-    }
-    const int status = input == nullptr ? -1 : ::pclose(input);
-    std::signal(SIGPIPE, SIG_DFL);
-    if (status != 0) {
-        complain("--exec: the command failed for index " + index);
-    }
+    return true;
 }
 
 }  // namespace
 
-bool Lines::feed(std::string_view piece, const Sink& sink) {
-    while (true) {
-        const std::size_t end = piece.find('\n');
-        if (begun_.size() + std::min(end, piece.size()) > line_bytes_max) {
-            return false;
-        }
-        begun_ += piece.substr(0, end);
-        if (end == std::string_view::npos) {
+Asked read_for_user(const Options& options, Endpoints& endpoints, const MessageSink& sink) {
+    using Clock = Endpoints::Clock;
+    const bool is_watch = options.verb == Verb::watch;
+    VanishedNames vanished(options);
+    // A watch that resumes may have nothing else to show that it has started.
+    const bool resumes = is_watch && !options.cursor.empty();
+    Clock::time_point progress_at = resumes ? Clock::now() : Clock::now() + progress_interval;
+    return read_stream(options, endpoints, [&](const Json& message, std::string_view line) {
+        if (string_of(message, "type") == "progress" && Clock::now() < progress_at) {
             return true;
         }
-        piece.remove_prefix(end + 1);
-        if (!sink(std::exchange(begun_, {}))) {
-            return false;
-        }
-    }
+        progress_at = Clock::now() + progress_interval;
+        return (!is_watch || !options.is_prefix || vanished.take(message, sink)) &&
+               sink(message, line);
+    });
 }
 
-int follow(Options options, Endpoints& endpoints) {
-    std::optional<int> exit_status;
-    std::uint64_t printed = 0;  // messages, without those that only --json prints
-    bool has_message = false;   // from this connection
-    // False ends the connection.
-    const auto on_line = [&](std::string_view line) {
-        if (line.empty()) {
-            return true;
-        }
-        const Json message = parse_json(line);
-        if (!member_of(message, "cursor").is_string()) {
-            return false;
-        }
-        const std::string text = message_text(message);
-        if (!options.on_update.empty()) {
-            run_for(message, options.on_update);
-        } else if (!print(options.json ? json_line(line) : text)) {
-            exit_status = exit_refused;
-            return false;
-        }
-        has_message = true;
-        options.cursor = string_of(message, "cursor");
-        if (!text.empty() && ++printed == options.limit) {
-            exit_status = exit_done;
-        }
-        return !exit_status;
-    };
-    endpoints.begin();
-    while (true) {
-        has_message = false;
-        Lines lines;
-        const server::HttpReply reply = endpoints.client().ask(
-            endpoints.current(), make_question(options, {}),
-            {.timeout = endpoints.attempt(), .silence = silence},
-            [&](std::string_view piece) { return lines.feed(piece, on_line); });
-        if (exit_status) {
-            return *exit_status;
-        }
-        const Verdict verdict = judge(reply, Repeat::harmless, false);
-        // After a 200, the stream should have gone on.
-        if (reply.status != 200 && !verdict.again) {
-            complain(verdict.reason);
-            return verdict.exit_status;
-        }
-        if (has_message) {
-            endpoints.begin();
-        }
-        if (!endpoints.next(reply)) {
-            complain("no node could continue the stream: " +
-                     (verdict.reason.empty() ? "disconnected" : verdict.reason));
-            return reply.is_final ? verdict.exit_status : exit_unavailable;
-        }
+int follow(const Options& options, Endpoints& endpoints) {
+    bool is_written = true;
+    std::uint64_t counted = 0;  // messages, without those that only --json prints
+    const Asked asked =
+        read_for_user(options, endpoints, [&](const Json& message, std::string_view line) {
+            const std::string text = message_text(message);
+            is_written = print(options.json ? json_line(line) : text);
+            return is_written && (text.empty() || ++counted != options.limit);
+        });
+    if (asked.verdict.exit_status != exit_done) {
+        return fail(options, asked, asked.verdict.reason);
     }
+    return is_written ? exit_done : exit_refused;
 }
 
 }  // namespace cairn::client

@@ -1,33 +1,18 @@
-// `cairn watch` and `cairn events`: prints a stream and resumes it on another node.
-//
-// For the main thread; blocks until enough messages were printed, no node could resume the stream
-// in time, or a signal comes. When a node ends the stream or is silent for too long, the next node
-// continues after the last message that was printed, so that none is lost or repeated.
+// `cairn watch` and `cairn events`: the messages that a user gets of a stream.
 #pragma once
-
-#include <functional>
-#include <string>
-#include <string_view>
 
 #include "server/client/endpoints.h"
 #include "server/client/options.h"
+#include "server/client/stream.h"
 
 namespace cairn::client {
 
-// Splits a stream into lines. A line without an end is dropped.
-class Lines {
- public:
-    // Gets a line without its end. False ends the stream.
-    using Sink = std::function<bool(std::string_view line)>;
+// As read_stream(), but with few `progress` messages. After a gap, a watch also gets a `value` of
+// null for each name that it has reported and that is gone. Any thread.
+Asked read_for_user(const Options& options, Endpoints& endpoints, const MessageSink& sink);
 
-    // False when the sink returned false or a line is longer than any message.
-    bool feed(std::string_view piece, const Sink& sink);
-
- private:
-    std::string begun_;
-};
-
-// Returns the exit status.
-int follow(Options options, Endpoints& endpoints);
+// Prints the stream until enough messages were printed or no node could resume it in time. For the
+// main thread. Returns the exit status.
+int follow(const Options& options, Endpoints& endpoints);
 
 }  // namespace cairn::client

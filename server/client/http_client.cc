@@ -1,9 +1,11 @@
 #include "server/client/http_client.h"
 
+#include <algorithm>
 #include <array>
 #include <fstream>
 #include <string>
 
+#include <boost/asio/post.hpp>
 #include <boost/asio/ssl/error.hpp>
 #include <boost/asio/ssl/stream.hpp>
 #include <boost/beast/core.hpp>
@@ -33,6 +35,10 @@ struct Asking {
     HttpReply reply;
     bool is_complete = false;
 };
+
+void limit_wait(TcpStream& socket, std::chrono::milliseconds wait, const HttpPatience& patience) {
+    socket.expires_at(std::min(std::chrono::steady_clock::now() + wait, patience.end_at));
+}
 
 http::request<http::string_body> make_request(const Asking& asking) {
     const HttpQuestion& question = asking.question;
@@ -74,7 +80,7 @@ Task read_body(Stream& stream, beast::flat_buffer& buffer, Parser& parser, Askin
         parser.get().body().data = piece.data();
         parser.get().body().size = piece.size();
         if (asking.patience.silence.count() > 0) {
-            beast::get_lowest_layer(stream).expires_after(asking.patience.silence);
+            limit_wait(beast::get_lowest_layer(stream), asking.patience.silence, asking.patience);
         }
         const auto [error, size] = co_await http::async_read_some(stream, buffer, parser, as_value);
         const std::size_t got = piece.size() - parser.get().body().size;
@@ -106,6 +112,7 @@ Task exchange(Stream& stream, Asking& asking) {
         co_return;
     }
     reply.status = parser.get().result_int();
+    reply.date = std::string(parser.get()[http::field::date]);
     co_await read_body(stream, buffer, parser, asking);
     asking.is_complete = true;
 }
@@ -181,7 +188,7 @@ Task exchange_with_tls(TcpStream& socket, ssl::context& trust, Asking& asking) {
 
 Task ask(TcpStream& socket, ssl::context* trust, Asking& asking) {
     HttpReply& reply = asking.reply;
-    socket.expires_after(asking.patience.timeout);
+    limit_wait(socket, asking.patience.timeout, asking.patience);
     const Address& address = asking.endpoint.address;
     net::ip::basic_resolver<net::ip::tcp, Executor> resolver(socket.get_executor());
     const auto [resolve_error, found] =
@@ -192,6 +199,10 @@ Task ask(TcpStream& socket, ssl::context* trust, Asking& asking) {
     }
     boost::system::error_code connect_error;
     for (const auto& entry : found) {
+        if (asking.patience.stop.stop_requested()) {  // connecting would open the socket again
+            connect_error = net::error::operation_aborted;
+            break;
+        }
         connect_error = std::get<0>(co_await socket.async_connect(entry.endpoint(), as_value));
         if (!connect_error) {
             break;
@@ -228,23 +239,25 @@ std::string HttpClient::load_trust() {
         X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(trust.native_handle()),
                                     X509_V_FLAG_PARTIAL_CHAIN);
     }
-    trust_ = std::move(trust);
+    trust_->context = std::move(trust);
     return {};
 }
 
 HttpReply HttpClient::ask(const Endpoint& endpoint, const HttpQuestion& question,
                           const HttpPatience& patience, const BodySink& sink) {
     Asking asking{endpoint, access_, question, patience, sink, {}, false};
-    if (endpoint.tls && !trust_) {
-        asking.reply.failure = load_trust();
-        if (!asking.reply.failure.empty()) {
-            asking.reply.is_final = true;
-            return std::move(asking.reply);
+    if (endpoint.tls) {
+        std::call_once(trust_->loaded, [this] { trust_->fault = load_trust(); });
+        if (!trust_->context) {
+            return {.failure = trust_->fault, .is_final = true};
         }
     }
     net::io_context context(1);
     TcpStream socket(context.get_executor());
-    spawn(context.get_executor(), server::ask(socket, endpoint.tls ? &*trust_ : nullptr, asking),
+    const std::stop_callback on_stop(
+        patience.stop, [&context, &socket] { net::post(context, [&socket] { socket.close(); }); });
+    spawn(context.get_executor(),
+          server::ask(socket, endpoint.tls ? &*trust_->context : nullptr, asking),
           "an HTTP request");
     context.run();
     if (asking.reply.failure.empty() && !asking.is_complete) {

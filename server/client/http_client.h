@@ -10,7 +10,10 @@
 
 #include <chrono>
 #include <functional>
+#include <memory>
+#include <mutex>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -34,6 +37,7 @@ struct HttpReply {
     bool is_final = false;          // the failure stays until somebody changes a setting
     bool may_have_arrived = false;  // something was sent
     unsigned status = 0;            // 0: there was no response
+    std::string date;               // the header: the server's clock
     std::string body;
 };
 
@@ -43,6 +47,9 @@ struct HttpPatience {
     // two parts of the body.
     std::chrono::milliseconds silence{0};
     std::size_t answer_bytes_max = std::size_t{1} << 20;  // of HttpReply::body
+    // Both end the request, whatever it is doing.
+    std::chrono::steady_clock::time_point end_at = std::chrono::steady_clock::time_point::max();
+    std::stop_token stop;
 };
 
 // Gets a part of a body. False ends the request.
@@ -56,6 +63,7 @@ struct HttpAccess {
     bool trusts_system = false;      // also with `ca`
 };
 
+// Copies can be used on other threads.
 class HttpClient {
  public:
     explicit HttpClient(HttpAccess access = {}) : access_(std::move(access)) {}
@@ -66,11 +74,18 @@ class HttpClient {
                   const HttpPatience& patience, const BodySink& sink = nullptr);
 
  private:
+    // Loaded by the first request with TLS. Copies share it, because the file may be a pipe.
+    struct Trust {
+        std::once_flag loaded;
+        std::optional<boost::asio::ssl::context> context;
+        std::string fault;  // if there is no context
+    };
+
     // Returns an empty string, or what is wrong with the CA file.
     std::string load_trust();
 
     HttpAccess access_;
-    std::optional<boost::asio::ssl::context> trust_;  // from the first request with TLS on
+    std::shared_ptr<Trust> trust_ = std::make_shared<Trust>();
 };
 
 }  // namespace cairn::server

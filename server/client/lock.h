@@ -1,13 +1,13 @@
 // `cairn lock` and `cairn elect`: run a command while this process holds a value that expires.
 //
-// The command ends before anybody else can hold the value, unless this process itself stands still
-// for so long. Then the index of the value, which the command gets as CAIRN_LOCK_INDEX, tells old
-// holders from new ones.
+// The command and all that it started end before the value is released or can expire, unless the
+// whole machine stands still for so long. Then the index of the value, which the command gets as
+// CAIRN_LOCK_INDEX, tells old holders from new ones.
 #pragma once
 
 #include <cstdint>
 
-#include "server/client/http_client.h"
+#include "server/client/endpoints.h"
 #include "server/client/options.h"
 
 namespace cairn::client {
@@ -27,6 +27,6 @@ constexpr LockTimes lock_times(std::int64_t ttl_ns) {
 }
 
 // For the main thread; blocks. Returns the exit status.
-int run_with_lock(const Options& options, const server::HttpAccess& access);
+int run_with_lock(const Options& options, Endpoints& endpoints);
 
 }  // namespace cairn::client

@@ -53,6 +53,7 @@ struct Options {
     std::string token_file;  // if not empty, instead of `token`
     std::string token;       // empty: none
     std::chrono::milliseconds timeout{10'000};  // for all attempts together
+    bool has_timeout = false;                   // it isn't the default
     bool json = false;
     bool curl = false;  // print the curl line instead
 
@@ -61,6 +62,7 @@ struct Options {
     ValueSource source = ValueSource::text;
     std::string value;  // the text, or the file's name
     std::string ttl;
+    bool keep_expiry = false;
     std::string if_match;  // "*", or an index
     bool create = false;
     std::string idempotency_key;  // empty: one of its own
@@ -69,9 +71,10 @@ struct Options {
 
     std::vector<std::string> command;  // lock, elect
     std::string on_update;             // watch: a shell command for each message
+    bool retry = false;                // watch: repeat that command if it fails
     bool replace = false;              // import: also values that exist
 
-    std::string output;  // a file; empty: standard output
+    std::string output;  // a file; empty or "-": standard output
     std::string consistency;
     std::string min_index;
     std::string after_index;            // get: wait for another index than this

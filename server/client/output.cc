@@ -6,6 +6,9 @@
 #include <cstring>
 #include <memory>
 
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "server/base/printable.h"
@@ -21,24 +24,57 @@ struct Close {
 };
 using File = std::unique_ptr<std::FILE, Close>;
 
+}  // namespace
+
 std::string system_error(const std::string& what) {
     return server::printable(what) + ": " + std::strerror(errno);
 }
 
-}  // namespace
+void reserve_standard_streams() {
+    for (const int stream : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) {
+        if (::fcntl(stream, F_GETFD) < 0) {
+            ::open("/dev/null", (stream == STDIN_FILENO ? O_WRONLY : O_RDONLY) | O_CLOEXEC);
+        }
+    }
+}
+
+bool is_standard_output(const std::string& path) {
+    struct stat named{};
+    struct stat standard{};
+    return path == "-" ||
+           (::stat(path.c_str(), &named) == 0 && ::fstat(STDOUT_FILENO, &standard) == 0 &&
+            named.st_dev == standard.st_dev && named.st_ino == standard.st_ino);
+}
+
+bool write_whole(int descriptor, std::string_view bytes) {
+    while (!bytes.empty()) {
+        const ssize_t written = ::write(descriptor, bytes.data(), bytes.size());
+        if (written >= 0) {
+            bytes.remove_prefix(static_cast<std::size_t>(written));
+        } else if (errno == EAGAIN) {  // another program has made the pipe non-blocking
+            pollfd room{descriptor, POLLOUT, 0};
+            ::poll(&room, 1, -1);
+        } else if (errno != EINTR) {
+            return false;
+        }
+    }
+    return true;
+}
 
 bool is_terminal() {
     return isatty(STDOUT_FILENO) == 1;
 }
 
 bool print(std::string_view text) {
-    errno = 0;
-    std::fwrite(text.data(), 1, text.size(), stdout);
-    if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) {
+    if (write_whole(STDOUT_FILENO, text)) {
         return true;
     }
     complain(system_error("can't write to standard output"));
     return false;
+}
+
+int printed(std::string_view text, int status) {
+    return print(text) ? status : exit_refused;
 }
 
 void complain(const std::string& reason) {
@@ -58,7 +94,7 @@ server::ParseResult<std::string> read_value(const Options& options) {
     if (options.source == ValueSource::text) {
         return options.value;
     }
-    const bool is_file = options.source == ValueSource::file;
+    const bool is_file = options.source == ValueSource::file && options.value != "-";
     const std::string what = is_file ? options.value : "standard input";
     const File opened(is_file ? std::fopen(options.value.c_str(), "rb") : nullptr);
     std::FILE* const file = is_file ? opened.get() : stdin;

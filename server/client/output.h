@@ -12,19 +12,35 @@
 
 namespace cairn::client {
 
+// Keeps sockets and files from getting the number of a standard stream that is closed. Using that
+// stream still fails.
+void reserve_standard_streams();
+
 bool is_terminal();
 
-// Flushes, so that the reader of a stream gets each message at once. False, after complain(), if it
-// failed.
+// "-", or another name for it, such as /dev/stdout.
+bool is_standard_output(const std::string& path);
+
+// Unbuffered, so that the reader of a stream gets each message at once. False, after complain(), if
+// it failed.
 bool print(std::string_view text);
+
+// Returns `status`, or exit_refused if print() fails.
+int printed(std::string_view text, int status = exit_done);
 
 // One line on standard error. `reason` is printable.
 void complain(const std::string& reason);
 
-// Returns an empty string, or what failed.
+// "`what`: " and the text of errno.
+std::string system_error(const std::string& what);
+
+// False, with errno, if it failed.
+bool write_whole(int descriptor, std::string_view bytes);
+
+// Writes into the file, whatever its kind. Returns an empty string, or what failed.
 std::string write_file(const std::string& path, std::string_view bytes);
 
-// The value of set and update.
+// The value of set and update. The file "-" is standard input.
 server::ParseResult<std::string> read_value(const Options& options);
 
 }  // namespace cairn::client

@@ -76,6 +76,9 @@ void make_write(const Options& options, std::string value, server::HttpQuestion&
         question.headers.emplace_back("Content-Type", "application/octet-stream");
         question.body = std::move(value);
         add_if_given("ttl", options.ttl, question.target);
+        if (options.keep_expiry) {
+            add_parameter("keep_expiry", "true", question.target);
+        }
     }
     if (options.create) {
         question.headers.emplace_back("If-None-Match", "*");
@@ -242,6 +245,13 @@ void add_deadline(std::chrono::milliseconds deadline, server::HttpQuestion& ques
                   question.target);
 }
 
+void add_heartbeat(std::chrono::milliseconds interval, std::string_view cluster,
+                   server::HttpQuestion& question) {
+    add_parameter("heartbeat", server::format_duration(interval.count() * ns_per_ms),
+                  question.target);
+    add_parameter("cluster", cluster, question.target);
+}
+
 std::string curl_line(const Options& options, const server::Endpoint& endpoint,
                       const server::HttpQuestion& question) {
     std::string line;
@@ -267,8 +277,15 @@ std::string curl_line(const Options& options, const server::Endpoint& endpoint,
         data = " --data-raw " + shell_word(question.body);
     }
     line += "curl -sS";
-    if (options.verb == Verb::watch || options.verb == Verb::events) {
+    const bool is_stream = options.verb == Verb::watch || options.verb == Verb::events;
+    if (is_stream) {
         line += " -N";
+    }
+    if (options.has_timeout) {
+        line += fmt::format(
+            " {} {}",
+            is_stream || options.verb == Verb::backup ? "--connect-timeout" : "--max-time",
+            static_cast<double>((options.timeout + options.wait).count()) / 1000);
     }
     if (question.method != "GET") {
         line += " -X " + question.method;

@@ -23,6 +23,10 @@ server::HttpQuestion make_question(const Options& options, std::string value);
 // Adds the time limit for the server. Not for streams, which have none.
 void add_deadline(std::chrono::milliseconds deadline, server::HttpQuestion& question);
 
+// For streams: sets how often a quiet one sends `progress`, and names the cluster of the cursor.
+void add_heartbeat(std::chrono::milliseconds interval, std::string_view cluster,
+                   server::HttpQuestion& question);
+
 // For POSIX shells, or with a token for bash and zsh, with a line end. The only control characters
 // in it are the line ends of a value, so that nothing acts on the terminal where it is pasted.
 // `question` was made of `options`.

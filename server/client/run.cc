@@ -8,46 +8,25 @@
 
 #include "server/base/printable.h"
 #include "server/base/token_text.h"
+#include "server/client/backup.h"
 #include "server/client/completion.h"
+#include "server/client/edit.h"
 #include "server/client/endpoints.h"
+#include "server/client/exec.h"
+#include "server/client/expiry.h"
+#include "server/client/failure.h"
 #include "server/client/follow.h"
+#include "server/client/import.h"
 #include "server/client/lock.h"
 #include "server/client/output.h"
 #include "server/client/request.h"
 #include "server/client/text.h"
-#include "server/client/transfer.h"
 
 namespace cairn::client {
 namespace {
 
-int printed(std::string_view text, int status = exit_done) {
-    return print(text) ? status : exit_refused;
-}
-
-// With --json, the error goes where a program looks for the result.
-int fail(const Options& options, const Asked& asked) {
-    const Verdict& verdict = asked.verdict;
-    if (options.json && asked.reply.failure.empty() && parse_json(asked.reply.body).is_object()) {
-        print(json_line(asked.reply.body));
-    }
-    const std::string who = asked.endpoint.text() + ": " + verdict.reason;
-    if (verdict.unknown) {
-        complain("the change may or may not have been applied: " + who);
-    } else if (verdict.exit_status == exit_unavailable) {
-        complain("no node could handle the request: " + who);
-    } else {
-        complain(asked.reply.failure.empty() ? verdict.reason : who);
-    }
-    return verdict.exit_status;
-}
-
-int foreign_answer(const Asked& asked) {
-    complain(asked.endpoint.text() + ": the response is not from a Cairn node; check --endpoint");
-    return exit_refused;
-}
-
 int deliver(const Options& options, std::string_view bytes) {
-    if (!options.output.empty()) {
+    if (!options.output.empty() && !is_standard_output(options.output)) {
         const std::string wrong = write_file(options.output, bytes);
         if (!wrong.empty()) {
             complain(wrong);
@@ -67,18 +46,42 @@ int deliver(const Options& options, std::string_view bytes) {
     return printed(text);
 }
 
+// With several nodes it waits in short steps, to notice a node that hangs.
+Asked ask_for_change(Options options, Endpoints& endpoints) {
+    using std::chrono::milliseconds;
+    const milliseconds step = endpoints.size() > 1 ? milliseconds(1'000) : options.wait;
+    const auto end_at = Endpoints::Clock::now() + options.wait;
+    while (true) {
+        const auto left = std::chrono::ceil<milliseconds>(end_at - Endpoints::Clock::now());
+        options.wait = std::clamp(left, milliseconds(1), step);
+        Asked asked = endpoints.ask(make_question(options, {}), Repeat::harmless, options.wait);
+        if (asked.reply.status != 304 || left <= step) {
+            return asked;
+        }
+    }
+}
+
 int run_get(const Options& options, Endpoints& endpoints) {
-    const Asked asked = endpoints.ask(make_question(options, {}), Repeat::harmless, options.wait);
+    const bool waits = !options.after_index.empty();
+    const bool is_for_people = options.output.empty() && is_terminal();
+    Options asking = options;
+    asking.json = options.json || waits || is_for_people;
+    const Asked asked = waits ? ask_for_change(asking, endpoints)
+                              : endpoints.ask(make_question(asking, {}), Repeat::harmless);
     if (asked.verdict.exit_status != exit_done) {
         return fail(options, asked);
     }
     if (options.json) {
         return deliver(options, json_line(asked.reply.body));
     }
-    if (options.after_index.empty()) {
+    if (!asking.json) {
         return deliver(options, asked.reply.body);
     }
-    const std::optional<std::string> bytes = value_bytes(parse_json(asked.reply.body));
+    const Json value = parse_json(asked.reply.body);
+    const std::optional<std::string> bytes = value_bytes(value);
+    if (is_for_people && value.contains("lease")) {
+        complain("the value ends with its lease " + server::in_quotes(string_of(value, "lease")));
+    }
     return bytes ? deliver(options, *bytes) : foreign_answer(asked);
 }
 
@@ -90,13 +93,7 @@ std::string json_lines(const Json& list) {
     return text;
 }
 
-int run_write(Options options, std::string value, Endpoints& endpoints) {
-    const bool is_value = takes_value(options.verb) || options.verb == Verb::remove;
-    if (is_value && options.idempotency_key.empty()) {
-        options.idempotency_key = new_idempotency_key();
-    }
-    const Asked asked = endpoints.ask(make_question(options, std::move(value)),
-                                      is_value ? Repeat::keyed : Repeat::unsafe);
+int report_write(const Options& options, const Asked& asked) {
     if (asked.verdict.exit_status != exit_done) {
         return fail(options, asked);
     }
@@ -112,7 +109,42 @@ int run_write(Options options, std::string value, Endpoints& endpoints) {
                        : written_text(options.verb, asked.reply.status, answer));
 }
 
-int run_history(Options options, Endpoints& endpoints) {
+int run_write(Options options, std::string value, Endpoints& endpoints) {
+    const bool is_value = takes_value(options.verb) || options.verb == Verb::remove;
+    if (is_value && options.idempotency_key.empty()) {
+        options.idempotency_key = new_idempotency_key();
+    }
+    const Asked asked = endpoints.ask(make_question(options, std::move(value)),
+                                      is_value ? Repeat::keyed : Repeat::unsafe);
+    return report_write(options, asked);
+}
+
+// Only if `newest` is still the newest version.
+int restore_version(Options options, const Json& newest, const std::string& bytes,
+                    Endpoints& endpoints) {
+    const bool is_deleted = member_of(newest, "deleted") == true;
+    if (is_deleted && options.keep_expiry) {
+        complain("--keep-expiry: " + server::in_quotes(options.name) + " doesn't exist");
+        return exit_not_found;
+    }
+    options.verb = is_deleted ? Verb::set : Verb::update;
+    options.create = is_deleted;
+    options.keep_expiry = false;
+    options.if_match = is_deleted ? "" : std::to_string(number_of(newest, "index"));
+    if (!options.ttl.empty()) {
+        return run_write(options, bytes, endpoints);
+    }
+    if (!is_deleted) {
+        return report_write(options, rewrite_value(options, bytes, endpoints));
+    }
+    const int status = run_write(options, bytes, endpoints);
+    if (status == exit_done) {
+        complain("the restored value has no expiry and no lease; --ttl would make it expire");
+    }
+    return status;
+}
+
+int run_history(const Options& options, Endpoints& endpoints) {
     const Asked asked = endpoints.ask(make_question(options, {}), Repeat::harmless);
     if (asked.verdict.exit_status != exit_done) {
         return fail(options, asked);
@@ -134,13 +166,7 @@ int run_history(Options options, Endpoints& endpoints) {
         complain(fmt::format("there is no version with index {}", options.restored_index));
         return exit_not_found;
     }
-    // Only if nobody has changed it since.
-    const Json& newest = versions.front();
-    const bool is_deleted = member_of(newest, "deleted") == true;
-    options.verb = is_deleted ? Verb::set : Verb::update;
-    options.create = is_deleted;
-    options.if_match = is_deleted ? "" : std::to_string(number_of(newest, "index"));
-    return run_write(options, *bytes, endpoints);
+    return restore_version(options, versions.front(), *bytes, endpoints);
 }
 
 std::string names_text(const Json& page) {
@@ -189,6 +215,23 @@ int run_list(Options options, Endpoints& endpoints) {
             options.at_index = std::to_string(number_of(page, "index"));
         }
     }
+}
+
+int run_export(Options options, Endpoints& endpoints) {
+    options.json = true;
+    const int status = run_list(std::move(options), endpoints);
+    if (status != exit_done) {
+        return status;
+    }
+    // Reads show leases since the release that has `keep_expiry`.
+    const server::HttpReply api = endpoints.client().ask(
+        endpoints.current(), {.target = "/openapi.json"}, {.timeout = endpoints.attempt()});
+    if (api.failure.empty() && api.status == 200 &&
+        api.body.find("keep_expiry") == std::string::npos) {
+        complain(endpoints.current().text() +
+                 " is too old to export leases; tied values are exported without them");
+    }
+    return exit_done;
 }
 
 int run_list_tokens(const Options& options, Endpoints& endpoints) {
@@ -279,6 +322,7 @@ int run_complete(Options options, Endpoints& endpoints) {
 }  // namespace
 
 int run(const Options& options) {
+    reserve_standard_streams();
     if (options.verb == Verb::completion) {
         return printed(completion_script(options.shell));
     }
@@ -299,9 +343,6 @@ int run(const Options& options) {
                  ", or http:// to send the token without encryption");
         return exit_usage;
     }
-    if (options.verb == Verb::lock || options.verb == Verb::elect) {
-        return run_with_lock(options, access);
-    }
     std::string value;
     if (takes_value(options.verb)) {
         server::ParseResult<std::string> read = read_value(options);
@@ -317,12 +358,11 @@ int run(const Options& options) {
             return run_get(options, endpoints);
         case Verb::list:
             return run_list(options, endpoints);
-        case Verb::export_values: {
-            Options list = options;
-            list.verb = Verb::list;
-            list.json = true;
-            return run_list(std::move(list), endpoints);
-        }
+        case Verb::export_values:
+            return run_export(options, endpoints);
+        case Verb::lock:
+        case Verb::elect:
+            return run_with_lock(options, endpoints);
         case Verb::import_values:
             return import_values(options, endpoints);
         case Verb::edit:
@@ -331,7 +371,8 @@ int run(const Options& options) {
             return save_backup(options, endpoints);
         case Verb::watch:
         case Verb::events:
-            return follow(options, endpoints);
+            return options.on_update.empty() ? follow(options, endpoints)
+                                             : watch_and_exec(options, endpoints);
         case Verb::status:
         case Verb::members:
             return run_status(options, endpoints);

@@ -80,6 +80,14 @@ struct NewestFirst {
     }
 };
 
+// A value ends at its own time or with its lease, whichever is first.
+std::string expiry_text(const Json& value) {
+    const std::string expire = shown(value, "expire");
+    const std::string lease = shown(value, "lease");
+    return lease.empty() ? or_dash(expire)
+                         : (expire.empty() ? "" : expire + " or ") + "with lease " + lease;
+}
+
 // "0.2.0 on node 1; 0.1.0 on nodes 2, 3"
 std::string versions_text(const Json& members) {
     std::map<std::string, std::string, NewestFirst> nodes;  // ids by version
@@ -202,8 +210,8 @@ std::string list_text(const Json& page, bool with_header) {
         rows.push_back({"NAME", "INDEX", "EXPIRES", "VALUE"});
     }
     for (const Json& value : member_of(page, "values")) {
-        rows.push_back({shown(value, "name"), shown(value, "index"),
-                        or_dash(shown(value, "expire")), shown_value(value)});
+        rows.push_back(
+            {shown(value, "name"), shown(value, "index"), expiry_text(value), shown_value(value)});
     }
     return table(rows);
 }

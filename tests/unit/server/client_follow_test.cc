@@ -145,12 +145,13 @@ TEST_CASE("client: a stream goes on behind the last whole message, wherever it w
         status = follow(options, endpoints);
     });
     CHECK(status == exit_done);
-    CHECK(text == value(7) + value(8) + value(9) + progress + value(10) + value(11));
+    CHECK(text == value(7) + value(8) + value(9) + value(10) + value(11));
     const auto cursors = [](const std::vector<std::string>& targets) {
         std::string all;
         for (const std::string& target : targets) {
             CHECK(target.starts_with("/v1/watch/a"));
-            all += target.substr(11) + " ";
+            CHECK(target.ends_with("heartbeat=1s&cluster=0"));
+            all += target.substr(11, target.find("heartbeat") - 12) + " ";
         }
         return all;
     };
@@ -159,7 +160,7 @@ TEST_CASE("client: a stream goes on behind the last whole message, wherever it w
 }
 
 TEST_CASE("client: a stream that is refused is not asked for again") {
-    FakeNode node({"HTTP/1.1 400 Bad Request\r\nContent-Length: 14\r\n\r\n{\"detail\":\"x\"}"});
+    FakeNode node({"HTTP/1.1 403 Forbidden\r\nContent-Length: 14\r\n\r\n{\"detail\":\"x\"}"});
     Options options = watch(0);
     options.endpoints = {node.endpoint()};
     Endpoints endpoints(options.endpoints, options.timeout);

@@ -1,0 +1,205 @@
+#include "server/client/backup.h"
+
+#include <cerrno>
+#include <cstdio>
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <nlohmann/json.hpp>
+#include <spdlog/fmt/fmt.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include "server/base/printable.h"
+#include "server/client/descriptor.h"
+#include "server/client/failure.h"
+#include "server/client/output.h"
+#include "server/client/request.h"
+#include "server/client/text.h"
+
+namespace cairn::client {
+namespace {
+
+// The regular file, existing or not, to which `given` and its symbolic links lead. None: it is
+// something else, or an open file such as /dev/fd/3.
+std::optional<std::string> replaceable_file(const std::string& given) {
+    struct stat status{};
+    if (is_standard_output(given) ||
+        (::stat(given.c_str(), &status) == 0 ? !S_ISREG(status.st_mode) : errno != ENOENT)) {
+        return std::nullopt;
+    }
+    std::filesystem::path path = given;
+    constexpr int links_max = 40;
+    for (int links = 0; links < links_max; ++links) {
+        std::error_code error;
+        const std::filesystem::path target = std::filesystem::read_symlink(path, error);
+        if (error) {
+            return path;
+        }
+        struct statfs system{};
+        if (::statfs((path.parent_path() / ".").c_str(), &system) == 0 &&
+            system.f_type == PROC_SUPER_MAGIC) {
+            break;
+        }
+        path = path.parent_path() / target;
+    }
+    return std::nullopt;
+}
+
+// Where the backup goes. Functions that return false set errno.
+class BackupTarget {
+ public:
+    explicit BackupTarget(const std::string& given)
+        : replaced_(replaceable_file(given)), path_(replaced_ ? *replaced_ + ".part" : given) {}
+    ~BackupTarget() {
+        if (has_part_) {
+            ::unlink(path_.c_str());
+        }
+    }
+    BackupTarget(const BackupTarget&) = delete;
+    BackupTarget& operator=(const BackupTarget&) = delete;
+
+    bool is_stream() const { return !replaced_; }
+    const std::string& path() const { return path_; }
+    int descriptor() const { return file_.get(); }
+
+    // Waits for the reader of a named pipe. A file starts empty each time.
+    bool open() {
+        if (is_stream()) {
+            file_ = Descriptor(is_standard_output(path_)
+                                   ? ::dup(STDOUT_FILENO)
+                                   : ::open(path_.c_str(), O_WRONLY | O_APPEND | O_NOCTTY));
+            return file_.is_open();
+        }
+        ::unlink(path_.c_str());  // of a download that was killed
+        // Only for its owner: it has all values, and hashes of the tokens.
+        file_ = Descriptor(::open(path_.c_str(), O_WRONLY | O_CREAT | O_EXCL, 0600));
+        has_part_ = file_.is_open();
+        return has_part_;
+    }
+
+    bool finish() {
+        if (is_stream()) {
+            return (::fsync(file_.get()) == 0 || errno == EINVAL || errno == EROFS) &&
+                   file_.close();
+        }
+        if (::fsync(file_.get()) != 0) {
+            return false;
+        }
+        if (!is_still_ours()) {
+            has_part_ = false;
+            return false;
+        }
+        has_part_ = !file_.close() || ::rename(path_.c_str(), replaced_->c_str()) != 0;
+        return !has_part_;
+    }
+
+ private:
+    // Another download to the same file takes the name of the part.
+    bool is_still_ours() const {
+        struct stat status{};
+        errno = EBUSY;
+        return ::fstat(file_.get(), &status) == 0 && status.st_nlink > 0;
+    }
+
+    std::optional<std::string> replaced_;
+    std::string path_;  // that is written
+    Descriptor file_;
+    bool has_part_ = false;
+};
+
+struct Downloaded {
+    Asked asked;
+    std::uint64_t bytes = 0;
+    int write_error = 0;  // errno
+};
+
+// One attempt.
+Downloaded download_backup(const Options& options, int file, Endpoints& endpoints) {
+    constexpr std::chrono::milliseconds silence{30'000};
+    const bool shows_progress = ::isatty(STDERR_FILENO) != 0;
+    Downloaded got{.asked = {.endpoint = endpoints.current()}};
+    std::uint64_t shown_mib = 0;
+    got.asked.reply = endpoints.client().ask(
+        endpoints.current(), make_question(options, {}),
+        {.timeout = endpoints.attempt(), .silence = silence}, [&](std::string_view piece) {
+            got.write_error = write_whole(file, piece) ? 0 : errno;
+            got.bytes += piece.size();
+            if (shows_progress && got.bytes >> 20U != shown_mib) {
+                shown_mib = got.bytes >> 20U;
+                std::fputs(fmt::format("\r{} MiB", shown_mib).c_str(), stderr);
+            }
+            return got.write_error == 0;
+        });
+    if (shown_mib > 0) {
+        std::fputs("\n", stderr);
+    }
+    got.asked.verdict = judge(got.asked.reply, Repeat::harmless, false);
+    return got;
+}
+
+int report_backup(const Options& options, std::uint64_t bytes, bool is_stream) {
+    const Json summary{{"file", options.output}, {"bytes", bytes}};
+    const std::string text =
+        options.json ? json_line(summary.dump(-1, ' ', false, Json::error_handler_t::replace))
+                     : fmt::format("wrote {} bytes to {}\n", bytes,
+                                   options.output == "-" ? "standard output"
+                                                         : server::printable(options.output));
+    if (is_stream) {
+        std::fputs(text.c_str(), stderr);
+        return exit_done;
+    }
+    return printed(text);
+}
+
+}  // namespace
+
+int save_backup(const Options& options, Endpoints& endpoints) {
+    BackupTarget target(options.output);
+    const auto refuse = [](const std::string& path) {
+        complain(system_error(path == "-" ? "can't write to standard output" : path));
+        return exit_refused;
+    };
+    if (!target.open()) {
+        return refuse(target.path());
+    }
+    if (::isatty(target.descriptor()) != 0) {
+        complain("a backup is binary and can't go to a terminal; name a file or use a pipe");
+        return exit_usage;
+    }
+    endpoints.begin();
+    while (true) {
+        const Downloaded got = download_backup(options, target.descriptor(), endpoints);
+        const Verdict& verdict = got.asked.verdict;
+        errno = got.write_error;
+        if (got.write_error != 0 || (verdict.exit_status == exit_done && !target.finish())) {
+            return refuse(options.output);
+        }
+        if (verdict.exit_status == exit_done) {
+            return report_backup(options, got.bytes, target.is_stream());
+        }
+        // What a stream has got can't be taken back.
+        const bool is_spoiled = target.is_stream() && got.bytes > 0;
+        if (is_spoiled || !verdict.again || !endpoints.next(got.asked.reply)) {
+            const std::string reason =
+                (is_spoiled ? "the backup is incomplete; discard it: " : "") +
+                got.asked.endpoint.text() + ": " + verdict.reason;
+            if (!target.is_stream()) {
+                return fail(options, got.asked, reason);
+            }
+            complain(reason);
+            return verdict.exit_status;
+        }
+        if (got.bytes > 0 && !target.open()) {
+            return refuse(target.path());
+        }
+    }
+}
+
+}  // namespace cairn::client

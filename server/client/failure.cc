@@ -1,0 +1,35 @@
+#include "server/client/failure.h"
+
+#include <nlohmann/json.hpp>
+
+#include "server/client/output.h"
+#include "server/client/text.h"
+
+namespace cairn::client {
+
+int fail(const Options& options, const Asked& asked, const std::string& reason) {
+    if (options.json && asked.reply.failure.empty() && parse_json(asked.reply.body).is_object()) {
+        print(json_line(asked.reply.body));
+    }
+    complain(reason);
+    return asked.verdict.exit_status;
+}
+
+int fail(const Options& options, const Asked& asked) {
+    const Verdict& verdict = asked.verdict;
+    const std::string who = asked.endpoint.text() + ": " + verdict.reason;
+    if (verdict.unknown) {
+        return fail(options, asked, "the change may or may not have been applied: " + who);
+    }
+    if (verdict.exit_status == exit_unavailable) {
+        return fail(options, asked, "no node could handle the request: " + who);
+    }
+    return fail(options, asked, asked.reply.failure.empty() ? verdict.reason : who);
+}
+
+int foreign_answer(const Asked& asked) {
+    complain(asked.endpoint.text() + ": the response is not from a Cairn node; check --endpoint");
+    return exit_refused;
+}
+
+}  // namespace cairn::client
