@@ -5,7 +5,7 @@
 
 Debian's Chromium is driven by playwright-core (scenarios.mjs), whose package is installed in the --work directory. The
 scenarios ask this program over a pipe for clusters, and to kill, stop and start nodes. The page's sources go through
-TypeScript's check as well. With --screenshots one picture of each view is written instead.
+TypeScript's check and ESLint as well. With --screenshots one picture of each view is written instead.
 """
 import argparse
 import json
@@ -17,7 +17,8 @@ import sys
 import threading
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-CLIENT = os.path.join(os.path.dirname(os.path.dirname(HERE)), "server", "client", "javascript")
+TOP = os.path.dirname(os.path.dirname(HERE))
+CLIENT = os.path.join(TOP, "server", "client", "javascript")
 sys.path[:0] = [os.path.dirname(HERE), os.path.join(os.path.dirname(HERE), "cluster")]
 import cluster as clusters  # noqa: E402
 import npm_packages  # noqa: E402
@@ -38,6 +39,18 @@ def check_types(program, what, project, *options):
     checked = subprocess.run(["node", compiler, "-p", project, *options], stdin=subprocess.DEVNULL,
                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     print(checked.stdout + f"{'PASS' if checked.returncode == 0 else 'FAIL'} browser: the types of the {what}", flush=True)
+    return checked.returncode == 0
+
+
+def check_style(work):
+    """ESLint, with the rules of eslint.config.mjs. Whether it found nothing."""
+    work = os.path.abspath(work)
+    command = ["node", os.path.join(work, "node_modules", "eslint", "bin", "eslint.js"), "--max-warnings", "0",
+               "--config", os.path.join(work, "eslint.config.mjs"), CLIENT, os.path.join(TOP, "server", "dashboard"), HERE,
+               "--no-error-on-unmatched-pattern"]
+    checked = subprocess.run(command, cwd=TOP, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                             text=True, check=False)
+    print(checked.stdout + f"{'PASS' if checked.returncode == 0 else 'FAIL'} browser: ESLint", flush=True)
     return checked.returncode == 0
 
 
@@ -165,6 +178,9 @@ def main():
         types.append(check_types(clusters.binary, "dashboard", bundled(clusters.binary), "--noEmit"))
         passed = types.count(True)
     failed = types.count(False)
+    if not options.screenshots and options.filter in "ESLint":
+        is_clean = check_style(options.work)
+        passed, failed = passed + is_clean, failed + (not is_clean)
     for line in play_in_parts(options):
         print(line, end="", flush=True)
         passed += line.startswith("PASS ")
