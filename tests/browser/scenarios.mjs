@@ -19,6 +19,7 @@ import {
   watchCopies,
 } from "./harness.mjs";
 import { takeScreenshots } from "./screenshots.mjs";
+import "./scenarios_arguments.mjs";
 import "./scenarios_client.mjs";
 import "./scenarios_cluster.mjs";
 import "./scenarios_connection.mjs";

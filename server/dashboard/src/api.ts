@@ -1,4 +1,5 @@
 // The HTTP API (server/http.md) for the cluster and its tokens; that for values is in the client. Texts for errors.
+import { ArgumentError } from "cairn-client/arguments";
 import { CairnError } from "cairn-client/error";
 import { jsonRequest, type Request } from "cairn-client/requests";
 import type { Grant } from "./rights";
@@ -60,6 +61,7 @@ export interface NewToken extends Token {
 
 /** The error message for a failed request. */
 export function problemText(error: unknown): string {
+  if (error instanceof ArgumentError) return error.message;
   const status = error instanceof CairnError ? error.status : null;
   if (status === 401) return "You are signed out. Sign in, then try again.";
   // fetch() throws these two where no answer came; a frame's (reach.ts) has its own TypeError.

@@ -1,6 +1,32 @@
+import {
+  a_duration,
+  a_function,
+  a_name,
+  a_string,
+  a_value,
+  an_index,
+  ArgumentError,
+  check,
+  checkedOptions,
+} from "./arguments.js";
 import { elect, lock, type ElectOptions, type LockOptions, type Work } from "./lock.js";
 import { hasStatus } from "./error.js";
 import { Nodes, type CallOptions, type ConnectOptions } from "./nodes.js";
+import {
+  call_rules,
+  checkCombination,
+  checkedDeleteOptions,
+  checkedOperations,
+  checkedRequest,
+  connect_rules,
+  elect_rules,
+  events_rules,
+  list_rules,
+  lock_rules,
+  read_rules,
+  set_rules,
+  watch_rules,
+} from "./options.js";
 import {
   deleteRequest,
   getRequest,
@@ -19,6 +45,11 @@ import { decodeValue, type Bytes, type JsonBytes, type Value } from "./values.js
 
 export interface ReadOptions extends CallOptions {
   consistency?: Consistency;
+}
+
+export interface DeleteOptions extends CallOptions {
+  /** Fails with status 412 unless the value still has this index. */
+  index?: number;
 }
 
 export interface WatchOptions extends StreamOptions {
@@ -79,12 +110,15 @@ function previousOf({ prev_value }: WirePrevious): { previous?: { value: Bytes; 
   return prev_value ? { previous: { value: decodeValue(prev_value) ?? "", index: prev_value.index } } : {};
 }
 
-/** One client for all requests of a program. Every method throws a CairnError, or the reason of its signal. */
+/**
+ * One client for all requests of a program. Every method throws a CairnError, or the reason of its signal. For a wrong
+ * argument it throws a TypeError and sends nothing.
+ */
 export class Client {
   private readonly nodes: Nodes;
 
   constructor(endpoints: readonly string[], options: ConnectOptions) {
-    this.nodes = new Nodes(endpoints, options);
+    this.nodes = new Nodes(endpoints, checkedOptions("connect()", options, connect_rules));
   }
 
   /** The node in use, such as "http://127.0.0.1:8080". */
@@ -98,7 +132,9 @@ export class Client {
   }
 
   /** Null if there is no value. */
-  async get(name: string, { consistency, ...options }: ReadOptions = {}): Promise<Value | null> {
+  async get(name: string, given: ReadOptions = {}): Promise<Value | null> {
+    check("get()", "the name", name, a_name);
+    const { consistency, ...options } = checkedOptions("get()", given, read_rules);
     try {
       return valueOf((await this.nodes.ask(getRequest(name, consistency), "harmless", options)) as Wire);
     } catch (error) {
@@ -107,28 +143,39 @@ export class Client {
     }
   }
 
-  async set(
-    name: string,
-    value: Bytes,
-    { signal, timeout, ...options }: SetOptions & CallOptions = {},
-  ): Promise<Written> {
-    const answer = await this.nodes.ask(setRequest(name, value, options), "keyed", { signal, timeout });
+  async set(name: string, value: Bytes, given: SetOptions & CallOptions = {}): Promise<Written> {
+    return this.write("set()", name, value, checkedOptions("set()", given, set_rules));
+  }
+
+  /** As set(), but fails with status 412 if there is no value. */
+  async update(name: string, value: Bytes, given: SetOptions & CallOptions = {}): Promise<Written> {
+    const options = checkedOptions("update()", given, set_rules);
+    if (options.create) throw new ArgumentError("update(): create is not supported; use set()");
+    return this.write("update()", name, value, { index: "*", ...options });
+  }
+
+  private async write(where: string, name: string, value: Bytes, options: SetOptions & CallOptions): Promise<Written> {
+    check(where, "the name", name, a_name);
+    check(where, "the value", value, a_value);
+    checkCombination(where, options);
+    const answer = await this.nodes.ask(setRequest(name, value, options), "keyed", options);
     const { index, ...rest } = answer as { index: number } & WirePrevious;
     return { index, ...previousOf(rest) };
   }
 
-  /** As set(), but fails with status 412 if there is no value. */
-  update(name: string, value: Bytes, options: SetOptions & CallOptions = {}): Promise<Written> {
-    return this.set(name, value, { index: "*", ...options });
-  }
-
   /** Sets when the value with this index expires, counted from now. The index stays the same. */
-  async renew(name: string, ttl: string, index: number, options?: CallOptions): Promise<void> {
+  async renew(name: string, ttl: string, index: number, given: CallOptions = {}): Promise<void> {
+    check("renew()", "the name", name, a_name);
+    check("renew()", "the ttl", ttl, a_duration);
+    check("renew()", "the index", index, an_index);
+    const options = checkedOptions("renew()", given, call_rules);
     await this.nodes.ask(renewRequest(name, ttl, index), "harmless", options);
   }
 
   /** Returns the deleted value; null if there was none. With an index, fails with status 412 unless the value has it. */
-  async delete(name: string, { index, ...options }: { index?: number } & CallOptions = {}): Promise<Value | null> {
+  async delete(name: string, given: DeleteOptions = {}): Promise<Value | null> {
+    check("delete()", "the name", name, a_name);
+    const { index, ...options } = checkedDeleteOptions(name, given);
     try {
       return valueOf((await this.nodes.ask(deleteRequest(name, index), "keyed", options)) as Wire);
     } catch (error) {
@@ -138,7 +185,9 @@ export class Client {
   }
 
   /** Deletes all values whose names start with the prefix, at once. Returns how many there were. */
-  async deletePrefix(prefix: string, options?: CallOptions): Promise<number> {
+  async deletePrefix(prefix: string, given: CallOptions = {}): Promise<number> {
+    check("deletePrefix()", "the prefix", prefix, a_name);
+    const options = checkedOptions("deletePrefix()", given, call_rules);
     const request: Request = { method: "DELETE", path: withQuery("/v1/values", { prefix }) };
     return ((await this.nodes.ask(request, "keyed", options)) as { deleted: number }).deleted;
   }
@@ -147,12 +196,16 @@ export class Client {
    * All values whose names start with the prefix, in name order, as they were at one moment. `search`: only those whose
    * name or value contains each of these words. They are then as they were when their page was read.
    */
-  async *list(prefix = "", { search, ...options }: { search?: string } & ReadOptions = {}): AsyncGenerator<Value> {
+  async *list(prefix = "", given: { search?: string } & ReadOptions = {}): AsyncGenerator<Value> {
+    check("list()", "the prefix", prefix, a_name);
+    const { search, ...options } = checkedOptions("list()", given, list_rules);
     for await (const value of this.pages({ prefix, search, limit: page_max }, options)) yield valueOf(value);
   }
 
   /** The same without the values. */
-  async *names(prefix = "", options: ReadOptions = {}): AsyncGenerator<string> {
+  async *names(prefix = "", given: ReadOptions = {}): AsyncGenerator<string> {
+    check("names()", "the prefix", prefix, a_name);
+    const options = checkedOptions("names()", given, read_rules);
     for await (const { name } of this.pages({ prefix, limit: page_max, keys_only: "true" }, options)) yield name;
   }
 
@@ -176,8 +229,9 @@ export class Client {
   }
 
   /** Applies all operations at one index, or throws an error with status 412 and `failed`. */
-  async txn(operations: readonly Operation[], options?: CallOptions): Promise<TransactionResult> {
-    const answer = await this.nodes.ask(transactionRequest(operations), "keyed", options);
+  async txn(operations: readonly Operation[], given: CallOptions = {}): Promise<TransactionResult> {
+    const request = transactionRequest(checkedOperations(operations));
+    const answer = await this.nodes.ask(request, "keyed", checkedOptions("txn()", given, call_rules));
     const { index, results } = answer as { index: number; results: (OperationResult & JsonBytes & WirePrevious)[] };
     return {
       index,
@@ -190,7 +244,9 @@ export class Client {
   }
 
   /** The latest versions, newest first. */
-  async history(name: string, { consistency, ...options }: ReadOptions = {}): Promise<History> {
+  async history(name: string, given: ReadOptions = {}): Promise<History> {
+    check("history()", "the name", name, a_name);
+    const { consistency, ...options } = checkedOptions("history()", given, read_rules);
     const versions: Version[] = [];
     let after: number | undefined;
     while (true) {
@@ -212,7 +268,9 @@ export class Client {
    * The current value, then every update. A slow reader skips values that were overwritten meanwhile. If a connection is
    * lost, the watch goes on with another node, until its signal aborts.
    */
-  async *watch(name: string, { onSynced, ...options }: WatchOptions = {}): AsyncGenerator<Update> {
+  async *watch(name: string, given: WatchOptions = {}): AsyncGenerator<Update> {
+    check("watch()", "the name", name, a_name);
+    const { onSynced, ...options } = checkedOptions("watch()", given, watch_rules);
     const watched = new Watched(options.prefix ?? false);
     for await (const message of follow(this.nodes, "watch", name, options)) {
       yield* watched.take(message);
@@ -221,13 +279,13 @@ export class Client {
   }
 
   /** Every change from now on, or after `cursor`. */
-  async *events(
-    name: string,
-    { cursor, ...options }: StreamOptions & { cursor?: string } = {},
-  ): AsyncGenerator<Change> {
+  async *events(name: string, given: WatchOptions & { cursor?: string } = {}): AsyncGenerator<Change> {
+    check("events()", "the name", name, a_name);
+    const { cursor, onSynced, ...options } = checkedOptions("events()", given, events_rules);
     for await (const message of follow(this.nodes, "events", name, options, cursor)) {
       const change = changeOf(message);
       if (change) yield change;
+      if (message.type === "synced") onSynced?.();
     }
   }
 
@@ -235,18 +293,25 @@ export class Client {
    * Calls `work` while holding a lock, and returns what it returns. Throws an error with status 412 if somebody else has
    * the lock for longer than `wait`, and one with the code LOCK_LOST if the lock was lost meanwhile.
    */
-  lock<T>(name: string, work: Work<T>, options: LockOptions = {}): Promise<T> {
-    return lock(this, name, work, options);
+  async lock<T>(name: string, work: Work<T>, given: LockOptions = {}): Promise<T> {
+    check("lock()", "the name", name, a_name);
+    check("lock()", "the work", work, a_function);
+    return lock(this, name, work, checkedOptions("lock()", given, lock_rules));
   }
 
   /** Calls `work` while being the leader, again whenever leadership was lost, until it returns or `signal` aborts. */
-  elect<T>(name: string, candidate: string, work: Work<T>, options: ElectOptions = {}): Promise<T> {
-    return elect(this, name, candidate, work, options);
+  async elect<T>(name: string, candidate: string, work: Work<T>, given: ElectOptions = {}): Promise<T> {
+    check("elect()", "the name", name, a_name);
+    check("elect()", "the candidate", candidate, a_string);
+    check("elect()", "the work", work, a_function);
+    return elect(this, name, candidate, work, checkedOptions("elect()", given, elect_rules));
   }
 
   /** Any other request of the HTTP API. Returns its JSON. A write is sent again only if it can't have been applied. */
-  request(request: Request, options?: CallOptions): Promise<unknown> {
-    return this.nodes.ask(request, request.method === "GET" ? "harmless" : "unsafe", options);
+  async request(request: Request, given: CallOptions = {}): Promise<unknown> {
+    const checked = checkedRequest(request);
+    const options = checkedOptions("request()", given, call_rules);
+    return this.nodes.ask(checked, checked.method === "GET" ? "harmless" : "unsafe", options);
   }
 }
 

@@ -4,6 +4,7 @@ export { toBytes } from "./values.js";
 export type { TokenSource } from "./attempt.js";
 export type {
   Client,
+  DeleteOptions,
   History,
   OperationResult,
   ReadOptions,

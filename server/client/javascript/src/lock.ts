@@ -1,6 +1,7 @@
 // Locks and leader election, with the same rules and defaults as `cairn lock` and `cairn elect`.
 import type { Client } from "./client.js";
 import { CairnError, hasStatus, maySucceedLater } from "./error.js";
+import type { CallOptions } from "./nodes.js";
 import { parseDuration } from "./values.js";
 
 export interface Held {
@@ -12,8 +13,8 @@ export interface Held {
 
 export type Work<T> = (held: Held) => Promise<T> | T;
 
-export interface ElectOptions {
-  signal?: AbortSignal;
+/** `timeout` is for each request that takes or releases the lock. */
+export interface ElectOptions extends CallOptions {
   /** After which a lock is free if its holder doesn't renew it; at least 1s. Default: 15s. */
   ttl?: string;
 }
@@ -49,6 +50,7 @@ interface Campaign {
   ttl: string;
   /** Of the caller. */
   signal: AbortSignal | undefined;
+  timeout: string | undefined;
 }
 
 function ttlOf(ttl = "15s"): string {
@@ -80,12 +82,12 @@ async function waitUntilFree({ client, name, signal }: Campaign, limit_ms: numbe
 }
 
 async function acquire(campaign: Campaign, wait_ms: number): Promise<Acquired> {
-  const { client, name, holder, ttl, signal } = campaign;
+  const { client, name, holder, ttl, signal, timeout } = campaign;
   const waited = stopwatch();
   while (true) {
     const age = stopwatch();
     try {
-      const { index } = await client.set(name, holder, { create: true, ttl, signal });
+      const { index } = await client.set(name, holder, { create: true, ttl, signal, timeout });
       // After so long, the lock may have expired.
       if (age() < lockTimes(parseDuration(ttl)).stop) return { index, age };
     } catch (error) {
@@ -107,7 +109,7 @@ interface Outcome<T> {
 
 /** Calls `work` and renews the lock until it has ended. */
 async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<T>): Promise<Outcome<T>> {
-  const { client, name, ttl, signal } = campaign;
+  const { client, name, ttl, signal, timeout } = campaign;
   const times = lockTimes(parseDuration(ttl));
   const ended = new AbortController();
   const held = new AbortController();
@@ -148,7 +150,7 @@ async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<
   ended.abort();
   signal?.removeEventListener("abort", stop);
   // Others needn't wait for the ttl. If this fails, they have to.
-  if (!lost) await client.delete(name, { index }).catch(() => {});
+  if (!lost) await client.delete(name, { index, timeout }).catch(() => {});
   return { result, lost };
 }
 
@@ -158,8 +160,8 @@ function settled<T>(result: PromiseSettledResult<T>): T {
 }
 
 export async function lock<T>(client: Client, name: string, work: Work<T>, options: LockOptions): Promise<T> {
-  const { signal, wait = "0s", holder = defaultHolder() } = options;
-  const campaign = { client, name, holder, ttl: ttlOf(options.ttl), signal };
+  const { signal, timeout, wait = "0s", holder = defaultHolder() } = options;
+  const campaign = { client, name, holder, ttl: ttlOf(options.ttl), signal, timeout };
   const { result, lost } = await hold(campaign, await acquire(campaign, parseDuration(wait)), work);
   if (lost) throw lost;
   return settled(result);
@@ -172,7 +174,8 @@ export async function elect<T>(
   work: Work<T>,
   options: ElectOptions,
 ): Promise<T> {
-  const campaign = { client, name, holder: candidate, ttl: ttlOf(options.ttl), signal: options.signal };
+  const { signal, timeout } = options;
+  const campaign = { client, name, holder: candidate, ttl: ttlOf(options.ttl), signal, timeout };
   while (true) {
     const { result, lost } = await hold(campaign, await acquire(campaign, Infinity), work);
     if (!lost) return settled(result);

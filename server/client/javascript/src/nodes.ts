@@ -1,4 +1,5 @@
 // Sends requests to one node after the other until one can answer or time is up.
+import { a_string, an_array, ArgumentError, check } from "./arguments.js";
 import { Attempt, pause, withToken, type TokenSource } from "./attempt.js";
 import { CairnError, errorOf, later_statuses } from "./error.js";
 import { withQuery, type Request } from "./requests.js";
@@ -59,10 +60,20 @@ function newKey(): string {
 }
 
 function baseOf(endpoint: string): string {
+  check("connect()", "each address", endpoint, a_string);
   // Without it, a token could be sent unencrypted by mistake.
   if (!/^https?:\/\//.test(endpoint))
     throw new TypeError(`Write http:// or https:// before ${JSON.stringify(endpoint)}`);
   return endpoint.replace(/\/+$/, "");
+}
+
+function tokenSource(given: ConnectOptions["token"]): TokenSource {
+  if (typeof given !== "function") return (refused) => (refused ? undefined : given);
+  return async (refused) => {
+    const token = await given(refused);
+    if (token !== undefined) check("connect()", "the result of the token function", token, a_string);
+    return token;
+  };
 }
 
 interface Reply {
@@ -76,22 +87,24 @@ export class Nodes {
   private endpoints: string[] = [];
   private at = 0;
   private left = new AbortController();
+  private readonly timeout_ms: number;
   readonly token: TokenSource;
 
   constructor(
     endpoints: readonly string[],
     readonly options: ConnectOptions,
   ) {
-    const { token } = options;
-    this.token = typeof token === "function" ? token : (refused) => (refused ? undefined : token);
+    this.token = tokenSource(options.token);
+    this.timeout_ms = parseDuration(options.timeout ?? "10s");
     this.use(endpoints);
   }
 
   /** Requests and streams that are under way move to the first of these, unless it is the one in use. */
   use(endpoints: readonly string[]): void {
+    check("connect()", "the addresses", endpoints, an_array);
     if (endpoints.length === 0) throw new TypeError("connect() needs the address of at least one node");
     const before = this.endpoints[this.at];
-    this.endpoints = endpoints.map(baseOf);
+    this.endpoints = Array.from(endpoints, baseOf);
     this.at = 0;
     if (before !== undefined && before !== this.current) {
       const { left } = this;
@@ -108,8 +121,13 @@ export class Nodes {
     return this.endpoints.length;
   }
 
+  /** The time for a whole call, in milliseconds. */
+  callTime(timeout: string | undefined): number {
+    return timeout === undefined ? this.timeout_ms : parseDuration(timeout);
+  }
+
   get attempt_ms(): number {
-    return attemptTime(parseDuration(this.options.timeout ?? "10s"), this.count);
+    return attemptTime(this.timeout_ms, this.count);
   }
 
   begin(signal?: AbortSignal): Attempt {
@@ -133,7 +151,7 @@ export class Nodes {
 
   /** The JSON of a successful response; otherwise throws a CairnError, or the reason of the signal. */
   async ask(request: Request, repeat: Repeat, { signal, timeout }: CallOptions = {}): Promise<unknown> {
-    const timeout_ms = parseDuration(timeout ?? this.options.timeout ?? "10s");
+    const timeout_ms = this.callTime(timeout);
     const give_up_at = performance.now() + timeout_ms;
     const headers = repeat === "keyed" ? { ...request.headers, "Idempotency-Key": newKey() } : request.headers;
     let unknown = false;
@@ -171,6 +189,7 @@ export class Nodes {
     try {
       return await withToken(this.token, (token) => attempt.within(patience_ms, send(token)));
     } catch (cause) {
+      if (cause instanceof ArgumentError) throw cause;
       return { status: 0, error: new CairnError("No node responded.", { code: "UNAVAILABLE", cause }) };
     } finally {
       attempt.end();

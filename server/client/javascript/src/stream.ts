@@ -1,14 +1,14 @@
 // Streams that continue on another node, after the last cursor, when theirs fails.
+import { ArgumentError } from "./arguments.js";
 import { withToken, type Attempt } from "./attempt.js";
 import { CairnError, errorOf, hasStatus, maySucceedLater } from "./error.js";
-import type { Nodes } from "./nodes.js";
+import type { CallOptions, Nodes } from "./nodes.js";
 import { streamPath, type StreamKind, type StreamMessage } from "./requests.js";
 import { decodeValue, type Bytes } from "./values.js";
 
-export interface StreamOptions {
+export interface StreamOptions extends CallOptions {
   /** Follows all names that start with the given one. */
   prefix?: boolean;
-  signal?: AbortSignal;
   /**
    * Called with null when a node sends the stream, and with the reason whenever it has to be opened again. That waits for
    * the promise if one is returned.
@@ -123,7 +123,7 @@ export async function* follow(
     } catch (error) {
       // A function may return a better token next time.
       const is_over = hasStatus(error, 401) ? typeof nodes.options.token !== "function" : !maySucceedLater(error);
-      if (error instanceof CairnError && is_over) throw error;
+      if (error instanceof ArgumentError || (error instanceof CairnError && is_over)) throw error;
       failure = error;
     }
     signal?.throwIfAborted();

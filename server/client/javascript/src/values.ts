@@ -1,4 +1,5 @@
 // Values, and how the HTTP API writes them.
+import { a_value, check } from "./arguments.js";
 
 /** Text, or bytes that aren't valid UTF-8. */
 export type Bytes = string | Uint8Array;
@@ -30,6 +31,7 @@ function toBase64(bytes: Uint8Array): string {
 
 /** Always as bytes: some binary values happen to be valid text. */
 export function toBytes(value: Bytes): Uint8Array {
+  check("toBytes()", "the value", value, a_value);
   return typeof value === "string" ? new TextEncoder().encode(value) : value;
 }
 
