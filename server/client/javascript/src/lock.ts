@@ -9,6 +9,11 @@ export interface Held {
   index: number;
   /** Aborts when a third of the ttl is left without a successful renewal, or at once when the lock is lost. */
   signal: AbortSignal;
+  /**
+   * Whether the lock is still held, as far as this program can know without asking. It reads the clock, so it is right
+   * also after the program was busy, paused or suspended, when `signal` hasn't aborted yet. Once false, it stays false.
+   */
+  isValid(): boolean;
 }
 
 export type Work<T> = (held: Held) => Promise<T> | T;
@@ -119,7 +124,7 @@ async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<
   let is_renewing = false;
   const lose = (cause?: unknown) => {
     clearInterval(timer);
-    lost = new CairnError(`The lock ${JSON.stringify(name)} was lost.`, { code: "LOCK_LOST", cause });
+    lost ??= new CairnError(`The lock ${JSON.stringify(name)} was lost.`, { code: "LOCK_LOST", cause });
     held.abort(lost);
   };
   const renew = async () => {
@@ -134,23 +139,31 @@ async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<
     }
     is_renewing = false;
   };
+  const isValid = () => {
+    if (ended.signal.aborted) return false;
+    if (since_success() >= times.stop) lose();
+    return !lost;
+  };
   // Often, because a timer stands still while the machine sleeps.
   const timer = setInterval(() => {
-    if (since_success() >= times.stop) lose();
-    else if (!is_renewing && since_attempt() >= times.renew) void renew();
+    if (isValid() && !is_renewing && since_attempt() >= times.renew) void renew();
   }, times.check);
   const stop = () => held.abort(signal?.reason);
   signal?.addEventListener("abort", stop);
   const begin = async () => {
     signal?.throwIfAborted();
-    return work({ index, signal: held.signal });
+    return work({ index, signal: held.signal, isValid });
   };
   const [result] = await Promise.allSettled([begin()]);
   clearInterval(timer);
   ended.abort();
   signal?.removeEventListener("abort", stop);
+  if (lost) return { result, lost };
+  // The work has kept the timer from running. Only a lock that is still there was held all the time.
+  const is_in_doubt = since_success() >= times.stop;
   // Others needn't wait for the ttl. If this fails, they have to.
-  if (!lost) await client.delete(name, { index, timeout }).catch(() => {});
+  const released = await client.delete(name, { index, timeout }).catch(() => null);
+  if (is_in_doubt && !released) lose();
   return { result, lost };
 }
 
