@@ -87,9 +87,11 @@ dashboard_inputs = files(
   '../client/javascript/src/index.ts',
   '../client/javascript/src/lock.ts',
   '../client/javascript/src/nodes.ts',
+  '../client/javascript/src/opening.ts',
   '../client/javascript/src/options.ts',
   '../client/javascript/src/requests.ts',
   '../client/javascript/src/stream.ts',
+  '../client/javascript/src/transport.ts',
   '../client/javascript/src/values.ts',
 )
 dashboard_source = custom_target(

@@ -8,6 +8,7 @@ scenarios ask this program over a pipe for clusters, and to kill, stop and start
 TypeScript's check and ESLint as well. With --screenshots one picture of each view is written instead.
 """
 import argparse
+import contextlib
 import json
 import os
 import queue
@@ -22,6 +23,7 @@ CLIENT = os.path.join(TOP, "server", "client", "javascript")
 sys.path[:0] = [os.path.dirname(HERE), os.path.join(os.path.dirname(HERE), "cluster")]
 import cluster as clusters  # noqa: E402
 import npm_packages  # noqa: E402
+from relay import Relay  # noqa: E402
 from test_secure_cluster import Secure  # noqa: E402
 
 
@@ -68,6 +70,8 @@ class Nodes:
 
     def __init__(self):
         self.cluster = None
+        self.relay = None
+        self.relays = contextlib.ExitStack()
 
     def obey(self, request):
         verb = request["do"]
@@ -80,6 +84,8 @@ class Nodes:
         if verb == "cluster":
             self.end()
             self.cluster = clusters.Cluster(request.get("nodes", 3), request.get("options", ()))
+            if request.get("relay"):
+                self.relay = self.relays.enter_context(Relay(self.cluster))
             self.cluster.start()
             if request.get("tokens"):
                 self.cluster.require_tokens()
@@ -95,6 +101,13 @@ class Nodes:
             node.joins = self.cluster.nodes[0]
             self.cluster.nodes.append(node)
             return {"raft": node.raft_address, "base": f"http://127.0.0.1:{node.http_port}"}
+        if verb == "cut":
+            for other in self.cluster.nodes:
+                self.relay.part(request["node"], other.id)
+            return {}
+        if verb == "heal":
+            self.relay.heal()
+            return {}
         assert verb in ("kill", "start", "pause", "resume", "wait_end", "wipe"), verb
         node = self.cluster.node(request["node"])
         if verb == "wipe":
@@ -104,6 +117,7 @@ class Nodes:
         return {}
 
     def end(self):
+        self.relays.close()
         if self.cluster is not None:
             ended, self.cluster = self.cluster, None
             ended.stop()

@@ -418,7 +418,7 @@ scenario("client: pages of other origins can import it only if they are allowed"
 });
 
 /** Runs a module in another process; returns what it prints. */
-async function runNode(script, environment = {}) {
+export async function runNode(script, environment = {}) {
   const child = spawn(process.execPath, ["--input-type=module", "--eval", script], {
     env: { ...process.env, ...environment },
     stdio: ["ignore", "pipe", "pipe"],

@@ -1,10 +1,14 @@
 // One exchange with one node, and when to give it up.
 
+const step_ms = 1000;
+
 /** Ends when its time is over, or when one of the given signals aborts. */
 export class Attempt {
   private readonly controller = new AbortController();
   private readonly forget: (() => void)[] = [];
   readonly signal = this.controller.signal;
+  /** unlessSilent() has ended it. */
+  was_silent = false;
 
   // AbortSignal.any() would need Node.js 20.3.
   constructor(...others: (AbortSignal | undefined)[]) {
@@ -19,6 +23,29 @@ export class Attempt {
   /** Aborts `signal` if `work` takes longer. `work` must end when `signal` aborts. */
   async within<T>(limit_ms: number, work: Promise<T>): Promise<T> {
     const timer = setTimeout(() => this.controller.abort(new Error("The node did not respond in time.")), limit_ms);
+    try {
+      return await work;
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  /**
+   * As within(), but only time in which this program could listen counts. After it was busy, suspended or throttled, a
+   * single timer would fire before the data that has arrived meanwhile is read. So it waits in steps.
+   */
+  async unlessSilent<T>(limit_ms: number, work: Promise<T>): Promise<T> {
+    const steps = Math.max(2, Math.round(limit_ms / step_ms));
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const wait = (left: number) => {
+      if (left > 0) {
+        timer = setTimeout(() => wait(left - 1), limit_ms / steps);
+        return;
+      }
+      this.was_silent = true;
+      this.controller.abort(new Error("The node did not respond in time."));
+    };
+    wait(steps);
     try {
       return await work;
     } finally {

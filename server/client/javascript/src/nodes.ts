@@ -12,7 +12,7 @@ export interface ConnectOptions {
   timeout?: string;
   /** Replaces the global function. */
   fetch?(url: string, init: RequestInit): Promise<Response>;
-  /** Opens WebSockets for streams. Default: the global class, if there is one. */
+  /** Opens WebSockets for streams. Default: the global class in browsers; Node.js uses plain requests. */
   openSocket?(url: string, protocols: string[]): WebSocket;
 }
 
@@ -51,6 +51,11 @@ export function attemptTime(timeout_ms: number, endpoints: number): number {
 /** The pause after a round, counted from 0, in which no node could answer. */
 export function roundPause(round: number): number {
   return Math.min(50 * 2 ** round, 1000);
+}
+
+/** The same, but spread, because all clients of a node lose it at the same time. */
+export function spreadPause(round: number): number {
+  return roundPause(round) * (0.5 + Math.random() / 2);
 }
 
 /** Unique, but not a secret. Node.js 18 has no global `crypto`. */
@@ -126,8 +131,14 @@ export class Nodes {
     return timeout === undefined ? this.timeout_ms : parseDuration(timeout);
   }
 
-  get attempt_ms(): number {
-    return attemptTime(this.timeout_ms, this.count);
+  /** All addresses, starting with the one in use. */
+  get in_order(): string[] {
+    return [...this.endpoints.slice(this.at), ...this.endpoints.slice(0, this.at)];
+  }
+
+  /** Later requests start with this node. Those that are under way stay where they are. */
+  moveTo(base: string): void {
+    if (this.endpoints.includes(base)) this.at = this.endpoints.indexOf(base);
   }
 
   begin(signal?: AbortSignal): Attempt {
@@ -144,9 +155,7 @@ export class Nodes {
     // Another call may have left it already.
     if (this.current === base) this.at = (this.at + 1) % this.count;
     if (tried % this.count !== 0) return;
-    // Spread, because all clients of a node lose it at the same time.
-    const pause_ms = roundPause(tried / this.count - 1) * (0.5 + Math.random() / 2);
-    await pause(Math.min(pause_ms, limit_ms), signal);
+    await pause(Math.min(spreadPause(tried / this.count - 1), limit_ms), signal);
   }
 
   /** The JSON of a successful response; otherwise throws a CairnError, or the reason of the signal. */

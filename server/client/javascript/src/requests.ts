@@ -98,6 +98,8 @@ export function streamPath(kind: StreamKind, name: string, prefix: boolean, curs
 export interface StreamMessage extends JsonBytes {
   type: "value" | "subscribed" | "created" | "updated" | "deleted" | "progress" | "synced" | "gap";
   cursor: string;
+  /** Id of the cluster that gave out this cursor and the following ones. */
+  cluster?: string;
   name?: string;
   index?: number;
   expire?: string;

@@ -1,11 +1,11 @@
 // Streams that continue on another node, after the last cursor, when theirs fails.
-import { ArgumentError } from "./arguments.js";
-import { withToken, type Attempt } from "./attempt.js";
-import { CairnError, errorOf, hasStatus, maySucceedLater } from "./error.js";
-import type { CallOptions, Nodes } from "./nodes.js";
+import { attemptTime, type CallOptions, type Nodes } from "./nodes.js";
+import { endedByNode, openStream, type OpenStream } from "./opening.js";
 import { streamPath, type StreamKind, type StreamMessage } from "./requests.js";
+import { heartbeat_ms, silence_ms_max } from "./transport.js";
 import { decodeValue, type Bytes } from "./values.js";
 
+/** `timeout` limits the wait for one node as it does in a call. The stream itself has no limit. */
 export interface StreamOptions extends CallOptions {
   /** Follows all names that start with the given one. */
   prefix?: boolean;
@@ -16,86 +16,20 @@ export interface StreamOptions extends CallOptions {
   onConnection?(failure: unknown): void | Promise<void>;
 }
 
-// Nodes send something every 9 seconds.
-const silence_ms = 20_000;
-// More waits only while the current values arrive: they can't be resumed in the middle.
-const waiting_max = 10_000;
-
-/** The texts that a WebSocket receives, until it is closed. */
-async function* socketTexts(socket: WebSocket, nodes: Nodes, attempt: Attempt): AsyncGenerator<string> {
-  let waiting: string[] = [];
-  let is_open = true;
-  let wake = () => {};
-  const close = () => {
-    is_open = false;
-    socket.close();
-    wake();
-  };
-  socket.onmessage = ({ data }: MessageEvent<string>) => {
-    waiting.push(data);
-    if (waiting.length > waiting_max && !data.endsWith('"cursor":"0"}')) close();
-    else wake();
-  };
-  socket.onclose = close;
-  attempt.signal.addEventListener("abort", close);
-  if (attempt.signal.aborted) close();
-  let limit_ms = nodes.attempt_ms;
-  while (is_open || waiting.length > 0) {
-    const texts = waiting;
-    waiting = [];
-    yield* texts;
-    if (is_open && waiting.length === 0) await attempt.within(limit_ms, new Promise<void>((done) => (wake = done)));
-    limit_ms = silence_ms;
-  }
+/**
+ * How long a node may be silent: three heartbeats. On a slow network, one large message can take longer, and a WebSocket
+ * shows nothing of it until it is complete. So the limit doubles while one connection after the other gets nowhere.
+ */
+function silenceLimit(fruitless: number): number {
+  return Math.min(3 * heartbeat_ms * 2 ** Math.max(0, fruitless - 1), silence_ms_max);
 }
 
-/** The lines of a response. */
-async function* lineTexts(url: string, nodes: Nodes, attempt: Attempt): AsyncGenerator<string> {
-  const init = { headers: { Accept: "application/x-ndjson" }, signal: attempt.signal };
-  const response = await withToken(nodes.token, (token) =>
-    attempt.within(nodes.attempt_ms, nodes.fetch(url, init, token)),
-  );
-  if (!response.ok || !response.body) throw await attempt.within(nodes.attempt_ms, errorOf(response));
-  const reader = response.body.getReader();
-  const decoder = new TextDecoder();
-  let line = "";
-  while (true) {
-    const { done, value } = await attempt.within(silence_ms, reader.read());
-    if (done) return;
-    const [end = "", ...next] = decoder.decode(value, { stream: true }).split("\n");
-    line += end;
-    for (const begun of next) {
-      if (line) yield line;
-      line = begun;
-    }
-  }
-}
+// The cursor until all current values have arrived.
+const before_everything = "0";
 
-/** The messages of one connection. */
-async function* messagesFrom(base: string, path: string, nodes: Nodes, signal?: AbortSignal): AsyncGenerator<string> {
-  const attempt = nodes.begin(signal);
-  try {
-    // Browsers send only six requests to a node at a time, but allow many WebSockets.
-    const open = nodes.options.openSocket ?? (typeof WebSocket === "undefined" ? null : openSocket);
-    if (open) {
-      const token = await nodes.token();
-      const protocols = token === undefined ? [] : ["cairn.v1.json", `cairn.bearer.${token}`];
-      let has_message = false;
-      for await (const text of socketTexts(open(base.replace(/^http/, "ws") + path, protocols), nodes, attempt)) {
-        has_message = true;
-        yield text;
-      }
-      if (has_message || attempt.signal.aborted) return;
-    }
-    // Browsers don't say why a WebSocket failed. A request gets the error, or the stream if a proxy blocks WebSockets.
-    yield* lineTexts(base + path, nodes, attempt);
-  } finally {
-    attempt.end();
-  }
-}
-
-function openSocket(url: string, protocols: string[]): WebSocket {
-  return new WebSocket(url, protocols);
+async function* textsOf({ first, rest }: OpenStream): AsyncGenerator<string> {
+  yield first;
+  yield* rest;
 }
 
 /** All messages after `cursor`. Ends only with an error: that of the signal, or a refusal. */
@@ -103,34 +37,47 @@ export async function* follow(
   nodes: Nodes,
   kind: StreamKind,
   name: string,
-  { prefix = false, signal, onConnection }: StreamOptions,
+  options: StreamOptions,
   cursor?: string,
 ): AsyncGenerator<StreamMessage> {
-  let tried = 0;
+  const { prefix = false, signal, timeout, onConnection } = options;
+  const timeout_ms = nodes.callTime(timeout);
+  let cluster = "0";
+  let lost: string | undefined;
+  // Connections that fell silent since the stream last got on.
+  let fruitless = 0;
   while (true) {
-    signal?.throwIfAborted();
-    const base = nodes.current;
-    let is_live = false;
-    let failure: unknown = new Error("The node ended the stream.");
+    // From there, a node would send only changes, and so nothing about a value that a new cluster never had.
+    if (kind === "watch" && !prefix && cursor === before_everything) cursor = undefined;
+    const path = streamPath(kind, name, prefix, cursor);
+    const open_ms = attemptTime(timeout_ms, nodes.count);
+    const silence_ms = () => silenceLimit(fruitless);
+    const stream = await openStream(nodes, { path, cluster, open_ms, silence_ms }, options, lost);
+    let failure: unknown = endedByNode();
     try {
-      for await (const text of messagesFrom(base, streamPath(kind, name, prefix, cursor), nodes, signal)) {
+      void onConnection?.(null);
+      let is_first = true;
+      for await (const text of textsOf(stream)) {
         const message = JSON.parse(text) as StreamMessage;
-        if (!is_live) void onConnection?.(null);
-        is_live = true;
-        cursor = message.cursor;
+        const has_place = message.cursor !== before_everything;
+        if (has_place && !is_first && message.type !== "subscribed") fruitless = 0;
+        is_first = false;
+        // A first `progress` that only names the cluster must not move a new stream to the beginning of the history.
+        if (has_place || message.type !== "progress") cursor = message.cursor;
+        cluster = message.cluster ?? cluster;
         yield message;
       }
     } catch (error) {
-      // A function may return a better token next time.
-      const is_over = hasStatus(error, 401) ? typeof nodes.options.token !== "function" : !maySucceedLater(error);
-      if (error instanceof ArgumentError || (error instanceof CairnError && is_over)) throw error;
       failure = error;
+      if (stream.attempt.was_silent) fruitless += 1;
+    } finally {
+      stream.attempt.end();
     }
     signal?.throwIfAborted();
     await onConnection?.(failure);
-    // A stream that was live counts as a whole round, so that there is always a pause.
-    tried = is_live ? nodes.count : tried + 1;
-    await nodes.leave(base, tried, signal);
+    lost = stream.base;
+    // This counts as a whole round, so that there is always a pause.
+    await nodes.leave(lost, nodes.count, signal);
   }
 }
 
@@ -143,10 +90,18 @@ export interface Update {
   expire?: string;
 }
 
+/** Tells versions apart. The index alone doesn't: a cluster that was set up anew may give it to another value. */
+function versionOf({ index, value, value_base64 }: StreamMessage): string {
+  const content = value ?? value_base64 ?? "";
+  let hash = 0x811c9dc5; // FNV-1a
+  for (let i = 0; i < content.length; i += 1) hash = Math.imul(hash ^ content.charCodeAt(i), 0x01000193);
+  return `${index} ${hash}`;
+}
+
 /** Makes updates from the messages of a watch, also where a gap hides some. */
 export class Watched {
-  /** Index of each value; 0: it doesn't exist. */
-  private readonly known = new Map<string, number>();
+  /** Version of each value; empty: it doesn't exist. */
+  private readonly known = new Map<string, string>();
   /** After a gap: the names that the node hasn't sent again. */
   private unconfirmed: Set<string> | null = null;
 
@@ -164,7 +119,7 @@ export class Watched {
     if (type !== "value" || name === undefined) return [];
     this.unconfirmed?.delete(name);
     const value = decodeValue(message);
-    const now = value === null ? 0 : index;
+    const now = value === null ? "" : versionOf(message);
     if (this.known.get(name) === now) return [];
     if (value === null && this.prefix) this.known.delete(name);
     else this.known.set(name, now);

@@ -1,0 +1,103 @@
+// Opens a stream on whichever node answers first. A node that is paused or cut off accepts the connection and then
+// sends nothing, so the next node is asked without giving up the one before.
+import { ArgumentError } from "./arguments.js";
+import { Attempt, pause } from "./attempt.js";
+import { CairnError, hasStatus, maySucceedLater } from "./error.js";
+import { spreadPause, type Nodes } from "./nodes.js";
+import type { StreamOptions } from "./stream.js";
+import { textsFrom, type Asked } from "./transport.js";
+
+/** Its owner must end `attempt`. */
+export interface OpenStream {
+  base: string;
+  attempt: Attempt;
+  first: string;
+  rest: AsyncGenerator<string>;
+}
+
+interface Failed {
+  base: string;
+  failure: unknown;
+}
+
+// Then the next node is asked, too.
+const head_start_ms = 400;
+
+export function endedByNode(): Error {
+  return new Error("The node ended the stream.");
+}
+
+/** No other node would answer differently. */
+function isFinal(error: unknown, nodes: Nodes): boolean {
+  // A function may return a better token next time.
+  if (hasStatus(error, 401)) return typeof nodes.options.token !== "function";
+  return error instanceof ArgumentError || (error instanceof CairnError && !maySucceedLater(error));
+}
+
+/** `failures`: of this node, since the stream was last open. */
+async function tryNode(
+  base: string,
+  failures: number,
+  asked: Asked,
+  nodes: Nodes,
+  attempt: Attempt,
+): Promise<OpenStream | Failed> {
+  try {
+    if (failures > 0) await pause(spreadPause(failures - 1), attempt.signal);
+    attempt.signal.throwIfAborted();
+    const rest = textsFrom(base, asked, nodes, attempt);
+    const { done, value: first } = await rest.next();
+    if (done) throw endedByNode();
+    return { base, attempt, first, rest };
+  } catch (failure) {
+    attempt.end();
+    return { base, failure };
+  }
+}
+
+/** Null if none has ended in time. */
+async function firstResult<Result>(results: Promise<Result>[], signal?: AbortSignal): Promise<Result | null> {
+  const waiting = new Attempt(signal);
+  try {
+    return await Promise.race([...results, pause(head_start_ms, waiting.signal).then(() => null)]);
+  } finally {
+    waiting.end();
+  }
+}
+
+/**
+ * Tries until a node sends a message; the client then uses that node. `lost`: the node whose stream has just failed,
+ * which is asked last. Throws a refusal, or the reason of the signal.
+ */
+export async function openStream(nodes: Nodes, asked: Asked, options: StreamOptions, lost?: string): Promise<OpenStream> {
+  const { signal, onConnection } = options;
+  const failures = new Map(lost === undefined ? [] : [[lost, 1]]);
+  const failuresOf = (base: string) => failures.get(base) ?? 0;
+  const pending = new Map<string, { attempt: Attempt; result: Promise<OpenStream | Failed> }>();
+  try {
+    while (true) {
+      signal?.throwIfAborted();
+      const idle = nodes.in_order.filter((base) => !pending.has(base));
+      const [next] = idle.sort((one, other) => failuresOf(one) - failuresOf(other));
+      if (next !== undefined) {
+        const attempt = nodes.begin(signal);
+        pending.set(next, { attempt, result: tryNode(next, failuresOf(next), asked, nodes, attempt) });
+      }
+      const results = [...pending.values()].map(({ result }) => result);
+      const result = await firstResult(results, signal);
+      signal?.throwIfAborted();
+      if (!result) continue;
+      const { base } = result;
+      pending.delete(base);
+      if ("first" in result) {
+        nodes.moveTo(base);
+        return result;
+      }
+      if (isFinal(result.failure, nodes)) throw result.failure;
+      failures.set(base, failuresOf(base) + 1);
+      await onConnection?.(result.failure);
+    }
+  } finally {
+    for (const { attempt } of pending.values()) attempt.end();
+  }
+}
