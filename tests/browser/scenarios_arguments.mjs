@@ -80,7 +80,7 @@ const arguments_of_calls = [
 
 const call = { signal: "", timeout: "string" };
 const read = { ...call, consistency: "" };
-const put = { ttl: "string", lease: "string", index: "number", create: "boolean" };
+const put = { ttl: "string", lease: "string", keepExpiry: "boolean", index: "number", create: "boolean" };
 const stream = { ...call, prefix: "boolean", onSynced: "function", onConnection: "function" };
 const connecting = { token: "string function", timeout: "string", fetch: "function", openSocket: "function" };
 
@@ -151,6 +151,11 @@ scenario("client arguments: a condition that can't be honored is a TypeError", a
   equal(await refusal((c) => c.set("k", "v", { prev_index: 1 })), 'set(): "prev_index" is not supported; write "index"', "advice");
   await refusal((c) => c.set("k", "v", { index: 1, create: true }));
   await refusal((c) => c.update("k", "v", { create: true }));
+  good((await refusal((c) => c.set("k", "v", { keep_expiry: true }))).endsWith('write "keepExpiry"'), "advice for keep_expiry");
+  for (const other of [{ ttl: "1s" }, { lease: "l" }, { create: true }]) {
+    await refusal((c) => c.set("k", "v", { keepExpiry: true, ...other }));
+    await refusal((c) => c.txn([{ put: { name: "k", value: "v", keepExpiry: true, ...other } }]));
+  }
   await refusal((c) => c.delete("k", { index: 1, value: "v" }));
   await refusal((c) => c.txn([{ put: { name: "k", value: "v", index: 1, create: true } }]));
   await refusal((c) => c.txn([{ put: { name: "k", value: "v" }, check: { name: "l", index: 1 } }]));

@@ -41,7 +41,7 @@ import {
   type SetOptions,
 } from "./requests.js";
 import { changeOf, follow, Watched, type Change, type StreamOptions, type Update } from "./stream.js";
-import { decodeValue, type Bytes, type JsonBytes, type Value } from "./values.js";
+import { decodeValue, expiryOf, type Bytes, type Expiry, type JsonBytes, type Value } from "./values.js";
 
 export interface ReadOptions extends CallOptions {
   consistency?: Consistency;
@@ -64,11 +64,10 @@ export interface Written {
 }
 
 /** What an operation of a transaction did: see "Transactions" in the HTTP API. */
-export interface OperationResult {
+export interface OperationResult extends Expiry {
   index?: number;
   /** Of a get; null: the value doesn't exist. */
   value?: Bytes | null;
-  expire?: string;
   deleted?: boolean;
   previous?: { value: Bytes; index: number };
 }
@@ -87,6 +86,8 @@ export interface Version {
   time: string;
   /** Name of the token that wrote it. */
   by?: string;
+  /** Name of the value that this version was tied to. */
+  lease?: string;
   /** A TTL ended the value. */
   expired?: boolean;
 }
@@ -97,13 +98,13 @@ export interface History {
   truncated: boolean;
 }
 
-type Wire = JsonBytes & { name: string; index: number; expire?: string };
+type Wire = JsonBytes & Expiry & { name: string; index: number };
 type WirePrevious = { prev_value?: JsonBytes & { index: number } };
 
 const page_max = 1000;
 
-function valueOf({ name, index, expire, ...bytes }: Wire): Value {
-  return { name, value: decodeValue(bytes) ?? "", index, ...(expire === undefined ? {} : { expire }) };
+function valueOf(wire: Wire): Value {
+  return { name: wire.name, value: decodeValue(wire) ?? "", index: wire.index, ...expiryOf(wire) };
 }
 
 function previousOf({ prev_value }: WirePrevious): { previous?: { value: Bytes; index: number } } {

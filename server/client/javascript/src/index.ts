@@ -18,4 +18,4 @@ export type { ElectOptions, Held, LockOptions, Work } from "./lock.js";
 export type { CallOptions, ConnectOptions } from "./nodes.js";
 export type { Consistency, Operation, Request, SetOptions } from "./requests.js";
 export type { Change, StreamOptions, Update } from "./stream.js";
-export type { Bytes, Value } from "./values.js";
+export type { Bytes, Expiry, Value } from "./values.js";

@@ -30,7 +30,7 @@ export const connect_rules = {
 export const call_rules = { signal: a_signal, timeout: a_duration };
 export const read_rules = { consistency: oneOf("linearizable", "lease", "local"), ...call_rules };
 export const list_rules = { search: a_name, ...read_rules };
-const put_rules = { ttl: a_duration, lease: a_name, index: an_index, create: a_boolean };
+const put_rules = { ttl: a_duration, lease: a_name, keepExpiry: a_boolean, index: an_index, create: a_boolean };
 export const set_rules = { ...put_rules, index: either(an_index, oneOf("*")), ...call_rules };
 export const watch_rules = { prefix: a_boolean, onSynced: a_function, onConnection: a_function, ...call_rules };
 export const events_rules = { cursor: a_string, ...watch_rules };
@@ -38,7 +38,10 @@ export const elect_rules = { ttl: a_duration, ...call_rules };
 export const lock_rules = { wait: a_duration, holder: a_string, ...elect_rules };
 
 /** Rejects options of a write that contradict each other. */
-export function checkCombination(where: string, { index, create }: SetOptions): void {
+export function checkCombination(where: string, { ttl, lease, keepExpiry, index, create }: SetOptions): void {
+  if (keepExpiry && (create || ttl !== undefined || lease !== undefined)) {
+    throw new ArgumentError(`${where}: keepExpiry can't be combined with ttl, lease or create`);
+  }
   if (create && index !== undefined) throw new ArgumentError(`${where}: use only one of create and index`);
 }
 

@@ -1,5 +1,5 @@
 // The requests that a client sends (server/http.md). Pure functions.
-import { encodeValue, type Bytes, type JsonBytes } from "./values.js";
+import { encodeValue, type Bytes, type Expiry, type JsonBytes } from "./values.js";
 
 export interface Request {
   method: "GET" | "PUT" | "POST" | "PATCH" | "DELETE";
@@ -10,10 +10,12 @@ export interface Request {
 }
 
 export interface SetOptions {
-  /** Such as "30s" or "1h30m". Without it, the value never expires. */
+  /** Such as "30s" or "1h30m". Without it and `keepExpiry`, the value has no TTL. */
   ttl?: string;
   /** Name of another value; this one is deleted together with it. */
   lease?: string;
+  /** Changes only the content: the value keeps its expiry and its lease. It must exist. */
+  keepExpiry?: boolean;
   /** Fails with status 412 unless the value still has this index. "*": unless it exists. */
   index?: number | "*";
   /** Fails with status 412 if the value exists. */
@@ -24,7 +26,7 @@ export interface SetOptions {
 export type Consistency = "linearizable" | "lease" | "local";
 
 export type Operation =
-  | { put: { name: string; value: Bytes; ttl?: string; lease?: string; index?: number; create?: boolean } }
+  | { put: { name: string; value: Bytes; index?: number } & Omit<SetOptions, "index"> }
   | { delete: { name: string; index?: number } }
   /** Index 0: the value doesn't exist. */
   | { check: { name: string; index: number } }
@@ -62,8 +64,15 @@ export function getRequest(name: string, consistency?: Consistency): Request {
   return { method: "GET", path: withQuery(`/v1/values/${namePath(name)}`, { consistency }) };
 }
 
-export function setRequest(name: string, value: Bytes, { ttl, lease, index, create }: SetOptions = {}): Request {
-  const request = jsonRequest("PUT", `/v1/values/${namePath(name)}`, { ...encodeValue(value), ttl, lease });
+/** Older nodes reject `keep_expiry`, also when it is false. */
+function expiryMembers({ ttl, lease, keepExpiry }: SetOptions): object {
+  return { ttl, lease, keep_expiry: keepExpiry || undefined };
+}
+
+export function setRequest(name: string, value: Bytes, options: SetOptions = {}): Request {
+  const { index, create } = options;
+  const body = { ...encodeValue(value), ...expiryMembers(options) };
+  const request = jsonRequest("PUT", `/v1/values/${namePath(name)}`, body);
   if (create) request.headers = { ...request.headers, "If-None-Match": "*" };
   return withCondition(request, index);
 }
@@ -79,8 +88,8 @@ export function deleteRequest(name: string, index?: number): Request {
 export function transactionRequest(operations: readonly Operation[]): Request {
   const encoded = operations.map((operation) => {
     if ("put" in operation) {
-      const { name, value, index, ...rest } = operation.put;
-      return { put: { name, ...encodeValue(value), prev_index: index, ...rest } };
+      const { name, value, index, create } = operation.put;
+      return { put: { name, ...encodeValue(value), prev_index: index, create, ...expiryMembers(operation.put) } };
     }
     if ("delete" in operation) return { delete: { name: operation.delete.name, prev_index: operation.delete.index } };
     return operation;
@@ -95,14 +104,13 @@ export function streamPath(kind: StreamKind, name: string, prefix: boolean, curs
 }
 
 /** A message of a stream. */
-export interface StreamMessage extends JsonBytes {
+export interface StreamMessage extends JsonBytes, Expiry {
   type: "value" | "subscribed" | "created" | "updated" | "deleted" | "progress" | "synced" | "gap";
   cursor: string;
   /** Id of the cluster that gave out this cursor and the following ones. */
   cluster?: string;
   name?: string;
   index?: number;
-  expire?: string;
   expired?: boolean;
   deleted_index?: number;
   prev_value?: JsonBytes & { index: number };

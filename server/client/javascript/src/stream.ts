@@ -3,7 +3,7 @@ import { attemptTime, type CallOptions, type Nodes } from "./nodes.js";
 import { endedByNode, openStream, type OpenStream } from "./opening.js";
 import { streamPath, type StreamKind, type StreamMessage } from "./requests.js";
 import { heartbeat_ms, silence_ms_max } from "./transport.js";
-import { decodeValue, type Bytes } from "./values.js";
+import { decodeValue, expiryOf, type Bytes, type Expiry } from "./values.js";
 
 /** `timeout` limits the wait for one node as it does in a call. The stream itself has no limit. */
 export interface StreamOptions extends CallOptions {
@@ -81,13 +81,11 @@ export async function* follow(
   }
 }
 
-export interface Update {
+export interface Update extends Expiry {
   name: string;
   /** Null: the value doesn't exist, was deleted or has expired. */
   value: Bytes | null;
   index: number;
-  /** ISO 8601 */
-  expire?: string;
 }
 
 /** Tells versions apart. The index alone doesn't: a cluster that was set up anew may give it to another value. */
@@ -108,7 +106,7 @@ export class Watched {
   constructor(private readonly prefix: boolean) {}
 
   take(message: StreamMessage): Update[] {
-    const { type, name, index = 0, expire } = message;
+    const { type, name, index = 0 } = message;
     if (type === "gap") this.unconfirmed = new Set(this.known.keys());
     if (type === "synced") {
       const gone = [...(this.unconfirmed ?? [])];
@@ -123,11 +121,11 @@ export class Watched {
     if (this.known.get(name) === now) return [];
     if (value === null && this.prefix) this.known.delete(name);
     else this.known.set(name, now);
-    return [{ name, value, index, ...(expire === undefined ? {} : { expire }) }];
+    return [{ name, value, index, ...expiryOf(message) }];
   }
 }
 
-export interface Change {
+export interface Change extends Expiry {
   /** gap: changes are missing here. The current values follow, each as `value`. */
   type: "created" | "updated" | "deleted" | "gap" | "value";
   /** Empty for a gap. */
@@ -136,7 +134,6 @@ export interface Change {
   value: Bytes | null;
   /** Of the change. */
   index: number;
-  expire?: string;
   /** A TTL ended the value. */
   expired?: boolean;
   previous?: { value: Bytes | null; index: number };
@@ -146,10 +143,10 @@ export interface Change {
 
 /** Null for messages that only keep the stream alive. */
 export function changeOf(message: StreamMessage): Change | null {
-  const { type, name = "", index = 0, deleted_index, expire, expired, prev_value, cursor } = message;
+  const { type, name = "", index = 0, deleted_index, expired, prev_value, cursor } = message;
   if (type === "subscribed" || type === "progress" || type === "synced") return null;
   const change: Change = { type, name, value: decodeValue(message), index: deleted_index ?? index, cursor };
-  if (expire !== undefined) change.expire = expire;
+  Object.assign(change, expiryOf(message));
   if (expired) change.expired = true;
   if (prev_value) change.previous = { value: decodeValue(prev_value), index: prev_value.index };
   return change;

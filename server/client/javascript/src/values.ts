@@ -4,13 +4,24 @@ import { a_value, check } from "./arguments.js";
 /** Text, or bytes that aren't valid UTF-8. */
 export type Bytes = string | Uint8Array;
 
-export interface Value {
+/** When a value ends. Without either member, it is permanent. */
+export interface Expiry {
+  /** ISO 8601 */
+  expire?: string;
+  /** Name of another value; this one is deleted together with it. */
+  lease?: string;
+}
+
+/** The members of Expiry that are set. */
+export function expiryOf({ expire, lease }: Expiry): Expiry {
+  return { ...(expire === undefined ? {} : { expire }), ...(lease === undefined ? {} : { lease }) };
+}
+
+export interface Value extends Expiry {
   name: string;
   value: Bytes;
   /** Position of the last write in the replicated log. */
   index: number;
-  /** ISO 8601 */
-  expire?: string;
 }
 
 /** The members of a JSON object that hold a value. */
