@@ -31,6 +31,8 @@ dashboard_inputs = files(
   'src/download.ts',
   'src/events_model.ts',
   'src/events_view.tsx',
+  'src/expiry.ts',
+  'src/expiry_question.tsx',
   'src/feed.ts',
   'src/feed_view.tsx',
   'src/figures.ts',

@@ -24,6 +24,7 @@ import "./scenarios_client.mjs";
 import "./scenarios_cluster.mjs";
 import "./scenarios_connection.mjs";
 import "./scenarios_editor.mjs";
+import "./scenarios_expiry.mjs";
 import "./scenarios_failover.mjs";
 import "./scenarios_lists.mjs";
 import "./scenarios_security.mjs";

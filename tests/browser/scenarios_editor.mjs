@@ -125,6 +125,7 @@ scenario("editor: a conflict whose other side can't be read isn't shown as delet
   await page.keyboard.press("Escape");
   equal(await field(page).inputValue(), "mine", "still there");
   await button(page, "Save").click();
+  await button(page, "Overwrite with your version").click();
   await page.getByText(/^Saved\. The index is now/).waitFor();
   await close();
 });

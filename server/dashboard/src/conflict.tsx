@@ -4,6 +4,7 @@ import { toBytes, type Bytes, type Value } from "cairn-client/values";
 import { prettyJson, sizeText, toHex, visibleText } from "./bytes";
 import { Dialog } from "./dialog";
 import { Countdown } from "./countdown";
+import { expiryOptions, type ExpiryInput } from "./expiry";
 import { changedParts, diffLines, lineCount, type Stretch } from "./line_diff";
 import { hex_bytes_max } from "./value_text";
 
@@ -36,13 +37,13 @@ interface Props extends Clash {
   /** What the edit began with. */
   basis: Value | null;
   /** What is typed for this save. */
-  ttl: string;
+  input: ExpiryInput;
   busy: boolean;
   /** Saves or deletes, whatever is there by now. */
   onForce(): void;
   onTakeTheirs(): void;
   onReadAgain(): void;
-  /** Back to the editor, which changes nothing: what Escape means as well. */
+  /** Back to the editor, which changes nothing: what Escape means as well. The next save asks again. */
   onEditOn(): void;
 }
 
@@ -84,8 +85,30 @@ function showFirstDifference(sides: Element | null): void {
   }
 }
 
+/** How the current version ends, and what overwriting makes of that. `input` is null for a deletion. */
+function Ending({ theirs, input }: { theirs: Value; input: ExpiryInput | null }) {
+  const after = input && expiryOptions(theirs, input);
+  const deadline = after?.keepExpiry ? "still expires then" : after?.ttl ? `expires in ${after.ttl}` : "loses its TTL";
+  return (
+    <>
+      {theirs.expire && (
+        <p class="warn">
+          The current version expires in <Countdown expire={theirs.expire} />.
+          {after && ` If you overwrite it, it ${deadline}.`}
+        </p>
+      )}
+      {theirs.lease && (
+        <p class="warn">
+          The current version is tied to the lease {visibleText(theirs.lease)}.
+          {after && ` If you overwrite it, it ${after.keepExpiry || after.lease ? "stays tied" : "loses its lease"}.`}
+        </p>
+      )}
+    </>
+  );
+}
+
 export function Conflict(props: Props) {
-  const { name, mine, basis, theirs, unread, wanted, ttl, busy } = props;
+  const { name, mine, basis, theirs, unread, wanted, input, busy } = props;
   // Nothing differs from what isn't there.
   const stretches = useMemo(() => diffLines(...shownPair(theirs ? theirs.value : mine, mine)), [theirs, mine]);
   const sides = useRef<HTMLDivElement>(null);
@@ -104,12 +127,7 @@ export function Conflict(props: Props) {
           {theirs ? marksText(stretches) : ""}
         </p>
       )}
-      {theirs?.expire && (
-        <p class="warn">
-          The current version expires in <Countdown expire={theirs.expire} />
-          {wanted === "save" && !ttl ? ". If you overwrite it, it still expires then." : "."}
-        </p>
-      )}
+      {theirs && <Ending theirs={theirs} input={wanted === "save" ? input : null} />}
       <div class="sides" ref={sides}>
         <figure>
           <figcaption>

@@ -93,7 +93,11 @@ export class EventsModel {
     let cursor = await this.beginning();
     while (true) {
       for await (const change of cairn.events(this.prefix, { ...options, cursor })) {
-        if (change.type === "gap") cursor = await newestCursor(options.signal);
+        if (change.type === "gap") {
+          cursor = await newestCursor(options.signal);
+          // A cluster that was set up anew has lower indexes.
+          this.began_at = Number(cursor);
+        }
         yield change;
         // All current values would follow.
         if (change.type === "gap") break;

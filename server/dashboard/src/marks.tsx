@@ -53,8 +53,8 @@ export function partsOf<Item>(items: readonly Item[], size: number): Item[][] {
 }
 
 /** As `cairn export` writes it. Pure. */
-export function exportLine({ value, index, expire, name }: Value): string {
-  return `${JSON.stringify({ name, ...encodeValue(value), index, expire })}\n`;
+export function exportLine({ value, index, expire, lease, name }: Value): string {
+  return `${JSON.stringify({ name, ...encodeValue(value), index, expire, lease })}\n`;
 }
 
 /** As a file for `cairn import`. */

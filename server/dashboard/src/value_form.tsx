@@ -20,7 +20,7 @@ interface Props {
 
 /** What happened to the value while somebody types. */
 function Changed({ edit, live }: { edit: ValueEdit; live: Value | null }) {
-  const { basis, busy } = useStore(edit.state);
+  const { basis, is_foreign, busy } = useStore(edit.state);
   if (busy || edit.prefix !== null) return null;
   if (!live) {
     return (
@@ -31,7 +31,7 @@ function Changed({ edit, live }: { edit: ValueEdit; live: Value | null }) {
       </p>
     );
   }
-  if (basis && live.index <= basis.index) return null;
+  if (basis && !is_foreign && live.index <= basis.index) return null;
   return (
     <p class="warn" role="status">
       {basis
@@ -97,22 +97,23 @@ function Verdict({ state: { draft, bytes, note } }: { state: EditState }) {
 }
 
 function Expiry({ edit }: { edit: ValueEdit }) {
-  const { basis, ttl, permanent } = useStore(edit.state);
+  const { basis, ttl, drops_expiry } = useStore(edit.state);
+  const toggle = () => edit.state.update({ drops_expiry: !drops_expiry });
   return (
     <>
       <label class="ttl">
         TTL{" "}
         <input
           class="short"
-          placeholder={basis?.expire && !permanent ? "unchanged" : "none"}
+          placeholder={basis?.expire && !drops_expiry ? "unchanged" : "none"}
           value={ttl}
           onInput={(event) => edit.state.update({ ttl: event.currentTarget.value })}
         />
       </label>
-      {!ttl && basis?.expire && (
+      {(basis?.lease || (!ttl && basis?.expire)) && (
         <label class="check">
-          <input type="checkbox" checked={permanent} onChange={() => edit.state.update({ permanent: !permanent })} />{" "}
-          Never expires
+          <input type="checkbox" checked={drops_expiry} onChange={toggle} />{" "}
+          {!basis.lease ? "Never expires" : ttl ? "Remove the lease" : "Never expires (removes the lease)"}
         </label>
       )}
     </>

@@ -12,6 +12,7 @@ import { Countdown } from "./countdown";
 import { curlLine } from "./curl";
 import { DeleteValue } from "./delete_value";
 import { Question } from "./dialog";
+import { ExpiryQuestion } from "./expiry_question";
 import { moment } from "./format";
 import { useKey } from "./keys";
 import { Menu } from "./menu";
@@ -42,7 +43,7 @@ function useDraftGuard(edit: ValueEdit) {
 }
 
 function Clashes({ edit }: { edit: ValueEdit }) {
-  const { clash, name, basis, bytes, ttl, busy } = useStore(edit.state);
+  const { clash, name, basis, ttl, drops_expiry, busy } = useStore(edit.state);
   if (!clash) return null;
   const force = async () => {
     if (clash.wanted === "save") await edit.overwrite();
@@ -52,15 +53,25 @@ function Clashes({ edit }: { edit: ValueEdit }) {
     <Conflict
       {...clash}
       name={name}
-      mine={bytes ?? basis?.value ?? ""}
+      mine={edit.value ?? basis?.value ?? ""}
       basis={basis}
-      ttl={ttl}
+      input={{ ttl, drops_expiry }}
       busy={busy}
       onForce={() => void force()}
       onTakeTheirs={() => (clash.theirs ? edit.takeTheirs(clash.theirs) : closeValue())}
       onReadAgain={() => void edit.readTheirs(clash.wanted)}
       onEditOn={() => edit.editOn()}
     />
+  );
+}
+
+function Questions({ edit }: { edit: ValueEdit }) {
+  const { asked } = useStore(edit.state);
+  return (
+    <>
+      <Clashes edit={edit} />
+      {asked && <ExpiryQuestion {...asked} />}
+    </>
   );
 }
 
@@ -87,7 +98,7 @@ function NewValue({ prefix }: { prefix: string }) {
           }}
         />
       </div>
-      <Clashes edit={edit} />
+      <Questions edit={edit} />
       {question}
     </SidePanel>
   );
@@ -105,7 +116,7 @@ interface VersionProps {
 /** What a version changed, or what restoring it would change. */
 function VersionView({ history: { versions, truncated }, version, live, fixed, edit }: VersionProps) {
   const [with_now, setWithNow] = useState(false);
-  const { busy } = useStore(edit.state);
+  const { busy, note } = useStore(edit.state);
   const before = versions[versions.indexOf(version) + 1];
   const kind = changeText(version, before, truncated);
   // What a deletion took away is what one wants back.
@@ -145,6 +156,11 @@ function VersionView({ history: { versions, truncated }, version, live, fixed, e
         )}
       </div>
       {fixed && !is_current && <p class="note">{fixed}</p>}
+      {note?.bad && (
+        <p class="bad" role="status">
+          {note.text}
+        </p>
+      )}
       {with_now && !is_current ? (
         <Difference old={live?.value ?? null} now={restored} />
       ) : (
@@ -165,6 +181,7 @@ function Facts({ value }: { value: Value }) {
           expires in <Countdown expire={value.expire} />
         </span>
       )}
+      {value.lease && <span class="lease">lease {visibleText(value.lease)}</span>}
     </p>
   );
 }
@@ -191,14 +208,14 @@ function OpenValue({ name, version: wanted, takes_focus, live }: OpenProps & { l
   useEffect(() => {
     if (takes_focus) document.querySelector<HTMLElement>(".side-panel textarea")?.focus();
   }, []);
-  const { basis } = useStore(edit.state);
+  const { basis, busy, clash } = useStore(edit.state);
   const { base } = useStore(connection);
   const { close, question } = useDraftGuard(edit);
   const history = useVersions(name, live?.index ?? 0);
   const [deleting, setDeleting] = useState<Value | null>(null);
   useEffect(() => {
     if (live && !deleting) edit.follow(live);
-  }, [live, deleting]);
+  }, [live, deleting, busy, clash]);
   const may_write = mayWrite(useGrants(), name);
   useKey("Control+s", submit);
   const newest = history.versions[0];
@@ -206,10 +223,15 @@ function OpenValue({ name, version: wanted, takes_focus, live }: OpenProps & { l
   const shown = wanted ?? (!live && !edit.is_dirty && newest ? newest.index : null);
   const version = history.versions.find(({ index }) => index === shown);
   const fixed = !may_write ? "Your token can't change this value." : edit.is_dirty ? "Save your changes first." : null;
+  const copyPut = () => {
+    const request = edit.saveRequest();
+    if (request) void copyAndTell(curlLine(base, request));
+    else tell("Nothing was copied: the text is not valid hex.");
+  };
   const actions = [
     { label: "Copy name", onSelect: () => void copyAndTell(name) },
     { label: "Copy GET as curl", onSelect: () => void copyAndTell(curlLine(base, getRequest(name))) },
-    { label: "Copy PUT as curl", onSelect: () => void copyAndTell(curlLine(base, edit.saveRequest())) },
+    { label: "Copy PUT as curl", onSelect: copyPut },
     { label: "Delete…", danger: true, disabled: !may_write || !live, onSelect: () => setDeleting(basis) },
   ];
   return (
@@ -238,7 +260,7 @@ function OpenValue({ name, version: wanted, takes_focus, live }: OpenProps & { l
           onShow={(index) => openValue(name, index)}
         />
       </div>
-      <Clashes edit={edit} />
+      <Questions edit={edit} />
       {question}
       {deleting && (
         <DeleteValue

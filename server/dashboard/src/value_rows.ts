@@ -1,8 +1,8 @@
 // The rows of a list of values, in name order: values, and folders of those whose names go on. Pure.
-import type { Bytes, Value } from "cairn-client/values";
+import type { Bytes, Expiry, Value } from "cairn-client/values";
 import { previewOf } from "./preview";
 
-export interface Row {
+export interface Row extends Expiry {
   /** Of a folder: with the slash at its end, which no value has. */
   name: string;
   /** Of its last write; 0: it is a folder. */
@@ -10,11 +10,10 @@ export interface Row {
   /** The beginning of the value: the rest stays with the cluster. */
   text: string;
   is_binary: boolean;
-  expire?: string;
 }
 
-export function rowOf({ name, value, index, expire }: Value): Row {
-  return { name, index, text: previewOf(value), is_binary: typeof value !== "string", expire };
+export function rowOf({ name, value, index, expire, lease }: Value): Row {
+  return { name, index, text: previewOf(value), is_binary: typeof value !== "string", expire, lease };
 }
 
 export function folderRow(name: string): Row {

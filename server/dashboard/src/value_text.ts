@@ -60,11 +60,6 @@ export function jsonFault(text: Bytes, before: Bytes): string | null {
   }
 }
 
-/** For a value that is to expire when the one before would have. */
-export function ttlUntil(expire: string, now_ms: number): string {
-  return `${Math.max(1, Math.round(Date.parse(expire) - now_ms))}ms`;
-}
-
 export function sameBytes(one: Bytes, other: Bytes): boolean {
   if (typeof one === "string" && typeof other === "string") return one === other;
   const [these, those] = [toBytes(one), toBytes(other)];

@@ -5,14 +5,14 @@
 import { pause } from "cairn-client/attempt";
 import { withQuery } from "cairn-client/requests";
 import type { Change, StreamOptions } from "cairn-client/stream";
-import { decodeValue, type JsonBytes } from "cairn-client/values";
+import { decodeValue, type Expiry, type JsonBytes } from "cairn-client/values";
 import { problemText } from "./api";
 import { cairn, connection } from "./connection";
 import { Feed, keptModel, newestCursor } from "./feed";
 import { containsWords, folderRow, levelName, RowList, rowOf } from "./value_rows";
 
 interface Page {
-  values: (JsonBytes & { name: string; index: number; expire?: string })[];
+  values: (JsonBytes & Expiry & { name: string; index: number })[];
   folders?: string[];
   next?: string;
 }
@@ -134,9 +134,7 @@ export class ValuesModel {
   }
 
   private takePage(page: Page): void {
-    for (const { name, index, expire, ...bytes } of page.values) {
-      this.rows.put(rowOf({ name, index, expire, value: decodeValue(bytes) ?? "" }));
-    }
+    for (const listed of page.values) this.rows.put(rowOf({ ...listed, value: decodeValue(listed) ?? "" }));
     for (const folder of page.folders ?? []) this.rows.put(folderRow(folder));
     this.next = page.next ?? null;
     const { missed } = this;
@@ -149,7 +147,7 @@ export class ValuesModel {
     this.apply(change);
   }
 
-  private apply({ type, name, value, index, expire }: Change): void {
+  private apply({ type, name, value, index, expire, lease }: Change): void {
     const row = this.search ? name : levelName(this.prefix, name);
     const is_read = this.next === null || row <= this.next;
     if (!is_read || value === null) return;
@@ -161,7 +159,7 @@ export class ValuesModel {
       }
     } else if (type === "deleted" || (this.search && !containsWords(this.search, name, value))) {
       this.rows.remove(name, index);
-    } else this.rows.put(rowOf({ name, value, index, expire }));
+    } else this.rows.put(rowOf({ name, value, index, expire, lease }));
   }
 
   /** Something in the folder was deleted. It goes if that was the last. */

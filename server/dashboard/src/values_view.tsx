@@ -52,7 +52,7 @@ function Cells({ row, folder_length, marked, onMark }: CellsProps) {
           {row.text}
         </span>
         <span class="cell-expire" role="gridcell">
-          {row.expire ? <Countdown expire={row.expire} /> : ""}
+          {row.expire ? <Countdown expire={row.expire} /> : row.lease && <span title={`Tied to ${row.lease}`}>with lease</span>}
         </span>
         <span class="cell-index" role="gridcell">
           {row.index || ""}
