@@ -280,3 +280,11 @@ for (const [theme, width] of [["light", 1280], ["dark", 390]]) {
     await close();
   });
 }
+
+scenario("security: behind a proxy that changes Host, an allowed origin can write but not sign in", async () => {
+  const origin = "https://cairn.example.com";
+  const { bases, token } = await ask({ do: "cluster", nodes: 1, tokens: true, options: ["--allowed-origin", origin] });
+  const headers = { Origin: origin, Authorization: `Bearer ${token}` };
+  equal((await fetch(`${bases[1]}/v1/raw/a`, { method: "PUT", headers, body: "1" })).status, 201, "a write");
+  equal((await fetch(`${bases[1]}/v1/session`, { method: "POST", headers })).status, 403, "signing in");
+});
