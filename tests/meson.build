@@ -60,7 +60,8 @@ core_tests = executable(
   cpp_pch: 'support/precompiled_core.h',
   cpp_args: test_arguments,
   dependencies: [raft_core, fsm, doctest],
-  override_options: ['unity=off'],
+  # More optimization takes longer than it saves.
+  override_options: ['optimization=1', 'unity=off'],
 )
 test('core_tests', core_tests, timeout: 300)
 
