@@ -12,6 +12,7 @@ import urllib.parse
 from client import TRANSPORTS, Client, bearer, parse_time
 from test_backup import recover, restore, take_backup
 from test_cli import run
+from test_compatibility import recorded
 from test_stream_socket import Socket
 
 TTL_S = 3600
@@ -383,6 +384,20 @@ def test_every_way_through_an_outage(make_cluster, directory):
         time.sleep(0.6)  # the outage, longer than what the cluster's clock tolerates
         cluster = go_on(cluster, backup, make_cluster)
         check_all(cluster.nodes[0], samples, READERS | (READERS_OF_THE_PAST if is_same_cluster else {}), way)
+
+
+def test_the_times_in_a_backup_of_an_earlier_release_stay(make_cluster):
+    times = []
+    for _ in range(2):  # the same backup, restored at different times
+        cluster = make_cluster(1, start=False)
+        node = cluster.nodes[0]
+        restore(recorded("6", "backup"), node, "--initial-cluster", cluster.initial_cluster)
+        client = cluster.start().nodes[0].client()
+        ok(client.put("tied", "new", keep_expiry=True))  # so the upgrade is done
+        newest, old = client.request("GET", "/v1/history/tied").json["versions"][:2]
+        assert newest["lease"] == old["lease"] == "session", (newest, old)
+        times.append(old["time"])
+    assert times[0] == times[1], times
 
 
 def test_keep_expiry_needs_a_value_and_nothing_that_contradicts_it(make_cluster):
