@@ -12,6 +12,7 @@ import urllib.parse
 from client import TRANSPORTS, Client, bearer, parse_time
 from test_backup import recover, restore, take_backup
 from test_cli import run
+from test_client import cairn
 from test_compatibility import recorded
 from test_stream_socket import Socket
 
@@ -116,6 +117,12 @@ def ask_socket(node, protocol="cairn.v1.json", **message):
         one.close()
 
 
+def command(node, *arguments, stdin=b"", **variables):
+    result = cairn([node.http_port], *arguments, stdin=stdin, environment={"CAIRN_TOKEN": node.cluster.token, **variables})
+    assert result.returncode == 0, result
+    return result.stdout
+
+
 # ---- ways to read: (node, sample) -> attributes
 
 def get(query):
@@ -194,6 +201,13 @@ def socket_get_in_protobuf(node, sample):
     return from_protobuf(value.get(1), value[2], answer.get(17), answer.get(18))
 
 
+def printed(*arguments):
+    def read(node, sample):
+        shown = json.loads(command(node, arguments[0], sample.name, *arguments[1:]))
+        return normalized(shown["values"][0] if "values" in shown else shown)
+    return read
+
+
 READERS = {
     "GET": (LIVE, get("")),
     "GET with details": (ALL, get("?details=true")),
@@ -216,6 +230,9 @@ READERS = {
     "socket get in protobuf": (LIVE, socket_get_in_protobuf),
     "socket transaction": (LIVE, lambda node, sample: normalized(
         ask_socket(node, txn={"operations": [{"get": {"name": sample.name}}]})["output"]["results"][0])),
+    "cairn get": (LIVE, printed("get", "--json")),
+    "cairn list": (LIVE, printed("list", "--json")),
+    "cairn export": (LIVE, printed("export")),
 }
 # A new cluster has no events of the old one.
 READERS_OF_THE_PAST = {
@@ -246,12 +263,31 @@ def kept_in_protobuf(sample):
     return field(1, field(1, field(1, sample.name) + field(2, sample.content) + field(7, 1)))
 
 
+def edit(node, sample):
+    editor = os.path.join(node.cluster.directory, "editor")
+    with open(editor, "w", encoding="ascii", opener=lambda path, flags: os.open(path, flags, 0o700)) as file:
+        file.write(f'#!/bin/sh\necho {encoded(sample.content)} | base64 -d > "$1"\n')
+    command(node, "edit", sample.name, EDITOR=editor)
+
+
+def export_and_import(node, sample):
+    exported = json.loads(command(node, "export", sample.name))
+    exported.pop("value", None)
+    ok(node.client().delete(sample.name))
+    command(node, "import", stdin=json.dumps({**exported, "value_base64": encoded(sample.content)}).encode())
+
+
 REWRITES = {  # whether it keeps the expiry and the lease
     "PUT": (False, put()),
     "PUT without keep_expiry": (False, put(keep_expiry=False)),
     "raw PUT": (False, put_raw("")),
     "POST set": (False, lambda node, sample: ok(
         node.client().post(sample.name, {"set": {"value": encoded(sample.content)}}))),
+    "cairn set": (False, lambda node, sample: command(node, "set", sample.name, "-", stdin=sample.content)),
+    "cairn set --keep-expiry": (True, lambda node, sample: command(
+        node, "set", sample.name, "-", "--keep-expiry", stdin=sample.content)),
+    "cairn edit": (True, edit),
+    "cairn export and import": (True, export_and_import),
     "PUT with keep_expiry": (True, put(keep_expiry=True)),
     "PUT of any existing value": (True, put(keep_expiry=True, prev_index=0)),
     "compare-and-set, sent twice": (True, put_if_unchanged),
@@ -334,7 +370,8 @@ def rewritten(node, sample, keeps, rewrite, where):
     new.check(ALL, get("?details=true")(node, new), where)
     sample.check(ALL, listed("&at_index={index}")(node, sample), f"{where}, the list before it")
     versions = node.client().request("GET", f"/v1/history/{sample.name}").json["versions"]
-    sample.check(TIED + ("time", "by"), normalized(versions[1]), f"{where}, the version before it")
+    before = next(version for version in versions if version["index"] == sample.index)
+    sample.check(TIED + ("time", "by"), normalized(before), f"{where}, the version before it")
     return new
 
 

@@ -76,7 +76,7 @@ class Generator {
         } else if (kind <= 10) {
             encode_transaction(transaction(model), command, idempotency);
         } else if (below(40) == 0) {
-            encode_version(latest_version, command);
+            encode_version(below(2) == 0 ? attributes_version - 1 : latest_version, command);
         }
         return command;
     }
@@ -236,7 +236,8 @@ class Snapshots {
         auto loaded = loader.finish(failure);
         REQUIRE(loaded);
         machine = std::make_unique<StateMachine>(std::move(*loaded));
-        if (machine->version() < transactions_version) {  // without recent events
+        if (machine->version() < attributes_version) {  // without recent events, or their leases
+            machine->forget_history();
             replica.forget_history();
         }
     }
