@@ -123,7 +123,7 @@ class Nodes:
             ended.stop()
 
 
-PARTS = 2  # of the scenarios, beside each other: most of their time they wait
+PARTS = 3  # of the scenarios, beside each other: most of their time they wait
 
 
 def play_in_parts(options):

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Builds the fuzz targets and runs each of them for a while, for tests/run.
 
-  run.py --build-dir DIR [--seconds S] [--filter PATTERN] [--build-only]
+  run.py --build-dir DIR [--seconds S] [--filter PATTERN]
 
 S is for all of them together. They begin with seeds from the program's own encoders and with what earlier runs on this
 build directory found interesting (DIR/fuzz/TARGET/corpus). Bytes that break something are kept beside that, and the line
@@ -85,7 +85,6 @@ def main():
     parser.add_argument("--build-dir", required=True)
     parser.add_argument("--seconds", type=int, default=75)
     parser.add_argument("--filter", default="")
-    parser.add_argument("--build-only", action="store_true")
     options = parser.parse_args()
     build_dir = os.path.abspath(options.build_dir)
     targets = names(build_dir, options.filter)
@@ -97,8 +96,6 @@ def main():
         print("FAIL fuzz: the targets can't be built")
         print("0 passed, 1 failed")
         return 1
-    if options.build_only:
-        return 0
     at_once = max(1, min(len(targets), os.cpu_count() or 1))
     each = max(5, options.seconds * at_once // len(targets))
     waiting, running, results = list(targets), [], []
