@@ -112,6 +112,7 @@ struct CoreStatistics {
     std::uint64_t quorum_losses = 0;      // stepped down by CheckQuorum
     std::uint64_t rejected_messages = 0;  // broke the protocol, ignored
     std::uint64_t truncations = 0;
+    std::uint64_t lost_acknowledgements = 0;  // a member no longer had entries that it had
 };
 
 class Core {
@@ -152,6 +153,8 @@ class Core {
     // Whether this node may start elections. The driver forbids it while the disk is stalled: a
     // candidate whose vote doesn't become durable can't send anything.
     void set_may_campaign(bool may_campaign);
+    // Ends this node's leadership, if it leads, without a successor.
+    void resign();
     // While it is held, a new commit index gets no message of its own. Followers learn it with the
     // next entries, read round or heartbeat.
     void hold_commit_index(bool is_held) { holds_commit_index_ = is_held; }

@@ -170,6 +170,12 @@ void Core::set_may_campaign(bool may_campaign) {
     }
 }
 
+void Core::resign() {
+    if (is_leader()) {
+        become_follower(hard_state_.term, 0);
+    }
+}
+
 // Adds a granted vote. Returns whether the votes are a quorum.
 bool Core::wins_with(std::set<NodeId>& votes, NodeId voter) const {
     votes.insert(voter);

@@ -309,8 +309,13 @@ void Core::on_append_rejected(Progress& progress, const AppendEntriesReply& mess
         return;
     }
     const Index probed = message.rejected_prev_log_index;
-    // A rejection at or below the match is old, or the member lost what it had acknowledged and
-    // would be probed forever.
+    // A member that runs on an old copy of its data would be probed at the match forever. If this
+    // is only an old reply, some entries are sent again.
+    if (progress.state == Progress::State::probe && probed != 0 && probed == progress.match_index &&
+        probed == progress.next_index - 1) {
+        ++statistics_.lost_acknowledgements;
+        progress.match_index = 0;
+    }
     const bool stale =
         probed <= progress.match_index ||
         (progress.state == Progress::State::probe && probed != progress.next_index - 1);

@@ -30,6 +30,8 @@ struct PeerStatus {
     std::uint64_t founding_id = 0;  // that it knew when it connected; 0: none
     // Its last connection was refused: it has lost this group's data, or has another group's.
     bool has_other_data = false;
+    // Why it refuses this node's connection, if that is because of this node's data; else empty.
+    std::string rejection = {};
 };
 
 // What a node knows about its group besides the members. It decides who may connect.
@@ -37,7 +39,7 @@ struct Standing {
     std::uint64_t founding_id = 0;  // committed; 0: none yet
     // Only a leader surely knows whether a member that lost its data has been added again. Other
     // nodes may lag behind, and must not refuse it.
-    bool knows_readmissions = true;
+    bool leads = true;
     friend bool operator==(const Standing&, const Standing&) = default;
 };
 
@@ -86,6 +88,9 @@ class TransportReceiver {
     // A member lost its data directory and wants to rejoin with a new one. Its messages are refused
     // until it may.
     virtual void on_disk_replaced(NodeId peer, std::uint64_t disk_id) = 0;
+    // The leader of another group with this one's cluster id knows this node with another data
+    // directory: this group was founded by mistake. Repeated while that leader tries to connect.
+    virtual void on_claimed(NodeId /*by*/) {}
     // A good moment to act: everything from one read of a socket has been delivered, or a queue
     // that was full has room again.
     virtual void on_delivered() = 0;

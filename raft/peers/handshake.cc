@@ -61,6 +61,7 @@ std::string encode_hello(const Hello& hello) {
     wire.set_replaced_disk_id(hello.replaced_disk_id);
     wire.set_supported_version(hello.supported_version);
     wire.set_founding_id(hello.founding_id);
+    wire.set_expected_disk_id(hello.expected_disk_id);
     return with_prefix(HandshakeKind::hello, wire.SerializeAsString());
 }
 
@@ -87,6 +88,7 @@ bool decode_hello(std::string_view body, Hello& hello) {
     hello.disk_id = wire.disk_id();
     hello.replaced_disk_id = wire.replaced_disk_id();
     hello.founding_id = wire.founding_id();
+    hello.expected_disk_id = wire.expected_disk_id();
     hello.supported_version = std::max(wire.supported_version(), 1U);
     return true;
 }
@@ -131,8 +133,7 @@ HandshakeReason validate_hello(const Hello& hello, const HandshakeExpectation& e
         return HandshakeReason::accepted;
     }
     if (hello.replaced_disk_id != 0) {
-        return expected.standing.knows_readmissions ? HandshakeReason::readmission
-                                                    : HandshakeReason::accepted;
+        return expected.standing.leads ? HandshakeReason::readmission : HandshakeReason::accepted;
     }
     return known->disk_id == 0 ? HandshakeReason::accepted : HandshakeReason::other_disk;
 }
@@ -158,12 +159,15 @@ std::string refusal_text(HandshakeReason reason, const Hello& hello,
         case HandshakeReason::unsupported_version:
             return too_old_text(hello.from, hello.supported_version, expected.cluster_version);
         case HandshakeReason::wrong_cluster:
-            return fmt::format("{} belongs to a different cluster ({:016x}) than {}", there,
-                               hello.cluster_id, here);
+            return fmt::format(
+                "{} belongs to a different cluster ({:016x}) than {}; the nodes of a new "
+                "cluster need the same --initial-cluster and, in a restore, the same backup",
+                there, hello.cluster_id, here);
         case HandshakeReason::other_founding:
             return there + " and " + here +
-                   " belong to different clusters with the same options: one of them was set up or "
-                   "restored anew. Decide whose data to keep, and stop the other's nodes";
+                   " belong to different clusters with the same options, because one was set up or "
+                   "restored anew; decide which data to keep, and stop the nodes of the other "
+                   "cluster";
         case HandshakeReason::wrong_node:
             return fmt::format("{} expected node {} at this address, but it belongs to {}", there,
                                hello.to, here);

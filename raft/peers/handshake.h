@@ -35,6 +35,7 @@ struct Hello {
     std::uint64_t replaced_disk_id = 0;    // the one it had before that was lost; 0: none
     ClusterVersion supported_version = 1;  // the highest that the speaker knows
     std::uint64_t founding_id = 0;         // committed in the speaker's cluster; 0: it knows none
+    std::uint64_t expected_disk_id = 0;    // of the other side, if the speaker leads; 0: not said
     friend bool operator==(const Hello&, const Hello&) = default;
 };
 

@@ -55,7 +55,7 @@ struct PeerAcceptor::Connection {
     bool is_from_peer_host = false;
     bool is_open = true;
     bool is_accepted = false;
-    steady_clock::time_point heard_at{};  // of its last frames
+    steady_clock::time_point heard_at;  // of its last frames
     Hello hello;
     HandshakeBuffer handshake{HandshakeKind::hello};
     FrameReader reader;
@@ -146,6 +146,11 @@ std::string PeerAcceptor::recorded_address(NodeId peer) const {
     return members_.empty() && known != options_.peers.end()
                ? address_text(known->host, known->port)
                : std::string();
+}
+
+std::uint64_t PeerAcceptor::expected_disk_id(NodeId peer) const {
+    const auto member = std::ranges::find(members_, peer, &Member::id);
+    return standing_.leads && member != members_.end() ? member->disk_id : 0;
 }
 
 std::string PeerAcceptor::address_of(const Member& member) const {
@@ -336,6 +341,14 @@ HandshakeReason PeerAcceptor::judge(const Connection& connection, std::string& t
     return reason;
 }
 
+void PeerAcceptor::note_other_data(const Hello& hello, HandshakeReason reason) {
+    transport_.on_peer_with_other_data(hello.from);
+    if (reason == HandshakeReason::other_founding && hello.expected_disk_id != 0 &&
+        hello.expected_disk_id != options_.disk_id) {
+        receiver_.on_claimed(hello.from);
+    }
+}
+
 // A copy of a data directory has its ids, and looks like a member that has moved. But then the
 // original doesn't run any more.
 std::string PeerAcceptor::copy_fault(const Hello& hello) const {
@@ -392,7 +405,7 @@ net::awaitable<bool> PeerAcceptor::shake_hands(ConnectionPointer connection) {
     HelloReply reply;
     reply.reason = judge(*connection, reply.text);
     if (means_other_data(reply.reason)) {
-        transport_.on_peer_with_other_data(connection->hello.from);
+        note_other_data(connection->hello, reply.reason);
     } else if (reply.reason == HandshakeReason::accepted) {
         reply.text = copy_fault(connection->hello);
         reply.reason = reply.text.empty() ? reply.reason : HandshakeReason::other_disk;

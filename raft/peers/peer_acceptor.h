@@ -46,6 +46,7 @@ class PeerAcceptor : public std::enable_shared_from_this<PeerAcceptor> {
     const Hello* hello_of(NodeId peer) const;
     // What the members' configuration says, or else the options; empty: nothing.
     std::string recorded_address(NodeId peer) const;
+    std::uint64_t expected_disk_id(NodeId peer) const;  // see Hello
     // Where to reach a member: one that is connected knows best.
     std::string address_of(const Member& member) const;
 
@@ -66,6 +67,7 @@ class PeerAcceptor : public std::enable_shared_from_this<PeerAcceptor> {
     void refuse_plaintext(Connection& connection);
     void note_unfinished(const Connection& connection);
     HandshakeReason judge(const Connection& connection, std::string& text) const;
+    void note_other_data(const Hello& hello, HandshakeReason reason);
     std::string copy_fault(const Hello& hello) const;
     void adopt(const ConnectionPointer& connection);
     void remove(const ConnectionPointer& connection);

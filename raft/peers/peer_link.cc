@@ -324,15 +324,17 @@ net::awaitable<bool> PeerLink::secure() {
 }
 
 net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
-    const std::string bytes = encode_hello({.cluster_id = options_.cluster_id,
-                                            .from = options_.node_id,
-                                            .to = peer_.id,
-                                            .http_address = options_.http_address,
-                                            .raft_address = options_.raft_address,
-                                            .disk_id = options_.disk_id,
-                                            .replaced_disk_id = options_.replaced_disk_id,
-                                            .supported_version = options_.supported_version,
-                                            .founding_id = transport_.founding_id()});
+    const std::string bytes =
+        encode_hello({.cluster_id = options_.cluster_id,
+                      .from = options_.node_id,
+                      .to = peer_.id,
+                      .http_address = options_.http_address,
+                      .raft_address = options_.raft_address,
+                      .disk_id = options_.disk_id,
+                      .replaced_disk_id = options_.replaced_disk_id,
+                      .supported_version = options_.supported_version,
+                      .founding_id = transport_.founding_id(),
+                      .expected_disk_id = transport_.expected_disk_id(peer_.id)});
     error_code error;  // reading shows why writing failed
     co_await write_peer(socket_, tls_.get(), bytes, error);
     reply_ = HandshakeBuffer(HandshakeKind::hello_reply);
@@ -351,6 +353,9 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
         failure_ = status == HandshakeStatus::complete ? "malformed handshake" : to_string(status);
         co_return DialOutcome::failed;
     }
+    const bool is_about_data =
+        means_other_data(reply.reason) || reply.reason == HandshakeReason::wrong_cluster;
+    rejection_ = is_about_data ? reply.text : std::string();
     if (reply.reason != HandshakeReason::accepted) {
         failure_ = reply.text;
         if (reply.reason == HandshakeReason::certificate) {

@@ -47,6 +47,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     // Where it was connected last; unspecified: never.
     const boost::asio::ip::address& remote_ip() const { return remote_ip_; }
     bool is_up() const { return state_ == State::up; }
+    const std::string& rejection() const { return rejection_; }  // see PeerStatus
     std::uint64_t dropped_frames() const { return dropped_frames_; }
     std::uint64_t sent_bytes() const { return sent_bytes_; }
     const Outbox& outbox() const { return outbox_; }
@@ -103,6 +104,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     bool refused_ = false;          // an application message, because the outbox was full
     std::chrono::steady_clock::time_point up_since_{};
     std::string failure_;
+    std::string rejection_;
     std::string peer_http_address_;
     HandshakeBuffer reply_{HandshakeKind::hello_reply};
     FrameEncoder encoder_;

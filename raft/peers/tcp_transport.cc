@@ -69,6 +69,10 @@ std::string TcpTransport::start() {
     return {};
 }
 
+std::uint64_t TcpTransport::expected_disk_id(NodeId peer) const {
+    return acceptor_->expected_disk_id(peer);
+}
+
 std::string TcpTransport::own_certificate_fault() const {
     const auto own = parse_peer_address(options_.node_id, options_.raft_address);
     if (options_.tls == nullptr || !own || options_.tls->get()->covers(own->host)) {
@@ -191,7 +195,8 @@ std::vector<PeerStatus> TcpTransport::peers() const {
                             .queued_bytes = link.outbox().bytes(),
                             .queued_frames = link.outbox().frames(),
                             .founding_id = peer.founding_id,
-                            .has_other_data = peer.has_other_data});
+                            .has_other_data = peer.has_other_data,
+                            .rejection = link.rejection()});
     }
     return statuses;
 }

@@ -122,6 +122,7 @@ class TcpTransport final : public Transport {
 
     ClusterVersion cluster_version() const { return cluster_version_; }
     std::uint64_t founding_id() const { return founding_id_; }
+    std::uint64_t expected_disk_id(NodeId peer) const;  // see Hello
     std::string own_certificate_fault() const;
     // Why `peer` at `address` can't have this certificate; empty if it can.
     std::string certificate_fault(const TlsSession& tls, NodeId peer,

@@ -88,7 +88,7 @@ std::string TlsCertificate::text(std::int64_t now_s) const {
     if (now_s < from_s) {
         return name + " isn't valid yet, not before " + utc_text(from_s);
     }
-    return name + (now_s < until_s ? " expires at " : " has expired at ") + utc_text(until_s);
+    return name + (now_s < until_s ? " expires at " : " expired at ") + utc_text(until_s);
 }
 
 std::string TlsChain::time_fault(std::int64_t now_s) const {

@@ -18,7 +18,7 @@ struct TlsCertificate {
     std::int64_t from_s = 0;
     std::int64_t until_s = 0;
 
-    // A sentence such as "NAME has expired at TIME", with what is true at that time.
+    // A sentence such as "NAME expired at TIME", with what is true at that time.
     std::string text(std::int64_t now_s) const;
 };
 

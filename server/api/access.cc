@@ -133,8 +133,8 @@ bool admit_caller(Exchange& exchange) {
         ProblemExtras extras;
         extras.retry_after_s = 1;
         respond_problem(exchange, Code::unavailable,
-                        "This node has just started and doesn't know the access tokens yet; retry, "
-                        "or use another node.",
+                        "This node doesn't know the access tokens yet; retry, or use another node. "
+                        "If this lasts, /readyz says why.",
                         extras);
         return false;
     }

@@ -122,6 +122,9 @@ Json cluster_json(const ClusterStatus& status) {
                  {"last_index", status.last_index},
                  {"snapshot_index", status.snapshot_index},
                  {"ready", status.ready}};
+    if (status.founding_id != 0) {
+        json["founding_id"] = hexadecimal(status.founding_id);
+    }
     if (!status.ready && !status.not_ready_reason.empty()) {
         json["not_ready_reason"] = status.not_ready_reason;
     }

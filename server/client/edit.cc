@@ -97,11 +97,15 @@ int edit_value(const Options& options, Endpoints& endpoints) {
     }
     const Asked saved = save_edited(options, index, *edited, endpoints);
     if (saved.verdict.exit_status != exit_done) {
+        std::string reason = saved.verdict.reason;
+        if (reason.ends_with('.')) {
+            reason.pop_back();
+        }
         return fail(
             options, saved,
             (saved.verdict.exit_status == exit_condition
                  ? server::in_quotes(options.name) + " was changed by somebody else or has expired"
-                 : saved.verdict.reason) +
+                 : reason) +
                 kept);
     }
     ::unlink(path.c_str());

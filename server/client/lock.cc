@@ -78,14 +78,16 @@ bool is_lost(const Verdict& verdict) {
     return verdict.exit_status == exit_not_found || verdict.exit_status == exit_condition;
 }
 
-// Waits up to `limit`. True: the value is gone or has another index.
-bool wait_for_change(Options options, std::uint64_t index, milliseconds limit,
-                     Endpoints& endpoints) {
+// Waits up to `limit`. True: the value is gone, or has another index or another `holder`. A cluster
+// that was set up anew can give the same index to somebody else.
+bool wait_for_change(Options options, std::uint64_t index, milliseconds limit, Endpoints& endpoints,
+                     const std::optional<std::string>& holder = {}) {
     options.verb = Verb::watch;
     bool has_changed = false;
     const auto take = [&](const Json& message, std::string_view) {
         has_changed = string_of(message, "type") == "value" &&
-                      (!value_bytes(message) || number_of(message, "index") != index);
+                      (!value_bytes(message) || number_of(message, "index") != index ||
+                       (holder && value_bytes(message) != holder));
         return !has_changed;
     };
     const Asked asked = read_stream(options, endpoints, take, Endpoints::Clock::now() + limit);
@@ -158,7 +160,8 @@ void keep_renewing(const Options& options, Held held, Endpoints endpoints, Child
 void watch_for_loss(const Options& options, const Held& held, Endpoints endpoints,
                     ChildProcess& child) {
     while (!endpoints.stop().stop_requested()) {
-        if (wait_for_change(options, held.index, wait_per_stream, endpoints)) {
+        if (wait_for_change(options, held.index, wait_per_stream, endpoints,
+                            holder_text(options))) {
             child.kill_all();
             return;
         }

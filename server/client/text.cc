@@ -259,16 +259,21 @@ std::string tokens_text(const Json& list) {
 
 std::string status_text(const Json& cluster) {
     const std::uint64_t leader = number_of(cluster, "leader");
+    const std::string founding_id = string_of(cluster, "founding_id");
+    const std::string reason = string_of(cluster, "not_ready_reason");
     return fmt::format(
-               "cluster  {}\n"
+               "cluster  {}{}\n"
                "leader   {}, term {}\n"
-               "seen by  node {} ({}, {})\n"
+               "seen by  node {} ({}, {})\n{}"
                "log      last index {}, committed {}, applied {}\n"
                "version  {}\n"
                "restart  {}\n\n",
-               shown(cluster, "cluster_id"), leader == 0 ? "none" : fmt::format("node {}", leader),
-               shown(cluster, "term"), shown(cluster, "node"), shown(cluster, "state"),
+               shown(cluster, "cluster_id"),
+               founding_id.empty() ? "" : ", founding " + shown(cluster, "founding_id"),
+               leader == 0 ? "none" : fmt::format("node {}", leader), shown(cluster, "term"),
+               shown(cluster, "node"), shown(cluster, "state"),
                member_of(cluster, "ready") == true ? "ready" : "not ready",
+               reason.empty() ? "" : "problem  " + server::printable(reason) + "\n",
                shown(cluster, "last_index"), shown(cluster, "commit_index"),
                shown(cluster, "applied_index"), versions_text(member_of(cluster, "members")),
                restart_text(cluster)) +

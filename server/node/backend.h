@@ -59,8 +59,9 @@ struct MemberStatus {
 
 struct ClusterStatus {
     std::uint64_t cluster_id = 0;
-    std::uint64_t node = 0;  // the answering node
-    std::string state;       // its Raft role
+    std::uint64_t founding_id = 0;  // 0: not known yet
+    std::uint64_t node = 0;         // the answering node
+    std::string state;              // its Raft role
     std::uint64_t leader = 0;
     std::uint64_t term = 0;
     std::uint64_t commit_index = 0;

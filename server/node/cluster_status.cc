@@ -47,6 +47,7 @@ ClusterStatus Replica::cluster_status() const {
     const raft::Core& core = node_.core();
     ClusterStatus status;
     status.cluster_id = options_.cluster_id;
+    status.founding_id = lineage_.founding_id();
     status.node = core.id();
     status.state = role_text(core.role());
     status.leader = core.leader_id();

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "fsm/types.h"
 #include "raft/core/node.h"
@@ -23,18 +24,25 @@ struct LineageOptions {
     std::uint64_t founding_id = 0;
     // Saves an entry for the next start, without blocking. That may fail or be late.
     std::function<void(const raft::CommittedEntry&)> save_committed = [](const auto&) {};
+    // A node that is about to found a cluster on its own first gives the leader of an earlier one
+    // this time to connect: its data directory may have been deleted.
+    std::int64_t founding_wait_ns = 0;
     // Within a term. Each save syncs a directory, which delays the log.
     std::int64_t save_interval_ns = 10'000'000'000;
 };
 
 class Lineage {
  public:
-    Lineage(raft::Node& node, const raft::Transport& transport, LineageOptions options);
+    Lineage(raft::Node& node, const raft::Transport& transport, LineageOptions options,
+            std::int64_t steady_ns);
 
     // After the turn's entries have been applied. `version` is the state machine's.
     void turn(fsm::Version version, std::int64_t steady_ns);
-    // Before the core's tick.
-    void tick(std::int64_t utc_ns);
+    // Before the core's tick. Returns whether that may happen.
+    bool tick(std::int64_t steady_ns, std::int64_t utc_ns);
+    // See raft::TransportReceiver. This node then doesn't lead until the claims stop.
+    void on_claimed(raft::NodeId by, std::int64_t steady_ns);
+    bool may_lead() const { return claimed_by_ == 0; }
     // Logs refusal() when it is new. About once a second.
     void report();
 
@@ -42,19 +50,25 @@ class Lineage {
     std::uint64_t founding_id() const { return node_.core().committed_configuration().founding_id; }
     // What to save. None without a founding id, so that an upgrade can still be undone.
     raft::CommittedEntry committed() const;
-    // If this node has no leader because other members have other data: what happened and what to
-    // do, in sentences. Otherwise empty.
+    // If this node can't serve because other members have other data: what happened and what to do,
+    // in sentences. Otherwise empty.
     std::string refusal() const;
 
  private:
+    std::string survivors_refusal(const std::vector<raft::PeerStatus>& peers) const;
+    std::string rejection(const std::vector<raft::PeerStatus>& peers) const;
     void found(fsm::Version version, std::int64_t steady_ns);
 
     raft::Node& node_;
     const raft::Transport& transport_;
     const LineageOptions options_;
+    const std::int64_t waits_until_ns_;
+    raft::NodeId claimed_by_ = 0;
+    std::int64_t claimed_ns_ = 0;
     raft::CommittedEntry saved_;
     std::int64_t saved_ns_ = 0;
     std::string reported_;
+    std::uint64_t reported_losses_ = 0;
 };
 
 }  // namespace cairn::server

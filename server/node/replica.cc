@@ -61,7 +61,7 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, raft::Storage& storag
       membership_(
           node_, transport, options.membership, [this] { return cluster_status(); },
           [this] { hand_over_leadership(); }, options.on_members),
-      lineage_(node_, transport, options.lineage),
+      lineage_(node_, transport, options.lineage, clock.steady_ns()),
       versions_(node_, transport, state_machine_, writes_, options.supported_version),
       disk_(options.disk_stall_ns),
       links_(transport, node_.core().id(), clock.steady_ns()),
@@ -118,7 +118,8 @@ void Replica::submit(std::shared_ptr<Operation> operation, ReplyChannel& channel
             operation->served_index = state_machine_.applied_index();
             return options_.on_metrics(std::move(operation));
         case Operation::Kind::cluster_status:
-            if (!can_write()) {  // not ready, whatever the leader says; it may be unreachable
+            // Not ready, whatever the leader says; it may be unreachable.
+            if (!can_write() || !lineage_.refusal().empty()) {
                 return on_read_confirmed(std::move(operation), Failure::none, false);
             }
             break;
@@ -193,8 +194,10 @@ void Replica::tick() {
     steady_ns_ = clock_.steady_ns();
     watch_disk();
     snapshots_.tick(is_cpu_scarce_);
-    lineage_.tick(clock_.utc_ns());
-    node_.on_tick(steady_ns_);
+    if (lineage_.tick(steady_ns_, clock_.utc_ns())) {
+        node_.set_may_campaign(!disk_.is_stalled() && lineage_.may_lead());
+        node_.on_tick(steady_ns_);
+    }
     const bool is_due = links_.is_due(steady_ns_);
     if (is_due) {
         links_.tick(node_.core().configuration().members(), node_.core().log().stable_index(),
@@ -445,6 +448,7 @@ void Replica::on_read_confirmed(std::shared_ptr<Operation> operation, Failure fa
     status.ready = failure == Failure::none && can_write() && (linearizable || status.ready) &&
                    visible_tokens_;
     if (std::string refusal = lineage_.refusal(); !refusal.empty()) {
+        status.ready = false;
         status.not_ready_reason = std::move(refusal);
     } else if (failure == Failure::timeout) {
         status.not_ready_reason = "The leader didn't respond in time.";
@@ -452,6 +456,11 @@ void Replica::on_read_confirmed(std::shared_ptr<Operation> operation, Failure fa
         status.not_ready_reason = "There is no leader, or it can't be reached.";
     } else if (!can_write()) {
         status.not_ready_reason = disk_.is_stalled() ? "The disk is stalled." : "The disk is full.";
+    } else if (!visible_tokens_ && is_operator_token_revoked()) {
+        status.not_ready_reason =
+            "The token in --admin-token-file was revoked, and this node knows no other. Write a "
+            "new "
+            "token into the file and restart this node.";
     } else if (!visible_tokens_) {
         status.not_ready_reason = "This node doesn't know the cluster's access tokens yet.";
     }

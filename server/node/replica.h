@@ -152,6 +152,7 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     void on_peer_disconnected(raft::NodeId peer) override;
     void on_removed(raft::NodeId by) override;
     void on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id) override;
+    void on_claimed(raft::NodeId by) override { lineage_.on_claimed(by, clock_.steady_ns()); }
     void on_delivered() override { request_turn_(); }
 
  private:

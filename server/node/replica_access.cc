@@ -89,8 +89,7 @@ void Replica::maybe_create_operator_token() {
         if (!std::exchange(has_reported_revocation_, true)) {
             spdlog::warn(
                 "--admin-token-file: the token {} was revoked and is ignored; remove the option, "
-                "or "
-                "write a new token into the file and restart this node",
+                "or write a new token into the file and restart this node",
                 hexadecimal(options_.operator_token->id));
         }
         return;

@@ -18,11 +18,9 @@ void Replica::watch_disk() {
             "the disk is stalled: a write has been running for {} ms; this node can't lead until "
             "it completes",
             disk_.stalled_ns() / ns_per_ms);
-        node_.set_may_campaign(false);
         handed_to_ = 0;
     } else if (change == StallDetector::Change::ended) {
         spdlog::warn("the disk responds again after {} ms", disk_.stalled_ns() / ns_per_ms);
-        node_.set_may_campaign(true);
     }
     if (leads() && !node_.core().is_transferring() && disk_.take_attempt(steady_ns_)) {
         handed_to_ = hand_over_leadership(handed_to_);

@@ -189,6 +189,10 @@ RaftThreadOptions App::raft_options() {
         std::max(raft.replica.membership.hear_ns, 2 * options_.election_timeout_ms * ns_per_ms);
     raft.replica.membership.first_request_id = random_number() >> 1U;
     raft.replica.lineage.founding_id = random_number();
+    if (options_.raft_given) {  // otherwise no node on another machine can have joined it
+        raft.replica.lineage.founding_wait_ns =
+            (raft.transport.reconnect_pause_ms + 50) * ns_per_ms;
+    }
     raft.replica.on_removed = [this] { end_as_removed(); };
     raft.replica.on_unsupported = [](const std::string& why) {
         spdlog::critical("{}; stopping", why);

@@ -47,7 +47,7 @@ bool reload_certificates(const CertificateKeeper::Kept& kept) {
     if (error.empty()) {
         spdlog::info("{}: reloaded; new connections use it", kept.option);
     } else {
-        spdlog::error("{}: keeping the present certificate: {}", kept.option, error);
+        spdlog::error("{}: keeping the current certificate: {}", kept.option, error);
     }
     return error.empty();
 }

@@ -74,9 +74,11 @@ std::optional<StartRefusal> NodeData::check_cluster_options(const ServeOptions& 
         return StartRefusal{
             2,
             "--initial-cluster: " + has_data +
-                ", which was started without the other nodes of this list; to form a new cluster, "
-                "use an empty data directory on every node; to keep the data, remove "
-                "--initial-cluster and start the other nodes with --join"};
+                ", which was created without the other nodes of this list; to keep the data, "
+                "remove "
+                "--initial-cluster and start the other nodes with --join; to form a new cluster, "
+                "give every node an empty data directory, or restore a backup on each with this "
+                "list"};
     }
     const InitialCluster stored = members_of(identity().founders);
     if (match_initial_cluster(stored, options.initial_cluster) == ClusterMatch::stored_wins) {

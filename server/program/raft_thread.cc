@@ -52,6 +52,7 @@ class RaftThread::Relay final : public raft::TransportReceiver {
     void on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id) override {
         replica->on_disk_replaced(peer, disk_id);
     }
+    void on_claimed(raft::NodeId by) override { replica->on_claimed(by); }
     void on_delivered() override { replica->on_delivered(); }
 };
 

@@ -204,11 +204,10 @@ void Recovery::read_configuration() {
 std::string Recovery::plan() const {
     std::string text = fmt::format(
         "Node {} of cluster {:016x} has {} value{}. Its log ends at index {}, term {}.\n"
-        "It becomes the only member of the new cluster {:016x}, with Raft address {}.\n"
+        "It becomes the only member of a new cluster, with Raft address {}.\n"
         "New writes get higher indexes than any before.\n",
         identity_.node_id, identity_.cluster_id, old_.state.size(),
-        old_.state.size() == 1 ? "" : "s", old_.last.index, old_.last.term, numbers_.cluster_id,
-        address_);
+        old_.state.size() == 1 ? "" : "s", old_.last.index, old_.last.term, address_);
     if (!others_.empty()) {
         text += fmt::format("Node{} {} can't return with their old data or their old ids.\n",
                             others_.size() == 1 ? "" : "s", fmt::join(others_, ", "));

@@ -155,6 +155,21 @@ function validities(base, name, ttl, standstill) {
   return inProcess(base, source);
 }
 
+scenario("failover: a holder notices that somebody else has its lock with the same index", async () => {
+  const { base } = await startCluster(1);
+  // As in a cluster that was set up anew: renewals succeed, but the value is another holder's.
+  const source = `
+    const { fetch } = globalThis;
+    globalThis.fetch = async (url, request) => {
+      const response = await fetch(url, request);
+      return request.method === "GET" ? Response.json({ ...(await response.json()), value: "another" }) : response;
+    };
+    const work = ({ signal }) => new Promise((end) => signal.addEventListener("abort", end));
+    const end = await cairn.lock("taken", work, { ttl: "3s", wait: "1m" }).then(() => "released", ({ code }) => code);
+    console.log(JSON.stringify(end));`;
+  equal(await inProcess(base, source), "LOCK_LOST", "the end of the lock");
+});
+
 scenario("failover: a program that stood still keeps its streams, and knows at once whether it has its lock", async () => {
   const { base } = await startCluster(1);
   const { blocked, paused, waiting } = standstills;

@@ -138,7 +138,7 @@ def test_a_reload_keeps_the_valid_certificate(make_cluster, directory):
             ({"chain": [leaf("e", ca, host="127.0.0.2")]}, "not for 127.0.0.1")):
         tls.put_both(**{"cas": [ca], **files})
         for verdict in tls.reload():
-            assert re.match(f"keeping the present certificate: .*{reason}", verdict), (reason, verdict)
+            assert re.match(f"keeping the current certificate: .*{reason}", verdict), (reason, verdict)
         assert tls.get("/livez")[2] == good.text and tls.expiry() == good.expires
     tls.put("tls", [renewed])
     for files, reason in (
@@ -177,7 +177,7 @@ def test_log_and_metric_cover_intermediates_and_cas(make_cluster, directory):
 def test_a_node_starts_with_an_expired_certificate_and_says_so(make_cluster, directory):
     ca, other = Certificate(directory, "ca"), Certificate(directory, "other")
     tls = alone(make_cluster, [Certificate(directory, "expired", other, "127.0.0.1", -2 * DAY, -DAY)], [ca])
-    for text in ("has expired at", "isn't signed by a CA in"):
+    for text in ("expired at", "isn't signed by a CA in"):
         tls.node.wait_for_log(text)
     assert tls.expiry() < time.time()
     good = Certificate(directory, "good", ca, "127.0.0.1")

@@ -1,6 +1,7 @@
 """One cluster, one history: data directories that are deleted, copied, restored or started with other options."""
 import os
 import shutil
+import signal
 import subprocess
 import time
 import unittest
@@ -100,6 +101,78 @@ def test_a_survivor_never_joins_a_majority_that_was_rolled_back(make_cluster, na
     survivor.start()
     check_stays_apart(survivor, name, "after the copy")
     check_recovers(cluster, survivor, name, "after the copy")
+
+
+def check_says(node, text):
+    wait_until(lambda: text in node.client().request("GET", "/readyz").json.get("detail", ""), 15 * harness.slowness,
+               f"node {node.id} says: {text}")
+    assert not node.status()["ready"]
+
+
+def test_one_node_with_an_old_copy_catches_up_and_one_without_data_says_why_it_cannot(make_cluster, name, directory):
+    cluster = cluster_with(make_cluster, name, "in the copy")
+    leader, node = cluster.leader(), cluster.followers()[0]
+    copy = os.path.join(directory, "copy")
+    node.terminate()
+    shutil.copytree(node.data_dir, copy)
+    start_all(cluster, [node])
+    assert leader.client().put(name, "after the copy").status == 200
+    cluster.wait_caught_up()
+    node.terminate()
+    shutil.rmtree(node.data_dir)
+    shutil.move(copy, node.data_dir)
+    start_all(cluster, [node])
+    assert node.client().get(name).json["value"] == "after the copy"
+    node.terminate()
+    shutil.rmtree(node.data_dir)
+    node.start()
+    check_says(node, "add a node with a new id")
+    status = run("status", "--endpoint", f"127.0.0.1:{leader.http_port}").stdout
+    assert f"wait until node {node.id} is ready" in status and leader.status()["founding_id"] in status, status
+
+
+def test_the_deleted_founder_of_a_grown_cluster_serves_no_second_one(make_cluster, name):
+    cluster = make_cluster(size=1)
+    founder, *others = cluster.nodes[0], cluster.join(2), cluster.join(3)
+    wait_until(lambda: all(member["role"] == "voter" for member in others[0].status()["members"]),
+               20 * harness.slowness, "all are voters")
+    assert founder.client().put(name, "old").status == 201
+    stop(cluster.nodes)
+    shutil.rmtree(founder.data_dir)
+    start_all(cluster, [founder])  # it can't know better yet
+    start_all(cluster, others)
+    check_says(founder, "started a second cluster")
+    wait_until(lambda: founder.status()["leader"] == 0, 10 * harness.slowness, "it stops leading")
+    assert founder.client().put(name, "new", query="?timeout=300ms").status in (503, 504)
+    assert others[0].client().get(name).json["value"] == "old"
+    founder.terminate()
+    shutil.rmtree(founder.data_dir)
+    founder.start()
+    check_says(founder, "a new id")
+
+
+def test_a_lock_holder_notices_a_new_cluster_that_gave_its_index_to_another(make_cluster, name):
+    cluster = make_cluster(size=1)
+    node = cluster.nodes[0]
+    for _ in range(10):
+        node.client().put(f"{name}/filler", "x")
+    with subprocess.Popen([harness.binary, "lock", name, "--ttl", "5m", "--endpoint", f"127.0.0.1:{node.http_port}", "--",
+                           "sh", "-c", "echo $CAIRN_LOCK_INDEX; exec sleep 50"], stdout=subprocess.PIPE,
+                          stderr=subprocess.DEVNULL, env=harness.clean_environment()) as holder:
+        try:
+            index = int(holder.stdout.readline())
+            holder.send_signal(signal.SIGSTOP)
+            node.terminate()
+            shutil.rmtree(node.data_dir)
+            start_all(cluster, [node])
+            wait_founded(cluster)
+            client = node.client()
+            wait_until(lambda: client.put(name, "another holder").json["index"] == index, 10, "it has the same index")
+            holder.send_signal(signal.SIGCONT)
+            assert holder.wait(20 * harness.slowness) == 125
+            assert client.get(name).json["value"] == "another holder"
+        finally:
+            holder.kill()
 
 
 def test_a_copy_of_a_running_member_is_refused(make_cluster, name):

@@ -73,6 +73,7 @@ def test_the_token_of_the_file_stays_revoked(make_cluster, directory):
     node = dropped.nodes[0]
     node.wait_for_log(REVOKED)
     assert [status_with(token, node) for token in (revoked, None)] == [503, 503]
+    assert "was revoked" in node.client().request("GET", "/readyz").json["detail"]
     fresh = write_token(path)
     for node in (node, survivor):
         node.kill()

@@ -169,7 +169,7 @@ def test_certificates_are_renewed_without_a_disconnect(make_cluster, directory):
     for end in ("crt", "key"):
         os.unlink(os.path.join(secure.certs, f"{node.host}.{end}"))
     node.process.send_signal(signal.SIGHUP)  # without files: it keeps what it has
-    wait_until(lambda: "keeping the present certificate" in node.log_tail(), 10 * harness.slowness, "it says so")
+    wait_until(lambda: "keeping the current certificate" in node.log_tail(), 10 * harness.slowness, "it says so")
     assert certificate() == first
     assert run("certs", secure.certs, node.host).returncode == 0
     node.process.send_signal(signal.SIGHUP)

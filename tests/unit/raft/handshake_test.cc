@@ -195,7 +195,7 @@ TEST_CASE("handshake: who is welcome") {
         // Who doesn't lead may lag behind the change that took it in, but knows a deleted
         // directory.
         HandshakeExpectation follower = expected;
-        follower.standing = {.founding_id = 7, .knows_readmissions = false};
+        follower.standing = {.founding_id = 7, .leads = false};
         CHECK(validate_hello(hello, follower) == HandshakeReason::other_disk);
         Hello replaced = hello;
         replaced.replaced_disk_id = 32;

@@ -43,8 +43,8 @@ export const a_name: Rule = {
 };
 
 export const a_value: Rule = {
-  expected: "a string or a Uint8Array",
-  accepts: (given) => typeof given === "string" || (ArrayBuffer.isView(given) && classOf(given) === "Uint8Array"),
+  expected: "a string of valid Unicode or a Uint8Array",
+  accepts: (given) => a_name.accepts(given) || (ArrayBuffer.isView(given) && classOf(given) === "Uint8Array"),
 };
 
 /** Not 0: in a transaction, nodes take that for "any index". */

@@ -114,7 +114,7 @@ interface Outcome<T> {
 
 /** Calls `work` and renews the lock until it has ended. */
 async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<T>): Promise<Outcome<T>> {
-  const { client, name, ttl, signal, timeout } = campaign;
+  const { client, name, holder, ttl, signal, timeout } = campaign;
   const times = lockTimes(parseDuration(ttl));
   const ended = new AbortController();
   const held = new AbortController();
@@ -132,8 +132,11 @@ async function hold<T>(campaign: Campaign, { index, age }: Acquired, work: Work<
     since_attempt = stopwatch();
     const sent = since_attempt;
     try {
-      await client.renew(name, ttl, index, { signal: ended.signal, timeout: `${times.renew}ms` });
+      const options = { signal: ended.signal, timeout: `${times.renew}ms` };
+      await client.renew(name, ttl, index, options);
       since_success = sent;
+      // A cluster that was set up anew can give the same index to somebody else.
+      if ((await client.get(name, options))?.value !== holder) lose();
     } catch (error) {
       if (hasStatus(error, 404, 412)) lose(error);
     }
