@@ -43,8 +43,8 @@ void Lineage::turn(fsm::Version version, std::int64_t steady_ns) {
         return;
     }
     const raft::CommittedEntry now = committed();
-    const bool is_due = now.term != saved_.term || node_.core().leader_id() == 0 ||
-                        steady_ns - saved_ns_ >= options_.save_interval_ns;
+    const bool is_due =
+        now.term != saved_.term || steady_ns - saved_ns_ >= options_.save_interval_ns;
     if (now.index > saved_.index && is_due) {
         saved_ = now;
         saved_ns_ = steady_ns;

@@ -339,8 +339,9 @@ def test_a_survivor_becomes_a_new_cluster(make_cluster, name):
     aside = os.path.join(survivor.data_dir, "before-recovery-1")
     assert sorted(os.listdir(aside)) == ["identity", "snapshot", "wal"]
     old_content = {path.replace(aside, survivor.data_dir): digest for path, digest in content(aside).items()}
-    lock = os.path.join(survivor.data_dir, "lock")
-    assert old_content == {path: digest for path, digest in before.items() if path != lock}
+    # The node may have been killed while it replaced its identity.
+    stays = [os.path.join(survivor.data_dir, file) for file in ("lock", "identity.tmp")]
+    assert old_content == {path: digest for path, digest in before.items() if path not in stays}
 
     survivor.start(told_the_cluster=False)
     cluster.wait_ready([survivor])

@@ -128,11 +128,11 @@ def test_a_reload_keeps_the_valid_certificate(make_cluster, directory):
     good, renewed = leaf("good", ca), leaf("renewed", ca, ends=150 * DAY)
     tls = alone(make_cluster, [good], [ca])
     for files, reason in (
-            ({"chain": [leaf("expired", ca, **past)]}, '"CN=expired" in .* has expired'),
+            ({"chain": [leaf("expired", ca, **past)]}, '"CN=expired" in .* expired at'),
             ({"chain": [leaf("early", ca, **future)]}, '"CN=early" in .* isn\'t valid yet'),
-            ({"chain": [leaf("a", old_middle), old_middle]}, '"CN=old-middle" in .* has expired'),
+            ({"chain": [leaf("a", old_middle), old_middle]}, '"CN=old-middle" in .* expired at'),
             ({"chain": [leaf("b", new_middle), new_middle]}, '"CN=new-middle" in .* isn\'t valid yet'),
-            ({"chain": [leaf("c", old_ca), old_ca], "cas": [old_ca, ca]}, '"CN=old-ca" in .* has expired'),
+            ({"chain": [leaf("c", old_ca), old_ca], "cas": [old_ca, ca]}, '"CN=old-ca" in .* expired at'),
             ({"chain": [renewed], "key": good}, "isn't the key"),
             ({"chain": [leaf("d", ca, usage="clientAuth")]}, "key usage"),
             ({"chain": [leaf("e", ca, host="127.0.0.2")]}, "not for 127.0.0.1")):
@@ -143,7 +143,7 @@ def test_a_reload_keeps_the_valid_certificate(make_cluster, directory):
     tls.put("tls", [renewed])
     for files, reason in (
             ({"chain": [renewed], "cas": [Certificate(directory, "other-ca")]}, "isn't signed by a CA in"),
-            ({"chain": [leaf("f", old_ca)], "cas": [old_ca]}, '"CN=old-ca" in .*peer-ca has expired'),
+            ({"chain": [leaf("f", old_ca)], "cas": [old_ca]}, '"CN=old-ca" in .*peer-ca expired at'),
             ({"chain": [leaf("g", ca, usage="serverAuth")], "cas": [ca]}, "both clients and servers"),
             ({"chain": [renewed], "cas": []}, "no valid certificate")):
         tls.put("peer", **files)
