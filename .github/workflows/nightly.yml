@@ -1,0 +1,40 @@
+name: Nightly tests
+
+on:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  tests:
+    name: tests/run ${{ matrix.options }}
+    strategy:
+      fail-fast: false
+      matrix:
+        options:
+          - --long
+          - --long --sanitize address
+          - --long --sanitize thread
+          - --sim 30m
+          - --nemesis 30m
+          - --fuzz 30m
+          - --mutants
+    runs-on: ubuntu-24.04
+    # Some tests create namespaces; without privileges, they are skipped.
+    container: {image: 'debian:12', options: --privileged}
+    timeout-minutes: 300
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
+      - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$PWD"
+      - run: tests/run ${{ matrix.options }}
+      - name: Keep the inputs that broke a fuzz target
+        if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: fuzz-${{ strategy.job-index }}
+          path: build/fuzz/*/*-*
+          if-no-files-found: ignore
