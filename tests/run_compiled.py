@@ -3,6 +3,7 @@
 
 Ends with a line "N passed, N failed". doctest programs run in parts of some test cases; a part that crashes, hangs or
 reports nothing counts as one failure more. Any other program is one test, by its exit status.
+Programs and test cases in the suite "long" run only with --long or --filter.
 """
 import argparse
 import concurrent.futures
@@ -27,9 +28,14 @@ def failed_cases(output):
     return "; ".join(re.findall(r"^TEST CASE: +(.+)$(?:\n(?!={9}).*)*?\n.* ERROR: ", output, re.MULTILINE))
 
 
-def listed_tests(build_dir):
+def listed_tests(build_dir, with_long):
     out = subprocess.run(["meson", "introspect", "--tests", build_dir], check=True, capture_output=True)
-    return json.loads(out.stdout)
+    return [test for test in json.loads(out.stdout) if with_long or "cairn:long" not in test["suite"]]
+
+
+def count_cases(command):
+    counted = subprocess.run([*command, "--count"], capture_output=True, text=True, check=True)
+    return int(COUNT.search(counted.stdout)[1])
 
 
 def is_doctest(program):
@@ -40,8 +46,8 @@ def is_doctest(program):
 class Part:
     """Some test cases of a doctest program, or another program as a whole."""
 
-    def __init__(self, test, command, name, cases=None, has_filter=False):
-        self.command, self.name, self.cases, self.has_filter = command, name, cases, has_filter
+    def __init__(self, test, command, name, cases=None, left_out=0):
+        self.command, self.name, self.cases, self.left_out = command, name, cases, left_out
         self.directory = test.get("workdir") or None
         self.environment = {**os.environ, **test.get("env", {})}
 
@@ -73,35 +79,45 @@ class Part:
             return Results(failed=1)
         failed, skipped = map(int, summaries[-1])
         # Each part reports as skipped what the whole program does; the first one counts it. A filter skips, too.
-        skipped = 0 if self.has_filter or self.cases[0] > 1 else skipped
+        skipped = 0 if self.cases[0] > 1 else skipped - self.left_out
         return Results(self.cases[1] - self.cases[0] + 1 - failed, max(failed, int(status != 0)), skipped)
 
 
-def parts_of(test, filter_text):
+def parts_of(test, filter_text, with_long):
     command = list(test["cmd"])
     if not is_doctest(command[0]):
         return [Part(test, command, test["name"])] if filter_text in test["name"] else []
     command += ["--no-version=true", "--no-intro=true", "--no-colors=true"]
+    all_cases = count_cases([*command, "--no-skip"] if filter_text else command)
+    if not with_long:
+        command.append("--test-suite-exclude=long")
     if filter_text:
         command.append("--test-case=*" + filter_text.replace(",", "\\,") + "*")
-    counted = subprocess.run([*command, "--count"], capture_output=True, text=True, check=True)
-    cases = int(COUNT.search(counted.stdout)[1])
+    cases = count_cases(command)
     size = -(-cases // PARTS) or 1
     parts = []
     for first in range(1, cases + 1, size):
         last = min(first + size - 1, cases)
         parts.append(Part(test, [*command, f"--first={first}", f"--last={last}"], f"{test['name']} {first} to {last}",
-                          (first, last), bool(filter_text)))
+                          (first, last), all_cases - cases))
     return parts
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--build-dir", required=True)
+    parser.add_argument("--long", action="store_true")
+    parser.add_argument("--list-targets", action="store_true", help="only print what must be built first")
     parser.add_argument("--filter", default="")
     parser.add_argument("--slowness", type=float, default=1)
     arguments = parser.parse_args()
-    parts = [part for test in listed_tests(arguments.build_dir) for part in parts_of(test, arguments.filter)]
+    with_long = arguments.long or bool(arguments.filter)
+    tests = listed_tests(arguments.build_dir, with_long)
+    if arguments.list_targets:
+        paths = [os.path.relpath(os.path.realpath(test["cmd"][0]), os.path.realpath(arguments.build_dir)) for test in tests]
+        print(*(path for path in paths if not path.startswith("..")), sep="\n")
+        return 0
+    parts = [part for test in tests for part in parts_of(test, arguments.filter, with_long)]
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         results = sum(pool.map(lambda part: part.run(arguments.slowness), parts), Results())
     print(results, flush=True)

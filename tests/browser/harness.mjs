@@ -7,6 +7,8 @@ import { chromium } from "playwright-core";
 const axe_source = await readFile(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 
 export const slowness = Number(process.env.SLOWNESS ?? "1");
+/** Upper limits for wall-clock time only count in a long run, where nothing else keeps the machine busy. */
+export const is_long_run = Boolean(process.env.LONG);
 export const patience_ms = 20_000 * slowness;
 
 const answers = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
@@ -77,7 +79,7 @@ const chromium_arguments = [
 ];
 
 export async function openBrowser() {
-  return chromium.launch({ executablePath: "/usr/bin/chromium", args: chromium_arguments });
+  return chromium.launch({ executablePath: "/usr/bin/chromium-headless-shell", args: chromium_arguments });
 }
 
 /** A page whose own errors, refused scripts and requests to anywhere else are faults of the test. */
@@ -100,12 +102,12 @@ export async function openPage(browser, url, allowed_origins, options = {}) {
   return { page, faults, context };
 }
 
-/** A page of that cluster; `close` fails when anything was wrong with it. */
+/** A page of that cluster; `close` fails when anything was wrong with it, except what matches `expected`. */
 export async function open(browser, cluster, hash = "", options = {}) {
   const opened = await openPage(browser, `${cluster.base}/${hash}`, Object.values(cluster.bases), options);
-  const close = async () => {
+  const close = async (expected) => {
     await opened.context.close();
-    equal(opened.faults.join("\n"), "", "faults of the page");
+    equal(opened.faults.filter((fault) => !expected?.test(fault)).join("\n"), "", "faults of the page");
   };
   return { page: opened.page, close };
 }
@@ -143,6 +145,11 @@ const cases = [];
 
 export function scenario(name, run) {
   cases.push({ name, run });
+}
+
+/** Runs only with --long or --filter. */
+export function longScenario(name, run) {
+  if (is_long_run || process.env.FILTER) scenario(name, run);
 }
 
 const scenario_max_ms = 120_000 * slowness;

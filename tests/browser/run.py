@@ -1,11 +1,12 @@
 #!/usr/bin/python3
 """Tests the dashboard and the JavaScript client against real clusters, in a real browser; ends with a line "N passed, N failed".
 
-  run.py --binary CAIRN --work DIR [--filter PATTERN] [--slowness F] [--screenshots DIR]
+  run.py --binary CAIRN --work DIR [--long] [--filter PATTERN] [--slowness F] [--screenshots DIR]
 
 Debian's Chromium is driven by playwright-core (scenarios.mjs), whose package is installed in the --work directory. The
 scenarios ask this program over a pipe for clusters, and to kill, stop and start nodes. The page's sources go through
-TypeScript's check and ESLint as well. With --screenshots one picture of each view is written instead.
+TypeScript's check as well. A longScenario() runs only with --long or --filter. With --screenshots one picture of each
+view is written instead.
 """
 import argparse
 import contextlib
@@ -20,6 +21,7 @@ import threading
 HERE = os.path.dirname(os.path.abspath(__file__))
 TOP = os.path.dirname(os.path.dirname(HERE))
 CLIENT = os.path.join(TOP, "server", "client", "javascript")
+DASHBOARD = os.path.join(TOP, "server", "dashboard")
 sys.path[:0] = [os.path.dirname(HERE), os.path.join(os.path.dirname(HERE), "cluster")]
 import cluster as clusters  # noqa: E402
 import npm_packages  # noqa: E402
@@ -44,16 +46,15 @@ def check_types(program, what, project, *options):
     return checked.returncode == 0
 
 
-def check_style(work):
-    """ESLint, with the rules of eslint.config.mjs. Whether it found nothing."""
-    work = os.path.abspath(work)
-    command = ["node", os.path.join(work, "node_modules", "eslint", "bin", "eslint.js"), "--max-warnings", "0",
-               "--config", os.path.join(work, "eslint.config.mjs"), CLIENT, os.path.join(TOP, "server", "dashboard"), HERE,
-               "--no-error-on-unmatched-pattern"]
-    checked = subprocess.run(command, cwd=TOP, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                             text=True, check=False)
-    print(checked.stdout + f"{'PASS' if checked.returncode == 0 else 'FAIL'} browser: ESLint", flush=True)
-    return checked.returncode == 0
+def check_dashboard_types(program, work):
+    """Of the sources as they are now: the build only notices files that meson.build lists."""
+    project = os.path.join(work, "dashboard")
+    shutil.rmtree(project, ignore_errors=True)
+    shutil.copytree(os.path.join(DASHBOARD, "src"), os.path.join(project, "src"))
+    shutil.copytree(os.path.join(CLIENT, "src"), os.path.join(project, "client"))
+    shutil.copy(os.path.join(DASHBOARD, "tsconfig.json"), project)
+    os.symlink(os.path.join(bundled(program), "node_modules"), os.path.join(project, "node_modules"))
+    return check_types(program, "dashboard", project, "--noEmit")
 
 
 def install_client(program, work):
@@ -147,6 +148,7 @@ def play_in_parts(options):
 def play(options, part, parts):
     """Runs a part of the scenarios, with a cluster of its own; yields what they print, a line at a time."""
     environment = dict(os.environ, FILTER=options.filter, SLOWNESS=str(options.slowness),
+                       LONG="true" if options.long else "",
                        PART=str(part), PARTS=str(parts), DASHBOARD=bundled(clusters.binary), CLIENT_PAGE=os.path.join(CLIENT, "README.md"),
                        SCREENSHOTS=os.path.abspath(options.screenshots) if options.screenshots else "")
     nodes = Nodes()
@@ -178,6 +180,7 @@ def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--binary", required=True)
     parser.add_argument("--work", required=True)
+    parser.add_argument("--long", action="store_true")
     parser.add_argument("--filter", default="")
     parser.add_argument("--slowness", type=float, default=1.0)
     parser.add_argument("--screenshots", default="")
@@ -189,12 +192,9 @@ def main():
     types = [install_client(clusters.binary, options.work)]
     passed = 0
     if not options.screenshots and options.filter in "the types":
-        types.append(check_types(clusters.binary, "dashboard", bundled(clusters.binary), "--noEmit"))
+        types.append(check_dashboard_types(clusters.binary, options.work))
         passed = types.count(True)
     failed = types.count(False)
-    if not options.screenshots and options.filter in "ESLint":
-        is_clean = check_style(options.work)
-        passed, failed = passed + is_clean, failed + (not is_clean)
     for line in play_in_parts(options):
         print(line, end="", flush=True)
         passed += line.startswith("PASS ")

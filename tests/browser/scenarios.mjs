@@ -6,6 +6,7 @@ import {
   choose,
   equal,
   good,
+  longScenario,
   open,
   panel,
   put,
@@ -209,7 +210,8 @@ scenario("keyboard: a value is found, opened and closed without a mouse", async 
 
 for (const theme of ["light", "dark"]) {
   for (const width of [1280, 390]) {
-    scenario(`axe finds nothing (${theme}, ${width} pixels wide)`, async (browser) => {
+    const add = theme === "light" && width === 1280 ? scenario : longScenario;
+    add(`axe finds nothing (${theme}, ${width} pixels wide)`, async (browser) => {
       const cluster = await startCluster();
       for (let i = 0; i < 5; i += 1) await put(cluster.base, `axe/${i}`, "x", i === 0 ? { ttl: "1h" } : {});
       const { page, close } = await open(browser, cluster, "", {
@@ -256,13 +258,18 @@ for (const theme of ["light", "dark"]) {
   }
 }
 
-scenario("the first load is under 150 KB, and the page draws 10,000 values with 200 events a second", async (browser) => {
-  const cluster = await startCluster();
+scenario("the first load is under 150 KB", async () => {
+  const cluster = await startCluster(1);
   let bytes = 0;
   for (const path of ["/", "/dashboard/app.js", "/dashboard/app.css", "/dashboard/icon.svg", "/dashboard/inter.woff2"]) {
     bytes += gzipSync(Buffer.from(await (await fetch(cluster.base + path)).arrayBuffer())).length;
   }
   good(bytes < 150_000, `${bytes} bytes`);
+  console.log(`    ${bytes} bytes compressed`);
+});
+
+longScenario("the page draws 10,000 values with 200 events a second", async (browser) => {
+  const cluster = await startCluster();
   const names = Array.from({ length: 10_000 }, (_, i) => `many/${String(i).padStart(5, "0")}`);
   for (let i = 0; i < names.length; i += 200) {
     await Promise.all(names.slice(i, i + 200).map((name) => put(cluster.base, name, `value of ${name}`)));
@@ -281,7 +288,7 @@ scenario("the first load is under 150 KB, and the page draws 10,000 values with 
   const { gaps, long_tasks } = await frames;
   const at = (q) => gaps[Math.min(gaps.length - 1, Math.floor(q * gaps.length))].toFixed(1);
   console.log(
-    `    ${bytes} bytes compressed; first paint after ${load.paint_ms.toFixed(0)} ms, loaded after ${load.loaded_ms.toFixed(0)} ms; ` +
+    `    first paint after ${load.paint_ms.toFixed(0)} ms, loaded after ${load.loaded_ms.toFixed(0)} ms; ` +
       `${written} writes and ${gaps.length} frames in 5 s, between two median ${at(0.5)} ms, p99 ${at(0.99)} ms, ` +
       `longest ${at(1)} ms; ${long_tasks} tasks over 50 ms`,
   );

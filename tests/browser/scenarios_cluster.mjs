@@ -1,6 +1,19 @@
 // The Cluster view: what it shows of members, what it says when some are gone, and what it lets an operator do.
 import { readFile } from "node:fs/promises";
-import { ask, choose, clusterOf, equal, good, open, put, row, scenario, startCluster, until } from "./harness.mjs";
+import {
+  ask,
+  choose,
+  clusterOf,
+  equal,
+  good,
+  longScenario,
+  open,
+  put,
+  row,
+  scenario,
+  startCluster,
+  until,
+} from "./harness.mjs";
 
 const card = (page, id) => page.locator(`[aria-label="Node ${id}"]`);
 const incident = (page, title) => page.locator(".incident", { hasText: title });
@@ -187,7 +200,7 @@ scenario("a member that is added is waited for until it starts", async (browser)
   await page.context().close();
 });
 
-scenario("an open page transfers less than 10 MB an hour, and nothing while it is hidden", async (browser) => {
+longScenario("an open page transfers less than 10 MB an hour, and nothing while it is hidden", async (browser) => {
   const cluster = await startCluster();
   const { page, close } = await open(browser, cluster);
   await page.locator(".card.leads").waitFor();

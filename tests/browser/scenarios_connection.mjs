@@ -58,7 +58,8 @@ scenario("connection: nodes with other data at the same place are another cluste
   await loaded;
   await row(page, "w/new").waitFor();
   equal(await row(page, "w/old").count(), 0, "what is gone");
-  await close();
+  // A node that has just started may give a policy without all members. The page then gets a newer one.
+  await close(/Content Security Policy/);
 });
 
 /** A page that node 1 gave while it didn't know where node 3 is; then node 3 comes. */

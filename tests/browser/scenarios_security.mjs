@@ -1,6 +1,19 @@
 // Signing in, what a token allows, and tokens made and revoked on the page.
 import { readFile } from "node:fs/promises";
-import { ask, checkAccess, clusterOf, equal, good, open, row, scenario, slowness, startCluster, until } from "./harness.mjs";
+import {
+  ask,
+  checkAccess,
+  clusterOf,
+  equal,
+  good,
+  longScenario,
+  open,
+  row,
+  scenario,
+  slowness,
+  startCluster,
+  until,
+} from "./harness.mjs";
 
 const button = (page, name) => page.getByRole("button", { name, exact: true });
 const field = (page) => page.getByLabel("Access token");
@@ -193,7 +206,7 @@ scenario("security: without its own node the page works until the session ends",
   await close();
 });
 
-scenario("security: without a majority an access token still shows how the cluster is", async (browser) => {
+longScenario("security: without a majority an access token still shows how the cluster is", async (browser) => {
   const cluster = await startSecured();
   for (const node of [2, 3]) await ask({ do: "kill", node });
   const { page, close } = await open(browser, cluster);

@@ -1,6 +1,21 @@
 // Finding values, whatever there are, and doing something with several of them.
 import { readFile } from "node:fs/promises";
-import { ask, choose, clusterOf, equal, good, open, panel, put, row, scenario, startCluster, until, watchCopies } from "./harness.mjs";
+import {
+  ask,
+  choose,
+  clusterOf,
+  equal,
+  good,
+  longScenario,
+  open,
+  panel,
+  put,
+  row,
+  scenario,
+  startCluster,
+  until,
+  watchCopies,
+} from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 const button = (page, name) => page.getByRole("button", { name, exact: true });
@@ -149,7 +164,7 @@ scenario("values: Ctrl+K loses no key, however slowly the page is drawn", async 
   await close();
 });
 
-scenario("events: at 50 a second each click opens the value that was clicked", async (browser) => {
+longScenario("events: at 50 a second each click opens the value that was clicked", async (browser) => {
   const cluster = await startCluster(1);
   const { page, close } = await open(browser, cluster, "#/events?prefix=e/");
   let written = 0;

@@ -33,7 +33,7 @@ checker_tests = executable(
   include_directories: root_include,
   dependencies: [checkers, doctest],
 )
-test('checker_tests', checker_tests, timeout: 300)
+test('checker_tests', checker_tests, suite: 'long', timeout: 300)
 
 # For tests/cluster: the verdict on a history that clients of real processes recorded.
 executable(

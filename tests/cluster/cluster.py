@@ -5,6 +5,8 @@ A node that crashes, or a report of a sanitizer, is one of its problems(). Waiti
 deadline.
 """
 import ctypes
+import fcntl
+import functools
 import http.client
 import os
 import random
@@ -22,36 +24,57 @@ from client import Client, bearer, open_stream, quoted, wait_until
 
 binary = None  # set by run.py
 slowness = 1.0  # how much slower than a release build things may be (sanitizers)
+is_long_run = False  # --long
 varies_threads = True  # False: all nodes have the default number of threads, for benchmarks
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _reserved_ports = set()
-_ports = (15000, 30999)
+_PORTS = (15000, 30999)
 _PR_SET_PDEATHSIG = 1
 _SANITIZER_REPORT = re.compile(rb"Sanitizer:|runtime error:")
+
+
+def long(test):
+    """A decorator for a test that runs only with --long or --filter."""
+    test.is_long = lambda _transport: True
+    return test
+
+
+def long_for(*transports):
+    """The same for some transports of a test."""
+    def mark(test):
+        test.is_long = transports.__contains__
+        return test
+    return mark
+
+
+def check_time(seconds, seconds_max, what):
+    """An upper limit for wall-clock time. It only counts in a long run, where nothing else keeps the machine busy."""
+    assert not is_long_run or seconds < seconds_max, f"{what}: {seconds:.2f} s, more than {seconds_max:.2f} s"
 
 
 def die_with_parent():
     _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
-def use_part_of_ports(part, parts):
-    """Of those that free_port() takes: so that processes that run beside each other don't take the same one."""
-    global _ports  # pylint: disable=global-statement
-    first, last = _ports
-    size = (last - first + 1) // parts
-    _ports = (first + part * size, first + (part + 1) * size - 1)
+@functools.cache
+def _port_locks():
+    """A file in which a process locks one byte for each of its ports, until it ends."""
+    path = os.path.join(tempfile.gettempdir(), f"cairn-test-ports-{os.getuid()}")
+    return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o600)
 
 
 def free_port():
-    """A port below the ephemeral range, so that no outgoing connection takes it between now and its use."""
+    """A port that no other test takes, also in another run. Outgoing connections use higher ones."""
+    locks = _port_locks()
     for _ in range(1000):
-        port = random.randint(*_ports)
+        port = random.randint(*_PORTS)
         if port in _reserved_ports:
             continue
         with socket.socket() as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:
+                fcntl.lockf(locks, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
                 probe.bind(("127.0.0.1", port))
             except OSError:
                 continue

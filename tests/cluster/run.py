@@ -8,7 +8,7 @@ A test asks for what it needs by the names of its parameters:
   name          a name for values that no other test uses
   transport     each transport of streams: the test runs once for each
 A test also fails when one of its nodes crashes, or does what its OpenAPI document doesn't say (contract.py). It can
-raise unittest.SkipTest.
+raise unittest.SkipTest. A test with the decorator @harness.long runs only with --long or --filter.
 
 Several files run at the same time. Ends with a line "N passed, N failed".
 """
@@ -179,11 +179,17 @@ def test_files():
     return [os.path.basename(path)[:-3] for path in sorted(glob.glob(os.path.join(HERE, "test_*.py")))]
 
 
+def is_wanted(test, transport, label, pattern):
+    if pattern or harness.is_long_run:
+        return pattern in label
+    return not (hasattr(test, "is_long") and test.is_long(transport))
+
+
 def wanted_tests(file_name, pattern):
     module = importlib.import_module(file_name)
     return [(label, test, transport) for name, test in vars(module).items()
             if name.startswith("test_") and inspect.isfunction(test)
-            for label, transport in variants(test, f"{file_name}::{name}") if pattern in label]
+            for label, transport in variants(test, f"{file_name}::{name}") if is_wanted(test, transport, label, pattern)]
 
 
 def run_file(file_name, pattern, watch):
@@ -204,9 +210,8 @@ def run_file(file_name, pattern, watch):
 class FileProcess:
     """Runs the tests of a file in a process of its own, and prints their output when all of them are done."""
 
-    def __init__(self, file_name, pattern, lane, watch):
+    def __init__(self, file_name, pattern, watch):
         self.file_name = file_name
-        self.lane = lane
         self.output = tempfile.TemporaryFile("w+")
         sys.stdout.flush()
         self.process = multiprocessing.Process(target=self._run, args=(pattern, watch), daemon=True)
@@ -215,7 +220,6 @@ class FileProcess:
     def _run(self, pattern, watch):
         os.dup2(self.output.fileno(), 1)
         os.dup2(self.output.fileno(), 2)
-        harness.use_part_of_ports(self.lane, LANES)
         print(run_file(self.file_name, pattern, watch), flush=True)
 
     def finish(self):
@@ -231,15 +235,13 @@ class FileProcess:
 
 
 def run_files_in_lanes(file_names, pattern, watch):
-    results, waiting, running, lanes = Results(), list(file_names), {}, list(range(LANES))
+    results, waiting, running = Results(), list(file_names), {}
     while waiting or running:
-        while waiting and lanes:
-            started = FileProcess(waiting.pop(0), pattern, lanes.pop(), watch)
+        while waiting and len(running) < LANES:
+            started = FileProcess(waiting.pop(0), pattern, watch)
             running[started.process.sentinel] = started
         for sentinel in multiprocessing.connection.wait(running):
-            ended = running.pop(sentinel)
-            lanes.append(ended.lane)
-            results += ended.finish()
+            results += running.pop(sentinel).finish()
     return results
 
 
@@ -248,11 +250,13 @@ def main():
     signal.signal(signal.SIGINT, signal.default_int_handler)
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binary", required=True)
+    parser.add_argument("--long", action="store_true", help="also the long tests, and limits for wall-clock time")
     parser.add_argument("--filter", default="", help="only tests whose file::name contains this")
     parser.add_argument("--slowness", type=float, default=1.0, help="factor for all time limits")
     arguments = parser.parse_args()
     harness.binary = os.path.abspath(arguments.binary)
     harness.slowness = arguments.slowness
+    harness.is_long_run = arguments.long
     if not os.access(harness.binary, os.X_OK):
         sys.exit(f"no program at {harness.binary}")
     signal.signal(signal.SIGALRM, on_alarm)

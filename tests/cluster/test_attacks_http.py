@@ -159,7 +159,7 @@ def test_a_wrong_end_of_the_last_chunk_is_refused_at_once(cluster, name):
     received, closed = raw_exchange(cluster.nodes[0].http_port, request(
         f"PUT /v1/raw/{name}", "Transfer-Encoding: chunked", body=b"0\r\n\n"), half_close=False, timeout=20.0)
     assert closed and statuses(received) == [400], received
-    assert time.monotonic() - began < 5 * harness.slowness
+    harness.check_time(time.monotonic() - began, 5 * harness.slowness, "the refusal")
 
 
 def test_nothing_behind_an_error_is_served(cluster, name):
@@ -338,7 +338,7 @@ def test_a_flood_of_connections_leaves_others_their_pace(cluster, name):
             connect(node).close()
         began = time.monotonic()
         assert client.put(name, str(round_)).status in (200, 201)
-        assert time.monotonic() - began < 2 * harness.slowness
+        harness.check_time(time.monotonic() - began, 2 * harness.slowness, "a write after a flood")
 
 
 # --- Too large.

@@ -159,7 +159,7 @@ def test_a_flood_of_pings(cluster, name):
                 pass
             began = time.monotonic()
             assert client.put(name, "x").status in (200, 201)
-            assert time.monotonic() - began < 2 * harness.slowness
+            harness.check_time(time.monotonic() - began, 2 * harness.slowness, "a write during the flood")
     except ConnectionError:
         pass  # cut off: as good
     grown = (node.resident_bytes() - before) // MEBIBYTE
@@ -250,7 +250,8 @@ def test_messages_that_drip_for_ever(make_cluster, name):
             closed = drip(stream.socket.sock, parts, 0.05)
             assert closed is not None, (path, what)
             # A second, and longer for large messages; the deadlines are swept now and then.
-            assert closed[0] == 1008 and 0.7 < closed[1] < 5.0 * harness.slowness, (path, what, closed)
+            assert closed[0] == 1008 and closed[1] > 0.7, (path, what, closed)
+            harness.check_time(closed[1], 5.0 * harness.slowness, f"closing {path} after {what}")
             stream.socket.shutdown()
     # Who keeps up the rate is heard to the end, however long that takes.
     steady = node.stream("/v1/stream")

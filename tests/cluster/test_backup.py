@@ -71,13 +71,14 @@ def test_all_that_was_acknowledged_before_is_in_the_restored_cluster(make_cluste
     client = cluster.leader().client()
     kept = client.put(f"{name}/key", "once", headers={"Idempotency-Key": f"{name}-1"})
     assert kept.status == 201
-    assert client.put(f"{name}/lease", "mine", ttl="20s").status == 201
+    assert client.put(f"{name}/lease", "mine", ttl="1h").status == 201
     writers = harness.Writers(cluster, name)
     writers.wait_for(300)
     recorder = writers.recorder
     for node, path in ((cluster.followers()[0], "a"), (cluster.leader(), "b")):
         with recorder.lock:
             before = list(recorder.acknowledged)
+        assert node.client().put(f"{name}/short", "soon gone", ttl="4s").status in (200, 201)
         answer = take_backup(node, os.path.join(directory, path))
         assert int(answer.headers["Cairn-Index"]) >= max(index for _, _, index in before), answer.headers
         assert answer.headers["Cairn-Consistency"] == "linearizable"
@@ -107,7 +108,7 @@ def test_all_that_was_acknowledged_before_is_in_the_restored_cluster(make_cluste
     assert client.get(f"{name}/lease").status == 200
     written = client.put(f"{name}/after", "x")
     assert written.json["index"] > index + LEAP > highest, written
-    wait_until(lambda: client.get(f"{name}/lease").status == 404, 30 * harness.slowness, "the lease expires")
+    wait_until(lambda: client.get(f"{name}/short").status == 404, 30 * harness.slowness, "the short TTL ends")
     # They go on from what they have, also after a crash of all.
     for node in restored.nodes:
         node.kill()
@@ -247,6 +248,7 @@ def open_snapshots(node):
     return found
 
 
+@harness.long
 def test_a_large_state_is_streamed(make_cluster, name, directory):
     cluster = make_cluster(size=1)
     node = cluster.nodes[0]

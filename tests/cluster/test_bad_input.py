@@ -165,6 +165,7 @@ def test_expect_continue(cluster, name):
         assert connection.recv(1000).startswith(b"HTTP/1.1 201")
 
 
+@harness.long
 def test_clients_that_send_slowly_hold_nobody_up(cluster, name):
     """Half a head and then nothing, on a hundred connections: others are served, and these are closed in time."""
     node = cluster.followers()[0]
@@ -177,7 +178,7 @@ def test_clients_that_send_slowly_hold_nobody_up(cluster, name):
         for i in range(20):
             began = time.monotonic()
             assert client.put(name, str(i)).status in (200, 201)
-            assert time.monotonic() - began < 1 * harness.slowness
+            harness.check_time(time.monotonic() - began, 1 * harness.slowness, "a write beside slow clients")
         deadline = time.monotonic() + 40
         for connection in slow:
             connection.settimeout(max(0.1, deadline - time.monotonic()))

@@ -274,7 +274,7 @@ def test_stopping_does_not_wait_for_idle_clients(make_cluster, name):
         stream.next()
     began = time.monotonic()
     node.terminate()
-    assert time.monotonic() - began < 8 * harness.slowness
+    harness.check_time(time.monotonic() - began, 8 * harness.slowness, "stopping")
 
 
 def test_a_log_that_nobody_reads_stops_nothing(directory):

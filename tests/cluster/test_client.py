@@ -465,4 +465,4 @@ def test_it_is_interrupted_at_once():
                 began = time.monotonic()
                 process.send_signal(signal.SIGINT)
                 assert process.wait(10 * harness.slowness) == -signal.SIGINT
-                assert time.monotonic() - began < 2 * harness.slowness
+                harness.check_time(time.monotonic() - began, 2 * harness.slowness, "ending after SIGINT")

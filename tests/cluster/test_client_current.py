@@ -35,7 +35,7 @@ def follow_past(cluster, bad, name, fail):
         stack.callback(streams[-1].process.kill)
         for each in waits + streams:
             each.wait_for(lambda e=each: b"new" in b"".join(e.lines), f"{each.process.args} has the new value")
-        assert time.monotonic() - written < 5 + 3 * harness.slowness
+        harness.check_time(time.monotonic() - written, 5 + 3 * harness.slowness, "leaving the node")
         assert [json.loads(line)["type"] for line in streams[2].lines].count("updated") == 1
 
 

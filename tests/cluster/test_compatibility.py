@@ -41,9 +41,9 @@ def recorded_token(version):
         return file.read()
 
 
-def open_recorded(make_cluster, version):
-    """A cluster that isn't started yet, on the recorded data directories and their addresses."""
-    cluster = make_cluster(3, start=False)
+def open_recorded(make_cluster, version, size=3):
+    """A cluster that isn't started yet, on the first `size` recorded data directories and their addresses."""
+    cluster = make_cluster(size, start=False)
     for node in cluster.nodes:
         node.host, node.raft_port = f"127.87.0.{node.id}", PORT
         with tarfile.open(recorded(version, f"node-{node.id}.tar.xz")) as archive:
@@ -85,6 +85,9 @@ def test_data_directories(make_cluster):
         cluster.stop()
 
 
+test_data_directories.deadline_seconds = 180
+
+
 def test_a_backup(make_cluster):
     for version in VERSIONS:
         cluster = make_cluster(1, start=False)
@@ -100,7 +103,7 @@ def test_a_backup(make_cluster):
 def test_what_a_peer_sent(make_cluster):
     """The node takes every frame of the recorded connection: it would close it after the first that it can't read."""
     for version in VERSIONS:
-        cluster = open_recorded(make_cluster, version)
+        cluster = open_recorded(make_cluster, version, size=1)
         node = cluster.node(1)
         start(cluster, [node])
         wait_until(lambda n=node: n.status(), 15 * harness.slowness, "the node responds")

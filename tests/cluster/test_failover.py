@@ -9,7 +9,7 @@ GAP_SECONDS_MAX = 2.0
 
 
 def check_gap(gap):
-    assert gap < GAP_SECONDS_MAX * harness.slowness, f"no write succeeded for {gap:.2f} s"
+    harness.check_time(gap, GAP_SECONDS_MAX * harness.slowness, "no write succeeded")
 
 
 def test_kill_the_leader_under_load(make_cluster, name):
@@ -36,6 +36,7 @@ def test_kill_the_leader_under_load(make_cluster, name):
 test_kill_the_leader_under_load.deadline_seconds = 120
 
 
+@harness.long
 def test_a_counter_survives_its_leader(make_cluster, name):
     """Increments by compare-and-set from six threads while the leader is killed: none is lost or counted twice."""
     cluster = make_cluster()
@@ -129,7 +130,7 @@ def test_a_ttl_runs_on_over_a_restart(make_cluster, name):
     gone = wait_until(lambda: client.get(name).status == 404 and time.monotonic(), 30, "the value expired")
     assert gone >= sent + 3.0, "expired too early"
     restart = 3.0  # the clock of a stopped cluster may stand still while nobody can stamp
-    assert gone <= acknowledged + 3.0 + 1.0 + restart * harness.slowness, f"gone only after {gone - sent:.1f} s"
+    harness.check_time(gone - acknowledged, 3.0 + 1.0 + restart * harness.slowness, "a TTL of 3 s")
 
 
 def test_a_stopped_follower_catches_up(make_cluster, name):
@@ -212,7 +213,7 @@ def test_without_a_quorum_it_says_so_and_recovers(make_cluster, name):
         answer = client.put(f"{name}/{i}", "x", query="?timeout=1s")
         took = time.monotonic() - began
         assert answer.status in (503, 504), answer
-        assert took < 1.0 + 1.0 * harness.slowness, f"answered after {took:.1f} s"
+        harness.check_time(took, 1.0 + 1.0 * harness.slowness, "a write with a timeout of 1 s")
         if answer.json["outcome"] == "not_applied":
             refused.append(i)
     # By now it knows that it can't lead.
@@ -221,7 +222,7 @@ def test_without_a_quorum_it_says_so_and_recovers(make_cluster, name):
     assert answer.json["outcome"] == "not_applied" and int(answer.headers["Retry-After"]) > 0, answer
     began = time.monotonic()
     assert client.get(name, "?timeout=1s").status in (503, 504)
-    assert time.monotonic() - began < 1.0 + 1.0 * harness.slowness
+    harness.check_time(time.monotonic() - began, 1.0 + 1.0 * harness.slowness, "a read with a timeout of 1 s")
     local = client.get(name, "?consistency=local")
     assert local.status == 200 and local.json["value"] == "before", local
     first.start()
@@ -243,6 +244,7 @@ def test_two_of_three_are_enough_to_start(make_cluster, name):
     assert cluster.nodes[1].client().get(name).json["value"] == "x"
 
 
+@harness.long
 def test_five_nodes_survive_two(make_cluster, name):
     cluster = make_cluster(size=5)
     writers = harness.Writers(cluster, name)

@@ -101,6 +101,7 @@ def test_a_paused_leader_reads_nothing_stale(make_cluster, name):
         cluster.wait_ready()
 
 
+@harness.long
 def test_reads_never_go_back_while_leadership_moves(make_cluster, name):
     """One writer counts up; lease reads on all nodes see at least what was acknowledged before they began."""
     cluster = make_cluster(options=["--lease-reads"])
@@ -157,10 +158,10 @@ def test_reads_never_go_back_while_leadership_moves(make_cluster, name):
             else:
                 leader.kill()
                 leader.start()
+        wait_until(lambda: leased[0] > 100 and acknowledged[0] > 100, 30 * harness.slowness, "100 lease reads and writes")
     finally:
         ended.set()
         for thread in threads:
             thread.join()
     assert not wrong, wrong[:3]
-    assert leased[0] > 100 and acknowledged[0] > 100, (leased, acknowledged)
     print(f"    {leased[0]} by the lease, {acknowledged[0]} written")

@@ -147,6 +147,7 @@ def test_large_writes_without_a_majority(make_cluster, name):
 test_large_writes_without_a_majority.deadline_seconds = 180
 
 
+@harness.long
 def test_large_writes_while_a_follower_is_paused(make_cluster, name):
     """Two go on; what they keep for the third is bounded, and it catches up by a snapshot if need be."""
     cluster = make_cluster()
@@ -166,6 +167,7 @@ def test_large_writes_while_a_follower_is_paused(make_cluster, name):
 test_large_writes_while_a_follower_is_paused.deadline_seconds = 180
 
 
+@harness.long
 def test_the_largest_values_there_may_be(make_cluster, name):
     """64 MiB each: they reach every node, also one that was away, from the log and by a snapshot."""
     # Each thread has a part of the bounds, which a single value passes nevertheless.
@@ -190,6 +192,7 @@ def test_the_largest_values_there_may_be(make_cluster, name):
 test_the_largest_values_there_may_be.deadline_seconds = 120
 
 
+@harness.long
 def test_values_that_take_longer_than_an_election_timeout(make_cluster, name):
     """Each needs twice as long to reach the others. The leader stays, whichever node was asked."""
     cluster = make_cluster(start=False, options=(

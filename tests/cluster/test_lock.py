@@ -121,7 +121,7 @@ def test_a_command_ends_before_the_lock_can_be_anothers(make_cluster, name):
         for node in cluster.nodes:
             node.resume()
     assert status == 125 and "was lost" in errors, (status, errors)
-    assert took < 6 * 5 / 6 + 0.5 * harness.slowness, f"{took:.1f} s without the cluster"
+    harness.check_time(took, 6 * 5 / 6 + 0.5 * harness.slowness, "the command ran without the cluster")
 
 
 def test_who_wakes_up_too_late_is_ended(cluster, name):

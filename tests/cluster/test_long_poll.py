@@ -79,6 +79,7 @@ def test_created_deleted_expired(cluster, name):
         assert answer.status == 404 and seconds < 20, (answer, seconds)
 
 
+@harness.long
 def test_a_chain_of_polls_ends_at_the_last_value(cluster, name):
     """Values may be passed over, but never the last, and an index never comes twice or goes back."""
     count = 300
@@ -138,7 +139,7 @@ def test_a_node_that_stops_ends_its_polls(make_cluster, name):
     in_flight(follower)
     began = time.monotonic()
     follower.terminate()
-    assert time.monotonic() - began < 4 * harness.slowness
+    harness.check_time(time.monotonic() - began, 4 * harness.slowness, "stopping")
     for connection in sockets:
         status = int(connection.recv(4096).split()[1])
         assert status in (304, 503), status  # 304: it was still being confirmed

@@ -14,6 +14,7 @@ import network  # pylint: disable=wrong-import-position
 CUT_SECONDS = 4.0
 
 
+@harness.long
 def test_writes_go_on_soon_after_links_heal(make_cluster, name):
     cluster = make_cluster(start=False)
     try:
@@ -38,6 +39,6 @@ def test_writes_go_on_soon_after_links_heal(make_cluster, name):
                        15 * harness.slowness, "a write succeeds")
             took = time.monotonic() - began
             print(f"    written again after {took:.2f} s")
-            assert took < 1.5 * harness.slowness, f"{took:.2f} s after the links were healed"
+            harness.check_time(took, 1.5 * harness.slowness, "the first write after the links were healed")
     finally:
         links.end()

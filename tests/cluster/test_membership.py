@@ -115,7 +115,7 @@ def test_the_leader_removes_itself_when_asked(make_cluster, name):
     wait_for_members(cluster, voters(*(n.id for n in cluster.nodes if n is not leader)))
     writers.wait_for(20)
     writers.stop().check(cluster)
-    assert gap < 2.0 * harness.slowness, f"no write for {gap:.2f} s"
+    harness.check_time(gap, 2.0 * harness.slowness, "no write succeeded")
 
 
 def test_a_node_removed_while_it_was_down_learns_it_and_can_not_disturb(make_cluster, name):
@@ -315,10 +315,12 @@ def test_a_damaged_log_is_repaired_from_the_others(make_cluster, name):
     damaged_run(make_cluster, name, (), spoil_log, of_leader=False)
 
 
+@harness.long
 def test_a_leader_with_a_damaged_log_is_repaired_from_the_others(make_cluster, name):
     damaged_run(make_cluster, name, (), spoil_log, of_leader=True)
 
 
+@harness.long
 def test_a_log_that_is_gone_is_repaired_from_the_others(make_cluster, name):
     damaged_run(make_cluster, name, (), lambda node: shutil.rmtree(os.path.join(node.data_dir, "wal")),
                 of_leader=False)

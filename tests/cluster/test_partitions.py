@@ -73,6 +73,7 @@ def test_the_end_of_a_chain_unseats_nobody(make_cluster, name):
         harness.check_same_everywhere(cluster, [name])
 
 
+@harness.long
 def test_a_one_way_link_unseats_nobody(make_cluster, name):
     cluster = make_cluster(start=False)
     with Relay(cluster) as relay:
@@ -121,6 +122,7 @@ def test_a_leader_that_hears_nobody_makes_way(make_cluster, name):
         harness.check_same_everywhere(cluster, [name])
 
 
+@harness.long
 def test_five_nodes_with_nothing_but_a_hub(make_cluster, name):
     """Nobody but the hub has a quorum, and the leader is another."""
     cluster = make_cluster(size=5, start=False)
@@ -141,6 +143,7 @@ def test_five_nodes_with_nothing_but_a_hub(make_cluster, name):
         harness.check_same_everywhere(cluster, [name])
 
 
+@harness.long
 def test_a_one_way_ring_serves_nobody_and_heals(make_cluster, name):
     cluster = make_cluster(start=False)
     with Relay(cluster) as relay:

@@ -93,6 +93,7 @@ def test_a_stream_resumes_at_a_member_that_came_back_by_snapshot(make_cluster, n
     assert [resumed.next()["index"] for _ in written] == written
 
 
+@harness.long
 def test_writing_goes_on_while_members_come_back_by_snapshot(make_cluster, name):
     cluster = make_cluster(options=("--snapshot-entries", "200"))
     writers = harness.Writers(cluster, name)
@@ -110,6 +111,7 @@ def test_writing_goes_on_while_members_come_back_by_snapshot(make_cluster, name)
 test_writing_goes_on_while_members_come_back_by_snapshot.deadline_seconds = 120
 
 
+@harness.long
 def test_large_values_dont_wait_for_many_entries(make_cluster, name):
     """The log is trimmed by its bytes too, so what is overwritten doesn't pile up in memory."""
     cluster = make_cluster()

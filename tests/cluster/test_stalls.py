@@ -74,11 +74,12 @@ def test_answers_lost_with_a_connection_between_nodes(make_cluster, name):
         answers = [finish() for finish in finishers]
         later = follower.client().put(f"{name}/later", "x")
         took = time.monotonic() - began
-        assert took < 2.0 * harness.slowness, f"answered after {took:.1f} s: {answers[0]}"
+        harness.check_time(took, 2.0 * harness.slowness, f"waiting for {answers[0]}")
         assert {(a.status, a.json["outcome"]) for a in answers} == {(503, "unknown")}, answers
         assert later.status == 201, later
 
 
+@harness.long
 def test_the_most_expensive_requests(make_cluster):
     cluster = make_cluster(size=1)
     cluster.wait_for_transactions()
@@ -122,6 +123,7 @@ def test_a_node_stops_while_it_parses_large_requests(make_cluster, name):
         node.terminate()  # checks the exit status
 
 
+@harness.long
 def test_many_new_values(make_cluster, name):
     """One more takes no longer, however many there are."""
     cluster = make_cluster(size=1, options=NO_SNAPSHOTS)
@@ -129,6 +131,7 @@ def test_many_new_values(make_cluster, name):
     check_turns(cluster, "writing many values")
 
 
+@harness.long
 def test_many_values_expire_after_an_outage(make_cluster, name):
     cluster = make_cluster(options=NO_SNAPSHOTS)
     expire_at = time.monotonic() + 7.0 * harness.slowness
@@ -144,6 +147,7 @@ def test_many_values_expire_after_an_outage(make_cluster, name):
     check_turns(cluster, "expiry")
 
 
+@harness.long
 def test_a_watch_of_many_values(make_cluster, name):
     cluster = make_cluster(options=NO_SNAPSHOTS)
     fill(cluster, name)
@@ -152,6 +156,7 @@ def test_a_watch_of_many_values(make_cluster, name):
     check_turns(cluster, "a watch of everything on each node")
 
 
+@harness.long
 def test_a_snapshot_after_many_writes(make_cluster, name):
     """It frees most of the log."""
     cluster = make_cluster(size=1, options=("--snapshot-entries", "400000"))

@@ -168,7 +168,7 @@ def test_progress_within_ten_seconds(cluster, name):
         assert message["type"] == "progress", message
         assert numeric(message["cursor"]) >= (index, 0), message
         stream.close()
-    assert time.monotonic() - began < 10.0 * harness.slowness
+    harness.check_time(time.monotonic() - began, 10.0 * harness.slowness, "waiting for progress")
 
 
 def test_a_slow_watcher_gets_the_newest_and_slows_nobody(cluster, name, transport):
@@ -182,7 +182,7 @@ def test_a_slow_watcher_gets_the_newest_and_slows_nobody(cluster, name, transpor
         began = time.monotonic()
         last = client.put(name, f"{i}:{padding}").json["index"]
         slowest = max(slowest, time.monotonic() - began)
-    assert slowest < 2 * harness.slowness, f"a write took {slowest:.2f} s"
+    harness.check_time(slowest, 2 * harness.slowness, "the slowest write")
     seen = []
     while not seen or seen[-1] != last:
         seen.append(slow.next()["index"])
@@ -255,6 +255,7 @@ def test_refusals_are_ordinary_answers(cluster, name, transport):
             raise AssertionError("a bad Last-Event-ID is let in")
 
 
+@harness.long_for("websocket", "sse")
 def test_scenario_26_a_resume_after_more_than_history_keeps(cluster, name, transport):
     """Of a value that nobody touched there is nothing to tell, so there is no gap; otherwise the gap is told."""
     client = cluster.leader().client()
@@ -349,6 +350,7 @@ def test_over_killed_nodes_and_leaders(make_cluster, name, transport):
         resumed.close()
 
 
+@harness.long_for("websocket", "ndjson")
 def test_exactly_where_the_log_was_trimmed(make_cluster, name, transport):
     cluster = make_cluster()
     cluster.wait_for_transactions()  # since then, snapshots have the recent events
@@ -379,6 +381,7 @@ def test_exactly_where_the_log_was_trimmed(make_cluster, name, transport):
         resumed.close()
 
 
+@harness.long_for("sse", "ndjson")
 def test_over_an_installed_snapshot(make_cluster, name, transport):
     """The serving node gets a snapshot while it is far behind: no reader is left without being told."""
     cluster = make_cluster(options=("--snapshot-entries", "200"))

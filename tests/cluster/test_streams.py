@@ -34,8 +34,7 @@ def test_expiry_on_an_idle_cluster(cluster, name):
         assert event["type"] == "deleted" and event["expired"] is True, event
         assert event["index"] == index and event["value"] == "x" and event["deleted_index"] > index, event
         assert arrived >= sent + 1.0, "expired too early"
-        assert arrived <= acknowledged + 1.0 + 1.0 * harness.slowness, \
-            f"expired {arrived - acknowledged - 1.0:.2f} s late"
+        harness.check_time(arrived - acknowledged, 1.0 + 1.0 * harness.slowness, "a TTL of 1 s")
 
 
 def test_many_streams_of_one_value(cluster, name):
@@ -49,6 +48,7 @@ def test_many_streams_of_one_value(cluster, name):
         stream.close()
 
 
+@harness.long
 def test_a_slow_event_reader_is_bounded(cluster, name):
     """It gets a gap, or is closed with 1013; it never gets a hole without being told."""
     follower = cluster.followers()[0]
@@ -77,7 +77,8 @@ def test_slow_readers_together_are_bounded(make_cluster, name):
     """Thirty that read nothing, each within its own bounds: those for whom the most waits are given up; who reads
     gets all, and so do those over HTTP once they read."""
     limit = 2 << 20
-    node = make_cluster(size=1, options=("--max-buffered-bytes", str(limit // 2))).nodes[0]
+    # No reader may time out, however long the writes take.
+    node = make_cluster(size=1, options=("--max-buffered-bytes", str(limit // 2), "--client-timeout-ms", "100000")).nodes[0]
     client = node.client()
     client.put(f"{name}/0", "x" * 100)
     count, slow = 300, []

@@ -355,7 +355,8 @@ def test_ttl(cluster, name):
                 assert time.monotonic() >= sent + 1.5, "gone before its ttl"
                 break
             assert got.status == 200, got
-            assert began < acknowledged + 1.5 + 1.0 * harness.slowness, "not gone in time"
+            assert began < acknowledged + 15 * harness.slowness, "it doesn't expire"
+            harness.check_time(began - acknowledged, 1.5 + 1.0 * harness.slowness, "a TTL of 1.5 s")
             time.sleep(0.02)
 
 
@@ -366,7 +367,7 @@ def test_ttl_of_every_form(cluster, name):
         assert client.put(f"{name}/{ttl}", "x", ttl=ttl).status == 201
         got = client.get(f"{name}/{ttl}")
         if got.status == 200:
-            assert abs(parse_time(got.json["expire"]) - now - seconds) < 1 * harness.slowness, got
+            assert now - 1 < parse_time(got.json["expire"]) - seconds < time.time() + 1, got
         listed = client.request("GET", f"/v1/values?prefix={name}/1h").json["values"]
         assert all("expire" in v for v in listed)
 

@@ -218,7 +218,8 @@ TEST_CASE("chaos: loss, doubles, reordering, slow disks and crashes break no pro
     CHECK(committed > 400 * 10);  // it did something
 }
 
-TEST_CASE("chaos: snapshots and compaction at random break no promise") {
+TEST_CASE("chaos: snapshots and compaction at random break no promise" *
+          doctest::test_suite("long")) {
     std::uint64_t sent = 0;
     std::uint64_t installed = 0;
     for (std::uint64_t seed = 1; seed <= 600; ++seed) {

@@ -205,7 +205,8 @@ class LeaseRun {
     int leased_ms_ = 0;
 };
 
-TEST_CASE("lease chaos: while a leader holds its lease nobody leads in a newer term") {
+TEST_CASE("lease chaos: while a leader holds its lease nobody leads in a newer term" *
+          doctest::test_suite("long")) {
     int leased_ms = 0;
     int leaderships = 0;
     constexpr int runs = 200;

@@ -247,7 +247,8 @@ bool constrained(const Situation& situation) {
     return situation.graph.any_quorum_connected() && !outcome_of(situation).served();
 }
 
-TEST_CASE("links: a sample of the graphs of five nodes, with logs of all lengths") {
+TEST_CASE("links: a sample of the graphs of five nodes, with logs of all lengths" *
+          doctest::test_suite("long")) {
     ElectionTimes times;
     Tally tally;
     for (std::uint64_t number = 0; number < 500; ++number) {
@@ -379,7 +380,8 @@ class Wandering {
     LinkGraph graph_;
 };
 
-TEST_CASE("links: graph after graph unseats nobody with a quorum and leaves nobody stuck") {
+TEST_CASE("links: graph after graph unseats nobody with a quorum and leaves nobody stuck" *
+          doctest::test_suite("long")) {
     int kept = 0;
     for (std::uint64_t seed = 0; seed < 24; ++seed) {
         CAPTURE(seed);

@@ -357,7 +357,8 @@ Counts play(std::uint64_t first_seed, std::uint64_t seeds, int steps) {
 }
 
 // CAIRN_CHAOS_SEEDS and CAIRN_CHAOS_FIRST_SEED ask for other seeds than the first few.
-TEST_CASE("chaos: members come, go and lose their disks, and no promise is broken") {
+TEST_CASE("chaos: members come, go and lose their disks, and no promise is broken" *
+          doctest::test_suite("long")) {
     const char* first = std::getenv("CAIRN_CHAOS_FIRST_SEED");
     const char* count = std::getenv("CAIRN_CHAOS_SEEDS");
     const std::uint64_t seeds = count == nullptr ? 600 : std::strtoull(count, nullptr, 10);

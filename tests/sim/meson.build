@@ -29,4 +29,4 @@ sim = declare_dependency(link_with: sim_library, dependencies: [server, checkers
 executable('cairn_sim', 'sim_main.cc', dependencies: sim)
 
 sim_tests = executable('sim_tests', 'simulation_test.cc', dependencies: [sim, doctest])
-test('sim_tests', sim_tests, timeout: 300)
+test('sim_tests', sim_tests, suite: 'long', timeout: 300)

@@ -2,6 +2,7 @@
 """Runs the simulation for tests/run: kept seeds, then others until the time is over, on every core.
 
   run.py --binary cairn_sim [--seconds S] [--base N]   N: the first of the others; by default drawn from the clock
+  run.py --binary cairn_sim --short [--base N]         only a few fixed seeds, and as many others
 
 tests/sim/seeds.txt keeps seeds that once found something, each with what it was. A failure prints the line that
 reproduces it. Ends with a line "N passed, N failed".
@@ -17,6 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 HERE = os.path.dirname(os.path.abspath(__file__))
 FAR = 10**9  # between the seeds that two cores begin with
 KEPT_FIXED = 60  # seeds 1 to this are run each time, so that a change that breaks something is seen with a known seed
+SHORT = 15  # seeds of each kind
 
 
 def kept_seeds():
@@ -34,12 +36,12 @@ def run(name, *arguments):
     return good
 
 
-def main():
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--binary", required=True)
-    parser.add_argument("--seconds", type=int, default=90)
-    parser.add_argument("--base", type=int, default=int(time.time()) * 1000)
-    options = parser.parse_args()
+def run_short(options):
+    return [run(f"{SHORT} seeds from {base}", options.binary, "--runs", str(SHORT), "--base", str(base))
+            for base in (1, options.base)]
+
+
+def run_long(options):
     seeds = kept_seeds()
     results = [run(f"seeds 1 to {KEPT_FIXED}", options.binary, "--runs", str(KEPT_FIXED), "--base", "1")]
     results += [run(f"seed {seed}, which found something once", options.binary, "--seed", str(seed)) for seed in seeds]
@@ -47,6 +49,17 @@ def main():
         results += pool.map(lambda base: run(f"seeds from {base}", options.binary, "--seconds", str(options.seconds),
                                              "--base", str(base)),
                             [options.base + core * FAR for core in range(os.cpu_count() or 1)])
+    return results
+
+
+def main():
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--binary", required=True)
+    parser.add_argument("--seconds", type=int, default=90)
+    parser.add_argument("--base", type=int, default=int(time.time()) * 1000)
+    parser.add_argument("--short", action="store_true")
+    options = parser.parse_args()
+    results = run_short(options) if options.short else run_long(options)
     print(f"{results.count(True)} passed, {results.count(False)} failed")
     return 0 if all(results) else 1
 
