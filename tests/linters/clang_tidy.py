@@ -20,7 +20,8 @@ CLANGD = "clangd-19"
 INCLUDE = re.compile(r'^#include "(.+)"', re.MULTILINE)
 PROBLEM = re.compile(r"^E\[[\d:.]+\] (\[[\w.-]+\]) Line (\d+): (.*)$", re.MULTILINE)
 FILES_MAX = 48  # in one run of clangd, so that a large library still uses several cores
-ONLY_IN_SOURCES = "[misc-unused-using-decls]"  # a header declares them for others
+# A header declares names for others, and its `member{}` lets them leave that member out of an initializer.
+ONLY_IN_SOURCES = ("[misc-unused-using-decls]", "[readability-redundant-member-init]")
 
 
 @dataclasses.dataclass
@@ -125,7 +126,7 @@ def check_batch(batch, build_directory):
         with open(source, "w", encoding="utf-8") as file:
             file.writelines(line + "\n" for line, _, _ in lines)
         with open(os.path.join(directory, "compile_commands.json"), "w", encoding="utf-8") as file:
-            arguments = [*batch.arguments, "-Wno-unused", "-c", source]  # no source uses all of a header
+            arguments = [*batch.arguments, "-Wno-everything", "-c", source]  # warnings are for the build
             json.dump([{"directory": build_directory, "file": source, "arguments": arguments}], file)
         command = [CLANGD, f"--check={source}", "--check-locations=false", f"--compile-commands-dir={directory}"]
         ended = subprocess.run(command, capture_output=True, text=True, check=False)
@@ -135,7 +136,7 @@ def check_batch(batch, build_directory):
     found = []
     for name, line, text in reported:
         _, path, number = lines[int(line) - 1]
-        if path in batch.paths and not (path.endswith(".h") and name == ONLY_IN_SOURCES):
+        if path in batch.paths and not (path.endswith(".h") and name in ONLY_IN_SOURCES):
             found.append((path, f"{os.path.relpath(path, ROOT)}:{number}: {text} {name}"))
     return found
 
