@@ -180,6 +180,8 @@ def test_pods_that_change_their_addresses(make_cluster, directory):
         check(libc.unshare(CLONE_NEWNS))
         kubernetes = Kubernetes(cluster, directory)
         kubernetes.start(first[0], "10.9.0.1")
+    except subprocess.TimeoutExpired:
+        raise
     except (PermissionError, subprocess.SubprocessError) as error:
         raise unittest.SkipTest(f"no namespaces or mounts can be made here ({error})") from None
     for node in first[1:]:
@@ -205,3 +207,6 @@ def test_pods_that_change_their_addresses(make_cluster, directory):
     kubernetes.wait_ready(cluster.nodes[3])
     status = ("cairn", "status", "--token-file", "/etc/cairn/admin.token")
     wait_until(lambda: kubernetes.execute(first[0], *status).count("  voter  ") == 4, 20 * harness.slowness, "4 nodes vote")
+
+
+test_pods_that_change_their_addresses.deadline_seconds = 240

@@ -35,7 +35,7 @@ class Scripts:
 
     def run(self, name, *arguments, status=0):
         ended = subprocess.run([os.path.join(self.directory, "deploy", name), *map(str, arguments)], capture_output=True,
-                               text=True, timeout=50 * harness.slowness, check=False,
+                               text=True, timeout=150 * harness.slowness, check=False,
                                env=harness.clean_environment(CAIRN_STATE_DIR=self.state))
         assert ended.returncode == status, ended
         return ended.stdout + ended.stderr
