@@ -18,6 +18,7 @@ fsm_sources = files(
   'tokens.cc',
   'transaction.cc',
   'versions.cc',
+  'write_engine.cc',
   'write_times.cc',
 )
 fsm_library = static_library(

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <array>
 #include <cstddef>
-#include <limits>
 #include <span>
 #include <utility>
 
@@ -27,7 +26,7 @@ const Value& content_of(const StoredValue& stored) {
 
 }  // namespace
 
-StateMachine::StateMachine() : interpreter_(std::make_unique<Interpreter>()) {}
+StateMachine::StateMachine() = default;
 StateMachine::~StateMachine() = default;
 StateMachine::StateMachine(StateMachine&&) noexcept = default;
 StateMachine& StateMachine::operator=(StateMachine&&) noexcept = default;
@@ -46,7 +45,7 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
     kept_.expire(time_ns_, pinned_outcomes(), expiry_limits(version_).outcomes);
     Output output;
     if (!command.empty()) {
-        output = interpreter_->run(*this, command, events);
+        output = Interpreter(*this, events).run(command);
     } else {
         write_times_.note_empty_entry(index, time_ns_);
     }
@@ -232,11 +231,6 @@ void StateMachine::set_deadline(Stored& stored, std::int64_t deadline_ns) {
     StoredValue value = stored.take();
     value.deadline_ns = deadline_ns;
     stored.put(std::move(value));
-}
-
-std::int64_t StateMachine::deadline_after(const google::protobuf::Duration& ttl) const {
-    const std::int64_t ttl_ns = ttl_ns_of(ttl).value_or(0);
-    return time_ns_ + std::min(ttl_ns, std::numeric_limits<std::int64_t>::max() - time_ns_);
 }
 
 // Most writes don't change the deadline.

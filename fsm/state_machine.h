@@ -45,10 +45,6 @@
 #include "fsm/types.h"
 #include "fsm/write_times.h"
 
-namespace google::protobuf {
-class Duration;
-}
-
 namespace cairn::fsm {
 
 // How many values and idempotency results expire with one entry. Each entry adds at most one, so
@@ -151,7 +147,7 @@ class StateMachine {
     friend class SnapshotLoader;
     class Interpreter;  // parses commands and carries them out; keeps protobuf out of this header
     class PinnedState;  // the snapshot in progress
-    class TransactionRun;  // see transaction.h
+    class WriteEngine;  // the conditions and effects of writes
 
     struct NameOrder {
         bool operator()(const Stored* a, const Stored* b) const { return a->name() < b->name(); }
@@ -187,8 +183,6 @@ class StateMachine {
     void move_deadline(const Stored& stored, std::int64_t from_ns, std::int64_t to_ns);
     // Nothing else changes, and there is no event.
     void set_deadline(Stored& stored, std::int64_t deadline_ns);
-    // `ttl` is valid.
-    std::int64_t deadline_after(const google::protobuf::Duration& ttl) const;
     void tie(const Stored& stored);
     void untie(const Stored& stored);
 
@@ -216,6 +210,7 @@ class StateMachine {
     DeletedValues deleted_;
     std::uint64_t history_bytes_ = 0;  // of all earlier versions and deleted names
     Bytes author_;                     // name of the token that sent the current command
+    Bytes last_author_;                // shared by the values that one token writes
     WriteTimes write_times_;
     RevokedTokens early_revocations_;
     History history_;
@@ -226,7 +221,6 @@ class StateMachine {
     std::int64_t time_ns_ = 0;
     std::int64_t utc_offset_ns_ = 0;
     Version version_ = 1;
-    std::unique_ptr<Interpreter> interpreter_;
     std::unique_ptr<PinnedState> pinned_;  // null while no snapshot is taken
 };
 

@@ -44,6 +44,7 @@ core_tests = executable(
     'unit/fsm/stored_values_test.cc',
     'unit/fsm/tokens_test.cc',
     'unit/fsm/transaction_test.cc',
+    'unit/fsm/write_engine_test.cc',
     'unit/main.cc',
     'unit/raft/cluster_clock_test.cc',
     'unit/raft/configuration_change_test.cc',

@@ -1,0 +1,220 @@
+#include "fsm/write_engine.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "fsm/invariant.h"
+
+namespace cairn::fsm {
+
+std::vector<NameUse> uses_of(const Write& write, Version version) {
+    // A tie restricts what the owner of the lease can do with it.
+    const Access to_lease = version >= strict_access_version ? Access::write : Access::read;
+    std::vector<NameUse> uses;
+    for (const Write::Operation& operation : write.operations) {
+        uses.push_back({operation.writes() ? Access::write : Access::read, operation.name});
+        if (!operation.lease.empty()) {
+            uses.push_back({to_lease, operation.lease});
+        }
+    }
+    return uses;
+}
+
+std::optional<Write::Outcome> StateMachine::WriteEngine::run() {
+    if (write_.breaks_limits || returns_too_much()) {
+        return std::nullopt;
+    }
+    if (machine_.has_overdue()) {
+        machine_.find_for_command(write_.expires_first, events_);
+    }
+    for (const Operation& operation : write_.operations) {
+        check(operation);
+    }
+    if (outcome_.failures.empty()) {
+        for (const Operation& operation : write_.operations) {
+            outcome_.results.push_back(apply(operation));
+        }
+    }
+    return std::move(outcome_);
+}
+
+Index StateMachine::WriteEngine::index_of(std::string_view name) const {
+    const Stored* const value = machine_.find_readable(name);
+    return value == nullptr ? 0 : value->index();
+}
+
+std::vector<std::string_view> StateMachine::WriteEngine::names_with(std::string_view prefix) const {
+    std::vector<std::string_view> names;
+    auto next = machine_.values_.lower_bound(prefix);
+    while (next != machine_.values_.end() && next->name().starts_with(prefix) &&
+           names.size() <= deleted_together_max) {
+        names.emplace_back(next->name());
+        ++next;
+    }
+    return names;
+}
+
+// ---- conditions and limits
+
+bool StateMachine::WriteEngine::returns_too_much() const {
+    std::size_t total = 0;
+    std::size_t largest = 0;
+    const bool is_estimate = machine_.version_ < short_turns_version;
+    for (const Operation& operation : write_.operations) {
+        const bool is_get = operation.action == Action::get;
+        const Stored* const stored =
+            is_get || operation.copies_previous ? machine_.find_readable(operation.name) : nullptr;
+        std::size_t bytes = stored == nullptr ? 0 : stored->bytes().size();
+        for (const Operation& earlier : before(operation)) {
+            if (is_get && !is_estimate && earlier.writes() && earlier.name == operation.name) {
+                bytes = earlier.value.size();
+            }
+        }
+        total += bytes + (is_estimate ? operation.value.size() : 0);
+        largest = std::max(largest, bytes);
+    }
+    return total > (is_estimate ? value_bytes_max : std::max(largest, returned_bytes_max));
+}
+
+void StateMachine::WriteEngine::check(const Operation& operation) {
+    if (!operation.lease.empty()) {
+        check_lease(operation);
+    } else if (operation.keeps_expiry) {
+        check_kept_lease(operation);
+    }
+    const Index current = index_of(operation.name);
+    if (!operation.condition.holds(current)) {
+        fail(operation, operation.name, Reason::condition);
+    } else if (deletes_too_many(operation, current != 0)) {
+        fail(operation, operation.name, Reason::too_many);
+    }
+}
+
+// The lease can be created by an operation before.
+void StateMachine::WriteEngine::check_lease(const Operation& put) {
+    const Stored* const lease = machine_.find_readable(put.lease);
+    bool exists = lease != nullptr;
+    bool is_tied = exists && lease->lease() != nullptr;
+    for (const Operation& earlier : before(put)) {
+        if (earlier.writes() && earlier.name == put.lease) {
+            exists = earlier.action == Action::put;
+            is_tied = earlier.keeps_expiry ? is_tied : !earlier.lease.empty();
+        }
+    }
+    const auto tied = machine_.tied_.find(put.lease);
+    std::size_t count = tied == machine_.tied_.end() ? 0 : tied->second.size();
+    bool is_lease = machine_.tied_.contains(put.name);
+    for (const Operation& other : write_.operations) {
+        if (other.lease == put.lease) {
+            const Stored* const value = machine_.find_readable(other.name);
+            count += value != nullptr && value->lease().or_empty() == put.lease ? 0 : 1;
+        }
+        is_lease = is_lease || other.lease == put.name;
+    }
+    if (!exists) {
+        fail(put, put.lease, Reason::no_lease);
+    } else if (is_tied || is_lease) {
+        fail(put, put.lease, Reason::lease_tied);
+    } else if (count > tied_values_max) {
+        fail(put, put.lease, Reason::lease_full);
+    }
+}
+
+// If an operation before deletes the lease, the value is gone and has no expiry to keep.
+void StateMachine::WriteEngine::check_kept_lease(const Operation& put) {
+    const Stored* const value = machine_.find_readable(put.name);
+    for (const Operation& earlier : before(put)) {
+        if (value != nullptr && earlier.action == Action::remove &&
+            earlier.name == value->lease().or_empty()) {
+            fail(put, earlier.name, Reason::no_lease);
+        }
+    }
+}
+
+// Also counts the values that end with the names that the operation deletes.
+bool StateMachine::WriteEngine::deletes_too_many(const Operation& operation, bool exists) {
+    const auto ends_too_many = [this](std::string_view name) {
+        const auto tied = machine_.tied_.find(name);
+        if (tied == machine_.tied_.end() || machine_.version_ < short_turns_version) {
+            return false;
+        }
+        ending_values_ += tied->second.size();
+        return ending_values_ > tied_values_max;
+    };
+    if (operation.action == Action::remove_prefix) {
+        const std::vector<std::string_view> names = names_with(operation.name);
+        return names.size() > deleted_together_max || std::ranges::any_of(names, ends_too_many);
+    }
+    // A put first removes an overdue value of its name, which may be a lease.
+    const bool removes =
+        operation.action == Action::remove || (operation.action == Action::put && !exists);
+    return removes && ends_too_many(operation.name);
+}
+
+void StateMachine::WriteEngine::fail(const Operation& operation, std::string_view name,
+                                     Reason reason) {
+    outcome_.failures.push_back({before(operation).size(), name, index_of(name), reason});
+}
+
+// ---- effects
+
+Write::Result StateMachine::WriteEngine::apply(const Operation& operation) {
+    const std::int64_t left_ns = std::numeric_limits<std::int64_t>::max() - machine_.time_ns_;
+    const std::int64_t deadline_ns =
+        operation.ttl_ns == 0 ? 0 : machine_.time_ns_ + std::min(operation.ttl_ns, left_ns);
+    switch (operation.action) {
+        case Action::get:
+            return {.found = machine_.get(operation.name)};
+        case Action::put:
+            return {.found = put(operation, deadline_ns)};
+        case Action::touch: {
+            Stored& stored = *machine_.values_.find(operation.name);
+            machine_.set_deadline(stored, deadline_ns);
+            return {.found = stored.value()};
+        }
+        case Action::remove:
+            return {.found = remove(operation.name)};
+        case Action::remove_prefix:
+            return {.deleted = remove_prefix(operation.name)};
+        case Action::check:
+            break;
+    }
+    return {};
+}
+
+std::optional<Value> StateMachine::WriteEngine::put(const Operation& operation,
+                                                    std::int64_t deadline_ns) {
+    StoredValue value{{Bytes(operation.value), machine_.applied_index_, deadline_ns,
+                       Bytes::or_null(operation.lease)}};
+    Stored* const found = machine_.find_for_command(operation.name, events_);
+    if (found == nullptr) {
+        FSM_INVARIANT(!operation.keeps_expiry);
+        machine_.create(operation.name, std::move(value), events_);
+        return std::nullopt;
+    }
+    Value previous = found->value();
+    if (operation.keeps_expiry) {
+        value.deadline_ns = previous.deadline_ns;
+        value.lease = previous.lease;
+    }
+    machine_.replace(*found, std::move(value), events_);
+    return previous;
+}
+
+std::optional<Value> StateMachine::WriteEngine::remove(std::string_view name) {
+    const Stored* const found = machine_.find_for_command(name, events_);
+    return found == nullptr ? std::nullopt : std::optional(machine_.remove(*found, false, events_));
+}
+
+std::size_t StateMachine::WriteEngine::remove_prefix(std::string_view prefix) {
+    const auto first_event = std::ssize(events_);
+    const std::vector<std::string_view> names = names_with(prefix);
+    for (const std::string& name : std::vector<std::string>(names.begin(), names.end())) {
+        remove(name);  // and what is tied to it
+    }
+    return std::count_if(events_.begin() + first_event, events_.end(), [&](const Event& event) {
+        return !event.expired && event.name.starts_with(prefix);
+    });
+}
+
+}  // namespace cairn::fsm

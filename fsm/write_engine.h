@@ -1,0 +1,132 @@
+// Carries out writes: all operations of one at the same index, or none. Single writes and
+// transactions are both decoded into a Write. Internal to the state machine, except the limits.
+#pragma once
+
+#include <limits>
+#include <optional>
+#include <span>
+#include <string_view>
+#include <vector>
+
+#include "fsm/command.h"
+#include "fsm/state_machine.h"
+
+namespace cairn::fsm {
+
+// Of one lease; from cluster version 6 on also of all leases that one write deletes.
+constexpr std::size_t tied_values_max = 10'000;
+constexpr std::size_t deleted_together_max = 10'000;
+// Of the values that a write returns, unless it is only one. From cluster version 6 on.
+constexpr std::size_t returned_bytes_max = std::size_t{4} << 20;
+
+// Its texts are views of the command.
+struct Write {
+    // The range that the index of a value must be in. A missing value has index 0.
+    struct Condition {
+        Index min = 0;
+        Index max = std::numeric_limits<Index>::max();
+
+        static Condition exactly(Index index) { return {index, index}; }
+        // `index` 0: any value.
+        static Condition existing(Index index) {
+            return index == 0 ? Condition{1} : exactly(index);
+        }
+        bool holds(Index index) const { return min <= index && index <= max; }
+    };
+
+    enum class Action : std::uint8_t { check, get, put, touch, remove, remove_prefix };
+    struct Operation {
+        Action action = Action::check;
+        std::string_view name = {};  // or the prefix
+        Condition condition = {};
+        std::int64_t ttl_ns = 0;  // put, touch; 0: permanent
+        // Only for a put.
+        std::string_view value = {};
+        std::string_view lease = {};
+        bool keeps_expiry = false;
+        bool copies_previous = false;  // into the output, where it counts as returned
+
+        bool writes() const { return action != Action::check && action != Action::get; }
+    };
+
+    struct Failure {
+        // The numbers are those of TransactionFailure::Reason.
+        enum class Reason : std::uint8_t { condition, no_lease, lease_full, lease_tied, too_many };
+        std::size_t operation = 0;
+        std::string_view name;  // of the operation or of a lease
+        Index current_index = 0;
+        Reason reason = Reason::condition;
+    };
+
+    struct Result {
+        std::optional<Value> found = {};  // what was read, replaced, touched or removed
+        std::size_t deleted = 0;          // remove_prefix
+    };
+
+    // Either failures, or a result for each operation.
+    struct Outcome {
+        std::vector<Failure> failures;
+        std::vector<Result> results;
+    };
+
+    Output::Kind kind = Output::Kind::none;
+    Idempotency idempotency = {};
+    std::vector<Operation> operations = {};  // no name is written twice
+    // Overdue values that expire first, even if the write then fails: a number of the oldest, and
+    // the one with a name.
+    std::size_t backlog_values = 0;
+    std::string_view expires_first = {};
+    // A value or ttl is too large. That is only reported if the token and idempotency key pass.
+    bool breaks_limits = false;
+};
+
+// A right that a write needs.
+struct NameUse {
+    Access access = Access::read;
+    std::string_view name;  // or a prefix
+};
+std::vector<NameUse> uses_of(const Write& write, Version version);
+
+// First come the conditions and limits, which are about the state before the write. Then come the
+// effects, which can't fail. They apply in order, so that a get sees the writes before it.
+class StateMachine::WriteEngine {
+ public:
+    WriteEngine(StateMachine& machine, const Write& write, std::vector<Event>& events)
+        : machine_(machine), write_(write), events_(events) {}
+
+    // Call it once. None: the write or its results are too large.
+    std::optional<Write::Outcome> run();
+
+ private:
+    using Operation = Write::Operation;
+    using Action = Write::Action;
+    using Reason = Write::Failure::Reason;
+
+    // `operation` is always an element of write_.operations.
+    std::span<const Operation> before(const Operation& operation) const {
+        return {write_.operations.data(), &operation};
+    }
+    Index index_of(std::string_view name) const;
+    // At most deleted_together_max and one more. Valid until a value is removed.
+    std::vector<std::string_view> names_with(std::string_view prefix) const;
+
+    bool returns_too_much() const;
+    void check(const Operation& operation);
+    void check_lease(const Operation& put);
+    void check_kept_lease(const Operation& put);
+    bool deletes_too_many(const Operation& operation, bool exists);
+    void fail(const Operation& operation, std::string_view name, Reason reason);
+
+    Write::Result apply(const Operation& operation);
+    std::optional<Value> put(const Operation& operation, std::int64_t deadline_ns);
+    std::optional<Value> remove(std::string_view name);
+    std::size_t remove_prefix(std::string_view prefix);
+
+    StateMachine& machine_;
+    const Write& write_;
+    std::vector<Event>& events_;
+    Write::Outcome outcome_;
+    std::size_t ending_values_ = 0;  // tied to the names that the checked operations delete
+};
+
+}  // namespace cairn::fsm
