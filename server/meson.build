@@ -18,27 +18,6 @@ base_sources = files(
   'base/token_text.cc',
 )
 
-# HTTP as values: what a request is, what is refused before anybody looks at it, problems
-http_sources = files(
-  'http/allowed_origins.cc',
-  'http/chunked_body.cc',
-  'http/gzip.cc',
-  'http/http_types.cc',
-  'http/precondition.cc',
-  'http/problem.cc',
-  'http/request_gate.cc',
-  'http/stream_transport.cc',
-)
-
-# the log, the access log, what names a request in them
-log_sources = files(
-  'log/access_log.cc',
-  'log/audit_log.cc',
-  'log/log_writer.cc',
-  'log/logging.cc',
-  'log/request_trace.cc',
-)
-
 # what the program can be told, and from where
 settings_sources = files(
   'settings/initial_cluster.cc',
@@ -48,6 +27,7 @@ settings_sources = files(
 
 # the replica: values kept by Raft, for whoever asks as a Backend
 node_sources = files(
+  'node/backend.cc',
   'node/backup_service.cc',
   'node/cluster_status.cc',
   'node/lineage.cc',
@@ -65,69 +45,89 @@ node_sources = files(
   'node/write_queue.cc',
 )
 
-# what each route means: request to operation, result to response; the OpenAPI document
-api_sources = files(
-  'api/access.cc',
-  'api/cluster_api.cc',
-  'api/dashboard_page.cc',
-  'api/exchange.cc',
-  'api/gateway_statistics.cc',
-  'api/json_body.cc',
-  'api/parameters.cc',
-  'api/protobuf_api.cc',
-  'api/router.cc',
-  'api/token_api.cc',
-  'api/transaction_api.cc',
-  'api/value_api.cc',
-  'api/value_json.cc',
-)
-openapi_source = custom_target(
-  'openapi',
-  input: 'api/openapi.json',
-  output: 'openapi.cc',
-  command: [find_program('api/embed_openapi'), '@INPUT@', '@OUTPUT@'],
-  depend_files: 'api/embed_openapi',
+# logs and metrics
+observe_sources = files(
+  'observe/access_log.cc',
+  'observe/gateway_metrics.cc',
+  'observe/gateway_statistics.cc',
+  'observe/log_writer.cc',
+  'observe/logging.cc',
+  'observe/metrics_builder.cc',
+  'observe/metrics_thread.cc',
+  'observe/node_metrics.cc',
+  'observe/process_metrics.cc',
 )
 
-# watches and events: one message for all who read it, on whichever transport
-streams_sources = files(
-  'streams/stream_hub.cc',
-  'streams/stream_message.cc',
-  'streams/stream_multiplexer.cc',
-  'streams/stream_output.cc',
-  'streams/stream_source.cc',
-  'streams/subscription.cc',
-  'streams/topic.cc',
-  'streams/websocket_frame.cc',
+# the only way to the node: typed calls and subscriptions, with rights and audit
+service_sources = files(
+  'service/audit_log.cc',
+  'service/auditor.cc',
+  'service/caller.cc',
+  'service/cluster_calls.cc',
+  'service/gateway_port.cc',
+  'service/problem.cc',
+  'service/service.cc',
+  'service/stream_hub.cc',
+  'service/subscription.cc',
+  'service/token_calls.cc',
+  'service/topic.cc',
+  'service/value_calls.cc',
+  'service/write_command.cc',
 )
 
-# connections: sockets, sessions, their bounds
+# HTTP and WebSocket: connections, routes and their formats; the OpenAPI document
 gateway_sources = files(
   'gateway/beast_source.cc',
   'gateway/budget.cc',
   'gateway/client_socket.cc',
   'gateway/connection.cc',
   'gateway/gateway.cc',
-  'gateway/gateway_port.cc',
   'gateway/http_session.cc',
-  'gateway/http_session_access.cc',
-  'gateway/http_session_stream.cc',
-  'gateway/http_session_wait.cc',
-  'gateway/http_stream_session.cc',
-  'gateway/session_log.cc',
-  'gateway/stream_session.cc',
+  'gateway/refused_connection.cc',
+  'gateway/request_log.cc',
+  'gateway/request_reader.cc',
+  'gateway/standard_headers.cc',
   'gateway/tls_handshake.cc',
-  'gateway/websocket_handshake.cc',
-  'gateway/websocket_session.cc',
+  'gateway/formats/atomic_value.cc',
+  'gateway/formats/cluster_json.cc',
+  'gateway/formats/json_body.cc',
+  'gateway/formats/parameters.cc',
+  'gateway/formats/socket_message.cc',
+  'gateway/formats/stream_message.cc',
+  'gateway/formats/transaction_json.cc',
+  'gateway/formats/value_json.cc',
+  'gateway/http/allowed_origins.cc',
+  'gateway/http/chunked_body.cc',
+  'gateway/http/credentials.cc',
+  'gateway/http/gzip.cc',
+  'gateway/http/http_problem.cc',
+  'gateway/http/http_response.cc',
+  'gateway/http/http_types.cc',
+  'gateway/http/precondition.cc',
+  'gateway/http/request_gate.cc',
+  'gateway/http/request_trace.cc',
+  'gateway/http/stream_transport.cc',
+  'gateway/routes/cluster_routes.cc',
+  'gateway/routes/dashboard_routes.cc',
+  'gateway/routes/router.cc',
+  'gateway/routes/stream_routes.cc',
+  'gateway/routes/token_routes.cc',
+  'gateway/routes/transaction_routes.cc',
+  'gateway/routes/value_routes.cc',
+  'gateway/streams/frame_guard.cc',
+  'gateway/streams/http_stream_session.cc',
+  'gateway/streams/stream_multiplexer.cc',
+  'gateway/streams/stream_output.cc',
+  'gateway/streams/stream_session.cc',
+  'gateway/streams/stream_source.cc',
+  'gateway/streams/websocket_session.cc',
 )
-
-# what is counted, as Prometheus reads it
-metrics_sources = files(
-  'metrics/gateway_metrics.cc',
-  'metrics/metrics_builder.cc',
-  'metrics/metrics_thread.cc',
-  'metrics/node_metrics.cc',
-  'metrics/process_metrics.cc',
+openapi_source = custom_target(
+  'openapi',
+  input: 'gateway/routes/openapi.json',
+  output: 'openapi.cc',
+  command: [find_program('gateway/routes/embed_openapi'), '@INPUT@', '@OUTPUT@'],
+  depend_files: 'gateway/routes/embed_openapi',
 )
 
 # what works on the data directory of a node that does not run
@@ -195,14 +195,11 @@ version_library = static_library(
 server_library = static_library(
   'cairn_server',
   base_sources
-  + http_sources
-  + log_sources
   + settings_sources
   + node_sources
-  + api_sources
-  + streams_sources
+  + observe_sources
+  + service_sources
   + gateway_sources
-  + metrics_sources
   + tools_sources
   + client_sources
   + program_sources

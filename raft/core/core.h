@@ -155,12 +155,6 @@ class Core {
     void set_may_campaign(bool may_campaign);
     // Ends this node's leadership, if it leads, without a successor.
     void resign();
-    // While it is held, a new commit index gets no message of its own. Followers learn it with the
-    // next entries, read round or heartbeat.
-    void hold_commit_index(bool is_held) { holds_commit_index_ = is_held; }
-    // Thrifty: a read round is sent only to the quorum that confirmed the previous one. If one of
-    // its members has become slow, reads wait for the next tick, when all are asked again.
-    void set_thrifty_reads(bool is_thrifty) { has_thrifty_reads_ = is_thrifty; }
     // The batch `sequence` and all before it are durable.
     void persisted(Sequence sequence);
     // A durable snapshot includes everything up to `index`: drops the log before it. Returns the
@@ -371,8 +365,6 @@ class Core {
     int election_elapsed_ = 0;
     int randomized_timeout_ = 0;
     bool disk_allows_campaign_ = true;
-    bool holds_commit_index_ = false;
-    bool has_thrifty_reads_ = false;
     Random random_;
     std::int64_t clock_ns_ = 0;
     std::int64_t steady_ns_ = 0;

@@ -141,7 +141,6 @@ void Core::tick_leader() {
     for (Progress& progress : leading.progress) {
         progress.silent_ticks =
             std::min(progress.silent_ticks + 1, options_.election_timeout_ticks);
-        progress.was_late = false;
     }
     if (leading.transfer_target != 0 &&
         ++leading.transfer_elapsed >= options_.election_timeout_ticks) {

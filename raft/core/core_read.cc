@@ -69,9 +69,6 @@ void Core::confirm_reads(Leader& leading) {
         const PendingRead read = leading.reads.front();
         leading.reads.pop_front();
         finish_read(read, true);
-        for (Progress& progress : leading.progress) {
-            progress.was_late = progress.acked_read_id < confirmed;
-        }
     }
 }
 

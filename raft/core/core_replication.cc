@@ -24,14 +24,10 @@ void Core::send_appends(Leader& leading) {
         }
         while (send_append(leading, progress, false)) {
         }
-        // A read round or a new commit index doesn't wait for the heartbeat. A member that lacks
-        // that index is never spared: its own reads may need it.
-        const bool lacks_commit = progress.sent_commit_index < commit_index_;
-        const bool is_spared = has_thrifty_reads_ && progress.was_late && !lacks_commit;
-        const bool round_waits =
-            !leading.reads.empty() && progress.sent_read_id < leading.round && !is_spared;
-        const bool commit_waits =
-            !holds_commit_index_ && progress.state == Progress::State::replicate && lacks_commit;
+        // A read round or a new commit index doesn't wait for the heartbeat.
+        const bool round_waits = !leading.reads.empty() && progress.sent_read_id < leading.round;
+        const bool commit_waits = progress.state == Progress::State::replicate &&
+                                  progress.sent_commit_index < commit_index_;
         if (round_waits || commit_waits) {
             send_append(leading, progress, true);
         }

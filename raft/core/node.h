@@ -97,8 +97,6 @@ class Node {
     void set_may_campaign(bool may_campaign) { core_.set_may_campaign(may_campaign); }
     void resign() { core_.resign(); }
     void set_leap_index(Index index) { core_.set_leap_index(index); }
-    void hold_commit_index(bool is_held) { core_.hold_commit_index(is_held); }
-    void set_thrifty_reads(bool is_thrifty) { core_.set_thrifty_reads(is_thrifty); }
     Index compact(Index index) { return core_.compact(index); }
     bool installed(const LogPosition& last_included, const Configuration& configuration,
                    bool& log_replaced) {

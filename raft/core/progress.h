@@ -29,7 +29,6 @@ struct Progress {
     ReadId acked_read_id = 0;             // newest round that it has confirmed
     std::uint64_t promised_until_ns = 0;  // it votes for no other node before this steady time
     ReadId sent_read_id = 0;              // newest round sent to it
-    bool was_late = false;                // a quorum confirmed a round without it, in this tick
     Index sent_commit_index = 0;          // newest commit index sent to it
     Index snapshot_index = 0;             // snapshot: last index of the one being sent; 0: none yet
     // Learners: the end of the log when the current round began, and the age of that round. 0: no

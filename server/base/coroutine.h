@@ -34,7 +34,9 @@ using Socket = net::basic_stream_socket<net::ip::tcp, Executor>;
 using Acceptor = net::basic_socket_acceptor<net::ip::tcp, Executor>;
 using Timer = net::basic_waitable_timer<std::chrono::steady_clock,
                                         net::wait_traits<std::chrono::steady_clock>, Executor>;
-using Task = net::awaitable<void, Executor>;
+template <class T>
+using Awaitable = net::awaitable<T, Executor>;
+using Task = Awaitable<void>;
 
 inline constexpr auto as_value = net::as_tuple(net::deferred);
 
@@ -54,7 +56,7 @@ inline void spawn(const Executor& executor, Task task, const char* what) {
 }
 
 // An event that at most one coroutine waits for, without timeout:
-//     if (!event.take()) co_await event.wait();
+//     co_await event.wait();
 // A notify() without a waiter is kept until take() or wait(). The waiter resumes from the
 // io_context, never within notify(), so callers can notify in the middle of a loop.
 class Event {
@@ -65,7 +67,7 @@ class Event {
     ~Event() {
         // Destroys the waiting coroutine, if there is one.
         if (release_ != nullptr) {
-            std::exchange(release_, nullptr)(storage_, nullptr);
+            std::exchange(release_, nullptr)(storage_, Action::destroy, executor_);
         }
     }
 
@@ -73,7 +75,17 @@ class Event {
 
     void notify() {
         if (release_ != nullptr) {
-            std::exchange(release_, nullptr)(storage_, &executor_);
+            std::exchange(release_, nullptr)(storage_, Action::post, executor_);
+        } else {
+            raised_ = true;
+        }
+    }
+
+    // Like notify(), but a waiter runs within this call, until it waits again. It may destroy the
+    // event meanwhile.
+    void resume() {
+        if (release_ != nullptr) {
+            std::exchange(release_, nullptr)(storage_, Action::call, executor_);
         } else {
             raised_ = true;
         }
@@ -86,8 +98,9 @@ class Event {
     }
 
  private:
-    // Moves the handler out of `storage`, and posts it unless there is no executor.
-    using Release = void (*)(void* storage, const Executor* executor);
+    enum class Action : unsigned char { destroy, post, call };
+    // Moves the handler out of `storage` first.
+    using Release = void (*)(void* storage, Action action, const Executor& executor);
 
     template <typename Handler>
     void hold(Handler&& handler) {
@@ -95,12 +108,14 @@ class Event {
         static_assert(sizeof(Stored) <= storage_bytes &&
                       alignof(Stored) <= alignof(std::max_align_t));
         new (storage_) Stored(std::forward<Handler>(handler));
-        release_ = [](void* storage, const Executor* executor) {
+        release_ = [](void* storage, Action action, const Executor& executor) {
             auto* stored = std::launder(static_cast<Stored*>(storage));
             Stored moved(std::move(*stored));
             stored->~Stored();
-            if (executor != nullptr) {
-                net::post(*executor, std::move(moved));
+            if (action == Action::post) {
+                net::post(executor, std::move(moved));
+            } else if (action == Action::call) {
+                std::move(moved)();
             }
         };
         if (take()) {

@@ -45,16 +45,26 @@ void append_escaped(std::string_view text, std::string& out) {
 
 }  // namespace
 
-void append_json_string(std::string_view text, std::string& out) {
-    out += '"';
+std::string valid_utf8(std::string_view text) {
+    std::string out;
     while (!text.empty()) {
         const std::size_t valid = fsm::valid_utf8_prefix(text);
-        append_escaped(text.substr(0, valid), out);
+        out += text.substr(0, valid);
         text.remove_prefix(valid);
         if (!text.empty()) {
             out += "\xef\xbf\xbd";
             text.remove_prefix(1);
         }
+    }
+    return out;
+}
+
+void append_json_string(std::string_view text, std::string& out) {
+    out += '"';
+    if (fsm::is_valid_utf8(text)) {
+        append_escaped(text, out);
+    } else {
+        append_escaped(valid_utf8(text), out);
     }
     out += '"';
 }

@@ -9,6 +9,9 @@ namespace cairn::server {
 // A JSON string with its quotes. Bytes that aren't UTF-8 become U+FFFD.
 void append_json_string(std::string_view text, std::string& out);
 
+// Bytes that aren't UTF-8 become U+FFFD.
+std::string valid_utf8(std::string_view text);
+
 // "value":"text" if the bytes are UTF-8, otherwise "value_base64":"…".
 void append_value_member(std::string_view bytes, std::string& out);
 

@@ -7,7 +7,8 @@
 
 #include <cstddef>
 #include <exception>
-#include <memory>
+#include <optional>
+#include <type_traits>
 #include <utility>
 
 #include <boost/asio/executor_work_guard.hpp>
@@ -25,43 +26,58 @@ class Worker {
 
     explicit Worker(const Executor& executor) : executor_(executor) {}
 
-    // Calls `work()` on the worker's thread. Completes on the event loop, with the exception that
-    // it threw, if any. The handler must keep alive what `work` uses. Destroying the Worker waits
-    // for the current work, and drops the rest and all handlers.
-    template <class Work, class Token>
-    auto async_run(Work work, Token&& token) {
-        return net::async_initiate<Token, void(std::exception_ptr)>(
-            [this](auto handler, Work started) {
-                this->start(std::move(started), std::move(handler));
-            },
-            token, std::move(work));
+    // Returns `work()`, which runs on the worker's thread if it is large, otherwise at once. Large
+    // work ends in the order in which it began.
+    template <class Work>
+    Awaitable<std::invoke_result_t<Work&>> run(bool is_large, Work work) {
+        if (!is_large || is_stopped_) {
+            co_return work();
+        }
+        std::optional<std::invoke_result_t<Work&>> result;
+        co_await hand_over([&] { result.emplace(work()); });
+        co_return std::move(*result);
+    }
+
+    // Waits for the work that has begun. Later work runs on the event loop.
+    void stop() {
+        if (!std::exchange(is_stopped_, true) && thread_) {
+            thread_->join();
+        }
     }
 
  private:
+    // Completes on the event loop, with the exception that `work` threw, if any.
+    template <class Work>
+    auto hand_over(Work work) {
+        return net::async_initiate<const net::deferred_t, void(std::exception_ptr)>(
+            [this](auto handler, Work started) {
+                this->start(std::move(started), std::move(handler));
+            },
+            net::deferred, std::move(work));
+    }
+
     template <class Work, class Handler>
     void start(Work work, Handler handler) {
         if (!thread_) {
-            thread_ = std::make_shared<net::thread_pool>(1);
+            thread_.emplace(1);
         }
-        net::post(*thread_, [loop = net::make_work_guard(executor_), alive = std::weak_ptr(thread_),
-                             work = std::move(work), handler = std::move(handler)]() mutable {
+        net::post(*thread_, [loop = net::make_work_guard(executor_), work = std::move(work),
+                             handler = std::move(handler)]() mutable {
             std::exception_ptr exception;
             try {
                 work();
             } catch (...) {
                 exception = std::current_exception();
             }
-            net::post(loop.get_executor(),
-                      [alive, exception, handler = std::move(handler)]() mutable {
-                          if (!alive.expired()) {
-                              std::move(handler)(exception);
-                          }
-                      });
+            net::post(loop.get_executor(), [exception, handler = std::move(handler)]() mutable {
+                std::move(handler)(exception);
+            });
         });
     }
 
     Executor executor_;
-    std::shared_ptr<net::thread_pool> thread_;  // once it is needed
+    std::optional<net::thread_pool> thread_;  // once it is needed
+    bool is_stopped_ = false;
 };
 
 }  // namespace cairn::server

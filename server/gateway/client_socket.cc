@@ -52,8 +52,4 @@ void ClientSocket::close() {
     socket_.close(ignored);
 }
 
-void beast_close_socket(ClientSocket& socket) {
-    socket.close();
-}
-
 }  // namespace cairn::server

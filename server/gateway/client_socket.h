@@ -1,6 +1,6 @@
 // The connection of a client, with or without TLS.
 //
-// Used on the gateway thread. Has the functions of an Asio socket that the sessions and Beast need,
+// Used on the gateway thread. Has the functions of an Asio socket that the sessions need,
 // with the same meaning. Without TLS they are those of the socket itself.
 #pragma once
 
@@ -25,12 +25,15 @@ class ClientSocket {
     using error_code = boost::system::error_code;
 
     // `socket` is non-blocking. `tls` is null, or has finished its handshake.
-    explicit ClientSocket(Socket socket, std::unique_ptr<raft::TlsSession> tls = nullptr)
-        : socket_(std::move(socket)), tls_(std::move(tls)) {}
+    ClientSocket(Socket socket, const net::ip::tcp::endpoint& remote,
+                 std::unique_ptr<raft::TlsSession> tls = nullptr)
+        : socket_(std::move(socket)), remote_(remote), tls_(std::move(tls)) {}
 
     Executor get_executor() { return socket_.get_executor(); }
     // The socket below.
     Socket& plain() { return socket_; }
+    // Also after the client has disconnected, and after a move.
+    const net::ip::tcp::endpoint& remote() const { return remote_; }
     bool is_secure() const { return tls_ != nullptr; }
 
     // What is possible now; otherwise would_block.
@@ -147,11 +150,9 @@ class ClientSocket {
     bool has_read_ahead() const { return tls_ && !is_drained_ && tls_->has_pending(); }
 
     Socket socket_;
+    net::ip::tcp::endpoint remote_;
     std::unique_ptr<raft::TlsSession> tls_;  // null also after close()
     bool is_drained_ = false;                // the last read would have blocked
 };
-
-// Beast closes connections with these.
-void beast_close_socket(ClientSocket& socket);
 
 }  // namespace cairn::server

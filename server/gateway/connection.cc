@@ -22,24 +22,17 @@ std::uint64_t address_key(const net::ip::address& address) {
     return network;
 }
 
-std::optional<std::uint64_t> address_key(const Socket& socket) {
-    boost::system::error_code error;
-    const auto peer = socket.remote_endpoint(error);
-    return error ? std::nullopt : std::optional(address_key(peer.address()));
-}
-
 Connection::Connection(std::shared_ptr<GatewayState> gateway, ClientSocket socket)
     : gateway_(std::move(gateway)),
       socket_(std::move(socket)),
-      place_(gateway_->connections.size()),
-      address_(address_key(socket_.plain())) {
+      place_(gateway_->connections.size()) {
     gateway_->connections.push_back(this);
     gateway_->statistics->connections.set(gateway_->connections.size());
-    gateway_->options.connections->add(address_);
+    gateway_->options.connections->add(address_key(remote().address()));
 }
 
 Connection::~Connection() {
-    gateway_->options.connections->remove(address_);
+    gateway_->options.connections->remove(address_key(remote().address()));
     std::vector<Connection*>& all = gateway_->connections;
     all[place_] = all.back();
     all[place_]->place_ = place_;

@@ -1,6 +1,6 @@
 // What all connections of one gateway have in common.
 //
-// Used on the gateway thread. Pending operations keep a connection alive, and all connections keep
+// Used on the gateway thread. Its coroutines keep a connection alive, and all connections keep
 // the GatewayState alive, even after the end of the gateway. Connections have no timers: the
 // gateway checks their deadlines a few times per second.
 #pragma once
@@ -11,22 +11,19 @@
 #include <functional>
 #include <list>
 #include <memory>
-#include <optional>
+#include <utility>
 #include <vector>
 
 #include <boost/asio/buffer.hpp>
 
-#include "server/api/gateway_statistics.h"
 #include "server/base/coroutine.h"
 #include "server/base/random_number.h"
-#include "server/base/worker.h"
 #include "server/gateway/budget.h"
 #include "server/gateway/client_socket.h"
 #include "server/gateway/gateway_options.h"
-#include "server/log/request_trace.h"
-#include "server/node/backend.h"
-#include "server/streams/send_turns.h"
-#include "server/streams/stream_hub.h"
+#include "server/gateway/http/request_trace.h"
+#include "server/gateway/streams/send_turns.h"
+#include "server/service/service.h"
 
 namespace cairn::server {
 
@@ -38,16 +35,12 @@ class Connection;
 // IPv6 address, since a client usually has all of those. An IPv4-mapped IPv6 address counts as
 // IPv4.
 std::uint64_t address_key(const net::ip::address& address);
-// Null if the client has disconnected.
-std::optional<std::uint64_t> address_key(const Socket& socket);
 
 struct GatewayState : std::enable_shared_from_this<GatewayState> {
-    GatewayState(const Executor& gateway_executor, Backend& gateway_backend,
-                 const GatewayOptions& gateway_options)
-        : executor(gateway_executor),
-          backend(gateway_backend),
+    GatewayState(std::shared_ptr<Service> of_thread, const GatewayOptions& gateway_options)
+        : executor(of_thread->executor()),
+          service(std::move(of_thread)),
           options(gateway_options),
-          hub(std::in_place, gateway_backend, gateway_options.streams, statistics->streams),
           turns(
               [this] { net::post(executor, [self = shared_from_this()] { self->turns.run(); }); }),
           memory(options.buffered_bytes_max, options.large_bodies_read_max,
@@ -55,24 +48,21 @@ struct GatewayState : std::enable_shared_from_this<GatewayState> {
           work(options.large_bodies_in_work_max, options.large_bodies_in_work_max,
                options.large_bodies_waiting_max) {}
 
-    bool is_draining() const { return draining || backend.view().draining.load(); }
+    bool is_draining() const { return draining || service->is_draining(); }
 
     Executor executor;
-    Backend& backend;  // not to be used once hub is gone
+    const std::shared_ptr<Service> service;
     const GatewayOptions options;
-    const std::shared_ptr<GatewayStatistics> statistics = std::make_shared<GatewayStatistics>();
-    std::optional<StreamHub> hub;            // none after the end of the gateway
-    std::optional<Worker> worker{executor};  // likewise
-    SendTurns turns;                         // of the streams
-    std::vector<Connection*> connections;    // in no order
-    std::list<Connection*> handshakes;       // of TLS, the oldest first
+    const std::shared_ptr<GatewayStatistics> statistics = service->statistics();
+    SendTurns turns;                       // of the streams
+    std::vector<Connection*> connections;  // in no order
+    std::list<Connection*> handshakes;     // of TLS, the oldest first
     // Of the last sweep, which is exact enough for deadlines.
     TimePoint now = std::chrono::steady_clock::now();
     Budget memory;  // for large requests and unread responses
     Budget work;    // large requests that the node works on
     RequestIds request_ids{random_number()};
     // For one call at a time, so that idle connections need no buffers.
-    std::vector<char> read_buffer;
     std::vector<net::const_buffer> outgoing_buffers;
     bool draining = false;
     std::function<void()> on_empty;  // called at the end of the last connection
@@ -86,7 +76,10 @@ class Connection {
     Connection& operator=(const Connection&) = delete;
 
     // Ends it at once. Destroys nothing before the next turn of the event loop.
-    virtual void close() = 0;
+    virtual void close() {
+        is_closed_ = true;
+        socket_.close();
+    }
     // Called after its deadline.
     virtual void expire() { close(); }
     // Finishes the request in progress, then ends it.
@@ -94,22 +87,29 @@ class Connection {
     // The tokens have changed: ends it if its client isn't admitted any more.
     virtual void review_access() {}
 
-    TimePoint deadline() const { return deadline_; }
+    GatewayState& gateway() const { return *gateway_; }
+    ClientSocket& socket() { return socket_; }
+    const net::ip::tcp::endpoint& remote() const { return socket_.remote(); }
+    bool is_closed() const { return is_closed_; }
 
- protected:
-    // Of its client; 0: unknown.
-    std::uint64_t client_address() const { return address_.value_or(0); }
+    TimePoint deadline() const { return deadline_; }
     void set_deadline(std::chrono::milliseconds from_now) { deadline_ = gateway_->now + from_now; }
     void set_deadline_at(TimePoint at) { deadline_ = at; }
+    // For sending this much.
+    void set_write_deadline(std::size_t bytes) {
+        const GatewayOptions& options = gateway_->options;
+        set_deadline(std::chrono::milliseconds(options.write_timeout_ms) + options.time_for(bytes));
+    }
     void clear_deadline() { deadline_ = TimePoint::max(); }
 
+ protected:
     std::shared_ptr<GatewayState> gateway_;
     ClientSocket socket_;
 
  private:
     std::size_t place_;  // in gateway_->connections
-    const std::optional<std::uint64_t> address_;
     TimePoint deadline_ = TimePoint::max();
+    bool is_closed_ = false;
 };
 
 }  // namespace cairn::server

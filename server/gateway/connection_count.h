@@ -6,14 +6,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <mutex>
-#include <optional>
 #include <unordered_map>
 
 namespace cairn::server {
 
 class ConnectionCount {
  public:
-    using Address = std::optional<std::uint64_t>;  // see address_key()
+    using Address = std::uint64_t;  // see address_key()
     struct Counts {
         std::size_t all = 0;
         std::size_t from_address = 0;
@@ -22,22 +21,20 @@ class ConnectionCount {
     void add(const Address& address) {
         const std::lock_guard lock(mutex_);
         ++all_;
-        if (address) {
-            ++by_address_[*address];
-        }
+        ++by_address_[address];
     }
 
     void remove(const Address& address) {
         const std::lock_guard lock(mutex_);
         --all_;
-        if (address && --by_address_[*address] == 0) {
-            by_address_.erase(*address);
+        if (--by_address_[address] == 0) {
+            by_address_.erase(address);
         }
     }
 
     Counts get(const Address& address) const {
         const std::lock_guard lock(mutex_);
-        const auto found = address ? by_address_.find(*address) : by_address_.end();
+        const auto found = by_address_.find(address);
         return {all_, found == by_address_.end() ? 0 : found->second};
     }
 

@@ -2,7 +2,7 @@
 //
 // All functions are called on the thread of its io_context, except adopt() and executor(). To end a
 // gateway, call drain(), wait for `done` and destroy it. If it is destroyed earlier, it closes all
-// connections and doesn't use the backend any more. The io_context outlives it, and either runs
+// connections and stops its service. The io_context outlives it, and either runs
 // until the gateway's coroutines have ended or is destroyed with them.
 #pragma once
 
@@ -16,13 +16,13 @@
 #include "server/base/coroutine.h"
 #include "server/gateway/connection.h"
 #include "server/gateway/gateway_options.h"
-#include "server/node/backend.h"
+#include "server/service/service.h"
 
 namespace cairn::server {
 
 class Gateway {
  public:
-    Gateway(net::io_context& context, Backend& backend, const GatewayOptions& options);
+    Gateway(std::shared_ptr<Service> service, const GatewayOptions& options);
     ~Gateway();
     Gateway(const Gateway&) = delete;
     Gateway& operator=(const Gateway&) = delete;
@@ -37,22 +37,23 @@ class Gateway {
 
     Executor executor() { return state_->executor; }
     // Serves a connection whose socket uses executor(). For any thread.
-    void adopt(Socket socket);
+    void adopt(ClientSocket socket);
 
     // Accepts no more connections, closes idle ones and WebSockets (1001), and finishes requests in
-    // progress. Closes the rest after a grace period, then calls `done`. To be called once.
+    // progress. Closes the rest and stops the service after a grace period, then calls `done`. To
+    // be called once.
     void drain(std::function<void()> done);
 
     std::uint16_t port() const { return port_; }
     std::size_t connection_count() const { return state_->connections.size(); }
     std::shared_ptr<const GatewayStatistics> statistics() const { return state_->statistics; }
-    std::size_t stream_count() const { return state_->hub->size(); }
+    std::size_t stream_count() const { return state_->service->stream_count(); }
 
  private:
     struct Listener;
     struct Sweeper;
 
-    static void take(const std::shared_ptr<GatewayState>& state, Socket socket);
+    static void take(const std::shared_ptr<GatewayState>& state, ClientSocket socket);
     static Task accept_loop(std::shared_ptr<Listener> listener);
     static Task sweep_loop(std::shared_ptr<Sweeper> sweeper);
 

@@ -1,27 +1,24 @@
 // The limits and timeouts of one gateway.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
 
 #include "raft/peers/tls.h"
-#include "server/api/exchange.h"
 #include "server/gateway/connection_count.h"
-#include "server/gateway/failure_limit.h"
-#include "server/http/request_gate.h"
-#include "server/streams/stream_multiplexer.h"
-#include "server/streams/subscription.h"
+#include "server/gateway/http/request_gate.h"
+#include "server/gateway/routes/route.h"
+#include "server/gateway/streams/stream_multiplexer.h"
 
 namespace cairn::server {
 
 class AccessLog;
-class AuditLog;
 
 struct GatewayOptions {
     ApiOptions api;
     GateLimits gate;
-    StreamLimits streams;
     MultiplexLimits multiplex;
 
     // Of all gateways that share `connections`, as copies of these options do. More get a 503.
@@ -31,7 +28,7 @@ struct GatewayOptions {
     // Memory for large requests and unread responses. Beyond it, large reads get a 503.
     std::size_t buffered_bytes_max = std::size_t{256} << 20;
 
-    // Request bodies over HttpSession::input_bytes_kept wait while that memory is above the first
+    // Request bodies over RequestReader::kept_bytes_max wait while that memory is above the first
     // limit, and while the node works on more than the second. The second is small enough for the
     // leader to accept such requests from all nodes at once.
     std::size_t large_bodies_read_max = std::size_t{128} << 20;
@@ -51,12 +48,15 @@ struct GatewayOptions {
     std::size_t websocket_message_bytes_max = 64 * 1024;  // from a client
 
     std::shared_ptr<AccessLog> access_log;   // null: none
-    std::shared_ptr<AuditLog> audit_log;     // null: none
     std::shared_ptr<raft::TlsIdentity> tls;  // null: plain HTTP
-    std::shared_ptr<FailureLimit> wrong_tokens = std::make_shared<FailureLimit>();
 
     int drain_timeout_ms = 5'000;
     int sweep_interval_ms = 250;  // precision of the timeouts
+
+    // What these bytes take at the minimum rate.
+    std::chrono::milliseconds time_for(std::size_t bytes) const {
+        return std::chrono::milliseconds(1000 * bytes / bytes_per_second_min);
+    }
 };
 
 }  // namespace cairn::server

@@ -9,7 +9,7 @@ namespace cairn::server {
 
 using Status = raft::TlsSession::Status;
 
-void TlsHandshake::start(std::shared_ptr<GatewayState> gateway, Socket socket) {
+void TlsHandshake::start(std::shared_ptr<GatewayState> gateway, ClientSocket socket) {
     if (gateway->handshakes.size() >= unfinished_max) {
         gateway->handshakes.front()->close();
     }
@@ -18,8 +18,8 @@ void TlsHandshake::start(std::shared_ptr<GatewayState> gateway, Socket socket) {
     spawn(executor, run(std::move(handshake)), "TLS handshake");
 }
 
-TlsHandshake::TlsHandshake(std::shared_ptr<GatewayState> gateway, Socket socket)
-    : Connection(std::move(gateway), ClientSocket(std::move(socket))),
+TlsHandshake::TlsHandshake(std::shared_ptr<GatewayState> gateway, ClientSocket socket)
+    : Connection(std::move(gateway), std::move(socket)),
       tls_(std::make_unique<raft::TlsSession>(gateway_->options.tls->get(),
                                               socket_.plain().native_handle(),
                                               raft::TlsSession::Side::server)),
@@ -33,7 +33,7 @@ TlsHandshake::~TlsHandshake() {
 
 void TlsHandshake::close() {
     tls_.reset();
-    socket_.close();
+    Connection::close();
     // Not the oldest any more.
     gateway_->handshakes.splice(gateway_->handshakes.end(), gateway_->handshakes, place_);
 }
@@ -43,9 +43,9 @@ Task TlsHandshake::run(std::shared_ptr<TlsHandshake> self) {
     while (handshake.tls_) {
         const Status status = handshake.tls_->handshake();
         if (status == Status::done) {
-            HttpSession::start(
-                handshake.gateway_,
-                ClientSocket(std::move(handshake.socket_.plain()), std::move(handshake.tls_)));
+            HttpSession::start(handshake.gateway_,
+                               ClientSocket(std::move(handshake.socket_.plain()),
+                                            handshake.remote(), std::move(handshake.tls_)));
             co_return;
         }
         if (status == Status::failed) {
@@ -63,10 +63,8 @@ Task TlsHandshake::run(std::shared_ptr<TlsHandshake> self) {
 void TlsHandshake::fail() {
     gateway_->statistics->handshakes_failed.add();
     if (tls_->met_http()) {
-        HttpResponse response =
-            refusal_response(400, "This port speaks HTTPS; use https:// instead of http://.");
-        std::string bytes;
-        append_response(response, false, bytes);
+        const std::string bytes = last_response_bytes(
+            refusal(400, "This port speaks HTTPS; use https:// instead of http://."));
         boost::system::error_code ignored;  // it is closed in any case
         socket_.plain().write_some(net::buffer(bytes), ignored);
         socket_.plain().shutdown(Socket::shutdown_send, ignored);

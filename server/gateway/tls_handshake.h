@@ -17,9 +17,9 @@ class TlsHandshake : public Connection {
     static constexpr std::size_t unfinished_max = 1000;  // of one gateway
 
     // Starts an HTTP session once the client has finished the handshake.
-    static void start(std::shared_ptr<GatewayState> gateway, Socket socket);
+    static void start(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
 
-    TlsHandshake(std::shared_ptr<GatewayState> gateway, Socket socket);
+    TlsHandshake(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
     ~TlsHandshake() override;
 
     void close() override;

@@ -1,9 +1,10 @@
-// The interface between a gateway and the node behind it: requests, answers, events.
+// The interface between the service and the node behind it: requests, answers, events.
 //
 // A Backend belongs to one gateway thread: it is called there and calls back there, whatever thread
-// does the work. The gateway doesn't know Raft, and the node doesn't know HTTP.
+// does the work. The service doesn't know Raft, and the node doesn't know clients.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <functional>
@@ -12,93 +13,43 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "fsm/history.h"
-#include "fsm/list.h"
 #include "fsm/state_machine.h"
-#include "fsm/tokens.h"
-#include "server/http/allowed_origins.h"
+#include "server/node/queries.h"
 
 namespace cairn::server {
 
-enum class Consistency : std::uint8_t { linearizable, lease, local };
-
-// Why a request has no result. For a write, all but `interrupted` and `unknown` mean that it was
+// Why a request has no answer. For a write, all but `interrupted` and `unknown` mean that it was
 // not applied.
 enum class Failure : std::uint8_t {
     none,
-    no_leader,    // no leader is known, or it can't be reached: 503 UNAVAILABLE
-    overloaded,   // a queue is full: 503 OVERLOADED
-    dropped,      // a new leader's entry replaced the write in the log: 503 UNAVAILABLE
-    interrupted,  // the leader was lost; the write may have been applied: 503 UNAVAILABLE
-    unknown,      // the deadline passed; the write may have been applied: 504 TIMEOUT
-    timeout,      // the deadline of a read passed: 504 TIMEOUT
-    draining,     // the node is shutting down: 503 UNAVAILABLE
-    disk_full,    // the leader has no room for the write: 507 DISK_FULL
+    no_leader,    // no leader is known, or it can't be reached
+    overloaded,   // a queue is full
+    dropped,      // a new leader's entry replaced the write in the log
+    interrupted,  // the leader was lost; the write may have been applied
+    unknown,      // the deadline passed; the write may have been applied
+    timeout,      // the deadline of a read passed
+    draining,     // the node is shutting down
+    disk_full,    // the leader has no room for the write
+    // For these, Request::error says more.
+    unsupported,  // not all members run a version of Cairn that has this
+    conflict,     // this change of the membership isn't possible, or not now
+    not_member,
+    disk_error,
 };
 
+// Of those that a write can have in the log's queue, and that other nodes can report.
 inline constexpr std::size_t failure_count = 9;
 
-struct MemberStatus {
-    std::uint64_t id = 0;
-    std::string raft_address;
-    std::string http_address;  // empty: not known yet
-    bool voter = true;
-    std::uint64_t disk_id = 0;  // of its data directory; 0: not recorded yet
-    // "leader", "follower", "candidate", "pre_candidate", "unreachable" or "unknown"
-    std::string state;
-    std::optional<std::uint64_t> match_index;  // the last index on its disk, as far as known
-    std::optional<std::uint64_t> lag;          // last index of the leader minus match_index
-    // The connection between the answering node and this member.
-    std::optional<std::int64_t> last_contact_ms;
-    std::optional<std::int64_t> rtt_ns;
-    std::optional<bool> hears;    // messages from the member arrive here
-    std::optional<bool> reaches;  // messages from here arrive at the member
-};
-
-struct ClusterStatus {
-    std::uint64_t cluster_id = 0;
-    std::uint64_t founding_id = 0;  // 0: not known yet
-    std::uint64_t node = 0;         // the answering node
-    std::string state;              // its Raft role
-    std::uint64_t leader = 0;
-    std::uint64_t term = 0;
-    std::uint64_t commit_index = 0;
-    std::uint64_t applied_index = 0;
-    std::uint64_t last_index = 0;
-    bool ready = false;  // has a leader, has caught up, can write
-    std::string not_ready_reason;
-    std::int64_t leader_since_utc_ns = 0;  // when this node learned of the leader; 0: none
-    std::int64_t started_utc_ns = 0;
-    std::uint64_t snapshot_index = 0;
-    std::int64_t disk_ns = 0;  // duration of a recent log write with its sync; 0: not known
-    std::vector<MemberStatus> members;
-    std::vector<std::uint64_t> removed;  // ids of former members, which can't be used again
-};
-
-// Steady times of a write.
-struct WriteTiming {
-    std::int64_t received_ns = 0;  // when the gateway had the whole request
-    std::int64_t started_ns = 0;   // when it was proposed or forwarded; 0: never
-    std::int64_t commit_ns = 0;    // duration on the leader, from proposal to commit
-    bool forwarded = false;
-};
-
-enum class MembershipOutcome : std::uint8_t {
-    done,
-    unchanged,  // the membership already was as requested
-    conflict,   // not possible, or not now: 409; `error` says why
-    not_found,  // there is no such member
-};
-
-// A backup that can be read piece by piece while somebody holds a pointer to this. Immutable.
-struct Download {
-    std::uint64_t cluster_id = 0;
-    std::uint64_t index = 0;  // last log index that it includes
-    std::uint64_t bytes = 0;  // of all pieces
-    std::uint32_t crc = 0;    // CRC32C of all pieces
-    std::uint64_t piece_count = 0;
+// The state of the node that an answer is from.
+struct Served {
+    fsm::Index index = 0;            // its applied index, or that of the write; 0: not known
+    std::int64_t utc_offset_ns = 0;  // reads: UTC = log time (deadlines of values) + this
+    // Reads: what it got, which isn't always what it asked for. Also set after a failure.
+    Consistency consistency = Consistency::linearizable;
 };
 
 class ReplyChannel;
@@ -107,13 +58,16 @@ class ReplyChannel;
 // answer, which comes exactly once.
 struct Request {
     virtual ~Request() = default;
+    // The size of the names and values in its answer. SIZE_MAX: it must stay in order with events.
+    virtual std::size_t answer_bytes() const = 0;
 
     int timeout_ms = 5000;
-    // Called on the gateway's thread. A gateway clears it when the client is gone.
+    // Called on the gateway's thread, which clears it when nobody waits any more.
     std::function<void()> on_done;
 
     Failure failure = Failure::none;
-    std::string error;  // for people; only of requests about the cluster and of backups
+    std::string error;  // for people
+    Served served;
 
     // For the node: where the answer goes, and the steady time when it is due.
     ReplyChannel* channel = nullptr;
@@ -122,82 +76,34 @@ struct Request {
     void accept(ReplyChannel& from, std::int64_t now_ns) {
         channel = &from;
         deadline_ns = now_ns + std::int64_t{timeout_ms} * 1'000'000;
-        failure = Failure::none;
-        error.clear();
     }
 };
 
-// A question or a command. Sessions reuse one for all their requests to keep its memory.
-struct Operation final : Request {
-    enum class Kind : std::uint8_t {
-        write,
-        change_tokens,  // a write, too, like a transaction
-        transaction,
-        get,
-        list,
-        history,
-        read_tokens,  // answered once NodeView::tokens is up to date
-        cluster_status,
-        take_snapshot,
-        transfer_leadership,
-        add_member,
-        remove_member,
-        backup,      // creates one: `download`
-        next_piece,  // reads `piece` of `download`
-        end_wait,    // makes the node answer the long poll `ended` now; has no answer itself
-        metrics,     // in `piece`
-    };
+std::size_t value_bytes(const Write::Answer& answer);
+std::size_t value_bytes(const Get::Answer& answer);
+std::size_t value_bytes(const List::Answer& answer);
+std::size_t value_bytes(const ListVersions::Answer& answer);
 
-    Kind kind = Kind::get;
+// One query on its way to the node and back. The node doesn't change the query, but may take the
+// command of a Write.
+template <class Query>
+struct Asked final : Request {
+    explicit Asked(Query asked) : query(std::move(asked)) {}
 
-    // write
-    std::string command;              // a serialized cairn.server.v1.Command
-    fsm::TokenId sender = 0;          // whose token it has; 0: none
-    fsm::Version needed_version = 0;  // transaction: the cluster must have reached it
-    std::string request_id;           // for the log of a node that it is forwarded to; may be empty
-    std::string trace_id;
-
-    // get, list
-    std::string name;  // list: the prefix
-    std::string after;
-    char delimiter = 0;  // list: see fsm::ListQuery, like the next three
-    std::string search;
-    std::size_t limit = 0;
-    std::uint64_t at_index = 0;
-    bool details = false;  // also answer with the notes of values
-    // `lease` becomes `linearizable` when the leader had no lease.
-    Consistency consistency = Consistency::linearizable;
-    std::uint64_t min_index = 0;  // wait until the node has applied this index
-
-    // A long poll is a get that waits until the index of the value isn't known_index (0: no value).
-    std::uint64_t known_index = 0;
-    int wait_ms = 0;                   // 0: don't wait
-    std::shared_ptr<Operation> ended;  // end_wait: answered with the `failure` of this operation
-
-    std::uint64_t member = 0;                  // transfer_leadership, add_member, remove_member
-    std::string member_address;                // add_member: host:port of its Raft
-    bool stays_learner = false;                // add_member: don't make it a voter
-    std::shared_ptr<const Download> download;  // backup: the answer; next_piece: of which
-    std::uint64_t piece_number = 0;            // next_piece: from 0
-
-    // The answer.
-    fsm::Output output;      // write, get
-    bool unchanged = false;  // get: the wait is over and the index is still known_index
-    fsm::ValueNotes notes;   // get with `details`
-    fsm::Page page;          // list
-    std::vector<fsm::PastValue> versions;  // history: newest first
-    std::uint64_t served_index = 0;        // applied index of the answering node
-    std::int64_t utc_offset_ns = 0;        // UTC = log time (deadlines of values) + this
-    ClusterStatus cluster;                 // cluster_status, add_member, remove_member
-    std::uint64_t snapshot_index = 0;      // take_snapshot: last index that it includes
-    MembershipOutcome membership = MembershipOutcome::done;
-    std::string piece;  // next_piece, metrics
-    WriteTiming timing;
-
-    fsm::ListQuery list_query() const {
-        return {name, after, limit, delimiter, search, at_index, details};
+    std::size_t answer_bytes() const override {
+        if constexpr (requires { value_bytes(answer); }) {
+            return value_bytes(answer);
+        } else {
+            return 0;
+        }
     }
+
+    Query query;
+    typename Query::Answer answer{};
 };
+
+template <class Query>
+using AskedPointer = std::shared_ptr<Asked<Query>>;
 
 // The changes of one turn, shared by all streams.
 struct EventBatch {
@@ -214,7 +120,9 @@ struct EventBatch {
 
 // The next part of what a stream of one name or of a prefix has to catch up with. The last part
 // together with all batches that follow it is complete, without overlap.
-struct StreamOpen : Request {
+struct StreamOpen final : Request {
+    std::size_t answer_bytes() const override { return SIZE_MAX; }
+
     std::string name;
     bool prefix = false;
     // Replay after the first `after_position` events of this entry; none: a new stream.
@@ -239,6 +147,19 @@ struct StreamOpen : Request {
     std::int64_t utc_offset_ns = 0;
 };
 
+// Makes the node answer a long poll now, with this failure. Has no answer itself.
+struct EndWait {
+    AskedPointer<Get> poll;
+    Failure failure = Failure::none;
+};
+
+using AnyRequest =
+    std::variant<AskedPointer<Write>, AskedPointer<Get>, AskedPointer<List>,
+                 AskedPointer<ListVersions>, AskedPointer<ConfirmTokens>, AskedPointer<GetStatus>,
+                 AskedPointer<GetMetrics>, AskedPointer<TransferLeadership>,
+                 AskedPointer<ChangeMember>, AskedPointer<TakeSnapshot>, AskedPointer<CreateBackup>,
+                 AskedPointer<ReadPiece>, std::shared_ptr<StreamOpen>, EndWait>;
+
 // The way back from the replica to one gateway. Called on the Raft thread.
 class ReplyChannel {
  public:
@@ -253,8 +174,8 @@ class ReplyChannel {
 };
 
 // Sends the answer and empties the pointer.
-template <class AnyRequest>
-void answer(std::shared_ptr<AnyRequest>& request, Failure failure = Failure::none) {
+template <class SomeRequest>
+void answer(std::shared_ptr<SomeRequest>& request, Failure failure = Failure::none) {
     request->failure = failure;
     ReplyChannel& channel = *request->channel;
     channel.finished(std::move(request));
@@ -284,6 +205,27 @@ class TokenView {
     std::atomic<std::uint64_t> version_{1};
 };
 
+// The members' HTTP addresses, so that the dashboard of one node can use the others. Set by the
+// Raft thread, read by the gateway threads.
+class MemberAddresses {
+ public:
+    // HOST:PORT each, or https://HOST:PORT of a member with TLS; empty ones are ignored.
+    void set(std::vector<std::string> addresses) {
+        std::erase_if(addresses, [](const std::string& address) { return address.empty(); });
+        const std::lock_guard lock(mutex_);
+        addresses_ = std::move(addresses);
+    }
+    template <class Predicate>
+    bool any_of(const Predicate& predicate) const {
+        const std::lock_guard lock(mutex_);
+        return std::ranges::any_of(addresses_, predicate);
+    }
+
+ private:
+    mutable std::mutex mutex_;
+    std::vector<std::string> addresses_;
+};
+
 // Facts about the node that any thread may read at any time.
 struct NodeView {
     std::uint64_t node = 0;
@@ -309,9 +251,8 @@ class EventListener {
 class Backend {
  public:
     virtual ~Backend() = default;
-    virtual void submit(std::shared_ptr<Operation> operation) = 0;
-    virtual void open_stream(std::shared_ptr<StreamOpen> open) = 0;
-    // From the answer to the first open_stream on, the listener gets every batch. Some are empty
+    virtual void submit(AnyRequest request) = 0;
+    // From the answer to the first StreamOpen on, the listener gets every batch. Some are empty
     // and only advance applied_index.
     virtual void set_listener(EventListener* listener) = 0;
     virtual const NodeView& view() const = 0;

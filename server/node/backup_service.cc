@@ -9,7 +9,6 @@
 #include "server/base/duration.h"
 
 namespace cairn::server {
-namespace {}  // namespace
 
 BackupService::BackupService(SnapshotService& snapshots, SnapshotRunner& runner,
                              const BackupLimits& limits, std::uint64_t cluster_id,
@@ -20,31 +19,30 @@ BackupService::BackupService(SnapshotService& snapshots, SnapshotRunner& runner,
       cluster_id_(cluster_id),
       request_turn_(std::move(request_turn)) {}
 
-void BackupService::open(std::shared_ptr<Operation> operation, raft::Index needed_index) {
-    operation->download.reset();
+void BackupService::open(AskedPointer<CreateBackup> asked, raft::Index needed_index) {
     if (backups_.size() >= limits_.backups_max) {
-        answer(operation, Failure::overloaded);
+        answer(asked, Failure::overloaded);
         return;
     }
     const Shared& backup = backups_.emplace_back(std::make_shared<Backup>());
     backup->needed_index = needed_index;
-    backup->deadline_ns = operation->deadline_ns;
+    backup->deadline_ns = asked->deadline_ns;
     backup->progress = snapshots_.written_slices();
-    backup->operation = std::move(operation);
+    backup->creating = std::move(asked);
     advance(backup);
 }
 
-void BackupService::read(std::shared_ptr<Operation> operation, std::int64_t now_ns) {
+void BackupService::read(AskedPointer<ReadPiece> asked, std::int64_t now_ns) {
     const auto found = std::ranges::find_if(backups_, [&](const Shared& backup) {
-        return backup->stage == Stage::ready && !backup->operation && operation->download &&
-               backup->download.lock() == operation->download;
+        return backup->stage == Stage::ready && !backup->reading && asked->query.download &&
+               backup->download.lock() == asked->query.download;
     });
     if (found == backups_.end()) {
-        answer(operation, Failure::interrupted);
+        answer(asked, Failure::interrupted);
         return;
     }
     (*found)->deadline_ns = now_ns + limits_.piece_ns;
-    (*found)->operation = std::move(operation);
+    (*found)->reading = std::move(asked);
     advance(*found);
 }
 
@@ -52,7 +50,7 @@ void BackupService::turn(std::int64_t now_ns) {
     now_ns_ = now_ns;
     for (const Shared& backup : backups_) {
         watch_deadline(*backup);
-        if (backup->stage == Stage::ready && !backup->operation && backup->download.expired()) {
+        if (backup->stage == Stage::ready && !backup->reading && backup->download.expired()) {
             backup->stage = Stage::over;
         }
         advance(backup);
@@ -67,13 +65,13 @@ void BackupService::stop() {
 }
 
 void BackupService::watch_deadline(Backup& backup) {
-    if (!backup.operation || now_ns_ < backup.deadline_ns) {
+    if ((!backup.creating && !backup.reading) || now_ns_ < backup.deadline_ns) {
         return;
     }
     const std::uint64_t progress = snapshots_.written_slices() + backup.checked_pieces;
-    if (backup.stage != Stage::ready && progress != backup.progress) {
+    if (backup.creating && progress != backup.progress) {
         backup.progress = progress;
-        backup.deadline_ns = now_ns_ + backup.operation->timeout_ms * ns_per_ms;
+        backup.deadline_ns = now_ns_ + backup.creating->timeout_ms * ns_per_ms;
         return;
     }
     fail(backup, Failure::timeout);
@@ -87,7 +85,7 @@ void BackupService::advance(const Shared& backup) {
         take_snapshot(backup);
     } else if (backup->stage == Stage::checking) {
         check_pieces(backup);
-    } else if (backup->stage == Stage::ready && backup->operation) {
+    } else if (backup->stage == Stage::ready && backup->reading) {
         read_piece(backup);
     }
 }
@@ -100,7 +98,7 @@ void BackupService::take_snapshot(const Shared& backup) {
             return;
         }
         if (index == 0) {
-            fail(*backup, Failure::none, error.empty() ? "this node has no data yet" : error);
+            fail(*backup, Failure::disk_error, error.empty() ? "this node has no data yet" : error);
         } else if (index >= backup->needed_index) {
             backup->stage = Stage::checking;
         }
@@ -119,7 +117,7 @@ void BackupService::run(const Shared& backup, std::function<std::string(raft::Sn
                                        done();
                                    } else if (backup->stage != Stage::over) {
                                        spdlog::error("can't create a backup: {}", backup->error);
-                                       fail(*backup, Failure::none, backup->error);
+                                       fail(*backup, Failure::disk_error, backup->error);
                                    }
                                    request_turn_();
                                });
@@ -166,34 +164,38 @@ void BackupService::hand_out(Backup& backup) {
     download->piece_count = backup.reader->piece_count();
     backup.download = download;
     backup.stage = Stage::ready;
-    if (backup.operation) {
-        backup.operation->served_index = download->index;
-        backup.operation->download = std::move(download);
-        answer(backup.operation);
+    if (backup.creating) {
+        backup.creating->served.index = download->index;
+        backup.creating->answer = std::move(download);
+        answer(backup.creating);
     }
 }
 
 void BackupService::read_piece(const Shared& backup) {
     run(
         backup,
-        [backup, number = backup->operation->piece_number](raft::SnapshotStore&) {
+        [backup, number = backup->reading->query.number](raft::SnapshotStore&) {
             return error_text(backup->reader->read_piece(number, backup->piece), *backup->reader);
         },
         [backup] {
-            if (backup->operation) {
-                backup->operation->piece = std::move(backup->piece);
-                answer(backup->operation);
+            if (backup->reading) {
+                backup->reading->answer = std::move(backup->piece);
+                answer(backup->reading);
             }
         });
 }
 
 void BackupService::fail(Backup& backup, Failure failure, const std::string& error) {
     backup.stage = Stage::over;
-    if (backup.operation) {
-        backup.operation->error = error;
-        answer(backup.operation, failure);
-        request_turn_();
-    }
+    const auto refuse = [&](auto& asked) {
+        if (asked) {
+            asked->error = error;
+            answer(asked, failure);
+            request_turn_();
+        }
+    };
+    refuse(backup.creating);
+    refuse(backup.reading);
 }
 
 // The snapshot thread also closes the file.

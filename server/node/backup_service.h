@@ -30,10 +30,9 @@ class BackupService {
                   std::uint64_t cluster_id, std::function<void()> request_turn);
 
     // Creates a backup that includes everything up to `needed_index`, which must be applied. The
-    // timeout of the operation limits how long there is no progress: a large state takes longer.
-    void open(std::shared_ptr<Operation> operation, raft::Index needed_index);
-    // Reads operation->piece_number of operation->download.
-    void read(std::shared_ptr<Operation> operation, std::int64_t now_ns);
+    // timeout of the request limits how long there is no progress: a large state takes longer.
+    void open(AskedPointer<CreateBackup> asked, raft::Index needed_index);
+    void read(AskedPointer<ReadPiece> asked, std::int64_t now_ns);
     void turn(std::int64_t now_ns);
     // Answers everything that waits.
     void stop();
@@ -53,7 +52,9 @@ class BackupService {
         std::uint64_t checked_pieces = 0;
         std::weak_ptr<const Download> download;
 
-        std::shared_ptr<Operation> operation;  // waiting for an answer; null: none
+        // Waiting for an answer; null: none.
+        AskedPointer<CreateBackup> creating;  // until the stage is `ready`
+        AskedPointer<ReadPiece> reading;      // from then on
         std::int64_t deadline_ns = 0;
         std::uint64_t progress = 0;  // when the deadline was set
 

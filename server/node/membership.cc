@@ -1,7 +1,6 @@
 #include "server/node/membership.h"
 
 #include <algorithm>
-#include <array>
 
 #include <spdlog/spdlog.h>
 
@@ -61,14 +60,6 @@ bool is_possible(const raft::Member& member, bool remove) {
     return remove || (address && address->text() == member.address && !address->is_wildcard());
 }
 
-constexpr auto wire_outcomes =
-    std::to_array<std::pair<MembershipOutcome, v1::MembershipReply::Outcome>>({
-        {MembershipOutcome::done, v1::MembershipReply::DONE},
-        {MembershipOutcome::unchanged, v1::MembershipReply::UNCHANGED},
-        {MembershipOutcome::conflict, v1::MembershipReply::CONFLICT},
-        {MembershipOutcome::not_found, v1::MembershipReply::NOT_FOUND},
-    });
-
 }  // namespace
 
 Membership::Membership(raft::Node& node, raft::Transport& transport,
@@ -83,15 +74,16 @@ Membership::Membership(raft::Node& node, raft::Transport& transport,
       members_changed_(std::move(members_changed)),
       last_id_(options.first_request_id) {}
 
-void Membership::submit(std::shared_ptr<Operation> operation) {
+void Membership::submit(AskedPointer<ChangeMember> asked) {
+    const ChangeMember& query = asked->query;
     Change change;
-    change.remove = operation->kind == Operation::Kind::remove_member;
-    change.member = {operation->member, operation->member_address, 0, operation->stays_learner};
-    change.deadline_ns = operation->deadline_ns;
+    change.remove = query.remove;
+    change.member = {query.member, query.address, 0, query.stays_learner};
+    change.deadline_ns = asked->deadline_ns;
     change.id = ++last_id_;
-    change.operation = std::move(operation);
+    change.asked = std::move(asked);
     if (changes_.size() >= options_.requests_max) {
-        finish(change, Failure::overloaded);
+        fail(change, Failure::overloaded);
         return;
     }
     changes_.push_back(std::move(change));
@@ -115,12 +107,11 @@ void Membership::on_request(raft::NodeId from, const v1::MembershipRequest& wire
         return;  // the peer retries
     } else if (!is_allowed) {
         // The node that forwarded the request may not know yet that the token was revoked.
-        finish(change, node_.core().leads_with_commit() ? Failure::none : Failure::no_leader,
-               MembershipOutcome::conflict,
-               "The token is no longer valid, or no longer an administrator's.");
+        fail(change, node_.core().leads_with_commit() ? Failure::conflict : Failure::no_leader,
+             "The token is no longer valid, or no longer an administrator's.");
     } else if (!is_possible(change.member, change.remove)) {
-        finish(change, Failure::none, MembershipOutcome::conflict,
-               text_of(raft::ChangeError::invalid_member, change.member.id));
+        fail(change, Failure::conflict,
+             text_of(raft::ChangeError::invalid_member, change.member.id));
     } else {
         changes_.push_back(std::move(change));
     }
@@ -128,14 +119,25 @@ void Membership::on_request(raft::NodeId from, const v1::MembershipRequest& wire
 
 void Membership::on_reply(raft::NodeId from, const v1::MembershipReply& reply) {
     const auto found = std::ranges::find_if(changes_, [&](const Change& change) {
-        return change.operation && change.id == reply.id() && change.sent_to == from;
+        return change.asked && change.id == reply.id() && change.sent_to == from;
     });
-    const auto outcome = std::ranges::find_if(
-        wire_outcomes, [&](const auto& each) { return each.second == reply.outcome(); });
-    if (found == changes_.end() || outcome == wire_outcomes.end()) {
-        return;  // NOT_LEADER: forward() retries
+    if (found == changes_.end()) {
+        return;
     }
-    finish(*found, Failure::none, outcome->first, reply.text());
+    switch (reply.outcome()) {
+        case v1::MembershipReply::DONE:
+        case v1::MembershipReply::UNCHANGED:
+            succeed(*found, reply.outcome() == v1::MembershipReply::DONE);
+            break;
+        case v1::MembershipReply::CONFLICT:
+            fail(*found, Failure::conflict, reply.text());
+            break;
+        case v1::MembershipReply::NOT_FOUND:
+            fail(*found, Failure::not_member, reply.text());
+            break;
+        default:
+            return;  // NOT_LEADER: forward() retries
+    }
     changes_.erase(found);
 }
 
@@ -172,9 +174,9 @@ void Membership::turn(std::int64_t now_ns) {
 // Returns whether the request was answered.
 bool Membership::advance(Change& change) {
     if (now_ns_ >= change.deadline_ns) {
-        finish(change, change.tried                    ? Failure::unknown
-                       : node_.core().leader_id() == 0 ? Failure::no_leader
-                                                       : Failure::timeout);
+        fail(change, change.tried                    ? Failure::unknown
+                     : node_.core().leader_id() == 0 ? Failure::no_leader
+                                                     : Failure::timeout);
         return true;
     }
     if (node_.core().is_leader()) {
@@ -182,7 +184,7 @@ bool Membership::advance(Change& change) {
     }
     change.appended_term = 0;
     if (change.peer != 0) {
-        finish(change, Failure::no_leader);
+        fail(change, Failure::no_leader);
         return true;
     }
     forward(change);
@@ -216,7 +218,7 @@ bool Membership::lead(Change& change) {
     const raft::NodeId id = change.member.id;
     if (change.appended_term == core.term()) {
         if (is_fulfilled(change)) {
-            finish(change, Failure::none);
+            succeed(change, true);
             return true;
         }
         return false;
@@ -229,8 +231,7 @@ bool Membership::lead(Change& change) {
         }
     }
     if (another_is_under_way(change)) {
-        finish(change, Failure::none, MembershipOutcome::conflict,
-               text_of(raft::ChangeError::pending, id));
+        fail(change, Failure::conflict, text_of(raft::ChangeError::pending, id));
         return true;
     }
     if (core.may_change_configuration() != raft::ChangeError::none) {
@@ -241,7 +242,7 @@ bool Membership::lead(Change& change) {
                       : raft::plan_addition(core.configuration(), change.member);
     raft::ChangeError error = planned.error;
     if (error == raft::ChangeError::unchanged) {
-        finish(change, Failure::none, MembershipOutcome::unchanged);
+        succeed(change, false);
         return true;
     }
     if (error == raft::ChangeError::none) {
@@ -263,10 +264,9 @@ bool Membership::lead(Change& change) {
         change.tried = true;
         return false;
     }
-    finish(change, Failure::none,
-           error == raft::ChangeError::no_such_member ? MembershipOutcome::not_found
-                                                      : MembershipOutcome::conflict,
-           text_of(error, id));
+    fail(change,
+         error == raft::ChangeError::no_such_member ? Failure::not_member : Failure::conflict,
+         text_of(error, id));
     return true;
 }
 
@@ -291,7 +291,7 @@ void Membership::forward(Change& change) {
     wire.set_member(change.member.id);
     wire.set_address(change.member.address);
     wire.set_stays_learner(change.member.stays_learner);
-    wire.set_sender(change.operation->sender);
+    wire.set_sender(change.asked->query.sender);
     wire.set_timeout_ms(static_cast<std::uint32_t>(
         std::max<std::int64_t>((change.deadline_ns - now_ns_) / ns_per_ms, 1)));
     const bool sent = transport_.send_application(leader, note.SerializeAsString());
@@ -300,21 +300,35 @@ void Membership::forward(Change& change) {
     change.tried = change.tried || sent;
 }
 
-void Membership::finish(Change& change, Failure failure, MembershipOutcome outcome,
-                        const std::string& text) {
-    if (change.operation) {
-        change.operation->membership = outcome;
-        change.operation->error = text;
-        change.operation->cluster = describe_();
-        answer(change.operation, failure);
+void Membership::succeed(Change& change, bool is_changed) {
+    if (change.asked) {
+        change.asked->answer = {.is_changed = is_changed, .cluster = describe_()};
+        answer(change.asked);
+    } else {
+        reply_to_peer(change,
+                      is_changed ? v1::MembershipReply::DONE : v1::MembershipReply::UNCHANGED, {});
+    }
+}
+
+void Membership::fail(Change& change, Failure failure, const std::string& text) {
+    if (change.asked) {
+        change.asked->error = text;
+        answer(change.asked, failure);
         return;
     }
+    reply_to_peer(change,
+                  failure == Failure::conflict     ? v1::MembershipReply::CONFLICT
+                  : failure == Failure::not_member ? v1::MembershipReply::NOT_FOUND
+                                                   : v1::MembershipReply::NOT_LEADER,
+                  text);
+}
+
+void Membership::reply_to_peer(const Change& change, v1::MembershipReply::Outcome outcome,
+                               const std::string& text) {
     v1::PeerNote note;
     v1::MembershipReply& wire = *note.mutable_membership_reply();
     wire.set_id(change.id);
-    wire.set_outcome(failure == Failure::none
-                         ? wire_outcomes.at(static_cast<std::size_t>(outcome)).second
-                         : v1::MembershipReply::NOT_LEADER);
+    wire.set_outcome(outcome);
     wire.set_text(text);
     (void)transport_.send_application(change.peer, note.SerializeAsString());  // the peer retries
 }
@@ -418,7 +432,7 @@ void Membership::tell_members() {
 
 void Membership::stop() {
     for (Change& change : changes_) {
-        finish(change, change.tried ? Failure::interrupted : Failure::draining);
+        fail(change, change.tried ? Failure::interrupted : Failure::draining);
     }
     changes_.clear();
 }

@@ -46,8 +46,7 @@ class Membership {
                std::function<ClusterStatus()> describe, std::function<void()> hand_over,
                std::function<void(const Members&)> members_changed);
 
-    // add_member or remove_member.
-    void submit(std::shared_ptr<Operation> operation);
+    void submit(AskedPointer<ChangeMember> asked);
     // `is_allowed`: as far as this node knows, the request's sender is an administrator.
     void on_request(raft::NodeId from, const v1::MembershipRequest& request, bool is_allowed,
                     std::int64_t now_ns);
@@ -71,9 +70,9 @@ class Membership {
         bool remove = false;
         raft::Member member;
         std::int64_t deadline_ns = 0;
-        std::shared_ptr<Operation> operation;  // of this node's client, or:
-        raft::NodeId peer = 0;                 // the node that forwarded it
-        std::uint64_t id = 0;                  // in messages between that node and the leader
+        AskedPointer<ChangeMember> asked;  // of this node's client, or:
+        raft::NodeId peer = 0;             // the node that forwarded it
+        std::uint64_t id = 0;              // in messages between that node and the leader
         // Forwarded to the leader.
         raft::NodeId sent_to = 0;
         std::int64_t sent_ns = 0;
@@ -90,8 +89,10 @@ class Membership {
     bool hears_quorum(const Change& change, const raft::Configuration& next) const;
     bool another_is_under_way(const Change& change) const;
     void forward(Change& change);
-    void finish(Change& change, Failure failure,
-                MembershipOutcome outcome = MembershipOutcome::done, const std::string& text = {});
+    void succeed(Change& change, bool is_changed);
+    void fail(Change& change, Failure failure, const std::string& text = {});
+    void reply_to_peer(const Change& change, v1::MembershipReply::Outcome outcome,
+                       const std::string& text);
     void readmit_members();
     void note_members();
     void tell_members();

@@ -62,28 +62,16 @@ bool ReadQueue::has_room_for_round() const {
            (rounds_.size() < 2 || now_ns_ - rounds_.back().began_ns >= limits_.round_gap_ns);
 }
 
-// Never waits idly: a turn without new reads begins the round.
-bool ReadQueue::gather() {
-    if (gathered_ == 0) {
-        gathering_since_ns_ = now_ns_;
-    }
-    const bool has_grown = queued_.size() > std::exchange(gathered_, queued_.size());
-    return has_grown && now_ns_ - gathering_since_ns_ < limits_.gather_ns;
-}
-
 void ReadQueue::start_turn(std::int64_t steady_ns) {
     now_ns_ = steady_ns;
     grant_leases(steady_ns);
     const raft::NodeId leader = node_.core().leader_id();
     const bool pausing = leader == refused_by_ && steady_ns < ask_again_ns_;
-    const bool is_thrifty = is_cpu_scarce_ && count_ >= limits_.thrifty_min;
-    node_.set_thrifty_reads(is_thrifty);
-    is_held_back_ = !queued_.empty() && ((is_thrifty && gather()) || !has_room_for_round());
-    if (is_held_back_) {
-        return;
-    }
-    gathered_ = 0;
-    if (queued_.empty() || pausing) {
+    is_held_back_ = !queued_.empty() && !has_room_for_round();
+    // has_room_for_round() is all that earlier rounds have to say.
+    const bool may_begin = !queued_.empty() && !is_held_back_ && !pausing;
+    if (gathering_.holds(may_begin ? queued_.size() : 0, Gathering::Round::over, steady_ns) ||
+        !may_begin) {
         return;
     }
     if (const raft::ReadId read_id = node_.read_index(); read_id != 0) {
@@ -121,6 +109,9 @@ void ReadQueue::take_ready(raft::Index applied_index, std::size_t count_max,
         if (read.linearizable) {
             confirmed_number_ = std::max(confirmed_number_, read.number);
         }
+        if (read.linearizable && !read.lease && !std::holds_alternative<Probe>(read.request)) {
+            gathering_.on_answered(queued_.size(), now_ns_);
+        }
         return true;
     });
 }
@@ -136,10 +127,12 @@ void ReadQueue::take_expired(std::int64_t now_ns, std::int64_t leaderless_ns,
     }
 }
 
-Read* ReadQueue::find(const Operation& operation) {
+Read* ReadQueue::find(const AskedPointer<Get>& get) {
     for (std::vector<Read>* list : lists()) {
-        const auto found = std::ranges::find_if(
-            *list, [&](const Read& read) { return read.operation.get() == &operation; });
+        const auto found = std::ranges::find_if(*list, [&](const Read& read) {
+            const auto* const other = std::get_if<AskedPointer<Get>>(&read.request);
+            return other != nullptr && *other == get;
+        });
         if (found != list->end()) {
             return &*found;
         }

@@ -10,10 +10,12 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <variant>
 #include <vector>
 
 #include "raft/core/node.h"
 #include "server/node/backend.h"
+#include "server/node/gathering.h"
 
 namespace cairn::server {
 
@@ -26,16 +28,18 @@ struct ReadLimits {
     std::int64_t hold_ns = 1'500'000'000;  // how long a read waits for a leader
     std::int64_t pause_ns = 5'000'000;     // before a leader that refused is asked again
     std::size_t long_polls_max = 10'000;   // waiting for a change
-    // While the CPU is scarce and this many reads wait, a round involves only a quorum. It also
-    // begins up to gather_ns later, as long as every turn brings more reads.
-    std::size_t thrifty_min = 8;
-    std::int64_t gather_ns = 300'000;
 };
 
-// Either `operation` or `open` is set. With neither it is a probe, see freshness.h.
+// A read that nobody waits for, see freshness.h.
+struct Probe {};
+
+using ReadRequest =
+    std::variant<Probe, AskedPointer<Get>, AskedPointer<List>, AskedPointer<ListVersions>,
+                 AskedPointer<ConfirmTokens>, AskedPointer<GetStatus>, AskedPointer<CreateBackup>,
+                 std::shared_ptr<StreamOpen>>;
+
 struct Read {
-    std::shared_ptr<Operation> operation;
-    std::shared_ptr<StreamOpen> open;
+    ReadRequest request;
     std::int64_t deadline_ns = 0;
     raft::Index needed_index = 0;
     bool linearizable = true;
@@ -52,8 +56,6 @@ class ReadQueue {
  public:
     ReadQueue(raft::Node& node, ReadLimits limits) : node_(node), limits_(limits) {}
 
-    // See ReadLimits::thrifty_min.
-    void set_cpu_scarce(bool is_scarce) { is_cpu_scarce_ = is_scarce; }
     // False if too many reads wait.
     bool submit(Read read);
     // Starts a round for the queued reads, if one may begin. `steady_ns` must be read after the
@@ -61,6 +63,7 @@ class ReadQueue {
     void start_turn(std::int64_t steady_ns);
     // Whether start_turn() held reads back whose round may begin in the next turn.
     bool wants_turn() const { return is_held_back_ && has_room_for_round(); }
+    Gathering& gathering() { return gathering_; }
     void on_read(const raft::ReadState& state);
     // Moves the reads that need at most `applied_index`, or whose doubt is settled, to `ready`, up
     // to `count_max` of them.
@@ -68,8 +71,8 @@ class ReadQueue {
     // Moves the reads past their deadline to `expired`, and those that waited too long for a
     // leader. None has been known for `leaderless_ns`.
     void take_expired(std::int64_t now_ns, std::int64_t leaderless_ns, std::vector<Read>& expired);
-    // The read of this operation, or null. Takes linear time.
-    Read* find(const Operation& operation);
+    // The read of this request, or null. Takes linear time.
+    Read* find(const AskedPointer<Get>& get);
 
     bool idle() const { return count_ == 0; }
     std::size_t waiting() const { return count_; }
@@ -82,7 +85,6 @@ class ReadQueue {
         std::vector<Read> reads;
     };
     bool has_room_for_round() const;
-    bool gather();
     void grant_leases(std::int64_t steady_ns);
     std::vector<std::vector<Read>*> lists();
 
@@ -93,15 +95,13 @@ class ReadQueue {
     std::uint64_t confirmed_number_ = 0;  // of the newest linearizable read that was ready
     std::vector<Read> leasing_;           // since the last turn
     std::vector<Read> queued_;            // for the next round
+    Gathering gathering_;                 // of queued_
     std::deque<Round> rounds_;
     std::vector<Read> applying_;
     std::int64_t now_ns_ = 0;      // of this turn
     raft::NodeId refused_by_ = 0;  // the leader that refused last; not asked again before:
     std::int64_t ask_again_ns_ = 0;
-    bool is_cpu_scarce_ = false;
-    bool is_held_back_ = false;  // queued_, by rounds_ or by gather()
-    std::size_t gathered_ = 0;   // size of queued_ at the last gather(); 0: not gathering
-    std::int64_t gathering_since_ns_ = 0;
+    bool is_held_back_ = false;  // queued_, by rounds_
 };
 
 }  // namespace cairn::server

@@ -4,7 +4,9 @@
 #include <functional>
 #include <set>
 #include <string_view>
+#include <type_traits>
 #include <utility>
+#include <variant>
 
 #include "fsm/list.h"
 #include "server/base/duration.h"
@@ -13,11 +15,6 @@
 namespace cairn::server {
 
 namespace {
-
-bool is_of_values(const Operation& operation) {
-    return operation.kind == Operation::Kind::get || operation.kind == Operation::Kind::list ||
-           operation.kind == Operation::Kind::history;
-}
 
 // Streams get the applied index at least this often, even without events.
 constexpr std::int64_t quiet_publish_interval_ns = 1000 * ns_per_ms;
@@ -30,6 +27,43 @@ constexpr std::int64_t first_part_doubt_ns = 500 * ns_per_ms;
 constexpr std::int64_t later_part_doubt_ns = 3000 * ns_per_ms;
 // A list may ask for an index that is about to be written.
 constexpr std::int64_t coming_index_wait_ns = 1000 * ns_per_ms;
+
+template <class Query>
+Read read_of(AskedPointer<Query> asked, const ReadOptions& options) {
+    asked->served.consistency = options.consistency;
+    return {.request = std::move(asked),
+            .needed_index = options.min_index,
+            .linearizable = options.consistency != Consistency::local,
+            .lease = options.consistency == Consistency::lease};
+}
+
+// Calls `function` with the pointer to the read's request, unless the read is a probe.
+template <class Function>
+void with_request(Read& read, const Function& function) {
+    std::visit(
+        [&]<class Pointer>(Pointer& request) {
+            if constexpr (!std::is_same_v<Pointer, Probe>) {
+                function(request);
+            }
+        },
+        read.request);
+}
+
+// Null if the read is something else.
+StreamOpen* stream_of(const Read& read) {
+    const auto* const open = std::get_if<std::shared_ptr<StreamOpen>>(&read.request);
+    return open == nullptr ? nullptr : open->get();
+}
+
+bool is_long_poll(const Read& read) {
+    const auto* const get = std::get_if<AskedPointer<Get>>(&read.request);
+    return get != nullptr && (*get)->query.wait_ms > 0;
+}
+
+template <class Query>
+bool asks(const Read& read) {
+    return std::holds_alternative<AskedPointer<Query>>(read.request);
+}
 
 }  // namespace
 
@@ -48,39 +82,69 @@ ReadService::ReadService(raft::Node& node, const fsm::StateMachine& state_machin
     show_freshness();
 }
 
-void ReadService::submit(std::shared_ptr<Operation> operation) {
-    Read read;
-    read.needed_index = operation->min_index;
-    if (operation->wait_ms > 0) {
-        // Not the time of the last turn, which would shorten the wait.
-        read.wait_until_ns = clock_.steady_ns() + operation->wait_ms * ns_per_ms;
+ReadOptions ReadService::raised_if_catching_up(ReadOptions options) const {
+    if (is_catching_up_) {
+        options.consistency = Consistency::linearizable;
     }
-    if (is_catching_up_ && operation->kind != Operation::Kind::cluster_status) {
-        operation->consistency = Consistency::linearizable;
-    }
-    if (operation->at_index != 0) {
-        // The past is the same on every node.
-        read.needed_index = std::max(read.needed_index, operation->at_index);
-        operation->consistency = Consistency::local;
-    }
-    read.linearizable = operation->consistency != Consistency::local;
-    read.lease = operation->consistency == Consistency::lease;
-    const fsm::Index applied_index = state_machine_.applied_index();
-    const fsm::Index given = operation->wait_ms > 0 ? operation->known_index : operation->at_index;
-    const bool is_in_doubt =
-        !read.linearizable && given > applied_index && operation->min_index <= applied_index;
-    read.operation = std::move(operation);
-    if (!is_in_doubt) {
-        queue(std::move(read));
-        return;
-    }
-    read.needed_index = given;
-    const bool is_poll = read.wait_until_ns != 0;
-    const std::int64_t until_ns = is_poll ? read.wait_until_ns : read.operation->deadline_ns;
-    queue_in_doubt(std::move(read), is_poll ? 0 : now_ns_ + coming_index_wait_ns, until_ns);
+    return options;
 }
 
-void ReadService::open_stream(std::shared_ptr<StreamOpen> open) {
+bool ReadService::is_in_doubt(const Read& read, fsm::Index given, fsm::Index min_index) const {
+    const fsm::Index applied_index = state_machine_.applied_index();
+    return !read.linearizable && given > applied_index && min_index <= applied_index;
+}
+
+void ReadService::submit(AskedPointer<Get> get) {
+    const Get& query = get->query;
+    Read read = read_of(std::move(get), raised_if_catching_up(query.read));
+    if (query.wait_ms > 0) {
+        // Not the time of the last turn, which would shorten the wait.
+        const std::int64_t until_ns = clock_.steady_ns() + query.wait_ms * ns_per_ms;
+        read.wait_until_ns = until_ns;
+        if (is_in_doubt(read, query.known_index, query.read.min_index)) {
+            read.needed_index = query.known_index;
+            queue_in_doubt(std::move(read), 0, until_ns);
+            return;
+        }
+    }
+    queue(std::move(read));
+}
+
+void ReadService::submit(AskedPointer<List> list) {
+    const List& query = list->query;
+    if (query.at_index == 0) {
+        queue(read_of(std::move(list), raised_if_catching_up(query.read)));
+        return;
+    }
+    const std::int64_t deadline_ns = list->deadline_ns;
+    // The past is the same on every node.
+    Read read = read_of(std::move(list),
+                        {Consistency::local, std::max(query.read.min_index, query.at_index)});
+    if (is_in_doubt(read, query.at_index, query.read.min_index)) {
+        queue_in_doubt(std::move(read), now_ns_ + coming_index_wait_ns, deadline_ns);
+    } else {
+        queue(std::move(read));
+    }
+}
+
+void ReadService::submit(const AskedPointer<ListVersions>& list) {
+    queue(read_of(list, raised_if_catching_up(list->query.read)));
+}
+
+void ReadService::submit(const AskedPointer<ConfirmTokens>& confirm) {
+    queue(read_of(confirm, {}));
+}
+
+// A node that is catching up can say so.
+void ReadService::submit(const AskedPointer<GetStatus>& status) {
+    queue(read_of(status, status->query.read));
+}
+
+void ReadService::submit(const AskedPointer<CreateBackup>& backup) {
+    queue(read_of(backup, raised_if_catching_up(backup->query.read)));
+}
+
+void ReadService::submit(std::shared_ptr<StreamOpen> open) {
     Read read;
     // A stream that resumes continues from its cursor; a new one must not start in the past.
     read.linearizable = is_catching_up_ || (!open->after_index && !open->is_local);
@@ -89,7 +153,8 @@ void ReadService::open_stream(std::shared_ptr<StreamOpen> open) {
     const std::int64_t wait_ns = !open->is_first              ? later_part_doubt_ns
                                  : freshness_.is_leaderless() ? 0
                                                               : first_part_doubt_ns;
-    read.open = std::move(open);
+    open->served.consistency = read.linearizable ? Consistency::linearizable : Consistency::local;
+    read.request = std::move(open);
     if (read.linearizable || needed_index <= state_machine_.applied_index()) {
         queue(std::move(read));
         return;
@@ -100,7 +165,7 @@ void ReadService::open_stream(std::shared_ptr<StreamOpen> open) {
 
 void ReadService::queue(Read read) {
     if (!read.doubt_from_ns) {
-        read.deadline_ns = read.open ? read.open->deadline_ns : read.operation->deadline_ns;
+        with_request(read, [&](const auto& request) { read.deadline_ns = request->deadline_ns; });
     }
     read.asked_ns = now_ns_;
     if (!queue_.submit(read)) {
@@ -117,16 +182,16 @@ void ReadService::queue_in_doubt(Read read, std::int64_t from_ns, std::int64_t u
 }
 
 void ReadService::give_up_doubt(Read& read) {
-    if (!read.open) {  // a long poll, whose client knows more than this node
-        Operation& poll = *read.operation;
-        look_up(poll);
-        poll.output.index = poll.known_index;
-        poll.unchanged = true;
-        answer(read.operation);
-    } else if (!read.open->is_local && freshness_.is_cut_off()) {
+    StreamOpen* const open = stream_of(read);
+    if (open == nullptr) {  // a long poll, whose client knows more than this node
+        Poll& poll = std::get<Poll>(read.request);
+        note_served(*poll, read.lease);
+        poll->answer.unchanged = true;
+        answer(poll);
+    } else if (!open->is_local && freshness_.is_cut_off()) {
         fail(read, Failure::no_leader);
     } else {
-        read.open->is_undecided = true;
+        open->is_undecided = true;
         queue_for_next_turn(std::move(read));
     }
 }
@@ -180,22 +245,15 @@ void ReadService::serve(std::int64_t now_ns) {
             is_catching_up_ = false;
             freshness_.on_current(read.asked_ns);
         }
-        if (!read.open && !read.operation) {
-            if (now_ns < doubts_until_ns_) {
-                request_turn_();  // the probe may have settled some
-            }
-            continue;
-        }
-        if (read.open && read.open->is_cancelled) {
-            answer(read.open, Failure::dropped);
-            continue;
-        }
-        const bool may_be_long = read.open || read.operation->kind == Operation::Kind::list;
-        if (!may_be_long || looked_at_ < looked_at_max) {
+        const StreamOpen* const open = stream_of(read);
+        const bool may_be_long = open != nullptr || asks<List>(read);
+        if (open != nullptr && open->is_cancelled) {
+            fail(read, Failure::dropped);
+        } else if (may_be_long && looked_at_ >= looked_at_max) {
+            queue_for_next_turn(std::move(read));
+        } else {
             serve(read);
-            continue;
         }
-        queue_for_next_turn(std::move(read));
     }
     if (!ready_.empty()) {
         show_freshness();
@@ -204,77 +262,93 @@ void ReadService::serve(std::int64_t now_ns) {
 }
 
 void ReadService::serve(Read& read) {
-    if (read.open) {
-        serve_open(*read.open);
-        if (std::ranges::find(listeners_, read.open->channel) == listeners_.end()) {
-            listeners_.push_back(read.open->channel);
-        }
-        answer(read.open);
-        return;
-    }
-    Operation& operation = *read.operation;
-    if (operation.consistency == Consistency::lease && !read.lease) {
-        operation.consistency = Consistency::linearizable;
-    }
-    operation.served_index = state_machine_.applied_index();
-    operation.utc_offset_ns = state_machine_.utc_offset_ns();
-    if (!is_of_values(operation)) {
-        confirmed_(std::move(read.operation), Failure::none, read.linearizable);
-        return;
-    }
-    ++statistics_.served[static_cast<std::size_t>(operation.consistency)];
-    if (operation.kind == Operation::Kind::get) {
-        serve_get(read);
-    } else if (operation.kind == Operation::Kind::history) {
-        operation.versions = state_machine_.versions(operation.name);
-        answer(read.operation);
-    } else {
-        serve_list(operation);
-        answer(read.operation);
+    with_request(read, [&](const auto& request) { note_served(*request, read.lease); });
+    std::visit([&](auto& request) { serve(request, read); }, read.request);
+}
+
+void ReadService::serve(Probe /*probe*/, Read& /*read*/) {
+    if (now_ns_ < doubts_until_ns_) {
+        request_turn_();  // the probe may have settled some
     }
 }
 
-void ReadService::serve_list(Operation& operation) {
-    if (operation.at_index > state_machine_.applied_index()) {  // of another cluster
-        operation.page = {.too_old = true};
-        return;
-    }
-    operation.page = fsm::list(state_machine_, operation.list_query());
-    looked_at_ += operation.page.work;
-    if (operation.at_index != 0) {
-        operation.served_index = operation.at_index;
-    }
-}
-
-void ReadService::serve_get(Read& read) {
-    Operation& operation = *read.operation;
-    operation.unchanged = !look_up(operation) && operation.wait_ms != 0;
-    if (!operation.unchanged || read.wait_until_ns <= now_ns_) {
-        answer(read.operation);
+void ReadService::serve(AskedPointer<Get>& get, Read& read) {
+    count_served(*get);
+    get->answer.unchanged = !look_up(*get) && get->query.wait_ms != 0;
+    if (!get->answer.unchanged || read.wait_until_ns <= now_ns_) {
+        answer(get);
     } else if (polls_.size() >= limits_.long_polls_max) {
         fail(read, Failure::overloaded);
     } else {
-        operation.deadline_ns = read.wait_until_ns;
-        polls_.insert(std::move(read.operation));
+        get->deadline_ns = read.wait_until_ns;
+        polls_.insert(std::move(get));
     }
 }
 
-// Fills in the current value; returns whether it is another than the client knows.
-bool ReadService::look_up(Operation& operation) const {
-    std::optional<fsm::Value> value = state_machine_.get(operation.name);
-    operation.output = fsm::Output{};
-    operation.output.kind = fsm::Output::Kind::get;
-    operation.output.status = value ? fsm::Status::ok : fsm::Status::not_found;
-    if (value) {
-        if (operation.details) {
-            operation.notes = state_machine_.notes_of(operation.name, value->index);
+void ReadService::serve(AskedPointer<List>& list, Read& /*read*/) {
+    count_served(*list);
+    const List& query = list->query;
+    if (query.at_index > state_machine_.applied_index()) {  // of another cluster
+        list->answer.too_old = true;
+    } else {
+        list->answer = fsm::list(state_machine_, {.prefix = query.prefix,
+                                                  .after = query.after,
+                                                  .limit = query.limit,
+                                                  .delimiter = query.delimiter,
+                                                  .search = query.search,
+                                                  .at_index = query.at_index,
+                                                  .details = query.details});
+        looked_at_ += list->answer.work;
+        if (query.at_index != 0) {
+            list->served.index = query.at_index;
         }
-        operation.output.index = value->index;
-        operation.output.value = std::move(value);
     }
-    operation.served_index = state_machine_.applied_index();
-    operation.utc_offset_ns = state_machine_.utc_offset_ns();
-    return operation.output.index != operation.known_index;
+    answer(list);
+}
+
+void ReadService::serve(AskedPointer<ListVersions>& list, Read& /*read*/) {
+    count_served(*list);
+    list->answer = state_machine_.versions(list->query.name);
+    answer(list);
+}
+
+void ReadService::serve(std::shared_ptr<StreamOpen>& open, Read& /*read*/) {
+    fill(*open);
+    if (std::ranges::find(listeners_, open->channel) == listeners_.end()) {
+        listeners_.push_back(open->channel);
+    }
+    answer(open);
+}
+
+template <class Query>
+void ReadService::serve(AskedPointer<Query>& asked, Read& /*read*/) {
+    finish(asked, Failure::none);
+}
+
+void ReadService::note_served(Request& request, bool has_lease) const {
+    Served& served = request.served;
+    served.index = state_machine_.applied_index();
+    served.utc_offset_ns = state_machine_.utc_offset_ns();
+    if (served.consistency == Consistency::lease && !has_lease) {
+        served.consistency = Consistency::linearizable;
+    }
+}
+
+void ReadService::count_served(const Request& request) {
+    ++statistics_.served[static_cast<std::size_t>(request.served.consistency)];
+}
+
+// Fills in the current value; returns whether it is another than the client knows.
+bool ReadService::look_up(Asked<Get>& get) const {
+    Get::Answer& found = get.answer;
+    found.value = state_machine_.get(get.query.name);
+    if (get.query.details) {
+        found.notes = found.value ? state_machine_.notes_of(get.query.name, found.value->index)
+                                  : fsm::ValueNotes{};
+    }
+    get.served.index = state_machine_.applied_index();
+    get.served.utc_offset_ns = state_machine_.utc_offset_ns();
+    return (found.value ? found.value->index : 0) != get.query.known_index;
 }
 
 void ReadService::answer_changed(const std::vector<fsm::Event>& events) {
@@ -296,9 +370,9 @@ void ReadService::answer_changed(const std::vector<fsm::Event>& events) {
 void ReadService::answer_changed(LongPolls::iterator first, LongPolls::iterator last) {
     while (first != last) {
         if (look_up(**first)) {
-            std::shared_ptr<Operation> poll = *first;
+            Poll poll = *first;
             first = polls_.erase(first);
-            poll->unchanged = false;
+            poll->answer.unchanged = false;
             answer(poll);
         } else {
             ++first;
@@ -306,23 +380,23 @@ void ReadService::answer_changed(LongPolls::iterator first, LongPolls::iterator 
     }
 }
 
-void ReadService::end_poll(std::shared_ptr<Operation> poll, Failure failure) {
-    poll->unchanged = !look_up(*poll);
+void ReadService::end_poll(Poll poll, Failure failure) {
+    poll->answer.unchanged = !look_up(*poll);
     answer(poll, failure);
 }
 
-void ReadService::end_wait(const Operation& end) {
-    auto& polls = polls_.get<by_operation>();
-    if (const auto found = polls.find(end.ended); found != polls.end()) {
+void ReadService::end_wait(const EndWait& end) {
+    auto& polls = polls_.get<by_poll>();
+    if (const auto found = polls.find(end.poll); found != polls.end()) {
         polls.erase(found);
-        end_poll(end.ended, end.failure);
-    } else if (Read* const read = queue_.find(*end.ended)) {
+        end_poll(end.poll, end.failure);
+    } else if (Read* const read = queue_.find(end.poll)) {
         read->wait_until_ns = 0;
         read->deadline_ns = read->doubt_from_ns ? 0 : read->deadline_ns;
     }
 }
 
-void ReadService::serve_open(StreamOpen& open) {
+void ReadService::fill(StreamOpen& open) {
     open.applied_index = state_machine_.applied_index();
     open.utc_offset_ns = state_machine_.utc_offset_ns();
     open.founding_id = view_.founding_id;
@@ -366,23 +440,26 @@ void ReadService::serve_open(StreamOpen& open) {
 }
 
 void ReadService::fail(Read& read, Failure failure) {
-    if (read.open) {
-        answer(read.open, failure);
-    }
-    if (!read.operation) {
-        return;
-    }
-    Operation& operation = *read.operation;
-    if (operation.consistency == Consistency::lease) {
-        operation.consistency = Consistency::linearizable;
-    }
-    operation.served_index = state_machine_.applied_index();
-    if (is_of_values(operation)) {
+    if (asks<Get>(read) || asks<List>(read) || asks<ListVersions>(read)) {
         ++statistics_.failed;
-        answer(read.operation, failure);
-    } else {
-        confirmed_(std::move(read.operation), failure, false);
     }
+    with_request(read, [&](auto& request) {
+        note_served(*request, false);
+        finish(request, failure);
+    });
+}
+
+template <class SomeRequest>
+void ReadService::finish(std::shared_ptr<SomeRequest>& request, Failure failure) {
+    answer(request, failure);
+}
+
+void ReadService::finish(AskedPointer<GetStatus>& status, Failure failure) {
+    confirmed_.status(std::move(status), failure);
+}
+
+void ReadService::finish(AskedPointer<CreateBackup>& backup, Failure failure) {
+    confirmed_.backup(std::move(backup), failure);
 }
 
 void ReadService::publish(std::vector<fsm::Event>& events, std::int64_t now_ns) {
@@ -418,7 +495,7 @@ void ReadService::sweep(std::int64_t now_ns, std::int64_t leaderless_ns) {
     std::vector<Read> expired;
     queue_.take_expired(now_ns, leaderless_ns, expired);
     for (Read& read : expired) {
-        const bool follows = read.open || (read.operation && read.operation->wait_ms > 0);
+        const bool follows = stream_of(read) != nullptr || is_long_poll(read);
         if (follows && read.doubt_from_ns) {
             give_up_doubt(read);
         } else if (leaderless_ns > 0 || (follows && freshness_.is_cut_off())) {
@@ -435,8 +512,8 @@ void ReadService::sweep_polls() {
     // Once is enough: while the node is cut off, only local polls are added.
     const bool cuts = !std::exchange(has_cut_polls_, freshness_.is_cut_off()) && has_cut_polls_;
     for (auto next = polls.begin(); next != polls.end();) {
-        const std::shared_ptr<Operation> poll = *next;
-        const bool is_local = poll->consistency == Consistency::local;
+        const Poll poll = *next;
+        const bool is_local = poll->served.consistency == Consistency::local;
         if (poll->deadline_ns <= now_ns_ || (cuts && !is_local)) {
             next = polls.erase(next);
             end_poll(poll, is_local || is_current() ? Failure::none : Failure::no_leader);
@@ -456,7 +533,7 @@ void ReadService::stop() {
     }
     LongPolls polls;
     polls.swap(polls_);
-    for (const std::shared_ptr<Operation>& poll : polls) {
+    for (const Poll& poll : polls) {
         end_poll(poll, Failure::draining);
     }
 }

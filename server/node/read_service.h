@@ -17,7 +17,6 @@
 
 #include <boost/multi_index/hashed_index.hpp>
 #include <boost/multi_index/identity.hpp>
-#include <boost/multi_index/member.hpp>
 #include <boost/multi_index/ordered_index.hpp>
 #include <boost/multi_index_container.hpp>
 
@@ -31,20 +30,29 @@ namespace cairn::server {
 
 class ReadService {
  public:
-    // Gets every other operation once it is confirmed (`linearizable`), or not and why.
-    using Confirmed = std::function<void(std::shared_ptr<Operation>, Failure, bool linearizable)>;
+    // For the reads that the replica answers itself, once they are confirmed or have failed.
+    // Request::served is set.
+    struct Confirmed {
+        std::function<void(AskedPointer<GetStatus>, Failure)> status;
+        std::function<void(AskedPointer<CreateBackup>, Failure)> backup;
+    };
 
     ReadService(raft::Node& node, const fsm::StateMachine& state_machine, NodeView& view,
                 Clock& clock, const ReadLimits& limits, Confirmed confirmed,
                 std::function<void()> request_turn);
 
-    void submit(std::shared_ptr<Operation> operation);
-    void open_stream(std::shared_ptr<StreamOpen> open);
+    void submit(AskedPointer<Get> get);
+    void submit(AskedPointer<List> list);
+    void submit(const AskedPointer<ListVersions>& list);
+    void submit(const AskedPointer<ConfirmTokens>& confirm);
+    void submit(const AskedPointer<GetStatus>& status);
+    void submit(const AskedPointer<CreateBackup>& backup);
+    void submit(std::shared_ptr<StreamOpen> open);
     // The gateway wants the answer of a long poll now. It may already be on its way.
-    void end_wait(const Operation& end);
+    void end_wait(const EndWait& end);
 
     void start_turn(std::int64_t steady_ns);
-    void set_cpu_scarce(bool is_scarce) { queue_.set_cpu_scarce(is_scarce); }
+    Gathering& gathering() { return queue_.gathering(); }
     void on_read(const raft::ReadState& read);
     // Publishes the events of the entries that were applied, and clears them.
     void publish(std::vector<fsm::Event>& events, std::int64_t now_ns);
@@ -63,22 +71,25 @@ class ReadService {
     const ReadLimits& limits() const { return limits_; }
 
  private:
+    using Poll = AskedPointer<Get>;
+    struct Name {
+        using result_type = std::string;
+        const std::string& operator()(const Poll& poll) const { return poll->query.name; }
+    };
     struct Deadline {
         using result_type = std::int64_t;
-        std::int64_t operator()(const std::shared_ptr<Operation>& poll) const {
-            return poll->deadline_ns;
-        }
+        std::int64_t operator()(const Poll& poll) const { return poll->deadline_ns; }
     };
     using LongPolls = boost::multi_index_container<
-        std::shared_ptr<Operation>,
-        boost::multi_index::indexed_by<
-            boost::multi_index::ordered_non_unique<
-                boost::multi_index::member<Operation, std::string, &Operation::name>>,
-            boost::multi_index::ordered_non_unique<Deadline>,
-            boost::multi_index::hashed_unique<
-                boost::multi_index::identity<std::shared_ptr<Operation>>>>>;
-    enum Index : std::uint8_t { by_name, by_deadline, by_operation };
+        Poll, boost::multi_index::indexed_by<
+                  boost::multi_index::ordered_non_unique<Name>,
+                  boost::multi_index::ordered_non_unique<Deadline>,
+                  boost::multi_index::hashed_unique<boost::multi_index::identity<Poll>>>>;
+    enum Index : std::uint8_t { by_name, by_deadline, by_poll };
 
+    // What a read of the current state needs on this node, now.
+    ReadOptions raised_if_catching_up(ReadOptions options) const;
+    bool is_in_doubt(const Read& read, fsm::Index given, fsm::Index min_index) const;
     void queue(Read read);
     // Until the read's own deadline at the latest; then it is passed to give_up_doubt().
     void queue_in_doubt(Read read, std::int64_t from_ns, std::int64_t until_ns);
@@ -89,14 +100,26 @@ class ReadService {
     void show_freshness();
     void sweep_polls();
     void serve(Read& read);
-    void serve_get(Read& read);
-    void serve_list(Operation& operation);
-    void serve_open(StreamOpen& open);
+    void serve(Probe probe, Read& read);
+    void serve(AskedPointer<Get>& get, Read& read);
+    void serve(AskedPointer<List>& list, Read& read);
+    void serve(AskedPointer<ListVersions>& list, Read& read);
+    void serve(std::shared_ptr<StreamOpen>& open, Read& read);
+    // The other reads only wait for their confirmation.
+    template <class Query>
+    void serve(AskedPointer<Query>& asked, Read& read);
+    void fill(StreamOpen& open);
+    void note_served(Request& request, bool has_lease) const;
+    void count_served(const Request& request);
     void fail(Read& read, Failure failure);
-    bool look_up(Operation& operation) const;
+    template <class SomeRequest>
+    void finish(std::shared_ptr<SomeRequest>& request, Failure failure);
+    void finish(AskedPointer<GetStatus>& status, Failure failure);
+    void finish(AskedPointer<CreateBackup>& backup, Failure failure);
+    bool look_up(Asked<Get>& get) const;
     void answer_changed(const std::vector<fsm::Event>& events);
     void answer_changed(LongPolls::iterator first, LongPolls::iterator last);
-    void end_poll(std::shared_ptr<Operation> poll, Failure failure);
+    void end_poll(Poll poll, Failure failure);
 
     const raft::Node& node_;
     const fsm::StateMachine& state_machine_;

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 #include <cstdlib>
+#include <utility>
+#include <variant>
 
 #include <spdlog/spdlog.h>
 
@@ -32,6 +34,12 @@ constexpr std::string_view no_revocation_yet =
     "This token is in --admin-token-file, and members that run an earlier version of Cairn would "
     "create it again. Upgrade all members first, or restart them with a new token in the file.";
 
+std::string_view not_available_before(fsm::Version needed) {
+    return needed >= fsm::attributes_version ? no_keep_expiry_yet
+           : needed == fsm::tokens_version   ? no_tokens_yet
+                                             : no_transactions_yet;
+}
+
 }  // namespace
 
 Replica::Replica(raft::Core core, fsm::StateMachine state, raft::Storage& storage,
@@ -46,12 +54,10 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, raft::Storage& storag
       state_machine_(std::move(state)),
       node_(std::move(core), storage, transport, *this, clock.steady_ns()),
       writes_(node_, transport, options.writes, options.random_seed >> 2U),
-      reads_(
-          node_, state_machine_, view, clock, options.reads,
-          [this](std::shared_ptr<Operation> operation, Failure failure, bool linearizable) {
-              on_read_confirmed(std::move(operation), failure, linearizable);
-          },
-          [this] { request_turn_(); }),
+      reads_(node_, state_machine_, view, clock, options.reads,
+             {.status = std::bind_front(&Replica::answer_status, this),
+              .backup = std::bind_front(&Replica::open_backup, this)},
+             [this] { request_turn_(); }),
       snapshots_(
           node_, storage, state_machine_, runner, options.snapshots, options.cluster_id,
           [this](fsm::StateMachine machine) { return install(std::move(machine)); },
@@ -75,73 +81,84 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, raft::Storage& storag
     view_.node = node_.core().id();
     view_.founding_id = lineage_.founding_id();
     writes_.on_peers_write = options_.on_peers_write;
+    if (options_.request_turn_in) {
+        writes_.gathering().enable();
+        reads_.gathering().enable();
+    }
 }
 
-void Replica::submit(std::shared_ptr<Operation> operation, ReplyChannel& channel) {
+void Replica::submit(AnyRequest request, ReplyChannel& channel) {
     request_turn_();
-    if (operation->kind == Operation::Kind::end_wait) {
-        reads_.end_wait(*operation);
-        return;
-    }
-    operation->accept(channel, steady_ns_);
-    if (stopped_) {
-        answer(operation, Failure::draining);
-        return;
-    }
-    switch (operation->kind) {
-        case Operation::Kind::change_tokens:
-            if (revokes_operator_token(*operation)) {
-                return versions_.submit(std::move(operation), fsm::strict_access_version,
-                                        no_revocation_yet, steady_ns_);
-            }
-            return versions_.submit(std::move(operation), fsm::tokens_version, no_tokens_yet,
-                                    steady_ns_);
-        case Operation::Kind::transaction:
-            if (operation->needed_version >= fsm::attributes_version) {
-                return versions_.submit(std::move(operation), fsm::attributes_version,
-                                        no_keep_expiry_yet, steady_ns_);
-            }
-            return versions_.submit(std::move(operation), fsm::transactions_version,
-                                    no_transactions_yet, steady_ns_);
-        case Operation::Kind::write:
-            return writes_.submit(std::move(operation), steady_ns_);
-        case Operation::Kind::take_snapshot:
-            return take_snapshot(operation);
-        case Operation::Kind::transfer_leadership:
-            return start_transfer(std::move(operation));
-        case Operation::Kind::add_member:
-        case Operation::Kind::remove_member:
-            return membership_.submit(std::move(operation));
-        case Operation::Kind::next_piece:
-            return backups_.read(std::move(operation), steady_ns_);
-        case Operation::Kind::metrics:
-            operation->served_index = state_machine_.applied_index();
-            return options_.on_metrics(std::move(operation));
-        case Operation::Kind::cluster_status:
-            // Not ready, whatever the leader says; it may be unreachable.
-            if (!can_write() || !lineage_.refusal().empty()) {
-                return on_read_confirmed(std::move(operation), Failure::none, false);
-            }
-            break;
-        case Operation::Kind::get:
-        case Operation::Kind::list:
-        case Operation::Kind::history:
-        case Operation::Kind::read_tokens:
-        case Operation::Kind::backup:
-        case Operation::Kind::end_wait:
-            break;
-    }
-    reads_.submit(std::move(operation));
+    std::visit([&](auto& some) { admit(std::move(some), channel); }, request);
 }
 
-void Replica::open_stream(std::shared_ptr<StreamOpen> open, ReplyChannel& channel) {
-    request_turn_();
-    open->accept(channel, steady_ns_);
+void Replica::admit(const EndWait& end, ReplyChannel& /*channel*/) {
+    reads_.end_wait(end);
+}
+
+template <class SomeRequest>
+void Replica::admit(std::shared_ptr<SomeRequest> request, ReplyChannel& channel) {
+    request->accept(channel, steady_ns_);
+    if constexpr (requires { request->query.read; }) {
+        request->served.consistency = request->query.read.consistency;
+    }
     if (stopped_) {
-        answer(open, Failure::draining);
+        answer(request, Failure::draining);
     } else {
-        reads_.open_stream(std::move(open));
+        start(std::move(request));
     }
+}
+
+template <class SomeRead>
+void Replica::start(std::shared_ptr<SomeRead> read) {
+    reads_.submit(std::move(read));
+}
+
+void Replica::start(AskedPointer<Write> write) {
+    const fsm::Version needed = write->query.needed_version;
+    if (needed == 0) {
+        writes_.submit(std::move(write), steady_ns_);
+    } else if (needed == fsm::tokens_version && revokes_operator_token(write->query)) {
+        versions_.submit(std::move(write), fsm::strict_access_version, no_revocation_yet,
+                         steady_ns_);
+    } else {
+        versions_.submit(std::move(write), needed, not_available_before(needed), steady_ns_);
+    }
+}
+
+void Replica::start(const AskedPointer<GetStatus>& asked) {
+    if (can_write() && lineage_.refusal().empty()) {
+        reads_.submit(asked);
+    } else {
+        // Not ready, whatever the leader says; it may be unreachable.
+        answer_status(asked, Failure::none);
+    }
+}
+
+void Replica::start(AskedPointer<GetMetrics> asked) {
+    asked->served.index = state_machine_.applied_index();
+    options_.on_metrics(std::move(asked));
+}
+
+void Replica::start(AskedPointer<ChangeMember> asked) {
+    membership_.submit(std::move(asked));
+}
+
+void Replica::start(const AskedPointer<TakeSnapshot>& asked) {
+    snapshot_requests_.push_back(asked);
+    snapshots_.take([this, asked](raft::Index index, const std::string& error) {
+        const auto found = std::ranges::find(snapshot_requests_, asked);
+        if (found != snapshot_requests_.end()) {  // else it timed out
+            asked->answer.index = index;
+            asked->error = error;
+            answer(*found, error.empty() ? Failure::none : Failure::disk_error);
+            snapshot_requests_.erase(found);
+        }
+    });
+}
+
+void Replica::start(AskedPointer<ReadPiece> asked) {
+    backups_.read(std::move(asked), steady_ns_);
 }
 
 void Replica::turn() {
@@ -165,7 +182,8 @@ void Replica::turn() {
     view_.founding_id.store(lineage_.founding_id(), std::memory_order_relaxed);
     reads_.serve(steady_ns_);
     backups_.turn(steady_ns_);
-    finish_pending();
+    finish_transfers();
+    expire_snapshot_requests();
     if (steady_ns_ - last_sweep_ns_ >= sweep_interval_ns) {
         last_sweep_ns_ = steady_ns_;
         writes_.sweep(steady_ns_, leaderless_ns());
@@ -178,22 +196,26 @@ void Replica::turn() {
     for (ReplyChannel* channel : channels_) {
         channel->flush();
     }
-    const std::int64_t next_ns = writes_.next_turn_ns();
-    if (more || next_ns <= steady_ns_) {
-        request_turn_();
-    } else if (next_ns != INT64_MAX) {
-        options_.request_turn_at(next_ns);
-    }
+    request_next_turn(more);
     if (membership_.removed() && !removal_told_) {
         removal_told_ = true;
         options_.on_removed();
     }
 }
 
+void Replica::request_next_turn(bool has_more) {
+    const std::int64_t until_ns =
+        std::min(writes_.gathering().until_ns(), reads_.gathering().until_ns());
+    if (has_more || writes_.wants_turn()) {
+        request_turn_();
+    } else if (until_ns != INT64_MAX) {
+        options_.request_turn_in(std::max<std::int64_t>(until_ns - clock_.steady_ns(), 0));
+    }
+}
+
 void Replica::tick() {
     steady_ns_ = clock_.steady_ns();
     watch_disk();
-    snapshots_.tick(is_cpu_scarce_);
     if (lineage_.tick(steady_ns_, clock_.utc_ns())) {
         node_.set_may_campaign(!disk_.is_stalled() && lineage_.may_lead());
         node_.on_tick(steady_ns_);
@@ -206,7 +228,7 @@ void Replica::tick() {
         lineage_.report();
     }
     if (may_propose()) {
-        versions_.maybe_raise(is_due);
+        versions_.maybe_raise(is_due, steady_ns_);
     }
     confirm_tokens();
     maybe_create_operator_token();
@@ -250,8 +272,8 @@ void Replica::maybe_propose_clock() {
     }
     clock_command_.clear();
     fsm::encode_clock(offset_changed ? std::optional(offset_ns) : std::nullopt, clock_command_);
-    writes_.submit_internal(clock_command_);
-    clock_pending_ = true;
+    // If the log has no room for it, the next turn tries again.
+    clock_pending_ = writes_.propose_internal(clock_command_, steady_ns_);
     clock_proposed_ns_ = now_ns;
 }
 
@@ -427,23 +449,18 @@ void Replica::on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id) {
     request_turn_();
 }
 
-// For the reads that the replica answers itself: tokens, status of the cluster, and backups.
-void Replica::on_read_confirmed(std::shared_ptr<Operation> operation, Failure failure,
-                                bool linearizable) {
-    if (operation->kind == Operation::Kind::read_tokens) {
-        answer(operation, failure);
-        return;
+void Replica::open_backup(AskedPointer<CreateBackup> asked, Failure failure) {
+    if (failure == Failure::none) {
+        backups_.open(std::move(asked), state_machine_.applied_index());
+    } else {
+        answer(asked, failure);
     }
-    if (operation->kind == Operation::Kind::backup) {
-        if (failure == Failure::none) {
-            backups_.open(std::move(operation), state_machine_.applied_index());
-        } else {
-            answer(operation, failure);
-        }
-        return;
-    }
-    operation->served_index = state_machine_.applied_index();
-    ClusterStatus& status = operation->cluster = cluster_status();
+}
+
+void Replica::answer_status(AskedPointer<GetStatus> asked, Failure failure) {
+    asked->served.index = state_machine_.applied_index();
+    ClusterStatus& status = asked->answer = cluster_status();
+    const bool linearizable = asked->served.consistency != Consistency::local;
     // A confirmed read proves that the cluster works; otherwise it's what this node believes.
     status.ready = failure == Failure::none && can_write() && (linearizable || status.ready) &&
                    visible_tokens_;
@@ -459,43 +476,21 @@ void Replica::on_read_confirmed(std::shared_ptr<Operation> operation, Failure fa
     } else if (!visible_tokens_ && is_operator_token_revoked()) {
         status.not_ready_reason =
             "The token in --admin-token-file was revoked, and this node knows no other. Write a "
-            "new "
-            "token into the file and restart this node.";
+            "new token into the file and restart this node.";
     } else if (!visible_tokens_) {
         status.not_ready_reason = "This node doesn't know the cluster's access tokens yet.";
     }
     // "Not ready" is a valid answer to this question.
     const bool answered = failure == Failure::timeout || failure == Failure::no_leader;
-    answer(operation, answered ? Failure::none : failure);
+    answer(asked, answered ? Failure::none : failure);
 }
 
-void Replica::take_snapshot(const std::shared_ptr<Operation>& operation) {
-    operation->snapshot_index = 0;
-    operation->failure = Failure::unknown;
-    pending_.push_back(operation);
-    snapshots_.take([this, operation](raft::Index index, const std::string& error) {
-        const auto found = std::ranges::find(pending_, operation);
-        if (found != pending_.end()) {  // else it timed out
-            operation->snapshot_index = index;
-            operation->error = error;
-            answer(*found);
-            pending_.erase(found);
+void Replica::expire_snapshot_requests() {
+    std::erase_if(snapshot_requests_, [this](AskedPointer<TakeSnapshot>& asked) {
+        if (steady_ns_ >= asked->deadline_ns) {
+            answer(asked, Failure::unknown);
         }
-    });
-}
-
-void Replica::finish_pending() {
-    std::erase_if(pending_, [this](std::shared_ptr<Operation>& operation) {
-        const bool transfer = operation->kind == Operation::Kind::transfer_leadership;
-        if (transfer && node_.core().leader_id() == operation->member) {
-            answer(operation);
-        } else if (transfer && leaderless_ns() > options_.reads.hold_ns) {
-            answer(operation, operation->failure == Failure::unknown ? Failure::interrupted
-                                                                     : Failure::no_leader);
-        } else if (steady_ns_ >= operation->deadline_ns) {
-            answer(operation, operation->failure);
-        }
-        return operation == nullptr;
+        return asked == nullptr;
     });
 }
 
@@ -506,10 +501,12 @@ void Replica::stop() {
     versions_.stop();
     reads_.stop();
     backups_.stop();
-    for (std::shared_ptr<Operation>& operation : pending_) {
-        answer(operation, Failure::draining);
+    for (Transfer& transfer : std::exchange(transfers_, {})) {
+        answer(transfer.asked, Failure::draining);
     }
-    pending_.clear();
+    for (AskedPointer<TakeSnapshot>& asked : std::exchange(snapshot_requests_, {})) {
+        answer(asked, Failure::draining);
+    }
     for (ReplyChannel* channel : channels_) {
         channel->flush();
     }

@@ -57,8 +57,8 @@ struct ReplicaOptions {
     std::optional<fsm::Token> operator_token;
     // Nobody is served before the cluster has a token.
     bool needs_tokens = false;
-    // Optional: asks for a turn at this steady time. Without it, writes are proposed at once.
-    std::function<void(std::int64_t at_ns)> request_turn_at;
+    // Asks for a turn after this time at the latest. Without it, rounds begin without gathering.
+    std::function<void(std::int64_t delay_ns)> request_turn_in;
     // On the raft thread: the members have changed; this node was removed.
     std::function<void(const Membership::Members&)> on_members = [](const auto&) {};
     std::function<void()> on_removed = [] {};
@@ -73,9 +73,10 @@ struct ReplicaOptions {
         on_applied;
     // Optional: every write that another node forwarded.
     std::function<void(const WriteQueue::Answered&)> on_peers_write;
-    // Answers Operation::Kind::metrics.
-    std::function<void(std::shared_ptr<Operation>)> on_metrics =
-        [](std::shared_ptr<Operation> operation) { answer(operation); };
+    // Must answer the request, now or later.
+    std::function<void(AskedPointer<GetMetrics>)> on_metrics = [](AskedPointer<GetMetrics> asked) {
+        answer(asked);
+    };
 };
 
 class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
@@ -87,20 +88,13 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
             NodeView& view, Clock& clock, std::function<void()> request_turn);
 
     // From the gateways.
-    void submit(std::shared_ptr<Operation> operation, ReplyChannel& channel);
-    void open_stream(std::shared_ptr<StreamOpen> open, ReplyChannel& channel);
+    void submit(AnyRequest request, ReplyChannel& channel);
     // Before the first turn: every gateway's channel, and the address if it wasn't known earlier.
     void add_channel(ReplyChannel& channel) { channels_.push_back(&channel); }
     void set_http_address(const std::string& address) { options_.http_address = address; }
 
     void turn();
     void tick();
-    // Whether other threads of this machine wait for a CPU.
-    void set_cpu_scarce(bool is_scarce) {
-        is_cpu_scarce_ = is_scarce;
-        writes_.set_cpu_scarce(is_scarce && options_.request_turn_at);
-        reads_.set_cpu_scarce(is_scarce);
-    }
     void on_persisted(raft::Sequence sequence);
 
     // If this node leads, hands leadership to the voter with the longest log; to `avoided` only if
@@ -165,6 +159,31 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
         void flush() override {}
     };
 
+    struct Transfer {
+        AskedPointer<TransferLeadership> asked;
+        bool is_begun = false;  // so it may still happen after the deadline
+    };
+
+    void admit(const EndWait& end, ReplyChannel& channel);
+    template <class SomeRequest>
+    void admit(std::shared_ptr<SomeRequest> request, ReplyChannel& channel);
+    void start(AskedPointer<Write> write);
+    void start(const AskedPointer<GetStatus>& asked);
+    void start(AskedPointer<GetMetrics> asked);
+    void start(AskedPointer<TransferLeadership> asked);
+    void start(AskedPointer<ChangeMember> asked);
+    void start(const AskedPointer<TakeSnapshot>& asked);
+    void start(AskedPointer<ReadPiece> asked);
+    // All other requests are reads.
+    template <class SomeRead>
+    void start(std::shared_ptr<SomeRead> read);
+    void answer_status(AskedPointer<GetStatus> asked, Failure failure);
+    void open_backup(AskedPointer<CreateBackup> asked, Failure failure);
+    void ask_for_transfer(Transfer& transfer);
+    void finish_transfers();
+    void expire_snapshot_requests();
+
+    void request_next_turn(bool has_more);
     void maybe_propose_clock();
     bool may_propose() const;
     void prefetch_from(raft::Index first);
@@ -174,16 +193,10 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     void confirm_tokens();
     void maybe_create_operator_token();
     bool is_operator_token_revoked() const;
-    bool revokes_operator_token(const Operation& operation) const;
+    bool revokes_operator_token(const Write& write) const;
     bool may_administrate(fsm::TokenId sender) const;
     void watch_disk();
     bool can_write() const { return !disk_.is_stalled() && !storage_.is_full(); }
-    void take_snapshot(const std::shared_ptr<Operation>& operation);
-    void start_transfer(std::shared_ptr<Operation> operation);
-    void ask_for_transfer(Operation& operation);
-    void finish_pending();
-    void on_read_confirmed(std::shared_ptr<Operation> operation, Failure failure,
-                           bool linearizable);
     fsm::StateMachine install(fsm::StateMachine state);
     void note_leader();
     void note_addresses();
@@ -209,9 +222,8 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     StallDetector disk_;
     LinkProbe links_;
     std::vector<ReplyChannel*> channels_;
-    // Snapshots and transfers of leadership. Until the answer, `failure` is the one that applies
-    // when the deadline passes.
-    std::vector<std::shared_ptr<Operation>> pending_;
+    std::vector<Transfer> transfers_;
+    std::vector<AskedPointer<TakeSnapshot>> snapshot_requests_;
     std::vector<fsm::Event> events_;  // of this turn
     std::int64_t steady_ns_;          // when the current event or turn began
     std::int64_t leaderless_since_ns_;
@@ -237,7 +249,6 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     std::int64_t apply_began_ns_ = 0;  // in this turn; 0: nothing was applied
     std::size_t applied_ = 0;          // in this turn, see ReplicaOptions::applied_per_turn_max
     raft::Index prefetched_index_ = 0;
-    bool is_cpu_scarce_ = false;
     Statistics statistics_;
     bool removal_told_ = false;
     bool stopped_ = false;

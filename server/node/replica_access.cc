@@ -53,8 +53,7 @@ void Replica::confirm_tokens() {
         return;
     }
     is_confirming_tokens_ = true;
-    auto read = std::make_shared<Operation>();
-    read->kind = Operation::Kind::read_tokens;
+    auto read = std::make_shared<Asked<ConfirmTokens>>(ConfirmTokens{});
     read->on_done = [this, &done = *read] {
         is_confirming_tokens_ = false;
         knows_tokens_ = done.failure == Failure::none;
@@ -69,9 +68,9 @@ bool Replica::is_operator_token_revoked() const {
             state_machine_.early_revocations().contains(options_.operator_token->id));
 }
 
-bool Replica::revokes_operator_token(const Operation& operation) const {
+bool Replica::revokes_operator_token(const Write& write) const {
     return options_.operator_token &&
-           fsm::token_revoked_by(operation.command) == options_.operator_token->id;
+           fsm::token_revoked_by(write.command) == options_.operator_token->id;
 }
 
 void Replica::maybe_create_operator_token() {
@@ -95,9 +94,9 @@ void Replica::maybe_create_operator_token() {
         return;
     }
     is_creating_token_ = true;
-    auto write = std::make_shared<Operation>();
-    write->kind = Operation::Kind::change_tokens;
-    fsm::encode_operator_token(*options_.operator_token, write->command);
+    Write query{.needed_version = fsm::tokens_version};
+    fsm::encode_operator_token(*options_.operator_token, query.command);
+    auto write = std::make_shared<Asked<Write>>(std::move(query));
     write->on_done = [this] { is_creating_token_ = false; };
     submit(std::move(write), own_requests_);
 }

@@ -1,6 +1,7 @@
 // Replica: who leads. Transfers on request, and leaders whose disk is stalled.
 #include <algorithm>
 #include <tuple>
+#include <utility>
 
 #include <spdlog/spdlog.h>
 
@@ -58,33 +59,46 @@ raft::NodeId hand_over_target(const raft::Core& core, raft::NodeId avoided) {
 
 // This node watches who leads. If another node is elected because the target didn't get its votes
 // in time, that node is asked.
-void Replica::start_transfer(std::shared_ptr<Operation> operation) {
-    if (!node_.core().configuration().is_voter(operation->member)) {
-        operation->error = "Node " + std::to_string(operation->member) +
-                           " can't lead because it is not a voter of this cluster.";
-        answer(operation);
+void Replica::start(AskedPointer<TransferLeadership> asked) {
+    if (!node_.core().configuration().is_voter(asked->query.member)) {
+        asked->error = "Node " + std::to_string(asked->query.member) +
+                       " can't lead because it is not a voter of this cluster.";
+        answer(asked, Failure::not_member);
         return;
     }
-    operation->failure = Failure::timeout;
-    ask_for_transfer(*operation);
-    pending_.push_back(std::move(operation));
+    transfers_.push_back({std::move(asked)});
+    ask_for_transfer(transfers_.back());
 }
 
 // Only the leader can hand over; other nodes ask it to.
-void Replica::ask_for_transfer(Operation& operation) {
+void Replica::ask_for_transfer(Transfer& transfer) {
     const raft::Core& core = node_.core();
-    bool asked = core.is_leader();
-    if (asked) {
-        node_.transfer_leadership(operation.member);
-    } else if (core.leader_id() != 0 && core.leader_id() != operation.member) {
+    const TransferLeadership& query = transfer.asked->query;
+    if (core.is_leader()) {
+        node_.transfer_leadership(query.member);
+        transfer.is_begun = true;
+    } else if (core.leader_id() != 0 && core.leader_id() != query.member) {
         v1::PeerNote note;
-        note.mutable_transfer_request()->set_target(operation.member);
-        note.mutable_transfer_request()->set_sender(operation.sender);
-        asked = transport_.send_application(core.leader_id(), note.SerializeAsString());
+        note.mutable_transfer_request()->set_target(query.member);
+        note.mutable_transfer_request()->set_sender(query.sender);
+        if (transport_.send_application(core.leader_id(), note.SerializeAsString())) {
+            transfer.is_begun = true;
+        }
     }
-    if (asked) {  // from now on it may still happen after the deadline
-        operation.failure = Failure::unknown;
-    }
+}
+
+void Replica::finish_transfers() {
+    std::erase_if(transfers_, [this](Transfer& transfer) {
+        AskedPointer<TransferLeadership>& asked = transfer.asked;
+        if (node_.core().leader_id() == asked->query.member) {
+            answer(asked);
+        } else if (leaderless_ns() > options_.reads.hold_ns) {
+            answer(asked, transfer.is_begun ? Failure::interrupted : Failure::no_leader);
+        } else if (steady_ns_ >= asked->deadline_ns) {
+            answer(asked, transfer.is_begun ? Failure::unknown : Failure::timeout);
+        }
+        return asked == nullptr;
+    });
 }
 
 void Replica::note_leader() {
@@ -96,10 +110,8 @@ void Replica::note_leader() {
     known_term_ = core.term();
     leader_since_utc_ns_ = known_leader_ == 0 ? 0 : clock_.utc_ns();
     statistics_.leader_changes += known_leader_ == 0 ? 0 : 1;
-    for (const std::shared_ptr<Operation>& operation : pending_) {
-        if (operation->kind == Operation::Kind::transfer_leadership) {
-            ask_for_transfer(*operation);
-        }
+    for (Transfer& transfer : transfers_) {
+        ask_for_transfer(transfer);
     }
 }
 

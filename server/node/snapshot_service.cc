@@ -51,15 +51,6 @@ void SnapshotService::turn(std::int64_t now_ns) {
     trim_log();
 }
 
-void SnapshotService::tick(bool is_cpu_scarce) {
-    constexpr std::int64_t recent_ns = 250'000'000;
-    const bool has_writes =
-        node_.core().clock_ns() - node_.core().log().last_stamp_ns() < recent_ns;
-    // The log grows until the snapshot is complete.
-    const bool is_urgent = node_.core().log().bytes() > 2 * log_bytes_due_;
-    slices_left_ = is_cpu_scarce && has_writes && !is_urgent ? limits_.slices_per_tick : SIZE_MAX;
-}
-
 void SnapshotService::take(Taken done) {
     if (state_machine_.applied_index() == last_index_) {
         done(last_index_, {});  // nothing has changed since
@@ -164,11 +155,9 @@ void SnapshotService::write_slices() {
         finish_taking(taking_->error);
         return;
     }
-    if (taking_->read_all || taking_->unwritten_bytes > limits_.unwritten_bytes_max ||
-        slices_left_ == 0) {
-        return;  // a job that ends requests another turn, and so does a tick
+    if (taking_->read_all || taking_->unwritten_bytes > limits_.unwritten_bytes_max) {
+        return;  // a job that ends requests another turn
     }
-    --slices_left_;
     auto slice = std::make_shared<std::string>();
     slice->reserve(limits_.slice_bytes + 4096);  // it may become a little longer
     const bool more = state_machine_.read_snapshot(limits_.slice_bytes, *slice);

@@ -34,7 +34,6 @@ struct SnapshotLimits {
     std::size_t kept_bytes_max = 32U << 20;
     std::uint64_t trimmed_per_turn_max = 2'000;  // entries
     std::size_t slice_bytes = 64U << 10;         // of the state machine, in one turn
-    std::size_t slices_per_tick = 8;             // while the CPU is scarce
     std::size_t unwritten_bytes_max = 4U << 20;
     std::size_t chunk_bytes = 256U << 10;   // of one message
     std::uint64_t window_bytes = 1U << 20;  // sent and not yet acknowledged, per member
@@ -76,8 +75,6 @@ class SnapshotService {
 
     // After the turn's entries have been applied.
     void turn(std::int64_t now_ns);
-    // While clients write and the CPU is scarce, a snapshot proceeds slowly.
-    void tick(bool is_cpu_scarce);
     // Takes a snapshot now. `done` gets its index, or 0 and an error. There is no timeout.
     using Taken = std::function<void(raft::Index index, const std::string& error)>;
     void take(Taken done);
@@ -179,7 +176,6 @@ class SnapshotService {
     std::optional<raft::Index> trim_to_;
     Statistics statistics_;
     std::uint64_t written_slices_ = 0;
-    std::size_t slices_left_ = SIZE_MAX;  // until the next tick
     std::shared_ptr<Taking> taking_;
     std::vector<Taken> waiting_;
     std::vector<std::shared_ptr<Sending>> sending_;

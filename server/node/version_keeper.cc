@@ -27,8 +27,8 @@ VersionKeeper::VersionKeeper(const raft::Node& node, const raft::Transport& tran
       supported_(supported),
       began_empty_(node.core().log().last_index() == 0 && !node.core().options().joined) {}
 
-void VersionKeeper::submit(std::shared_ptr<Operation> write, fsm::Version needed,
-                           std::string_view refusal, std::int64_t now_ns) {
+void VersionKeeper::submit(AskedPointer<Write> write, fsm::Version needed, std::string_view refusal,
+                           std::int64_t now_ns) {
     if (state_machine_.version() >= needed) {
         writes_.submit(std::move(write), now_ns);
         return;
@@ -42,7 +42,7 @@ void VersionKeeper::submit(std::shared_ptr<Operation> write, fsm::Version needed
             });
     if (has_old_member || waiting_.size() >= version_waiters_max) {
         write->error = std::string(refusal);
-        answer(write);
+        answer(write, Failure::unsupported);
         return;
     }
     const std::int64_t until_ns = std::min(write->deadline_ns, now_ns + version_wait_ns);
@@ -57,7 +57,7 @@ bool VersionKeeper::turn(std::int64_t now_ns) {
             has_passed_on = true;
         } else if (now_ns >= waiting.until_ns) {
             waiting.write->error = std::string(waiting.refusal);
-            answer(waiting.write);
+            answer(waiting.write, Failure::unsupported);
         } else {
             waiting_.push_back(std::move(waiting));
         }
@@ -80,7 +80,7 @@ fsm::Version VersionKeeper::assumed_version(raft::NodeId member, bool all_had_ti
 }
 
 // Members that aren't connected count with the version that they had last.
-void VersionKeeper::maybe_raise(bool all_had_time) {
+void VersionKeeper::maybe_raise(bool all_had_time, std::int64_t now_ns) {
     const raft::Core& core = node_.core();
     if (state_machine_.version() >= supported_ ||
         (!all_had_time && raised_in_term_ == core.term())) {
@@ -98,8 +98,9 @@ void VersionKeeper::maybe_raise(bool all_had_time) {
     if (version > state_machine_.version()) {
         std::string command;
         fsm::encode_version(version, state_machine_, command);
-        writes_.submit_internal(std::move(command));
-        raised_in_term_ = core.term();
+        if (writes_.propose_internal(command, now_ns)) {
+            raised_in_term_ = core.term();
+        }
     }
 }
 

@@ -25,11 +25,11 @@ class VersionKeeper {
                   fsm::Version supported);
 
     // Passes a write on once the cluster has the version `needed`. If that is not about to happen,
-    // it is answered with the error `refusal`, which must be a constant.
-    void submit(std::shared_ptr<Operation> write, fsm::Version needed, std::string_view refusal,
+    // it fails as unsupported with the error `refusal`, which must be a constant.
+    void submit(AskedPointer<Write> write, fsm::Version needed, std::string_view refusal,
                 std::int64_t now_ns);
     // For a leader that may propose. `all_had_time`: members that run have connected by now.
-    void maybe_raise(bool all_had_time);
+    void maybe_raise(bool all_had_time, std::int64_t now_ns);
     // After the turn's entries have been applied. Returns whether writes were passed on.
     bool turn(std::int64_t now_ns);
     // Answers everything that waits.
@@ -37,7 +37,7 @@ class VersionKeeper {
 
  private:
     struct Waiting {
-        std::shared_ptr<Operation> write;
+        AskedPointer<Write> write;
         fsm::Version needed = 0;
         std::string_view refusal;
         std::int64_t until_ns = 0;

@@ -28,6 +28,10 @@ v1::ForwardReply::Outcome outcome_of(Failure failure) {
         case Failure::unknown:
         case Failure::interrupted:
         case Failure::timeout:
+        case Failure::unsupported:
+        case Failure::conflict:
+        case Failure::not_member:
+        case Failure::disk_error:
             break;
     }
     return v1::ForwardReply::UNKNOWN;
@@ -42,32 +46,31 @@ Failure failure_of(v1::ForwardReply::Outcome outcome) {
     return Failure::unknown;
 }
 
-// Copying a small command costs less than keeping its memory.
-raft::Payload payload_of(std::string& command, raft::PayloadBlocks& blocks) {
-    constexpr std::size_t copied_bytes_max = 4096;
-    if (command.size() <= copied_bytes_max) {
-        return blocks.copy_of(command);
-    }
-    return raft::Payload::taken_from(std::move(command));
-}
-
 }  // namespace
 
-void WriteQueue::submit(std::shared_ptr<Operation> operation, std::int64_t now_ns) {
-    Write write;
-    write.deadline_ns = operation->deadline_ns;
+void WriteQueue::submit(AskedPointer<Write> asked, std::int64_t now_ns) {
+    Pending write;
+    write.deadline_ns = asked->deadline_ns;
     write.held_since_ns = now_ns;
-    write.operation = std::move(operation);
+    write.asked = std::move(asked);
     admit(std::move(write));
 }
 
-void WriteQueue::submit_internal(std::string command) {
-    queued_.insert(queued_.begin(), Write())->command = std::move(command);
+bool WriteQueue::propose_internal(std::string_view command, std::int64_t now_ns) {
+    payloads_.assign(1, payload_blocks_.copy_of(command));
+    const raft::ProposeResult proposed = node_.propose(payloads_, now_ns);
+    payloads_.clear();
+    if (proposed.error != raft::ProposeError::none) {
+        return false;
+    }
+    committing_.push_back(
+        {.started_ns = now_ns, .index = proposed.first_index, .term = proposed.term});
+    return true;
 }
 
 void WriteQueue::on_forward_request(raft::NodeId from, v1::ForwardRequest& request,
                                     std::int64_t now_ns) {
-    Write write;
+    Pending write;
     write.origin = from;
     write.origin_id = request.id();
     write.command = std::move(*request.mutable_command());
@@ -80,7 +83,7 @@ void WriteQueue::on_forward_request(raft::NodeId from, v1::ForwardRequest& reque
     admit(std::move(write));
 }
 
-void WriteQueue::admit(Write write) {
+void WriteQueue::admit(Pending write) {
     const std::size_t bytes = write.bytes().size();
     const bool lacks_room_for_reply = write.origin != 0 && reply_bytes_ > limits_.held_bytes_max &&
                                       !fsm::read_plain_set(write.bytes());
@@ -99,21 +102,24 @@ void WriteQueue::start_turn(std::int64_t now_ns, bool disk_full) {
     now_ns_ = now_ns;
     send_held_replies();
     release_large_entries();
-    start_queued(disk_full);
-    hold_commit_index();
-}
-
-// The clients that this turn answers are likely to write again, and their entries then carry the
-// commit index. That halves the messages between the nodes.
-void WriteQueue::hold_commit_index() {
     const raft::Core& core = node_.core();
-    if (is_answering() && is_cpu_scarce_ && commit_held_until_ns_ == 0) {
-        commit_held_until_ns_ = now_ns_ + limits_.gather_ns;
+    const bool can_propose = core.is_leader() && !core.is_transferring();
+    if (gathering_.holds(can_propose ? queued_.size() : 0, last_round(), now_ns) ||
+        queued_.empty()) {
+        return;
     }
-    if (now_ns_ >= commit_held_until_ns_ || last_urgent_index_ > core.handed_out_commit()) {
-        commit_held_until_ns_ = 0;
+    if (!core.is_leader()) {
+        refuse_peers_writes();
+        forward_queued();
+    } else if (core.is_transferring()) {
+        refuse_peers_writes();  // ours wait for the new leader
+    } else {
+        if (disk_full) {
+            refuse_queued(Failure::disk_full,
+                          [](Pending& write) { return fsm::needs_room(write.bytes()); });
+        }
+        propose_queued();
     }
-    node_.hold_commit_index(commit_held_until_ns_ != 0);
 }
 
 void WriteQueue::release_large_entries() {
@@ -149,34 +155,9 @@ bool WriteQueue::is_replicating(LargeEntry& entry) {
                });
 }
 
-void WriteQueue::start_queued(bool disk_full) {
-    if (queued_.empty()) {
-        gathering_since_ns_ = 0;
-        return;
-    }
-    const raft::Core& core = node_.core();
-    const bool can_propose = core.is_leader() && !core.is_transferring();
-    if (can_propose && gather()) {
-        return;
-    }
-    gathering_since_ns_ = 0;
-    if (!core.is_leader()) {
-        refuse_peers_writes();
-        forward_queued();
-    } else if (core.is_transferring()) {
-        refuse_peers_writes();  // ours wait for the new leader
-    } else {
-        if (disk_full) {
-            refuse_queued(Failure::disk_full,
-                          [](Write& write) { return fsm::needs_room(write.bytes()); });
-        }
-        propose_queued();
-    }
-}
-
 template <class Predicate>
 void WriteQueue::refuse_queued(Failure failure, Predicate is_hopeless) {
-    std::erase_if(queued_, [&](Write& write) {
+    std::erase_if(queued_, [&](Pending& write) {
         const bool refused = is_hopeless(write);
         if (refused) {
             finish(write, failure);
@@ -187,66 +168,35 @@ void WriteQueue::refuse_queued(Failure failure, Predicate is_hopeless) {
 
 // The peer took this node for the leader; it decides what to do next.
 void WriteQueue::refuse_peers_writes() {
-    refuse_queued(Failure::no_leader, [](const Write& write) { return !write.operation; });
+    refuse_queued(Failure::no_leader, [](const Pending& write) { return !write.asked; });
 }
 
-// False: it is time to propose.
-bool WriteQueue::gather() {
-    if (gathering_since_ns_ == 0) {
-        gathering_since_ns_ = now_ns_;
-        gathered_ = 0;
-    }
-    if (gathered_ != queued_.size()) {
-        gathered_ = queued_.size();
-        last_gathered_ns_ = now_ns_;
-    }
-    return now_ns_ < gathers_until_ns();
-}
-
-std::int64_t WriteQueue::gathers_until_ns() const {
-    if (!is_cpu_scarce_) {
-        return 0;
-    }
-    const std::int64_t longest_ns = gathering_since_ns_ + limits_.gather_ns;
-    if (is_answering()) {
-        return longest_ns;
-    }
-    if (!committing_.empty()) {
-        return gathering_since_ns_ + limits_.commit_wait_ns;  // an earlier commit asks for a turn
-    }
-    const bool are_all_back = queued_.size() >= expected_;
-    return are_all_back ? 0 : std::min(longest_ns, last_gathered_ns_ + limits_.next_write_ns);
-}
-
-// Whether writes are committed that this turn will answer.
-bool WriteQueue::is_answering() const {
-    return !committing_.empty() && committing_.front().index <= node_.core().commit_index();
-}
-
-bool WriteQueue::has_room_for(const Write& write, std::size_t large_bytes) const {
+bool WriteQueue::has_room_for(const Pending& write, std::size_t large_bytes) const {
     const std::size_t bytes = write.bytes().size();
     return !is_large(bytes) || large_bytes == 0 || large_bytes + bytes <= limits_.large_bytes_max;
 }
 
-std::int64_t WriteQueue::next_turn_ns() const {
-    const std::int64_t held_ns = commit_held_until_ns_ != 0 ? commit_held_until_ns_ : INT64_MAX;
-    if (gathering_since_ns_ != 0) {
-        return std::min(held_ns, gathers_until_ns());
+Gathering::Round WriteQueue::last_round() const {
+    if (committing_.empty()) {
+        return Gathering::Round::over;
     }
+    return committing_.front().index <= node_.core().commit_index()
+               ? Gathering::Round::about_to_be_answered
+               : Gathering::Round::under_way;
+}
+
+bool WriteQueue::wants_turn() const {
     const raft::Core& core = node_.core();
-    const bool can_propose = core.is_leader() && !core.is_transferring() && !queued_.empty() &&
-                             has_room_for(queued_.front(), large_bytes_);
-    return can_propose ? now_ns_ : held_ns;
+    return core.is_leader() && !core.is_transferring() && !queued_.empty() &&
+           gathering_.until_ns() == INT64_MAX && has_room_for(queued_.front(), large_bytes_);
 }
 
 // Proposes as many writes as the core takes now and refuses the rest, which would only wait. Large
 // ones wait for their turn.
 void WriteQueue::propose_queued() {
-    expected_ = 0;
-    commit_held_until_ns_ = 0;
     std::size_t large_bytes = large_bytes_;
     std::swap(starting_, queued_);
-    std::erase_if(starting_, [&](Write& write) {
+    std::erase_if(starting_, [&](Pending& write) {
         const std::size_t bytes = write.bytes().size();
         if (!has_room_for(write, large_bytes)) {
             queued_.push_back(std::move(write));
@@ -256,15 +206,15 @@ void WriteQueue::propose_queued() {
         return false;
     });
     payloads_.clear();
-    for (Write& write : starting_) {
+    for (Pending& write : starting_) {
         // From here on the command isn't needed again: it is proposed or refused.
-        payloads_.push_back(payload_of(write.bytes(), payload_blocks_));
+        payloads_.push_back(payload_of(write));
     }
     payloads_.resize(node_.core().proposable(payloads_));
     const raft::ProposeResult proposed = node_.propose(payloads_, now_ns_);
     const std::size_t taken = proposed.error == raft::ProposeError::none ? payloads_.size() : 0;
     for (std::size_t i = 0; i < starting_.size(); ++i) {
-        Write& write = starting_[i];
+        Pending& write = starting_[i];
         if (i >= taken) {
             finish(write, Failure::overloaded);
             continue;
@@ -278,14 +228,20 @@ void WriteQueue::propose_queued() {
             large_entries_.push_back({write.index, write.term, payloads_[i].size()});
             large_bytes_ += payloads_[i].size();
         }
-        // A follower's own writes, expiry and changes of tokens.
-        if (!write.operation || write.operation->kind == Operation::Kind::change_tokens) {
-            last_urgent_index_ = write.index;
-        }
         committing_.push_back(std::move(write));
     }
     payloads_.clear();
     starting_.clear();
+}
+
+// Copying a small command costs less than keeping its memory. A client's command stays in its
+// query.
+raft::Payload WriteQueue::payload_of(Pending& write) {
+    constexpr std::size_t copied_bytes_max = 4096;
+    if (write.bytes().size() <= copied_bytes_max) {
+        return payload_blocks_.copy_of(write.bytes());
+    }
+    return raft::Payload::taken_from(std::move(write.bytes()));
 }
 
 void WriteQueue::forward_queued() {
@@ -297,8 +253,8 @@ void WriteQueue::forward_queued() {
     bool large_fits = true;
     bool small_fits = true;
     std::swap(starting_, queued_);
-    for (std::span<Write> rest = starting_; !rest.empty();) {
-        const std::span<Write> batch = first_batch_of(rest);
+    for (std::span<Pending> rest = starting_; !rest.empty();) {
+        const std::span<Pending> batch = first_batch_of(rest);
         rest = rest.subspan(batch.size());
         bool& fits = is_large(batch.front().bytes().size()) ? large_fits : small_fits;
         fits = fits && forwarded_.size() < limits_.forwarded_max && send_forwards(batch, leader);
@@ -309,13 +265,13 @@ void WriteQueue::forward_queued() {
     starting_.clear();
 }
 
-std::span<WriteQueue::Write> WriteQueue::first_batch_of(std::span<Write> writes) const {
+std::span<WriteQueue::Pending> WriteQueue::first_batch_of(std::span<Pending> writes) const {
     const std::size_t count_max =
         std::min(writes.size(), limits_.forwarded_max - forwarded_.size());
     std::size_t count = 0;
     for (std::size_t bytes = 0; count < count_max; ++count) {
-        const Operation& operation = *writes[count].operation;
-        bytes += operation.command.size() + operation.request_id.size() + operation.trace_id.size();
+        const Write& query = writes[count].asked->query;
+        bytes += query.command.size() + query.request_id.size() + query.trace_id.size();
         if (!fits_in_batch(bytes)) {
             break;
         }
@@ -324,18 +280,18 @@ std::span<WriteQueue::Write> WriteQueue::first_batch_of(std::span<Write> writes)
 }
 
 // Moves the writes to forwarded_ if the connection takes them.
-bool WriteQueue::send_forwards(std::span<Write> writes, raft::NodeId leader) {
+bool WriteQueue::send_forwards(std::span<Pending> writes, raft::NodeId leader) {
     if (!transport_.has_room(leader, writes.front().bytes().size())) {
         return false;
     }
     note_.Clear();
     std::uint64_t id = next_forward_id_;
-    for (const Write& write : writes) {
+    for (const Pending& write : writes) {
         v1::ForwardRequest& request = *note_.add_forward_requests();
         request.set_id(++id);
         request.set_command(write.bytes());
-        request.set_request_id(write.operation->request_id);
-        request.set_trace_id(write.operation->trace_id);
+        request.set_request_id(write.asked->query.request_id);
+        request.set_trace_id(write.asked->query.trace_id);
         const std::int64_t left_ms = (write.deadline_ns - now_ns_) / ns_per_ms;
         request.set_timeout_ms(static_cast<std::uint32_t>(std::max<std::int64_t>(left_ms, 1)));
     }
@@ -343,7 +299,7 @@ bool WriteQueue::send_forwards(std::span<Write> writes, raft::NodeId leader) {
     if (!transport_.send_application(leader, note_bytes_)) {
         return false;
     }
-    for (Write& write : writes) {
+    for (Pending& write : writes) {
         write.started_ns = now_ns_;
         write.forward_id = ++next_forward_id_;
         write.leader = leader;
@@ -354,12 +310,12 @@ bool WriteQueue::send_forwards(std::span<Write> writes, raft::NodeId leader) {
 }
 
 void WriteQueue::on_forward_reply(raft::NodeId from, v1::ForwardReply& reply, std::int64_t now_ns) {
-    const auto found = std::ranges::lower_bound(forwarded_, reply.id(), {}, &Write::forward_id);
+    const auto found = std::ranges::lower_bound(forwarded_, reply.id(), {}, &Pending::forward_id);
     if (found == forwarded_.end() || found->forward_id != reply.id() || found->leader != from ||
         found->is_answered()) {
         return;
     }
-    Write& write = *found;
+    Pending& write = *found;
     if (reply.outcome() == v1::ForwardReply::APPLIED) {
         const auto output = fsm::decode_output(reply.output());
         write.commit_ns = static_cast<std::int64_t>(reply.commit_ns());
@@ -393,7 +349,7 @@ void WriteQueue::on_peer_disconnected(raft::NodeId peer) {
         }
         held_replies_.erase({peer, large});
     }
-    for (Write& write : forwarded_) {
+    for (Pending& write : forwarded_) {
         if (write.leader == peer) {
             finish(write, Failure::interrupted);
         }
@@ -406,13 +362,12 @@ void WriteQueue::on_committed(const raft::Entry& entry, const fsm::Output& outpu
     // entries of earlier terms never will be.
     while (!committing_.empty() &&
            (committing_.front().index <= entry.index || committing_.front().term < entry.term)) {
-        Write& write = committing_.front();
+        Pending& write = committing_.front();
         if (write.index == entry.index && write.term == entry.term) {
             write.commit_ns = now_ns_ - write.started_ns;
             statistics_.commit.observe(write.commit_ns);
             finish(write, Failure::none, &output, entry.index);
-            expected_ = std::max(expected_, queued_.size()) + 1;
-            gathered_ = 0;  // the wait for the next write begins after the answers are sent
+            gathering_.on_answered(queued_.size(), now_ns_);
         } else {
             finish(write, Failure::dropped);
         }
@@ -423,7 +378,7 @@ void WriteQueue::on_committed(const raft::Entry& entry, const fsm::Output& outpu
 void WriteQueue::on_installed(raft::Index index) {
     // Not only at the front: a write of an earlier term, which was never committed, can have a
     // higher index than later ones that the snapshot includes.
-    std::erase_if(committing_, [&](Write& write) {
+    std::erase_if(committing_, [&](Pending& write) {
         if (write.index > index) {
             return false;
         }
@@ -435,11 +390,11 @@ void WriteQueue::on_installed(raft::Index index) {
 void WriteQueue::sweep(std::int64_t now_ns, std::int64_t leaderless_ns) {
     const bool given_up = leaderless_ns > limits_.hold_ns;
     const Failure late = node_.core().is_leader() ? Failure::overloaded : Failure::no_leader;
-    refuse_queued(late, [&](const Write& write) {
+    refuse_queued(late, [&](const Pending& write) {
         return given_up || now_ns >= write.deadline_ns ||
                now_ns - write.held_since_ns > limits_.hold_ns;
     });
-    for (Write& write : committing_) {
+    for (Pending& write : committing_) {
         if (now_ns >= write.deadline_ns) {
             finish(write, Failure::unknown);
         } else if (given_up) {
@@ -447,7 +402,7 @@ void WriteQueue::sweep(std::int64_t now_ns, std::int64_t leaderless_ns) {
         }
     }
     const raft::NodeId leader = node_.core().leader_id();
-    for (Write& write : forwarded_) {
+    for (Pending& write : forwarded_) {
         if (leader != 0 && leader != write.leader && write.outlived_since_ns == 0) {
             write.outlived_since_ns = now_ns;
         }
@@ -462,9 +417,9 @@ void WriteQueue::sweep(std::int64_t now_ns, std::int64_t leaderless_ns) {
 }
 
 void WriteQueue::fail_all() {
-    refuse_queued(Failure::draining, [](const Write&) { return true; });
-    for (std::deque<Write>* started : {&committing_, &forwarded_}) {
-        for (Write& write : *started) {
+    refuse_queued(Failure::draining, [](const Pending&) { return true; });
+    for (std::deque<Pending>* started : {&committing_, &forwarded_}) {
+        for (Pending& write : *started) {
             finish(write, Failure::interrupted);
         }
         started->clear();
@@ -472,7 +427,7 @@ void WriteQueue::fail_all() {
     send_held_replies();
 }
 
-void WriteQueue::finish(Write& write, Failure failure, const fsm::Output* output,
+void WriteQueue::finish(Pending& write, Failure failure, const fsm::Output* output,
                         raft::Index index) {
     if (write.is_answered()) {
         return;
@@ -487,21 +442,21 @@ void WriteQueue::finish(Write& write, Failure failure, const fsm::Output* output
         }
         reply_to_peer(write, failure, output, index);
         write.origin = 0;
-    } else if (write.operation) {
+    } else if (write.asked) {
         ++statistics_.finished[static_cast<std::size_t>(failure)];
-        Operation& operation = *write.operation;
-        operation.timing.started_ns = write.started_ns;
-        operation.timing.commit_ns = write.commit_ns;
-        operation.timing.forwarded = write.leader != 0;
+        Write::Answer& result = write.asked->answer;
+        result.timing = {.started_ns = write.started_ns,
+                         .commit_ns = write.commit_ns,
+                         .forwarded = write.leader != 0};
         if (output != nullptr) {
-            operation.output = *output;
+            result.output = *output;
         }
-        operation.served_index = index;
-        answer(write.operation, failure);
+        write.asked->served.index = index;
+        answer(write.asked, failure);
     }
 }
 
-void WriteQueue::reply_to_peer(const Write& write, Failure failure, const fsm::Output* output,
+void WriteQueue::reply_to_peer(const Pending& write, Failure failure, const fsm::Output* output,
                                raft::Index index) {
     if (output != nullptr && is_large(output->value_bytes()) &&
         reply_bytes_ > limits_.reply_bytes_max) {

@@ -26,6 +26,7 @@
 #include "raft/core/node.h"
 #include "raft/core/transport.h"
 #include "server/node/backend.h"
+#include "server/node/gathering.h"
 
 namespace cairn::server {
 
@@ -40,11 +41,6 @@ struct WriteLimits {
     std::size_t forwarded_max = 65536;     // at the leader, without an answer
     std::int64_t hold_ns = 1'500'000'000;  // how long a write waits for a leader
     std::int64_t pause_ns = 5'000'000;     // before a node that refused is asked again
-    // While the CPU is scarce: how long the leader waits for the previous proposal to be committed,
-    // for the next write of the clients that it has just answered, and in total.
-    std::int64_t commit_wait_ns = 1'000'000;
-    std::int64_t next_write_ns = 150'000;
-    std::int64_t gather_ns = 3'000'000;
     // Proposed and not replicated, of commands from large_bytes_min on. Small commands and replies
     // don't wait for more; they overtake large ones on the way to the leader and back, too.
     std::size_t large_bytes_max = std::size_t{1} << 20U;
@@ -64,20 +60,19 @@ class WriteQueue {
                std::uint64_t first_forward_id)
         : node_(node), transport_(transport), limits_(limits), next_forward_id_(first_forward_id) {}
 
-    void submit(std::shared_ptr<Operation> operation, std::int64_t now_ns);
-    // A command of the replica itself, without an answer. It goes before the queued writes.
-    void submit_internal(std::string command);
+    void submit(AskedPointer<Write> asked, std::int64_t now_ns);
+    // Proposes a command of the replica itself now, ahead of the queued writes. It has no answer.
+    // False if the core doesn't take it.
+    [[nodiscard]] bool propose_internal(std::string_view command, std::int64_t now_ns);
     void on_forward_request(raft::NodeId from, v1::ForwardRequest& request, std::int64_t now_ns);
     void on_forward_reply(raft::NodeId from, v1::ForwardReply& reply, std::int64_t now_ns);
     void on_peer_disconnected(raft::NodeId peer);
 
-    // While the CPU is scarce, few large proposals serve more clients than many small ones.
-    void set_cpu_scarce(bool is_scarce) { is_cpu_scarce_ = is_scarce; }
     // Whether the forwarded writes of a turn can share a message, and their replies, too.
     void allow_batches(bool is_allowed) { has_batches_ = is_allowed; }
-    // When the next start_turn() is due on the leader. INT64_MAX: not before the next message
-    // or tick.
-    std::int64_t next_turn_ns() const;
+    // Whether start_turn() would propose something.
+    bool wants_turn() const;
+    Gathering& gathering() { return gathering_; }
 
     // Proposes or forwards what is queued. With `disk_full` a leader proposes only commands that
     // need no room (fsm::needs_room).
@@ -121,11 +116,11 @@ class WriteQueue {
     std::function<void(const Answered&)> on_peers_write;  // optional, for the access log
 
  private:
-    struct Write {
-        std::shared_ptr<Operation> operation;  // of this node's client; null once answered
-        raft::NodeId origin = 0;               // or the peer that forwarded it; 0 once answered
+    struct Pending {
+        AskedPointer<Write> asked;  // of this node's client; null once answered
+        raft::NodeId origin = 0;    // or the peer that forwarded it; 0 once answered
         std::uint64_t origin_id = 0;
-        std::string command;  // of a peer or the replica, like the next two
+        std::string command;  // of a peer, like the next two
         std::string request_id;
         std::string trace_id;
         std::int64_t deadline_ns = 0;
@@ -141,9 +136,9 @@ class WriteQueue {
         raft::NodeId leader = 0;
         std::int64_t outlived_since_ns = 0;  // when another leader was seen; 0: not yet
 
-        bool is_answered() const { return !operation && origin == 0; }
-        std::string& bytes() { return operation ? operation->command : command; }
-        const std::string& bytes() const { return operation ? operation->command : command; }
+        bool is_answered() const { return !asked && origin == 0; }
+        const std::string& bytes() const { return asked ? asked->query.command : command; }
+        std::string& bytes() { return asked ? asked->query.command : command; }
     };
 
     struct LargeEntry {
@@ -153,49 +148,40 @@ class WriteQueue {
         std::int64_t committed_ns = 0;  // 0: not yet
     };
 
-    void admit(Write write);
-    void start_queued(bool disk_full);
-    void hold_commit_index();
+    void admit(Pending write);
     void release_large_entries();
     bool is_replicating(LargeEntry& entry);
-    bool gather();
-    bool is_answering() const;
-    std::int64_t gathers_until_ns() const;
     bool is_large(std::size_t bytes) const { return bytes >= limits_.large_bytes_min; }
-    bool has_room_for(const Write& write, std::size_t large_bytes) const;
+    bool has_room_for(const Pending& write, std::size_t large_bytes) const;
+    Gathering::Round last_round() const;
     void propose_queued();
+    raft::Payload payload_of(Pending& write);
     void forward_queued();
     bool fits_in_batch(std::size_t bytes) const {
         return has_batches_ && bytes <= limits_.large_bytes_min / 4;
     }
-    std::span<Write> first_batch_of(std::span<Write> writes) const;
-    bool send_forwards(std::span<Write> writes, raft::NodeId leader);
+    std::span<Pending> first_batch_of(std::span<Pending> writes) const;
+    bool send_forwards(std::span<Pending> writes, raft::NodeId leader);
     // Answers the queued writes that `is_hopeless` selects as not applied.
     template <class Predicate>
     void refuse_queued(Failure failure, Predicate is_hopeless);
     void refuse_peers_writes();
     void drop_answered_forwards();
-    void finish(Write& write, Failure failure, const fsm::Output* output = nullptr,
+    void finish(Pending& write, Failure failure, const fsm::Output* output = nullptr,
                 raft::Index index = 0);
-    void reply_to_peer(const Write& write, Failure failure, const fsm::Output* output,
+    void reply_to_peer(const Pending& write, Failure failure, const fsm::Output* output,
                        raft::Index index);
 
     raft::Node& node_;
     raft::Transport& transport_;
     WriteLimits limits_;
     std::int64_t now_ns_ = 0;  // of this turn
-    std::vector<Write> queued_;
-    std::vector<Write> starting_;  // while queued_ is proposed or forwarded; keeps its memory
-    bool is_cpu_scarce_ = false;
+    std::vector<Pending> queued_;
+    std::vector<Pending> starting_;  // while queued_ is proposed or forwarded; keeps its memory
     bool has_batches_ = false;
-    std::size_t expected_ = 0;             // of queued_, once the answered clients write again
-    std::size_t gathered_ = 0;             // of queued_, as last seen
-    std::int64_t gathering_since_ns_ = 0;  // 0: not gathering
-    std::int64_t last_gathered_ns_ = 0;
-    std::int64_t commit_held_until_ns_ = 0;  // 0: not held
-    raft::Index last_urgent_index_ = 0;      // followers must learn at once that it is committed
-    std::deque<Write> committing_;           // by term, then index
-    std::deque<Write> forwarded_;            // by forward_id
+    Gathering gathering_;             // of queued_, on the leader
+    std::deque<Pending> committing_;  // by term, then index
+    std::deque<Pending> forwarded_;   // by forward_id
     struct HeldReply {
         std::string bytes;
         std::int64_t deadline_ns = 0;

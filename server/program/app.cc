@@ -23,14 +23,14 @@
 #include "server/base/duration.h"
 #include "server/base/random_number.h"
 #include "server/gateway/gateway.h"
-#include "server/gateway/gateway_port.h"
-#include "server/log/access_log.h"
-#include "server/log/logging.h"
+#include "server/observe/access_log.h"
+#include "server/observe/logging.h"
 #include "server/program/deprecated_options.h"
 #include "server/program/node_data.h"
 #include "server/program/raft_thread.h"
 #include "server/program/security.h"
 #include "server/program/service_manager.h"
+#include "server/service/gateway_port.h"
 
 namespace cairn::server {
 
@@ -96,8 +96,6 @@ void set_client_limits(const ServeOptions& options, std::size_t gateways, Gatewa
     gateway.large_bodies_read_max = options.max_buffered_bytes / 2 / gateways;
     gateway.large_bodies_in_work_max /= gateways;
     gateway.large_bodies_waiting_max /= gateways;
-    gateway.streams.queued_bytes_max = 2 * options.max_buffered_bytes / gateways;
-    gateway.streams.subscriptions_max /= gateways;
 }
 
 // Listens on both addresses for a moment, so that a node that can't do so finds out before it
@@ -134,6 +132,7 @@ class App {
     };
 
     RaftThreadOptions raft_options();
+    ServiceOptions service_options() const;
     GatewayOptions gateway_options(std::uint64_t files_max) const;
     void build_gateways(std::uint64_t files_max);
     void wait_for_signal();
@@ -225,17 +224,26 @@ RaftThreadOptions App::raft_options() {
     return raft;
 }
 
-// The gateways share the count of connections; limits for memory and streams are divided among
-// them.
+// The limits for streams are divided among the services.
+ServiceOptions App::service_options() const {
+    const std::size_t services = static_cast<std::size_t>(std::max(options_.gateway_threads, 1));
+    ServiceOptions service;
+    service.max_value_bytes = options_.max_value_bytes;
+    service.default_timeout_ms = options_.default_timeout_ms;
+    service.lease_reads = options_.lease_reads;
+    service.audit_log = security_.audit_log();
+    service.streams.queued_bytes_max = 2 * options_.max_buffered_bytes / services;
+    service.streams.subscriptions_max /= services;
+    apply_deprecated_options(options_, services, service);
+    return service;
+}
+
+// The gateways share the count of connections; limits for memory are divided among them.
 GatewayOptions App::gateway_options(std::uint64_t files_max) const {
     const std::size_t gateways = static_cast<std::size_t>(std::max(options_.gateway_threads, 1));
     GatewayOptions gateway;
     gateway.access_log = access_log_;
-    gateway.audit_log = security_.audit_log();
     gateway.tls = security_.clients();
-    gateway.api.max_value_bytes = options_.max_value_bytes;
-    gateway.api.default_timeout_ms = options_.default_timeout_ms;
-    gateway.api.lease_reads = options_.lease_reads;
     gateway.api.allowed_hosts = options_.allowed_hosts;
     gateway.api.allowed_hosts.push_back(options_.http.host);
     if (options_.advertise_http) {
@@ -257,6 +265,7 @@ void App::build_gateways(std::uint64_t files_max) {
     raft_->metrics().add(security_.clients());
     raft_->metrics().add(security_.members());
     const GatewayOptions options = gateway_options(files_max);
+    const ServiceOptions service = service_options();
     threads_.resize(static_cast<std::size_t>(options_.gateway_threads));
     std::vector<net::io_context*> contexts;
     contexts.reserve(threads_.size());
@@ -270,7 +279,8 @@ void App::build_gateways(std::uint64_t files_max) {
         ports_.push_back(
             std::make_unique<GatewayPort>(*context, raft_->context(), raft_->replica(), view_));
         raft_->replica().add_channel(*ports_.back());
-        gateways_.push_back(std::make_unique<Gateway>(*context, *ports_.back(), options));
+        gateways_.push_back(std::make_unique<Gateway>(
+            Service::start(context->get_executor(), *ports_.back(), service), options));
         raft_->metrics().add(gateways_.back()->statistics());
     }
 }

@@ -94,7 +94,6 @@ void apply_deprecated_options(const ServeOptions& options, std::size_t gateways,
     override_limit(options, "websocket-idle-timeout-ms", gateway.websocket_idle_timeout_ms);
     override_limit(options, "large-body-timeout-ms", gateway.large_body_wait_ms);
     override_limit(options, "min-bytes-per-second", gateway.bytes_per_second_min);
-    override_limit(options, "max-stream-queue-bytes", gateway.streams.queued_bytes_max, gateways);
     override_limit(options, "max-large-body-bytes", gateway.large_bodies_read_max, gateways);
     override_limit(options, "max-large-body-work-bytes", gateway.large_bodies_in_work_max,
                    gateways);
@@ -104,6 +103,11 @@ void apply_deprecated_options(const ServeOptions& options, std::size_t gateways,
     override_limit(options, "max-message-bytes", gateway.websocket_message_bytes_max);
     override_limit(options, "max-socket-subscriptions", gateway.multiplex.subscriptions_max);
     override_limit(options, "max-socket-commands", gateway.multiplex.commands_max);
+}
+
+void apply_deprecated_options(const ServeOptions& options, std::size_t services,
+                              ServiceOptions& service) {
+    override_limit(options, "max-stream-queue-bytes", service.streams.queued_bytes_max, services);
 }
 
 std::size_t long_polls_max(const ServeOptions& options) {

@@ -11,6 +11,7 @@
 namespace cairn::server {
 
 struct GatewayOptions;
+struct ServiceOptions;
 
 // Like add_serve_options(); they are written to ServeOptions::deprecated.
 void add_deprecated_options(CLI::App& serve, ServeOptions& options);
@@ -21,6 +22,8 @@ void log_deprecated_options(const ServeOptions& options);
 // `gateway` is for one of `gateways`, which share some limits.
 void apply_deprecated_options(const ServeOptions& options, std::size_t gateways,
                               GatewayOptions& gateway);
+void apply_deprecated_options(const ServeOptions& options, std::size_t services,
+                              ServiceOptions& service);
 
 std::size_t long_polls_max(const ServeOptions& options);
 

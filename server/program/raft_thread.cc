@@ -7,9 +7,8 @@
 
 #include <boost/asio/post.hpp>
 #include <spdlog/spdlog.h>
-#include <sys/resource.h>
 
-#include "server/log/request_trace.h"
+#include "server/gateway/http/request_trace.h"
 
 namespace cairn::server {
 namespace {
@@ -101,9 +100,11 @@ RaftThread::RaftThread(const RaftThreadOptions& options, Data data, raft::DataDi
     options_.replica.lineage.save_committed = [this](const raft::CommittedEntry& committed) {
         runner_->run([this, committed](raft::SnapshotStore&) { save_committed(committed); }, [] {});
     };
-    options_.replica.request_turn_at = [this](std::int64_t at_ns) { request_turn_at(at_ns); };
-    options_.replica.on_metrics = [this](std::shared_ptr<Operation> operation) {
-        make_metrics(std::move(operation));
+    options_.replica.request_turn_in = [this](std::int64_t delay_ns) {
+        request_turn_in(std::chrono::nanoseconds(delay_ns));
+    };
+    options_.replica.on_metrics = [this](AskedPointer<GetMetrics> asked) {
+        make_metrics(std::move(asked));
     };
     if (options_.access_log) {
         options_.replica.on_peers_write = [log = options_.access_log, node = options_.core.id](
@@ -149,7 +150,7 @@ std::string RaftThread::start(const std::string& http_address) {
     return error;
 }
 
-void RaftThread::make_metrics(std::shared_ptr<Operation> operation) {
+void RaftThread::make_metrics(AskedPointer<GetMetrics> asked) {
     MetricsBuilder metrics;
     add_node_metrics(*replica_, disk_->statistics(), transport_->peers(), metrics);
     metrics.histogram("cairn_raft_thread_delay_seconds",
@@ -164,15 +165,31 @@ void RaftThread::make_metrics(std::shared_ptr<Operation> operation) {
     metrics.counter("cairn_access_log_dropped_total",
                     "Access log lines that were lost because the file or pipe was slow or failed.",
                     log == nullptr ? 0 : log->dropped_lines());
-    const bool taken = metrics_.submit(std::move(metrics), [this, operation](std::string text) {
-        boost::asio::post(context_, [this, operation, text = std::move(text)]() mutable {
-            operation->piece = std::move(text);
-            answer(operation);
+    const bool taken = metrics_.submit(std::move(metrics), [this, asked](std::string text) {
+        boost::asio::post(context_, [this, asked, text = std::move(text)]() mutable {
+            asked->answer = std::move(text);
+            answer(asked);
             request_turn();
         });
     });
     if (!taken) {
-        answer(operation, Failure::overloaded);
+        answer(asked, Failure::overloaded);
+    }
+}
+
+// Setting a timer costs more than a turn that comes too early and asks again.
+void RaftThread::request_turn_in(std::chrono::nanoseconds delay) {
+    const auto at = std::chrono::steady_clock::now() + delay;
+    if (delay.count() == 0) {
+        request_turn();
+    } else if (!std::exchange(is_turn_timed_, true) || at < turn_timer_.expiry()) {
+        turn_timer_.expires_at(at);
+        turn_timer_.async_wait([this](const boost::system::error_code& error) {
+            if (!error) {
+                is_turn_timed_ = false;
+                request_turn();
+            }
+        });
     }
 }
 
@@ -185,21 +202,6 @@ void RaftThread::request_turn() {
         turn_requested_ = false;
         if (!stopped_) {
             replica_->turn();
-        }
-    });
-}
-
-// Setting a timer costs more than a turn that comes too early and asks again.
-void RaftThread::request_turn_at(std::int64_t at_ns) {
-    if (at_ns >= turn_at_ns_) {
-        return;
-    }
-    turn_at_ns_ = at_ns;
-    turn_timer_.expires_at(std::chrono::steady_clock::time_point(std::chrono::nanoseconds(at_ns)));
-    turn_timer_.async_wait([this](const boost::system::error_code& error) {
-        if (!error) {
-            turn_at_ns_ = INT64_MAX;
-            request_turn();
         }
     });
 }
@@ -219,7 +221,6 @@ void RaftThread::schedule_tick() {
             return;
         }
         observe_delay();
-        observe_cpus();
         replica_->tick();
         check_hand_over();
         schedule_tick();
@@ -235,17 +236,6 @@ void RaftThread::observe_delay() {
     const std::chrono::nanoseconds late = std::chrono::steady_clock::now() - tick_timer_.expiry();
     delays_.observe(std::min<std::int64_t>(late.count(), cpu_ns - cpu_ns_));
     cpu_ns_ = cpu_ns;
-}
-
-// This thread is preempted when there are more runnable threads than CPUs.
-void RaftThread::observe_cpus() {
-    constexpr double ticks = 16;  // about that many count
-    constexpr double scarce = 0.5;
-    rusage usage{};
-    ::getrusage(RUSAGE_THREAD, &usage);
-    const long preemptions = usage.ru_nivcsw - std::exchange(preemptions_, usage.ru_nivcsw);
-    preemptions_per_tick_ += (static_cast<double>(preemptions) - preemptions_per_tick_) / ticks;
-    replica_->set_cpu_scarce(preemptions_per_tick_ > scarce);
 }
 
 void RaftThread::hand_over(std::function<void()> done) {

@@ -18,10 +18,10 @@
 #include "raft/disk/recovered_log.h"
 #include "raft/disk/snapshot_thread.h"
 #include "raft/peers/tcp_transport.h"
-#include "server/log/access_log.h"
-#include "server/metrics/metrics_thread.h"
 #include "server/node/backend.h"
 #include "server/node/replica.h"
+#include "server/observe/access_log.h"
+#include "server/observe/metrics_thread.h"
 
 namespace cairn::server {
 
@@ -54,7 +54,7 @@ class RaftThread {
     std::string start(const std::string& http_address);
     // Hands over leadership if this node leads, then calls `done`, also if nobody takes it.
     void hand_over(std::function<void()> done);
-    // Fails all pending operations, closes the connections to other nodes and ends the tick.
+    // Fails all pending requests, closes the connections to other nodes and ends the tick.
     void stop();
 
     boost::asio::io_context& context() { return context_; }
@@ -66,12 +66,11 @@ class RaftThread {
     class Runner;
 
     void save_committed(const raft::CommittedEntry& committed);
-    void make_metrics(std::shared_ptr<Operation> operation);
+    void make_metrics(AskedPointer<GetMetrics> asked);
     void request_turn();
-    void request_turn_at(std::int64_t at_ns);
+    void request_turn_in(std::chrono::nanoseconds delay);
     void schedule_tick();
     void observe_delay();
-    void observe_cpus();
     void check_hand_over();
 
     RaftThreadOptions options_;
@@ -79,6 +78,7 @@ class RaftThread {
     boost::asio::io_context context_{1};
     boost::asio::steady_timer tick_timer_{context_};
     boost::asio::steady_timer turn_timer_{context_};
+    bool is_turn_timed_ = false;
     std::unique_ptr<Relay> relay_;
     std::unique_ptr<raft::TcpTransport> transport_;
     std::unique_ptr<raft::DiskThread> disk_;
@@ -88,9 +88,6 @@ class RaftThread {
     // How late the ticks were because the thread was busy.
     raft::DurationHistogram delays_;
     std::int64_t cpu_ns_ = 0;  // that the thread had used at the last tick
-    long preemptions_ = 0;     // of the thread, until the last tick
-    double preemptions_per_tick_ = 0;
-    std::int64_t turn_at_ns_ = INT64_MAX;  // while turn_timer_ runs
     bool turn_requested_ = false;
     bool stopped_ = false;
     std::function<void()> handed_over_;

@@ -10,9 +10,9 @@
 
 #include "fsm/tokens.h"
 #include "raft/peers/tls.h"
-#include "server/log/audit_log.h"
 #include "server/program/certificate_keeper.h"
 #include "server/program/node_data.h"
+#include "server/service/audit_log.h"
 #include "server/settings/options.h"
 
 namespace cairn::server {

@@ -252,9 +252,10 @@ def count_connections(node):
 def test_idle_hoards(make_cluster):
     """Whichever thread has them."""
     node = make_cluster(size=1, options=("--client-timeout-ms", "200", "--gateway-threads", "3")).nodes[0]
-    hoard = [connect(node) for _ in range(100)]
+    hoard = []
     try:
-        for connection in hoard:
+        for _ in range(100):
+            hoard.append(connection := connect(node))
             connection.sendall(request("GET /livez"))
             assert statuses(connection.recv(1 << 16)) == [200]
         for connection in hoard:

@@ -194,3 +194,24 @@ def test_a_vanished_client_leaves_nothing(cluster, name):
     for one in sockets:
         one.socket.sock.close()
     wait_until(lambda: node.client().put(name, "y").status == 200, 5 * harness.slowness, "the node goes on")
+
+
+def test_commands_of_a_client_that_leaves_without_its_replies(cluster, name):
+    """The replies make its system reset the connection, while the node still has commands to read."""
+    node = cluster.leader()
+    for turn in range(5):
+        socket = Socket(node).socket
+        commands = [json.dumps({"id": i, "name": f"{name}/{turn}/{i}", "input": {"set": {"value": "aGk="}}})
+                    for i in range(100)]
+        socket.sock.sendall(b"".join(websocket.ABNF.create_frame(command, websocket.ABNF.OPCODE_TEXT).format()
+                                     for command in commands))
+        socket.shutdown()
+    client = node.client()
+    wait_until(lambda: len(client.request("GET", f"/v1/values?prefix={name}/&limit=1000").json["values"]) == 500,
+               10 * harness.slowness, "all are applied")
+
+
+def test_the_close_frame_for_a_long_message_names_the_limit(cluster):
+    socket = Socket(cluster.leader()).socket
+    socket.sock.sendall(struct.pack("!BBQI", 0x81, 0xFF, 1 << 30, 0))
+    assert socket.recv_frame().data == struct.pack("!H", 1009) + b"the message is too large; the limit is 2162688 bytes"

@@ -1,5 +1,5 @@
 // What a client sends over HTTP, from the bytes of a connection to the bytes of the answers: the
-// gate, bodies of either framing, the router, the state machine behind it.
+// session with its parser and checks, bodies of either framing, routes, service and state machine.
 //
 // However the bytes are cut the answers are the same; what the gate lets through is framed as a
 // second, simpler reader understands it; nothing a client sent gets a line of its own into an
@@ -11,19 +11,20 @@
 #include <string_view>
 #include <vector>
 
-#include "fsm/state_machine.h"
-#include "server/api/router.h"
-#include "server/http/chunked_body.h"
-#include "server/http/problem.h"
-#include "server/http/request_gate.h"
+#include "server/gateway/gateway_options.h"
+#include "server/gateway/http/chunked_body.h"
+#include "server/gateway/http/credentials.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/quiet_log.h"
+#include "tests/support/local_connection.h"
 
 namespace cairn::fuzz {
 namespace {
 
 using namespace cairn::server;  // NOLINT: the whole file is about it
 
-constexpr std::size_t answers_max = 64;  // of one input
+constexpr std::size_t value_bytes_max = 4096;
+constexpr std::size_t body_bytes_max = 6 * value_bytes_max + (std::size_t{64} << 10);
 
 // What framed a request, read back from a head that passed, by other means than the gate's.
 struct Framing {
@@ -113,7 +114,8 @@ void check_rewritten(const RequestHead& head) {
     }
     bytes += "\r\n";
     RequestHead again;
-    require(!check_head(bytes, {}, again), "an accepted head is accepted when it is written again");
+    require(parse_head(bytes, {}, again).head_bytes == bytes.size(),
+            "an accepted head is accepted when it is written again");
     require(again.request.method == request.method && again.request.target == request.target &&
                 again.request.headers == request.headers && again.chunked == head.chunked &&
                 again.content_length == head.content_length && again.keep_alive == head.keep_alive,
@@ -161,230 +163,153 @@ std::optional<std::string> plainly_decoded(std::string_view bytes) {
     }
 }
 
-// An answer's head holds what it should and nothing else.
-void check_answer(std::string_view answer) {
-    const std::size_t end = answer.find("\r\n\r\n");
-    require(answer.starts_with("HTTP/1.1 ") && end != std::string_view::npos, "an answer's head");
-    std::string_view head = answer.substr(0, end + 2);
-    while (!head.empty()) {
-        const std::size_t line = head.find("\r\n");
-        const std::string_view text = head.substr(0, line);
-        for (const char c : text) {
+void check_stranger(const HttpRequest& request) {
+    auto tokens = std::make_shared<fsm::TokenTable>();
+    tokens->add({.id = 1,
+                 .hash = std::string(fsm::token_hash_bytes, 'x'),
+                 .name = "root",
+                 .grants = {{"", fsm::Access::admin}}});
+    TokenView guarded;
+    guarded.set(std::move(tokens));
+    Caller stranger;
+    stranger.identify(credentials_of(request), guarded);
+    require(!stranger.is_admitted(), "nobody guesses a token");
+    require(login_of(request, stranger).empty(), "nor a cookie");
+}
+
+// What the session has to answer.
+enum class Due : std::uint8_t { nothing, refusal, response, upgrade };
+
+struct DueAnswer {
+    Due due = Due::nothing;
+    bool is_for_head = false;
+};
+
+// Removes the body from `input`. Returns `whole` if it is complete.
+Due take_body(const RequestHead& head, std::string& input, Due whole) {
+    std::size_t used = head.content_length.value_or(0);
+    if (head.chunked) {
+        ChunkedBody chunks(body_bytes_max);
+        const ChunkedBody::Status status = chunks.put(input, used);
+        require(used <= input.size(), "no more is used than there is");
+        if (status != ChunkedBody::Status::complete) {
+            return status == ChunkedBody::Status::need_more ? Due::nothing : Due::refusal;
+        }
+        require(plainly_decoded(input.substr(0, used)) == chunks.body(),
+                "chunks mean what a plain reader reads");
+    } else if (used > input.size()) {
+        return used > body_bytes_max ? Due::refusal : Due::nothing;
+    }
+    input.erase(0, used);
+    return whole;
+}
+
+// Removes the first request from `input`, and checks how it was parsed.
+DueAnswer take_request(std::string& input) {
+    input.erase(0, input.starts_with("\r\n") ? 2 : 0);
+    if (input.empty() || input == "\r") {
+        return {};
+    }
+    const GateLimits limits;
+    std::string bytes = input;
+    RequestHead head;
+    const HeadParse parse = parse_head(bytes, limits, head);
+    if (parse.head_bytes == 0) {
+        require(parse.refusal || input.size() <= 3 * limits.target_bytes_max, "a head is bounded");
+        return {parse.refusal ? Due::refusal : Due::nothing};
+    }
+    check_framing(input.substr(0, parse.head_bytes), head);
+    check_rewritten(head);
+    check_stranger(head.request);
+    input.erase(0, parse.head_bytes);
+    const Due whole = head.request.upgrade_websocket ? Due::upgrade : Due::response;
+    return {take_body(head, input, whole), head.request.method == "HEAD"};
+}
+
+// Checks that the head holds what it should and nothing else. Leaves out what depends on the time.
+std::string checked_text(const ReceivedResponse& answer) {
+    require(answer.head.starts_with("HTTP/1.1 "), "an answer's head");
+    std::string text;
+    for (std::string_view head = answer.head; !head.empty();) {
+        const std::string_view line = head.substr(0, head.find("\r\n"));
+        head.remove_prefix(line.size() + 2);
+        for (const char c : line) {
             const auto byte = static_cast<unsigned char>(c);
             require(byte >= 0x20 && byte != 0x7f, "no control byte in an answer's head");
         }
-        const std::string name = lower(text.substr(0, text.find(':')));
+        const std::string name = lower(line.substr(0, line.find(':')));
         require(name != "injected", "no header that a client has made up");
-        head.remove_prefix(line + 2);
+        if (name != "date" && name != "server-timing" && name != "x-request-id") {
+            text.append(line).append("\n");
+        }
     }
+    return text + answer.body;
 }
 
-// A connection: what HttpSession does with the same parts, without sockets and time.
-class HttpConnection {
+// Creates no tokens, since their secrets are random.
+class NodeWithoutTokens : public MachineNode {
  public:
-    HttpConnection() {
-        options_.max_value_bytes = 4096;
-        options_.allowed_hosts = {"cairn.example"};
-        options_.origins.configured = {"https://app.example.com"};
-        view_.node = 1;
-        view_.leader = 2;
-        auto tokens = std::make_shared<fsm::TokenTable>();
-        tokens->add({.id = 1,
-                     .hash = std::string(fsm::token_hash_bytes, 'x'),
-                     .name = "root",
-                     .grants = {{"", fsm::Access::admin}}});
-        guarded_.set(std::move(tokens));
+    void submit(AnyRequest request) override {
+        const auto* const write = std::get_if<AskedPointer<Write>>(&request);
+        const bool is_token =
+            write != nullptr && (*write)->query.needed_version == fsm::tokens_version;
+        failure = is_token ? Failure::no_leader : Failure::none;
+        MachineNode::submit(std::move(request));
     }
-
-    void receive(std::string_view bytes) {
-        buffer_ += bytes;
-        while (!closed_ && answers_.size() < answers_max && advance()) {
-        }
-    }
-
-    const std::vector<std::string>& answers() const { return answers_; }
-
- private:
-    // False when it needs more bytes.
-    bool advance() { return has_head_ ? take_body() : take_head(); }
-
-    bool take_head() {
-        if (scanned_ == 0) {
-            if (buffer_ == "\r") {
-                return false;
-            }
-            if (buffer_.starts_with("\r\n") && !std::exchange(skipped_line_, true)) {
-                buffer_.erase(0, 2);
-                return true;
-            }
-        }
-        const HeadScan scan = scan_head(buffer_, scanned_, limits_);
-        if (scan.kind == HeadScan::Kind::need_more) {
-            require(buffer_.size() <= 3 * limits_.target_bytes_max, "a head is bounded");
-            return false;
-        }
-        if (scan.kind == HeadScan::Kind::refused) {
-            return refuse(refusal_response(scan.refusal.status, scan.refusal.detail));
-        }
-        head_bytes_ = buffer_.substr(0, scan.head_bytes);
-        buffer_.erase(0, scan.head_bytes);
-        if (const auto refusal = check_head(head_bytes_, limits_, head_)) {
-            return refuse(refusal_response(refusal->status, refusal->detail));
-        }
-        check_framing(head_bytes_, head_);
-        check_rewritten(head_);
-        if (head_.content_length.value_or(0) > body_bytes_max(options_)) {
-            return refuse(body_too_large_response(head_.request, options_));
-        }
-        has_head_ = true;
-        if (head_.chunked) {
-            chunks_ = std::make_unique<ChunkedBody>(body_bytes_max(options_));
-            taken_chunks_.clear();
-        }
-        return true;
-    }
-
-    bool take_body() {
-        if (!chunks_) {
-            const auto bytes = static_cast<std::size_t>(head_.content_length.value_or(0));
-            if (buffer_.size() < bytes) {
-                return false;
-            }
-            body_ = buffer_.substr(0, bytes);
-            buffer_.erase(0, bytes);
-            return answer();
-        }
-        std::size_t used = 0;
-        const ChunkedBody::Status status = chunks_->put(buffer_, used);
-        require(used <= buffer_.size(), "no more is used than there is");
-        taken_chunks_ += buffer_.substr(0, used);
-        buffer_.erase(0, used);
-        switch (status) {
-            case ChunkedBody::Status::need_more:
-                return false;
-            case ChunkedBody::Status::too_large:
-                return refuse(body_too_large_response(head_.request, options_));
-            case ChunkedBody::Status::malformed:
-                return refuse(refusal_response(400, "The chunks are malformed."));
-            case ChunkedBody::Status::complete:
-                break;
-        }
-        body_ = chunks_->body();
-        require(plainly_decoded(taken_chunks_) == body_, "chunks mean what a plain reader reads");
-        return answer();
-    }
-
-    bool answer() {
-        head_.request.body = body_;
-        const Caller stranger(head_.request, guarded_);
-        require(!stranger.is_admitted(), "nobody guesses a token");
-        require(login_of(head_.request, *guarded_.get()) == nullptr, "nor a cookie");
-        exchange_.caller = &Caller::anyone();
-        switch (decide(head_.request, options_, operation_, exchange_)) {
-            case Decision::respond:
-                break;
-            case Decision::operate:
-                operate();
-                render(operation_, view_, exchange_);
-                break;
-            default:
-                // A stream: whose bytes are no requests any more.
-                answers_.push_back("stream of " + exchange_.stream.name);
-                closed_ = true;
-                return true;
-        }
-        append_standard_headers(view_, &operation_, exchange_);
-        send(exchange_.response, head_.keep_alive);
-        head_ = {};
-        has_head_ = skipped_line_ = false;
-        scanned_ = 0;
-        chunks_.reset();
-        return true;
-    }
-
-    void operate() {
-        operation_.failure = Failure::none;
-        switch (operation_.kind) {
-            case Operation::Kind::write:
-                operation_.output = machine_.apply(machine_.applied_index() + 1, 1'000'000'000,
-                                                   operation_.command, events_);
-                events_.clear();
-                break;
-            case Operation::Kind::get:
-                operation_.output = {};
-                operation_.output.kind = fsm::Output::Kind::get;
-                operation_.output.status = fsm::Status::not_found;
-                if (const auto value = machine_.get(operation_.name)) {
-                    operation_.output.status = fsm::Status::ok;
-                    operation_.output.index = value->index;
-                    operation_.output.value = *value;
-                }
-                break;
-            case Operation::Kind::list:
-                operation_.at_index = std::min(operation_.at_index, machine_.applied_index());
-                operation_.page = fsm::list(machine_, operation_.list_query());
-                break;
-            default:
-                operation_.failure = Failure::no_leader;
-                break;
-        }
-        operation_.served_index = machine_.applied_index();
-    }
-
-    bool refuse(HttpResponse response) {
-        append_standard_headers(view_, response);
-        send(response, false);
-        closed_ = true;
-        return true;
-    }
-
-    void send(const HttpResponse& response, bool keep_alive) {
-        std::string bytes;
-        append_response(response, keep_alive, bytes);
-        check_answer(bytes);
-        // The time may pass meanwhile.
-        if (const std::size_t date = bytes.find("Date: "); date != std::string::npos) {
-            bytes.erase(date, bytes.find('\n', date) - date);
-        }
-        answers_.push_back(std::move(bytes));
-        closed_ = !keep_alive || response.close;
-    }
-
-    ApiOptions options_;
-    GateLimits limits_;
-    NodeView view_;
-    TokenView guarded_;  // has a token that nobody knows
-    fsm::StateMachine machine_;
-    std::vector<fsm::Event> events_;
-    Operation operation_;
-    Exchange exchange_;
-
-    std::string buffer_;
-    std::size_t scanned_ = 0;
-    bool skipped_line_ = false;
-    bool has_head_ = false;
-    std::string head_bytes_;
-    RequestHead head_;
-    std::unique_ptr<ChunkedBody> chunks_;
-    std::string taken_chunks_;
-    std::string body_;
-    bool closed_ = false;
-    std::vector<std::string> answers_;
 };
+
+std::vector<std::string> answers_to(std::string_view input, const std::vector<DueAnswer>& all_due,
+                                    bool in_pieces) {
+    static const ServiceOptions service{.max_value_bytes = value_bytes_max};
+    const GatewayOptions gateway{.api = {{"cairn.example"}, {{"https://app.example.com"}}}};
+    NodeWithoutTokens node;
+    node.upgrade();
+    LocalConnection connection(node, service, gateway);
+    connection.start_http();
+    Cuts cuts(input);
+    while (!input.empty()) {
+        const std::size_t bytes = in_pieces ? cuts.next(input.size()) : input.size();
+        connection.send(input.substr(0, bytes));
+        input.remove_prefix(bytes);
+    }
+    std::vector<std::string> answers;
+    bool is_stream = false;
+    for (const auto& [due, is_for_head] : all_due) {
+        const auto answer = connection.take_response(is_for_head);
+        require(answer.has_value(), "every request is answered");
+        answers.push_back(checked_text(*answer));
+        require(due != Due::refusal || (answer->status >= 400 && answer->is_last()),
+                "a refusal ends the connection");
+        is_stream = answer->is_stream;
+        // Bytes after an upgrade are refused if they come before its answer.
+        if (due == Due::upgrade && (is_stream || answer->status == 400)) {
+            answers.back() = "upgrade";
+        }
+        if (answer->is_last()) {
+            break;
+        }
+    }
+    require(is_stream || connection.received.empty() ||
+                connection.received == "HTTP/1.1 100 Continue\r\n\r\n",
+            "nothing else is answered");
+    require(connection.disconnect(), "the session ends with its connection");
+    return answers;
+}
 
 }  // namespace
 
 void run_input(std::string_view input) {
-    HttpConnection whole;
-    whole.receive(input);
-    HttpConnection cut;
-    Cuts cuts(input);
-    for (std::string_view rest = input; !rest.empty();) {
-        const std::string_view piece = rest.substr(0, cuts.next(rest.size()));
-        cut.receive(piece);
-        rest.remove_prefix(piece.size());
+    const QuietLog log;
+    std::vector<DueAnswer> all_due;
+    std::string rest(input);
+    for (DueAnswer next = take_request(rest); next.due != Due::nothing; next = take_request(rest)) {
+        all_due.push_back(next);
+        if (next.due == Due::refusal) {
+            break;
+        }
     }
-    require(whole.answers() == cut.answers(), "the answers don't depend on how the bytes are cut");
+    require(answers_to(input, all_due, false) == answers_to(input, all_due, true),
+            "the answers don't depend on how the bytes are cut");
 }
 
 std::vector<std::string> seed_inputs() {
@@ -423,6 +348,11 @@ std::vector<std::string> seed_inputs() {
         bare("GET /v1/cluster", "Connection: close\r\n") + get,
         with_body("POST /v1/cluster/members", "Content-Type: application/json\r\n",
                   R"({"id":4,"raft_address":"127.0.0.1:7084"})"),
+        with_body("POST /v1/txn", "Content-Type: application/json\r\n",
+                  R"({"operations":[{"put":{"name":"a","value":"x"}},{"get":{"name":"a"}}]})") +
+            with_body("PATCH /v1/values/a", "Content-Type: application/json\r\n",
+                      R"({"ttl":"1s"})") +
+            bare("GET /v1/history/a?limit=1", "") + bare("GET /v1/events/a?cursor=1", ""),
         "GET /livez HTTP/1.0\r\nConnection: keep-alive\r\n\r\n",
         with_body("PUT /v1/raw/e", "Expect: 100-continue\r\n", "later"),
         bare("PUT /v1/raw/bad", "Transfer-Encoding: gzip\r\n") + put,

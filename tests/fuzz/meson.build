@@ -7,8 +7,7 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
     '-fno-omit-frame-pointer',
     '-D_GLIBCXX_ASSERTIONS',
   ]
-  # Beast's and Asio's headers alone: of them only the parser of chunks is needed.
-  fuzz_dependencies = [boost_headers, threads, openssl, proto, nlohmann_json, isal, spdlog]
+  fuzz_dependencies = [boost_asio, openssl, proto, nlohmann_json, isal, spdlog]
   fuzz_override = ['optimization=1', 'debug=false']
 
   fuzz_raft_sources = files(
@@ -29,12 +28,28 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
     '../../raft/disk/wal_recovery.cc',
     '../support/memory_file_system.cc',
   )
+  fuzz_service_sources = []
+  foreach source : service_sources
+    # It would bring the replica with it.
+    if import('fs').name(source) != 'gateway_port.cc'
+      fuzz_service_sources += source
+    endif
+  endforeach
   fuzz_server_sources = (
-    base_sources + http_sources + api_sources
+    base_sources + fuzz_service_sources + gateway_sources
     + files(
       '../../raft/base/private_file.cc',
+      '../../raft/peers/asio_source.cc',
+      '../../raft/peers/listening.cc',
+      '../../raft/peers/tls.cc',
+      '../../raft/peers/tls_chain.cc',
+      '../../server/node/backend.cc',
+      '../../server/observe/access_log.cc',
+      '../../server/observe/gateway_statistics.cc',
+      '../../server/observe/log_writer.cc',
       '../../server/settings/initial_cluster.cc',
-      '../../server/streams/websocket_frame.cc',
+      '../support/local_connection.cc',
+      '../support/machine_node.cc',
     )
     + [dashboard_source, openapi_source]
   )

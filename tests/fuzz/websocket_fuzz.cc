@@ -1,105 +1,168 @@
 // What a client sends on a WebSocket: the request to upgrade goes through the same gate as every
-// other (http_fuzz), the frames behind it through the parser.
+// other (http_fuzz), the frames behind it through the session, its FrameGuard and Beast.
 //
 // However the bytes are cut they mean the same; messages are within their bounds, text is UTF-8;
 // what was understood and is sent again is understood the same. The first byte of an input chooses
 // the limits; bit 1 of it says that the rest is payloads to be framed rightly, so that there is
-// more than the first wrong header.
-#include <algorithm>
+// more than the first wrong header; bit 4 that the messages are commands for /v1/stream.
 #include <array>
+#include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "fsm/text.h"
-#include "server/streams/websocket_frame.h"
+#include "server/gateway/streams/websocket_session.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/quiet_log.h"
+#include "tests/support/local_connection.h"
 
 namespace cairn::fuzz {
 namespace {
 
 using namespace cairn::server;  // NOLINT: the whole file is about it
 
-using Outcome = FrameParser::Outcome;
+constexpr std::string_view key = "AAAAAAAAAAAAAAAAAAAAAA==";
+constexpr std::size_t control_payload_bytes_max = 125;
 
-struct Told {
-    Outcome outcome = Outcome::need_more;
+struct Message {
     bool is_text = false;
     std::string payload;
-    std::uint16_t code = 0;
-    friend bool operator==(const Told&, const Told&) = default;
+    bool operator==(const Message&) const = default;
 };
 
-FrameLimits limits_of(std::uint8_t choice) {
-    FrameLimits limits;
-    limits.message_bytes_max = (choice & 4U) != 0 ? 300 : 64 * 1024;
-    limits.fragments_max = (choice & 8U) != 0 ? 4 : 1024;
-    limits.keeps_messages = (choice & 16U) == 0;
-    return limits;
-}
+// What a connection made of a client's bytes.
+struct Understood {
+    std::vector<Message> messages;
+    std::optional<std::string> pong;   // the last: earlier pings may stay without one
+    std::optional<std::string> close;  // the payload of the server's close frame
+    bool operator==(const Understood&) const = default;
+};
 
-void check(const Told& told, const FrameLimits& limits) {
-    switch (told.outcome) {
-        case Outcome::message:
-            require(told.payload.size() <= limits.message_bytes_max, "a message is bounded");
-            require(!told.is_text || fsm::is_valid_utf8(told.payload), "text is UTF-8");
-            return;
-        case Outcome::ping:
-        case Outcome::pong:
-            require(told.payload.size() <= control_payload_bytes_max, "control frames are short");
-            return;
-        case Outcome::close:
-            require(told.code == 0 || (told.code >= 1000 && told.code < 5000 && told.code != 1005 &&
-                                       told.code != 1006),
-                    "a close has a code that may be sent");
-            require(fsm::is_valid_utf8(told.payload), "a close's text is UTF-8");
-            return;
-        case Outcome::failed:
-            require(told.code == close_code::protocol_error || told.code == close_code::bad_data ||
-                        told.code == close_code::too_big || told.code == close_code::policy,
-                    "a fault has one of its codes");
-            return;
-        case Outcome::need_more:
-            return;
+// Keeps the client's messages, and sends them back.
+class Echo : public StreamSource {
+ public:
+    Echo(std::size_t bytes_max, std::vector<Message>& messages)
+        : bytes_max_(bytes_max), messages_(messages) {}
+
+    std::optional<Outgoing> take() override {
+        if (taken_ == messages_.size()) {
+            return std::nullopt;
+        }
+        auto shared = std::make_shared<const std::string>(messages_[taken_++].payload);
+        return Outgoing{{}, *shared, shared};
     }
+    std::optional<CloseReason> end_reason() const override { return std::nullopt; }
+    Awaitable<std::optional<CloseReason>> receive(std::shared_ptr<void> /*owner*/,
+                                                  std::string_view message, bool is_text) override {
+        require(message.size() <= bytes_max_, "a message is bounded");
+        require(!is_text || fsm::is_valid_utf8(message), "text is UTF-8");
+        messages_.push_back({is_text, std::string(message)});
+        on_ready();
+        co_return std::nullopt;
+    }
+    std::size_t message_bytes_max() const override { return bytes_max_; }
+    void detach() override {}
+
+ private:
+    std::size_t bytes_max_;
+    std::vector<Message>& messages_;
+    std::size_t taken_ = 0;
+};
+
+void check_close(std::string_view payload, bool may_be_reply) {
+    Fields fields(payload);
+    const unsigned high = fields.byte();
+    const unsigned code = high << 8U | fields.byte();
+    require(payload.empty() || (payload.size() >= 2 && code >= 1000 && code < 5000 &&
+                                code != 1005 && code != 1006),
+            "a close has a code that may be sent");
+    require(fsm::is_valid_utf8(fields.rest()), "a close's text is UTF-8");
+    require(may_be_reply || code == 1002 || code == 1007 || code == 1008 || code == 1009,
+            "a fault has one of its codes");
 }
 
-std::vector<Told> parse(std::string bytes, const FrameLimits& limits, bool in_pieces) {
-    FrameParser parser(limits);
-    Cuts cuts(bytes);
-    std::vector<Told> all;
-    std::span<char> rest(bytes);
-    while (!rest.empty()) {
-        std::span<char> piece = rest.first(in_pieces ? cuts.next(rest.size()) : rest.size());
-        rest = rest.subspan(piece.size());
-        while (true) {
-            std::size_t used = 0;
-            const Outcome outcome = parser.parse(piece, used);
-            require(used <= piece.size(), "no more is used than there is");
-            require(parser.memory() <= 2 * limits.message_bytes_max + 4096, "memory is bounded");
-            piece = piece.subspan(used);
-            if (outcome == Outcome::need_more) {
-                require(piece.empty(), "everything is used before more is wanted");
-                break;
-            }
-            Told told{outcome, false, {}, 0};
-            if (outcome == Outcome::close || outcome == Outcome::failed) {
-                told.code = parser.reason().code;
-                told.payload = parser.reason().text;
-            } else {
-                // Where messages are thrown away what is left of one is nothing.
-                const bool is_message = outcome == Outcome::message;
-                told.payload = is_message && !limits.keeps_messages ? "" : parser.payload();
-                told.is_text = outcome == Outcome::message && parser.is_text();
-            }
-            check(told, limits);
-            all.push_back(std::move(told));
-            if (outcome == Outcome::close || outcome == Outcome::failed) {
-                return all;
+// Checks the frames of the server, and notes its control frames. Returns its messages.
+std::vector<std::string> read_frames(std::string_view bytes, Understood& understood) {
+    std::vector<std::string> messages;
+    for (Fields fields(bytes); !fields.empty();) {
+        require(!understood.close, "nothing follows a close frame");
+        const std::uint8_t first = fields.byte();
+        std::size_t size = fields.byte();
+        require(size < 128, "the server doesn't mask");
+        if (size >= 126) {
+            for (const char c : fields.bytes(std::exchange(size, 0) == 126 ? 2 : 8)) {
+                size = size << 8U | static_cast<unsigned char>(c);
             }
         }
+        const std::string payload(fields.bytes(size));
+        require(payload.size() == size, "frames are whole");
+        if (first == 0x81 || first == 0x82) {
+            messages.push_back(payload);
+            continue;
+        }
+        require(first == 0x88 || first == 0x8a, "the others are pongs and close frames");
+        require(size <= control_payload_bytes_max, "control frames are short");
+        (first == 0x88 ? understood.close : understood.pong) = payload;
     }
-    return all;
+    return messages;
+}
+
+const ServiceOptions& service_options() {
+    static const ServiceOptions options;
+    return options;
+}
+
+Understood understand(std::string_view bytes, std::uint8_t choice, bool in_pieces) {
+    const std::size_t message_bytes_max = (choice & 4U) != 0 ? 300 : 64 * 1024;
+    Understood understood;
+    MachineNode node;
+    LocalConnection connection(node, service_options(),
+                               {.websocket_control_frames_max = (choice & 8U) != 0 ? 4U : 100U});
+    start_websocket(connection.gateway(), connection.take_server_socket(), key, {},
+                    StreamEncoding::protobuf,
+                    std::make_unique<Echo>(message_bytes_max, understood.messages));
+    require(connection.take_response(false).value().status == 101, "the handshake comes first");
+    Cuts cuts(bytes);
+    for (std::string_view rest = bytes; !rest.empty();) {
+        const std::size_t size = in_pieces ? cuts.next(rest.size()) : rest.size();
+        connection.send(rest.substr(0, size));
+        rest.remove_prefix(size);
+        require(connection.gateway()->memory.bytes() <= 4096, "memory is bounded");
+    }
+    const std::vector<std::string> echoes = read_frames(connection.received, understood);
+    require(echoes.size() == understood.messages.size() ||
+                (echoes.size() < understood.messages.size() && understood.close),
+            "only a close frame cuts messages off");
+    for (std::size_t i = 0; i < echoes.size(); ++i) {
+        require(echoes[i] == understood.messages[i].payload, "messages are sent as they are");
+    }
+    if (understood.close) {
+        check_close(*understood.close, bytes.find('\x88') != std::string_view::npos);
+    }
+    require(connection.disconnect(), "the session ends with its connection");
+    return understood;
+}
+
+void send_commands(std::string_view bytes, bool is_binary) {
+    MachineNode node;
+    node.upgrade();
+    LocalConnection connection(node, service_options(), {});
+    connection.start_http();
+    connection.send(
+        "GET /v1/stream HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\n"
+        "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: " +
+        std::string(key) + "\r\nSec-WebSocket-Protocol: " +
+        (is_binary ? "cairn.v1.proto" : "cairn.v1.json") + "\r\n\r\n");
+    const ReceivedResponse handshake = connection.take_response(false).value();
+    require(!handshake.header("Sec-WebSocket-Protocol").empty(), "the handshake comes first");
+    connection.send(bytes);
+    Understood understood;
+    for (const std::string& message : read_frames(connection.received, understood)) {
+        require(is_binary || fsm::is_valid_utf8(message), "text is UTF-8");
+    }
 }
 
 // A client's frame.
@@ -118,13 +181,13 @@ std::string frame(unsigned first, std::string_view payload, std::uint32_t mask) 
                 static_cast<char>(std::uint64_t{payload.size()} >> static_cast<unsigned>(shift));
         }
     }
-    std::array<char, 4> key;
-    for (std::size_t i = 0; i < key.size(); ++i) {
-        key[i] = static_cast<char>(mask >> (8 * i));
+    std::array<char, 4> mask_bytes;
+    for (std::size_t i = 0; i < mask_bytes.size(); ++i) {
+        mask_bytes[i] = static_cast<char>(mask >> (8 * i));
     }
-    bytes.append(key.data(), key.size());
+    bytes.append(mask_bytes.data(), mask_bytes.size());
     for (std::size_t i = 0; i < payload.size(); ++i) {
-        bytes += static_cast<char>(payload[i] ^ key[i % key.size()]);
+        bytes += static_cast<char>(payload[i] ^ mask_bytes[i % mask_bytes.size()]);
     }
     return bytes;
 }
@@ -141,28 +204,14 @@ std::string framed(std::string_view input) {
     return bytes;
 }
 
-// What was told, each in one frame of its own.
-std::string written_again(const std::vector<Told>& all) {
+// What was understood, each in one frame of its own.
+std::string written_again(const Understood& understood) {
     std::string bytes;
-    for (const Told& told : all) {
-        switch (told.outcome) {
-            case Outcome::message:
-                bytes += frame(told.is_text ? 0x81 : 0x82, told.payload, 0x12345678);
-                break;
-            case Outcome::ping:
-                bytes += frame(0x89, told.payload, 1);
-                break;
-            case Outcome::pong:
-                bytes += frame(0x8a, told.payload, 2);
-                break;
-            case Outcome::close:
-                bytes += frame(0x88, close_payload({told.code, told.payload}), 3);
-                break;
-            default:
-                break;
-        }
+    for (const Message& message : understood.messages) {
+        bytes += frame(message.is_text ? 0x81 : 0x82, message.payload, 0x12345678);
     }
-    return bytes;
+    bytes += understood.pong ? frame(0x89, *understood.pong, 1) : "";
+    return bytes + (understood.close ? frame(0x88, *understood.close, 3) : "");
 }
 
 }  // namespace
@@ -171,18 +220,20 @@ void run_input(std::string_view input) {
     if (input.empty()) {
         return;
     }
+    const QuietLog log;
     const auto choice = static_cast<std::uint8_t>(input.front());
-    const FrameLimits limits = limits_of(choice);
     const std::string bytes =
         (choice & 2U) != 0 ? framed(input.substr(1)) : std::string(input.substr(1));
-    std::vector<Told> whole = parse(bytes, limits, false);
-    require(whole == parse(bytes, limits, true), "it means the same however it is cut");
-    if (!whole.empty() && whole.back().outcome == Outcome::failed) {
-        whole.pop_back();
+    if ((choice & 16U) != 0) {
+        send_commands(bytes, (choice & 1U) != 0);
+        return;
     }
-    if (limits.keeps_messages) {
-        require(parse(written_again(whole), limits, false) == whole, "and when it is sent again");
+    Understood whole = understand(bytes, choice, false);
+    require(whole == understand(bytes, choice, true), "it means the same however it is cut");
+    if (whole.close && !whole.close->empty()) {
+        whole.close->resize(2);  // the reply to a close frame repeats only its code
     }
+    require(whole == understand(written_again(whole), choice, false), "and when it is sent again");
 }
 
 std::vector<std::string> seed_inputs() {
@@ -194,8 +245,12 @@ std::vector<std::string> seed_inputs() {
     return {
         std::string(1, '\0') + all,
         std::string(1, '\x04') + all,
-        std::string(1, '\x18') + all,
-        std::string(1, '\0') + frame(0x81, long_text, 5),
+        std::string(1, '\x08') + all,
+        std::string(1, '\x10') + frame(0x81, R"({"id":1,"name":"a","input":{"set":{}}})", 0) +
+            frame(0x81, R"({"id":2,"subscribe":{"name":"a","kind":"watch"}})", 0) + all,
+        std::string(1, '\0') + frame(0x81, long_text, 5).substr(0, 200),
+        // The longest seed bounds all inputs: this one has room for too many fragments.
+        std::string(1, '\0') + frame(0x81, long_text.substr(0, 8000), 5),
         std::string(1, '\0') + std::string("\x81\xff\x40\0\0\0\0\0\0\0\0\0\0\0", 14),
         std::string("\x02\x81\x03\x01"
                     "abc\x89\x02\x05"

@@ -87,67 +87,6 @@ TEST_CASE("read: all that wait share a round") {
     CHECK(cluster.read(1, later) == nullptr);
 }
 
-// Node 1 leads with thrifty reads. Node 3 didn't answer the first round in time.
-struct Thrifty : CoreCluster {
-    Thrifty() {
-        REQUIRE(elect(1));
-        settle();
-        core(1).set_thrifty_reads(true);
-        cut(3, 1);
-        read_index(1);
-        settle();
-        heal();
-        clear_sent();
-    }
-    std::size_t appends_to(NodeId id) const {
-        return count_sent(
-            [id](const Message& m) { return is_a<AppendEntries>(m) && header_of(m).to == id; });
-    }
-};
-
-TEST_CASE("read: thrifty rounds involve only the quorum that confirmed the previous one") {
-    Thrifty cluster;
-    for (int i = 0; i < 3; ++i) {
-        const ReadId read = cluster.read_index(1);
-        cluster.settle();
-        CHECK(confirmed_at(cluster, 1, read, 1));
-    }
-    CHECK(cluster.appends_to(2) == 3);
-    CHECK(cluster.appends_to(3) == 0);
-    cluster.core(1).set_thrifty_reads(false);
-    cluster.read_index(1);
-    cluster.settle();
-    CHECK(cluster.appends_to(3) == 1);
-}
-
-TEST_CASE("read: a thrifty round that isn't confirmed goes to all members at the next tick") {
-    Thrifty cluster;
-    cluster.crash(2);
-    const ReadId read = cluster.read_index(1);
-    cluster.settle();
-    CHECK(cluster.read(1, read) == nullptr);
-    cluster.tick(1);
-    REQUIRE(cluster.core(1).options().heartbeat_ticks > 1);
-    cluster.settle();
-    CHECK(confirmed_at(cluster, 1, read, 1));
-    CHECK(cluster.appends_to(2) == 1);  // there was no heartbeat
-    const ReadId next = cluster.read_index(1);
-    cluster.settle();
-    CHECK(confirmed_at(cluster, 1, next, 1));
-}
-
-TEST_CASE("read: a thrifty round brings a follower the commit index that its read needs") {
-    Thrifty cluster;
-    cluster.core(1).hold_commit_index(true);
-    cluster.propose(1, "a");
-    cluster.settle();
-    REQUIRE(cluster.core(3).commit_index() == 1);
-    const ReadId read = cluster.read_index(3);
-    cluster.settle();
-    CHECK(confirmed_at(cluster, 3, read, 2));
-    CHECK(cluster.core(3).commit_index() == 2);
-}
-
 TEST_CASE("read: an ordinary append sent after it confirms it") {
     CoreCluster cluster;
     REQUIRE(cluster.elect(1));

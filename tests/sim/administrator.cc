@@ -1,6 +1,6 @@
 #include "tests/sim/administrator.h"
 
-#include <memory>
+#include <utility>
 
 #include "fsm/command.h"
 
@@ -42,26 +42,25 @@ void Administrator::act() {
     if (finishing_) {
         return;
     }
-    auto change = std::make_shared<server::Operation>();
-    change->kind = server::Operation::Kind::change_tokens;
+    server::Write change{.needed_version = fsm::tokens_version};
     if (created_.size() < remembered_max || random_.chance(5000)) {
         fsm::Token token = token_of(random_.next());
         token.grants = {{random_.chance(5000) ? "even/" : "", fsm::Access::write}};
         token.deadline_ns = random_.chance(3000) ? random_.around(2 * second) + 1 : 0;
-        fsm::encode_create_tokens({&token, 1}, change->command);
+        fsm::encode_create_tokens({&token, 1}, change.command);
         created_.push_back(token.id);
         if (created_.size() > remembered_max) {
             created_.erase(created_.begin());
         }
     } else {
-        fsm::encode_revoke_token(random_.pick(created_), change->command);
+        fsm::encode_revoke_token(random_.pick(created_), change.command);
     }
-    fsm::append_sender(operator_token().id, change->command);
+    fsm::append_sender(operator_token().id, change.command);
     std::vector<raft::NodeId> ids;
     for (const auto& [id, node] : nodes_) {
         ids.push_back(id);
     }
-    (void)nodes_.at(random_.pick(ids))->submit(std::move(change));
+    (void)nodes_.at(random_.pick(ids))->submit(make_asked(std::move(change)));
     start();
 }
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "fsm/command.h"
+#include "fsm/transaction.h"
 #include "tests/sim/administrator.h"
 #include "tests/sim/client_transaction.h"
 
@@ -120,6 +121,7 @@ void Clients::begin_write(Client& client, HistoryOperation& operation) {
     const fsm::Idempotency idempotency{key, client.misuses_key ? values_ + 2 : 1};
     client.key = key;
     client.command.clear();
+    client.needed_version = 0;
     if (operation.kind == Kind::transaction) {
         draw_transaction(client, operation, idempotency);
     } else {
@@ -149,6 +151,7 @@ void Clients::draw_transaction(Client& client, HistoryOperation& operation,
     TransactionDraw draw(world_.swarm, client.random, client.known_indexes,
                          [&] { return next_value(client, bytes_max); });
     fsm::encode_transaction(draw.transaction, client.command, idempotency);
+    client.needed_version = fsm::version_needed(draw.transaction);
     operation.name = "several names";
     operation.parts = std::move(draw.parts);
     const auto put = std::ranges::find(operation.parts, Kind::set, &HistoryOperation::kind);
@@ -194,28 +197,36 @@ void Clients::attempt_later(Client& client, std::int64_t mean_ns) {
 }
 
 void Clients::attempt(Client& client) {
+    const HistoryOperation& operation = history_[client.operation];
+    const server::ReadOptions read{client.consistency, client.min_index};
+    if (is_write(operation.kind)) {
+        send(client,
+             server::Write{.command = client.command, .needed_version = client.needed_version});
+    } else if (client.lists) {
+        send(client, server::List{.prefix = operation.name.substr(0, 4), .read = read});
+    } else {
+        send(client, server::Get{.name = operation.name, .read = read});
+    }
+}
+
+template <class Query>
+void Clients::send(Client& client, Query query) {
     std::vector<raft::NodeId> ids;
     for (const auto& [id, node] : nodes_) {
         ids.push_back(id);
     }
-    const HistoryOperation& operation = history_[client.operation];
-    auto asked = std::make_shared<server::Operation>();
+    const auto asked = make_asked(std::move(query));
     asked->timeout_ms = timeout_ms;
-    if (is_write(operation.kind)) {
-        asked->kind = operation.kind == Kind::transaction ? server::Operation::Kind::transaction
-                                                          : server::Operation::Kind::write;
-        asked->command = client.command;
-    } else {
-        asked->kind = client.lists ? server::Operation::Kind::list : server::Operation::Kind::get;
-        asked->name = client.lists ? operation.name.substr(0, 4) : operation.name;
-        asked->limit = 100;
-        asked->consistency = client.consistency;
-        asked->min_index = client.min_index;
-    }
-    asked->on_done = [this, &client, number = ++client.attempt] {
-        if (client.waits && client.attempt == number) {
-            on_answer(client);
+    asked->on_done = [this, &client, &answered = *asked, number = ++client.attempt] {
+        if (!client.waits || client.attempt != number) {
+            return;
         }
+        const std::shared_ptr<server::Request> kept = std::exchange(client.asked, nullptr);
+        client.waits = false;
+        ++answered_;
+        world_.trace.note(client.at, "answer", static_cast<std::uint64_t>(answered.failure),
+                          answered.served.index);
+        on_answer(client, answered);
     };
     client.at = client.random.pick(ids);
     client.asked = asked;
@@ -265,31 +276,17 @@ void Clients::on_no_answer(Client& client) {
     }
 }
 
-void Clients::on_answer(Client& client) {
-    const std::shared_ptr<server::Operation> answer = std::exchange(client.asked, nullptr);
-    client.waits = false;
-    ++answered_;
-    world_.trace.note(client.at, "answer", static_cast<std::uint64_t>(answer->failure),
-                      answer->served_index);
-    if (is_write(history_[client.operation].kind)) {
-        on_write_answer(client, *answer);
-    } else {
-        on_read_answer(client, *answer);
-    }
-}
-
-void Clients::on_write_answer(Client& client, const server::Operation& answer) {
-    switch (answer.failure) {
+void Clients::on_answer(Client& client, const server::Asked<server::Write>& write) {
+    switch (write.failure) {
         case Failure::none:
-            if (!answer.error.empty()) {
-                world_.trace.sometimes("transaction refused, cluster version");
-                end(client, client.maybe_applied ? Outcome::unknown : Outcome::not_applied);
-                return;
-            }
-            check_write(client, answer);
+            check(client, write);
             // A refused retry says nothing of the first attempt.
-            end(client,
-                is_refused(answer.output) && client.maybe_applied ? Outcome::unknown : Outcome::ok);
+            end(client, is_refused(write.answer.output) && client.maybe_applied ? Outcome::unknown
+                                                                                : Outcome::ok);
+            return;
+        case Failure::unsupported:
+            world_.trace.sometimes("transaction refused, cluster version");
+            end(client, client.maybe_applied ? Outcome::unknown : Outcome::not_applied);
             return;
         case Failure::interrupted:
         case Failure::unknown:
@@ -310,7 +307,10 @@ void Clients::on_write_answer(Client& client, const server::Operation& answer) {
             world_.trace.sometimes("write refused, no leader");
             break;
         case Failure::timeout:
-            require(false, "a write was answered with timeout");
+        case Failure::conflict:
+        case Failure::not_member:
+        case Failure::disk_error:
+            require(false, "a write failed with ", static_cast<int>(write.failure));
     }
     if (client.keyed) {
         attempt_later(client, 20 * ms);
@@ -320,10 +320,11 @@ void Clients::on_write_answer(Client& client, const server::Operation& answer) {
 }
 
 // Acknowledged means: in the log, this very command, with this very result.
-void Clients::check_write(Client& client, const server::Operation& answer) {
+void Clients::check(Client& client, const server::Asked<server::Write>& write) {
+    const server::Write::Answer& answer = write.answer;
     HistoryOperation& operation = history_[client.operation];
     const Reference& reference = world_.observer.reference();
-    const raft::Index index = answer.served_index;
+    const raft::Index index = write.served.index;
     require(index != 0 && index <= reference.last_index(), "a write was acknowledged at ", index,
             " of ", reference.last_index());
     const Reference::Committed& entry = reference.at(index);
@@ -358,41 +359,45 @@ void Clients::check_write(Client& client, const server::Operation& answer) {
     }
 }
 
-void Clients::on_read_answer(Client& client, const server::Operation& answer) {
-    if (answer.failure != Failure::none) {
+template <class Query>
+void Clients::on_answer(Client& client, const server::Asked<Query>& read) {
+    if (read.failure != Failure::none) {
         world_.trace.sometimes("read failed");
         attempt_later(client, 20 * ms);
         return;
     }
     HistoryOperation& operation = history_[client.operation];
     const Reference& reference = world_.observer.reference();
-    const raft::Index index = answer.served_index;
+    const raft::Index index = read.served.index;
     require(index <= reference.last_index(), "a read was served at ", index, " of ",
             reference.last_index());
-    if (answer.consistency == server::Consistency::local) {
+    if (read.served.consistency == server::Consistency::local) {
         require(index >= client.min_index, "a read at ", index, " needed ", client.min_index);
     } else {
         require(index >= client.floor_index, "a stale read at node ", client.at, ": ", index,
                 ", though ", client.floor_index, " had been told before",
-                answer.consistency == server::Consistency::lease ? " (lease)" : "");
+                read.served.consistency == server::Consistency::lease ? " (lease)" : "");
         newest_told_index_ = std::max(newest_told_index_, index);
     }
-    if (answer.consistency == server::Consistency::lease) {
+    if (read.served.consistency == server::Consistency::lease) {
         world_.trace.sometimes("lease read served");
     }
     client.seen_index = std::max(client.seen_index, index);
     operation.log_index = index;
-    if (client.lists) {
-        check_list(answer);
-        end(client, Outcome::ok);
-        return;
-    }
+    check(client, read);
+    end(client, Outcome::ok);
+}
+
+void Clients::check(Client& client, const server::Asked<server::Get>& get) {
+    HistoryOperation& operation = history_[client.operation];
+    const Reference& reference = world_.observer.reference();
+    const raft::Index index = get.served.index;
     const fsm::Value* expected = reference.value_at(operation.name, index);
-    operation.exists = answer.output.status == fsm::Status::ok;
+    operation.exists = get.answer.value.has_value();
     require(operation.exists == (expected != nullptr), "a read of ", operation.name, " at ", index,
             operation.exists ? " found what isn't there" : " found nothing");
     if (operation.exists) {
-        const fsm::Value& value = *answer.output.value;
+        const fsm::Value& value = *get.answer.value;
         operation.found = *value.bytes;
         operation.found_index = value.index;
         operation.found_deadline_ns = value.deadline_ns;
@@ -401,20 +406,19 @@ void Clients::on_read_answer(Client& client, const server::Operation& answer) {
                 "a read of ", operation.name, " at ", index, " found another value");
         client.known_indexes[operation.name] = value.index;
     }
-    end(client, Outcome::ok);
 }
 
-void Clients::check_list(const server::Operation& answer) const {
+void Clients::check(Client& /*client*/, const server::Asked<server::List>& list) const {
     const Reference& reference = world_.observer.reference();
-    const std::vector<std::string> names = reference.names_at(answer.name, answer.served_index);
-    require(names.size() == answer.page.items.size() && answer.page.next.empty(), "a list at ",
-            answer.served_index, " has ", answer.page.items.size(), " of ", names.size());
+    const std::vector<std::string> names = reference.names_at(list.query.prefix, list.served.index);
+    require(names.size() == list.answer.items.size() && list.answer.next.empty(), "a list at ",
+            list.served.index, " has ", list.answer.items.size(), " of ", names.size());
     for (std::size_t i = 0; i < names.size(); ++i) {
-        const fsm::Value& expected = *reference.value_at(names[i], answer.served_index);
-        const fsm::ListItem& item = answer.page.items[i];
+        const fsm::Value& expected = *reference.value_at(names[i], list.served.index);
+        const fsm::ListItem& item = list.answer.items[i];
         require(item.name == names[i] && item.value.index == expected.index &&
                     *item.value.bytes == *expected.bytes,
-                "a list at ", answer.served_index, " shows another ", names[i]);
+                "a list at ", list.served.index, " shows another ", names[i]);
     }
 }
 

@@ -44,6 +44,7 @@ class Clients {
         Random random{0};
         std::size_t operation = 0;  // in history_
         std::string command;        // of the write under way
+        fsm::Version needed_version = 0;
         bool keyed = false;
         bool misuses_key = false;  // that of a write that was done
         std::string key;
@@ -61,7 +62,7 @@ class Clients {
         bool lists = false;
         // When it was asked, the newest index that anybody had been told of.
         std::uint64_t floor_index = 0;
-        std::shared_ptr<server::Operation> asked;
+        std::shared_ptr<server::Request> asked;
         std::map<std::string, std::uint64_t> known_indexes;
         std::uint64_t seen_index = 0;
     };
@@ -77,13 +78,16 @@ class Clients {
     void begin_read(Client& client, HistoryOperation& operation);
     HistoryOperation::Kind draw_kind(Client& client, bool& local, bool& lease);
     void attempt(Client& client);
+    template <class Query>
+    void send(Client& client, Query query);
     void attempt_later(Client& client, std::int64_t mean_ns);
-    void on_answer(Client& client);
     void on_no_answer(Client& client);
-    void on_write_answer(Client& client, const server::Operation& answer);
-    void on_read_answer(Client& client, const server::Operation& answer);
-    void check_write(Client& client, const server::Operation& answer);
-    void check_list(const server::Operation& answer) const;
+    void on_answer(Client& client, const server::Asked<server::Write>& write);
+    template <class Query>
+    void on_answer(Client& client, const server::Asked<Query>& read);
+    void check(Client& client, const server::Asked<server::Write>& write);
+    void check(Client& client, const server::Asked<server::Get>& get);
+    void check(Client& client, const server::Asked<server::List>& list) const;
     void end(Client& client, HistoryOperation::Outcome outcome);
     void become_another(Client& client);
 

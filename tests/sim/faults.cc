@@ -10,6 +10,15 @@ namespace {
 constexpr raft::NodeId nodes_max = 9;  // that ever are in a run
 constexpr std::int64_t membership_quiet_ns = 4 * second;
 
+template <class Query>
+bool had_effect(const server::Asked<Query>& asked) {
+    return asked.failure == server::Failure::none;
+}
+
+bool had_effect(const server::Asked<server::ChangeMember>& asked) {
+    return asked.answer.is_changed;
+}
+
 }  // namespace
 
 Faults::Faults(Surroundings surroundings, Nodes& nodes, BatchListener& listener)
@@ -303,30 +312,17 @@ bool Faults::may_damage(raft::NodeId id) {
     return is_minority(newest_configuration());
 }
 
-void Faults::ask(std::shared_ptr<server::Operation> operation) {
-    operation->sender = operator_token().id;
-    operation->timeout_ms = 3000;
-    operation->on_done = [this, asked = operation.get()] {
-        if (asked->failure == server::Failure::none &&
-            asked->membership == server::MembershipOutcome::done && asked->error.empty()) {
-            switch (asked->kind) {
-                case server::Operation::Kind::add_member:
-                    world_.trace.sometimes("member added");
-                    break;
-                case server::Operation::Kind::remove_member:
-                    world_.trace.sometimes("member removed");
-                    break;
-                case server::Operation::Kind::transfer_leadership:
-                    world_.trace.sometimes("leadership transferred");
-                    break;
-                default:
-                    world_.trace.sometimes("snapshot taken on demand");
-                    break;
-            }
+template <class Query>
+void Faults::ask(Query query, const char* success) {
+    auto request = make_asked(std::move(query));
+    request->timeout_ms = 3000;
+    request->on_done = [this, &asked = *request, success] {
+        if (had_effect(asked)) {
+            world_.trace.sometimes(success);
         }
     };
     if (SimNode* node = some_node()) {
-        (void)node->submit(std::move(operation));
+        (void)node->submit(std::move(request));
     }
 }
 
@@ -362,37 +358,31 @@ void Faults::create(raft::NodeId id, bool joined) {
 
 void Faults::add_member() {
     const raft::NodeId id = ++newest_node_;
-    auto operation = std::make_shared<server::Operation>();
-    operation->kind = server::Operation::Kind::add_member;
-    operation->member = id;
-    operation->member_address = raft_address_of(id);
-    operation->stays_learner = random_.chance(1500);
     world_.trace.note(id, "to be added");
-    ask(operation);
+    ask(server::ChangeMember{.member = id,
+                             .address = raft_address_of(id),
+                             .stays_learner = random_.chance(1500),
+                             .sender = operator_token().id},
+        "member added");
     world_.queue.after(random_.around(200 * ms), [this, id] { create(id, true); });
 }
 
 void Faults::remove_member() {
     std::vector<raft::NodeId> members = newest_configuration().members();
-    auto operation = std::make_shared<server::Operation>();
-    operation->kind = server::Operation::Kind::remove_member;
-    operation->member = random_.pick(members);
-    world_.trace.note(operation->member, "to be removed");
-    ask(operation);
+    const raft::NodeId id = random_.pick(members);
+    world_.trace.note(id, "to be removed");
+    ask(server::ChangeMember{.member = id, .remove = true, .sender = operator_token().id},
+        "member removed");
 }
 
 void Faults::transfer() {
-    const raft::Configuration& configuration = newest_configuration();
-    auto operation = std::make_shared<server::Operation>();
-    operation->kind = server::Operation::Kind::transfer_leadership;
-    operation->member = random_.pick(configuration.voters);
-    ask(operation);
+    ask(server::TransferLeadership{.member = random_.pick(newest_configuration().voters),
+                                   .sender = operator_token().id},
+        "leadership transferred");
 }
 
 void Faults::take_snapshot() {
-    auto operation = std::make_shared<server::Operation>();
-    operation->kind = server::Operation::Kind::take_snapshot;
-    ask(operation);
+    ask(server::TakeSnapshot{}, "snapshot taken on demand");
 }
 
 void Faults::stop(bool with_mischief) {

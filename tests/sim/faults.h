@@ -56,7 +56,9 @@ class Faults {
     void remove_member();
     void transfer();
     void take_snapshot();
-    void ask(std::shared_ptr<server::Operation> operation);
+    // Notes `success` in the trace if the request has an effect.
+    template <class Query>
+    void ask(Query query, const char* success);
 
     std::vector<raft::Configuration> configurations() const;
     std::vector<raft::NodeId> draw_core();

@@ -192,12 +192,11 @@ class MistakeRun final : public BatchListener {
     }
 
     bool is_ready(raft::NodeId id) {
-        const auto status = std::make_shared<server::Operation>();
-        status->kind = server::Operation::Kind::cluster_status;
+        const auto status = make_asked(server::GetStatus{});
         status->timeout_ms = 1000;
         nodes_[id]->submit(status);
         pass(2 * second);
-        return status->cluster.ready;
+        return status->answer.ready;
     }
 
     void pass(std::int64_t ns) {
@@ -220,11 +219,10 @@ class MistakeRun final : public BatchListener {
     }
 
     void write(raft::NodeId id) {
-        auto operation = std::make_shared<server::Operation>();
-        operation->kind = server::Operation::Kind::write;
+        server::Write query;
         fsm::encode_set("name/" + std::to_string(++writes_), "value", std::nullopt, false,
-                        operation->command);
-        nodes_[id]->submit(std::move(operation));
+                        query.command);
+        nodes_[id]->submit(make_asked(std::move(query)));
     }
 
     // Faults strike new leaders most of all: what they append first decides the history.

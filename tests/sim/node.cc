@@ -89,10 +89,17 @@ void SimNode::arm_tick() {
         tick_due_ns_ = now_ns + interval_ns;
     }
     schedule(tick_due_ns_ - now_ns, [this] {
-        replica_->set_cpu_scarce(random_.chance(world_.swarm.scarce_of_10000));
         replica_->tick();
         arm_tick();
     });
+}
+
+void SimNode::request_turn_in(std::int64_t delay_ns) {
+    world_.trace.sometimes("a round waited for more requests");
+    const std::int64_t at_ns = steady_ns() + delay_ns;
+    if (std::exchange(turn_at_ns_, at_ns) != at_ns || delay_ns == 0) {
+        schedule(delay_ns * 1000 / (1000 + drift_per_mille_) + 1 * us, [this] { request_turn(); });
+    }
 }
 
 void SimNode::request_turn() {
@@ -102,14 +109,6 @@ void SimNode::request_turn() {
             applied_in_turn_ = 0;
             replica_->turn();
         });
-    }
-}
-
-void SimNode::request_turn_at(std::int64_t at_ns) {
-    world_.trace.sometimes("leader waited for more writes");
-    if (std::exchange(turn_at_ns_, at_ns) != at_ns) {
-        const std::int64_t delay_ns = (at_ns - steady_ns()) * 1000 / (1000 + drift_per_mille_);
-        schedule(delay_ns + 1 * us, [this] { request_turn(); });
     }
 }
 
@@ -152,14 +151,13 @@ server::ReplicaOptions SimNode::replica_options() {
     options.http_address = http_address_of(id_);
     options.raft_address = raft_address_of(id_);
     options.applied_per_turn_max = swarm.applied_per_turn_max;
+    options.request_turn_in = [this](std::int64_t delay_ns) { request_turn_in(delay_ns); };
     options.writes.held_max = swarm.writes_held_max;
     options.writes.held_bytes_max = swarm.writes_held_bytes_max;
     options.writes.forwarded_max = swarm.writes_forwarded_max;
     options.writes.large_bytes_min = swarm.large_write_bytes;
     options.writes.large_bytes_max = 4 * swarm.large_write_bytes;
-    options.request_turn_at = [this](std::int64_t at_ns) { request_turn_at(at_ns); };
     options.reads.waiting_max = swarm.reads_waiting_max;
-    options.reads.thrifty_min = 1;  // there are few clients
     options.history.events_max = swarm.history_events_max;
     options.history.bytes_max = swarm.history_bytes_max;
     options.snapshots.entries_between = swarm.snapshot_entries;
@@ -530,19 +528,11 @@ bool SimNode::flip_bit() {
     return true;
 }
 
-bool SimNode::submit(std::shared_ptr<server::Operation> operation) {
+bool SimNode::submit(server::AnyRequest request) {
     if (!is_running()) {
         return false;
     }
-    run([this, operation] { replica_->submit(operation, *this); });
-    return true;
-}
-
-bool SimNode::open_stream(std::shared_ptr<server::StreamOpen> open) {
-    if (!is_running()) {
-        return false;
-    }
-    run([this, open] { replica_->open_stream(open, *this); });
+    run([this, sent = std::move(request)] { replica_->submit(sent, *this); });
     return true;
 }
 

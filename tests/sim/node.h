@@ -11,6 +11,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "raft/disk/recovered_log.h"
@@ -24,6 +25,11 @@ namespace cairn::sim {
 
 inline constexpr const char* wal_directory = "/data/wal";
 inline constexpr const char* snapshot_directory = "/data/snapshot";
+
+template <class Query>
+server::AskedPointer<Query> make_asked(Query query) {
+    return std::make_shared<server::Asked<Query>>(std::move(query));
+}
 
 // What all nodes share.
 struct Surroundings {
@@ -102,10 +108,9 @@ class SimNode final : public Host,
     // For a test of the simulation itself: a storage that reports what isn't durable.
     void break_storage() { broken_storage_ = true; }
 
-    // From clients; false when nobody listens. `operation->on_done` is called when the answer has
-    // reached the client; on_down of the listener when it never will.
-    bool submit(std::shared_ptr<server::Operation> operation);
-    bool open_stream(std::shared_ptr<server::StreamOpen> open);
+    // From clients; false when nobody listens. The request's `on_done` is called when the answer
+    // has reached the client; on_down of the listener when it never will.
+    bool submit(server::AnyRequest request);
 
     // Host
     void on_dialled(ConnectionId connection) override;
@@ -137,7 +142,7 @@ class SimNode final : public Host,
     void run(const std::function<void()>& action);
     void arm_tick();
     void request_turn();
-    void request_turn_at(std::int64_t at_ns);
+    void request_turn_in(std::int64_t delay_ns);
     Found open_data(Data& data, std::string& detail);
     void begin_afresh(const std::string& detail);
     void build(Data data);

@@ -58,7 +58,7 @@ struct Options {
 const char* const wanted[] = {
     "leader elected",
     "leader stepped down",
-    "leader waited for more writes",
+    "a round waited for more requests",
     "log truncated",
     "snapshot installed",
     "torn tail cut",

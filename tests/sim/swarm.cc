@@ -54,8 +54,6 @@ void draw_bounds(Swarm& swarm, Random random) {
     draw(swarm.history_bytes_max, 5000);
     draw(swarm.applied_per_turn_max, 2);
     draw(swarm.large_write_bytes, 100);
-    static const std::vector<std::uint64_t> scarce{0, 5000, 10'000};
-    swarm.scarce_of_10000 = random.pick(scarce);
 }
 
 void draw_network(Swarm& swarm, Random random) {

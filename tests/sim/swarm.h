@@ -40,7 +40,6 @@ struct Swarm {
     std::size_t committed_entries_max = 2048;
     std::size_t applied_per_turn_max = 1000;
     std::size_t large_write_bytes = 64U << 10;
-    std::uint64_t scarce_of_10000 = 0;  // of ticks: the CPU is scarce until the next
     std::size_t writes_held_max = 16384;
     std::size_t writes_held_bytes_max = 64U << 20;
     std::size_t writes_forwarded_max = 65536;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "cairn/server/v1/stream.pb.h"
+#include "server/gateway/formats/stream_message.h"
 
 namespace cairn::sim {
 
@@ -108,11 +109,18 @@ void Watchers::start() {
     }
 }
 
+void Watchers::Gateway::tick(std::chrono::steady_clock::time_point now) {
+    view_.founding_id = node_.view().founding_id.load();
+    view_.is_cut_off = node_.view().is_cut_off.load();
+    view_.current_until_ns = node_.view().current_until_ns.load();
+    hub.tick(now);
+}
+
 void Watchers::tick() {
     const auto now =
         std::chrono::steady_clock::time_point(std::chrono::nanoseconds(world_.queue.now_ns()));
     for (const auto& [node, gateway] : gateways_) {
-        gateway->hub.tick(now);
+        gateway->tick(now);
     }
     world_.queue.after(tick_ns, [this] { tick(); });
 }
@@ -164,9 +172,9 @@ void Watchers::connect(Watcher& watcher) {
     request.name = selection.name;
     request.prefix = selection.prefix;
     request.cursor = watcher.cursor;
-    request.encoding = server::StreamEncoding::protobuf;
+    request.format = &server::stream_format(server::StreamEncoding::protobuf);
     watcher.at = at;
-    watcher.stream = gateway_of(at).hub.subscribe(std::move(request));
+    watcher.stream = gateway_of(at).hub.subscribe(std::move(request), server::Caller());
     watcher.stream->on_ready = [this, &watcher] { read_later(watcher); };
     const std::uint64_t attempt = ++watcher.attempt;
     const std::int64_t stays_ns = watcher.random.around(finishing_ ? second : 5 * second);
@@ -214,7 +222,7 @@ void Watchers::read(Watcher& watcher) {
     read_later(watcher);
 }
 
-void Watchers::take(Watcher& watcher, const server::StreamMessage& message) {
+void Watchers::take(Watcher& watcher, const std::string& message) {
     std::vector<checker::Received>& all = records_[watcher.number].received;
     checker::Received next;
     next.node = watcher.at;
@@ -227,9 +235,7 @@ void Watchers::take(Watcher& watcher, const server::StreamMessage& message) {
         all.push_back(next);
     }
     server::v1::ServerMessage parsed;
-    const std::string_view bytes = message.payload();
-    require(parsed.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())),
-            "a message that isn't one");
+    require(parsed.ParseFromString(message), "a message that isn't one");
     next = received(parsed);
     next.node = watcher.at;
     next.applied_index = nodes_.at(watcher.at)->replica().state_machine().applied_index();

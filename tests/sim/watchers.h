@@ -3,6 +3,7 @@
 // no reason. What all were told is judged at the end.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -11,7 +12,7 @@
 
 #include "fsm/history.h"
 #include "server/node/backend.h"
-#include "server/streams/stream_hub.h"
+#include "server/service/stream_hub.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/judge.h"
 
@@ -38,17 +39,15 @@ class Watchers {
         Gateway(SimNode& node, const server::StreamLimits& limits)
             : node_(node), hub(*this, limits, statistics_, node) {}
 
-        void submit(std::shared_ptr<server::Operation> operation) override {
-            node_.submit(std::move(operation));
-        }
-        void open_stream(std::shared_ptr<server::StreamOpen> open) override {
-            node_.open_stream(std::move(open));
-        }
+        void submit(server::AnyRequest request) override { node_.submit(std::move(request)); }
         void set_listener(server::EventListener* /*hub*/) override {}
-        const server::NodeView& view() const override { return node_.view(); }
+        const server::NodeView& view() const override { return view_; }
+        void tick(std::chrono::steady_clock::time_point now);
 
      private:
         SimNode& node_;
+        server::NodeView
+            view_;  // the node's as of the last tick, but open to readers without tokens
         server::StreamStatistics statistics_;
 
      public:
@@ -70,7 +69,7 @@ class Watchers {
     void connect_later(Watcher& watcher);
     void read_later(Watcher& watcher);
     void read(Watcher& watcher);
-    void take(Watcher& watcher, const server::StreamMessage& message);
+    void take(Watcher& watcher, const std::string& message);
     Gateway& gateway_of(raft::NodeId node);
     void tick();
 

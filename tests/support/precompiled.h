@@ -11,10 +11,10 @@
 #include <vector>
 
 #include <boost/asio.hpp>
+#include <boost/beast/http/message.hpp>
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 #include <spdlog/spdlog.h>
 
-#include "server/api/exchange.h"
 #include "server/node/replica.h"
 #include "tests/support/memory_file_system.h"

@@ -1,4 +1,4 @@
-#include "server/log/access_log.h"
+#include "server/observe/access_log.h"
 
 #include <algorithm>
 #include <chrono>

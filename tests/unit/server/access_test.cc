@@ -1,36 +1,30 @@
 // Who may do what through the API: every route, operation and stream, by the rights of the token.
-#include "server/api/access.h"
-
+#include <set>
 #include <string>
-#include <vector>
 
 #include <doctest/doctest.h>
 
-#include "fsm/command.h"
+#include "server/gateway/routes/router.h"
 #include "tests/unit/server/api_harness.h"
 
 namespace {
 
 using namespace cairn;
 using namespace cairn::server;
-using fsm::Access;
-using Json = nlohmann::json;
 
 constexpr const char* put_x = R"({"value":"x"})";
 
 // A cluster with an administrator, who can create tokens for others.
 struct Guarded {
     Guarded() {
-        std::string version;
-        fsm::encode_version(fsm::latest_version, version);
-        api.machine.apply(1, api.now_ns, version, api.events);
+        api.upgrade();
         admin = create(R"({"name":"root","grants":[{"access":"admin"}]})");
     }
 
     // Returns the value of Authorization.
     std::string create(const std::string& body) {
         api.send("POST", "/v1/tokens", headers(admin), body);
-        REQUIRE(api.exchange.response.status == 201);
+        REQUIRE(api.response.status == 201);
         id = api.json().at("id");
         return "Bearer " + api.json().at("token").get<std::string>();
     }
@@ -62,7 +56,7 @@ std::string path_of(const Route& route) {
 
 TEST_CASE("access: without a token, only what is public answers") {
     Guarded cluster;
-    std::vector<std::string> open;
+    std::set<std::string> open;
     for (const Route& route : all_routes()) {
         CAPTURE(route.path);
         CAPTURE(route.methods);
@@ -81,12 +75,12 @@ TEST_CASE("access: without a token, only what is public answers") {
             CHECK(cluster.api.header("WWW-Authenticate") == "Bearer");
         }
         if (route.is_public) {
-            open.push_back(method + " " + std::string(route.path));
+            open.insert(method + " " + std::string(route.path));
         }
     }
-    CHECK(open == std::vector<std::string>{"POST /v1/session", "DELETE /v1/session", "GET /livez",
-                                           "GET /readyz", "GET /openapi.json", "GET /",
-                                           "GET /dashboard/{file}", "GET /cairn.js", "GET *"});
+    CHECK(open == std::set<std::string>{"POST /v1/session", "DELETE /v1/session", "GET /livez",
+                                        "GET /readyz", "GET /openapi.json", "GET /",
+                                        "GET /dashboard/{file}", "GET /cairn.js", "GET *"});
 }
 
 // A route that is missing here fails: it must be decided who may use it.
@@ -175,7 +169,7 @@ TEST_CASE("access: the state machine decides about writes, also if the node know
     const fsm::SharedTokens old = cluster.api.machine.tokens();
     CHECK(cluster.status(cluster.admin, "DELETE", "/v1/tokens/" + id) == 200);
     CHECK(cluster.status(token, "PUT", "/v1/values/a", put_x) == 401);
-    cluster.api.view.tokens.set(old);
+    cluster.api.node_view.tokens.set(old);
     CHECK(cluster.status(token, "PUT", "/v1/values/a", put_x) == 401);
     CHECK(cluster.api.stored("a") == "(none)");
     CHECK(cluster.api.header("WWW-Authenticate") == "Bearer");
@@ -183,7 +177,7 @@ TEST_CASE("access: the state machine decides about writes, also if the node know
 
 TEST_CASE("access: nobody is served before the tokens are known") {
     Guarded cluster;
-    cluster.api.view.tokens.set(nullptr);
+    cluster.api.node_view.tokens.set(nullptr);
     CHECK(cluster.status(cluster.admin, "GET", "/v1/values/a") == 503);
     CHECK(cluster.status("", "GET", "/v1/values/a") == 503);
     CHECK(cluster.status("", "GET", "/livez") == 200);

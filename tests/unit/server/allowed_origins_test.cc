@@ -1,18 +1,12 @@
-#include "server/http/allowed_origins.h"
+#include "server/gateway/http/allowed_origins.h"
 
 #include <string>
 
 #include <doctest/doctest.h>
 
-#include "server/http/http_types.h"
+#include "server/gateway/http/http_types.h"
 
-using cairn::server::AllowedOrigins;
-using cairn::server::append_cors_headers;
-using cairn::server::Cors;
-using cairn::server::HttpRequest;
-using cairn::server::HttpResponse;
-using cairn::server::MemberAddresses;
-using cairn::server::read_cors;
+using namespace cairn::server;
 
 TEST_CASE("allowed origins: members' own pages, and those that are configured") {
     MemberAddresses members;
@@ -41,19 +35,20 @@ TEST_CASE("allowed origins: members' own pages, and those that are configured") 
 
 TEST_CASE("allowed origins: the loopback interface has several names") {
     MemberAddresses members;
+    const AllowedOrigins origins{{}, &members};
     members.set({"127.0.0.1:8081", "[::1]:8082", "localhost:8083"});
     for (const char* host : {"localhost", "127.0.0.1", "[::1]", "LOCALHOST"}) {
         for (const char* port : {":8081", ":8082", ":8083"}) {
             CAPTURE(host);
-            CHECK(members.contain("http://" + std::string(host) + port));
+            CHECK(origins.contain("http://" + std::string(host) + port));
         }
-        CHECK_FALSE(members.contain("http://" + std::string(host) + ":8084"));
-        CHECK_FALSE(members.contain("http://" + std::string(host)));
+        CHECK_FALSE(origins.contain("http://" + std::string(host) + ":8084"));
+        CHECK_FALSE(origins.contain("http://" + std::string(host)));
     }
-    CHECK_FALSE(members.contain("http://localhost.evil.example:8081"));
-    CHECK_FALSE(members.contain("http://127.0.0.2:8081"));
+    CHECK_FALSE(origins.contain("http://localhost.evil.example:8081"));
+    CHECK_FALSE(origins.contain("http://127.0.0.2:8081"));
     members.set({"10.0.0.1:8081"});
-    CHECK_FALSE(members.contain("http://localhost:8081"));
+    CHECK_FALSE(origins.contain("http://localhost:8081"));
 }
 
 TEST_CASE("CORS: what depends on an origin says so, and only an allowed one is named") {
@@ -64,13 +59,11 @@ TEST_CASE("CORS: what depends on an origin says so, and only an allowed one is n
         if (origin != nullptr) {
             request.headers = {{"Origin", origin}};
         }
-        Cors cors;
-        read_cors(request, allowed, cors);
         HttpResponse response;
-        append_cors_headers(cors, response);
+        add_cors_headers(request, allowed, response);
         std::string text;
-        for (const auto& [name, value] : cairn::server::split_headers(response.headers)) {
-            text.append(name).append(": ").append(value).append("; ");
+        for (const auto& field : response.head()) {
+            text.append(field.name_string()).append(": ").append(field.value()).append("; ");
         }
         return text;
     };

@@ -17,14 +17,13 @@ TEST_CASE("http session: answers that clients don't take share the bound, too") 
     options.buffered_bytes_max = 40 << 20;
     GatewayFixture fixture(options);
     const std::string large(30 << 20, 'x');
-    fixture.node.on_submit = [&](Operation& operation) {
-        operation.name == "small" ? PlayedNode::answer(operation, "x")
-                                  : PlayedNode::answer(operation, large);
+    fixture.node.on_submit = [&](const AnyRequest& request) {
+        PlayedNode::answer(request, as<Get>(request).query.name == "small" ? "x" : large);
     };
     const std::string get_raw = "GET /v1/raw/large HTTP/1.1\r\nHost: localhost\r\n\r\n";
     TestClient slow = fixture.connect(false);
     slow.send(get_raw);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 1; });
+    fixture.wait_for_requests(1);
     fixture.context.poll();
     TestClient other = fixture.connect();
     other.send(get_raw);
@@ -57,64 +56,50 @@ TEST_CASE("http session: answers that clients don't take share the bound, too") 
 TEST_CASE("websocket: answers that a client doesn't take share the bound, too") {
     GatewayOptions options = quick_options();
     options.buffered_bytes_max = 24 << 20;  // more than sockets take
-    GatewayFixture fixture(options);
-    TestClient slow = fixture.connect(false);
-    slow.send(
-        "GET /v1/stream HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\n"
-        "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
-        "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n");
-    fixture.wait_for([&] { return slow.socket().available() > 0; });
+    SocketFixture fixture(options);
+    SocketClient slow = fixture.open_unread("/v1/stream");
     constexpr std::size_t count = 40;
     for (std::size_t id = 0; id < count; ++id) {
         slow.send(client_frame(Opcode::text, R"({"id":)" + std::to_string(id) +
                                                  R"(,"name":"a","input":{"delete":{}}})"));
     }
-    fixture.wait_for([&] { return fixture.node.operations.size() == count; });
-    const auto deletes = fixture.node.operations;
-    const std::string large(1 << 20, 'x');
-    std::size_t answered = 0;
-    const auto answer_one = [&] {
-        Operation& operation = *deletes[answered++];
-        operation.output.kind = fsm::Output::Kind::remove;
-        operation.output.status = fsm::Status::ok;
-        operation.output.value = value_of(large, 42);
-        operation.on_done();
-        fixture.context.poll();
+    fixture.wait_for_requests(count);
+    const fsm::Value large = value_of(std::string(1 << 20, 'x'), 42);
+    const auto answer_deletes = [&](std::size_t begin, std::size_t end) {
+        for (std::size_t i = begin; i < end; ++i) {
+            Asked<Write>& write = as<Write>(fixture.node.requests[i]);
+            write.answer.output.kind = fsm::Output::Kind::remove;
+            write.answer.output.status = fsm::Status::ok;
+            write.answer.output.value = large;
+            deliver(write);
+            fixture.context.poll();
+        }
     };
-    while (answered < 20) {
-        answer_one();
-    }
-    fixture.node.on_submit = [](Operation& operation) {
-        PlayedNode::answer(operation, std::string(12 << 20, 'x'));
-    };
+    constexpr std::size_t fitting = 17;  // also in base64
+    answer_deletes(0, fitting);
+    fixture.node.answer_at_once(std::string(12 << 20, 'x'));
     TestClient other = fixture.connect();
     const std::string get_raw = "GET /v1/raw/large HTTP/1.1\r\nHost: localhost\r\n\r\n";
     other.send(get_raw);
     CHECK(fixture.wait_for_answer(other).status == 503);
-    while (answered < count && deletes[answered]->on_done) {
-        answer_one();
-    }
-    CHECK(answered < count);
-    CHECK_FALSE(deletes.back()->on_done);
-    other.send(get_raw);
-    CHECK(fixture.wait_for_answers(other, 2)[1].status == 200);
+    answer_deletes(fitting, count);
+    // The worker drops its results one by one.
+    fixture.wait_for([&] {
+        other.send(get_raw);
+        return fixture.wait_for_answers(other, other.answers().size() + 1).back().status == 200;
+    });
     slow.receive();
-    fixture.wait_for([&] { return slow.has_ended(); });
-    CHECK_FALSE(slow.was_reset());
-    CHECK(slow.received().find("\x03\xf5") != std::string::npos);  // 1013
+    CHECK(fixture.close_code_of(slow) == 1013);
+    CHECK(slow.messages().size() < count / 2);
 }
 
 // Or it could never be written or read: a part of the bound is all that one gateway of many has.
 TEST_CASE("http session: a request or answer larger than the whole bound passes alone") {
     GatewayOptions options = quick_options();
-    options.api.max_value_bytes = 4 << 20;
     options.buffered_bytes_max = 1 << 20;
-    GatewayFixture fixture(options);
+    GatewayFixture fixture(options, {.max_value_bytes = 4 << 20});
     const std::string large(4 << 20, 'x');
-    fixture.node.on_submit = [&](Operation& operation) {
-        operation.kind == Operation::Kind::write ? PlayedNode::answer_set(operation)
-                                                 : PlayedNode::answer(operation, large);
-    };
+    fixture.node.answer_at_once(large);
     const std::string get_raw = "GET /v1/raw/large HTTP/1.1\r\nHost: localhost\r\n\r\n";
     const std::string put_raw =
         "PUT /v1/raw/large HTTP/1.1\r\nHost: localhost\r\nContent-Length: 4194304\r\n\r\n";
@@ -126,7 +111,7 @@ TEST_CASE("http session: a request or answer larger than the whole bound passes 
     // Others wait for that.
     TestClient slow = fixture.connect(false);
     slow.send(get_raw);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 3; });
+    fixture.wait_for_requests(3);
     fixture.context.poll();
     client.send(get_raw);
     CHECK(fixture.wait_for_answers(client, 3)[2].status == 503);

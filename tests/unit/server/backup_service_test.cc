@@ -61,22 +61,18 @@ struct Rig {
             runner.run_all(*store);
         }
     }
-    std::shared_ptr<Operation> open() {
-        auto operation = std::make_shared<Operation>();
-        operation->kind = Operation::Kind::backup;
-        operation->accept(port, now);
-        service.open(operation, state.applied_index());
-        return operation;
+    AskedPointer<CreateBackup> open() {
+        auto asked = make_asked(CreateBackup{});
+        asked->accept(port, now);
+        service.open(asked, state.applied_index());
+        return asked;
     }
-    std::shared_ptr<Operation> ask(const std::shared_ptr<const Download>& download,
-                                   std::uint64_t number) {
-        auto operation = std::make_shared<Operation>();
-        operation->kind = Operation::Kind::next_piece;
-        operation->download = download;
-        operation->piece_number = number;
-        operation->accept(port, now);
-        service.read(operation, now);
-        return operation;
+    AskedPointer<ReadPiece> ask(const std::shared_ptr<const Download>& download,
+                                std::uint64_t number) {
+        auto asked = make_asked(ReadPiece{download, number});
+        asked->accept(port, now);
+        service.read(asked, now);
+        return asked;
     }
     void run_one_job() {
         if (!runner.jobs.empty()) {
@@ -86,18 +82,18 @@ struct Rig {
             job.second();
         }
     }
-    bool is_done(const std::shared_ptr<Operation>& operation) const {
-        return std::ranges::find(port.done, operation) != port.done.end();
+    bool is_done(const std::shared_ptr<Request>& asked) const {
+        return std::ranges::find(port.done, asked) != port.done.end();
     }
     std::string all_of(const std::shared_ptr<const Download>& download) {
         std::string bytes;
         for (std::uint64_t number = 0; number < download->piece_count; ++number) {
-            const auto operation = ask(download, number);
+            const auto asked = ask(download, number);
             settle();
-            REQUIRE(is_done(operation));
-            REQUIRE(operation->failure == Failure::none);
-            REQUIRE(operation->error == "");
-            bytes += operation->piece;
+            REQUIRE(is_done(asked));
+            REQUIRE(asked->failure == Failure::none);
+            REQUIRE(asked->error == "");
+            bytes += asked->answer;
             port.done.clear();
         }
         return bytes;
@@ -115,13 +111,13 @@ struct Rig {
     BackupService service;
 };
 
-// Takes what was opened away from the port and the operation, as a session does.
-std::shared_ptr<const Download> take(Rig& rig, std::shared_ptr<Operation> operation) {
-    REQUIRE(rig.is_done(operation));
-    REQUIRE(operation->failure == Failure::none);
-    REQUIRE_MESSAGE(operation->download != nullptr, operation->error);
+// Takes what was opened away from the port and the request, as a session does.
+std::shared_ptr<const Download> take(Rig& rig, const AskedPointer<CreateBackup>& asked) {
+    REQUIRE(rig.is_done(asked));
+    REQUIRE(asked->failure == Failure::none);
+    REQUIRE_MESSAGE(asked->answer != nullptr, asked->error);
     rig.port.done.clear();
-    return operation->download;
+    return asked->answer;
 }
 
 TEST_CASE("backup: the bytes are a snapshot of all that was applied, whatever happens meanwhile") {
@@ -130,12 +126,12 @@ TEST_CASE("backup: the bytes are a snapshot of all that was applied, whatever ha
         rig.write("name" + std::to_string(i));
     }
     const raft::Index index = rig.state.applied_index();
-    const auto operation = rig.open();
+    const auto asked = rig.open();
     rig.settle();
-    const auto download = take(rig, operation);
+    const auto download = take(rig, asked);
     CHECK(download->index == index);
     CHECK(download->cluster_id == 77);
-    CHECK(operation->served_index == index);
+    CHECK(asked->served.index == index);
     // Two newer snapshots remove the file.
     for (int i = 0; i < 3; ++i) {
         rig.write("later");
@@ -166,24 +162,24 @@ TEST_CASE("backup: a snapshot that had begun before is too old") {
     rig.snapshots.take([&](raft::Index index, const std::string&) { taken = index; });
     rig.turn();  // it has begun
     const raft::Index needed = rig.write("acknowledged");
-    const auto operation = rig.open();
+    const auto asked = rig.open();
     rig.settle();
     CHECK(taken < needed);
-    CHECK(take(rig, operation)->index >= needed);
+    CHECK(take(rig, asked)->index >= needed);
 }
 
 TEST_CASE("backup: only so many at a time; one that nobody has any more makes room") {
     Rig rig;
     rig.write("name");
-    auto first_operation = rig.open();
-    auto second_operation = rig.open();
+    auto first = rig.open();
+    auto second = rig.open();
     rig.settle();
     const auto third = rig.open();
     CHECK(third->failure == Failure::overloaded);
     CHECK(rig.service.size() == 2);
     rig.port.done.clear();
-    auto piece = rig.ask(first_operation->download, 0);
-    first_operation.reset();
+    auto piece = rig.ask(first->answer, 0);
+    first.reset();
     rig.turn();
     CHECK(rig.service.size() == 2);  // one is being read
     rig.settle();
@@ -194,7 +190,7 @@ TEST_CASE("backup: only so many at a time; one that nobody has any more makes ro
     const auto fourth = rig.open();
     rig.settle();
     CHECK(take(rig, fourth) != nullptr);
-    second_operation.reset();
+    second.reset();
 }
 
 TEST_CASE("backup: a client that is gone before it was opened leaves nothing") {
@@ -225,15 +221,15 @@ TEST_CASE("backup: damage on the disk is an error before it is sent, and one whi
     const auto bad = rig.open();
     rig.settle();
     REQUIRE(rig.is_done(bad));
-    CHECK(bad->failure == Failure::none);
-    CHECK(bad->download == nullptr);
+    CHECK(bad->failure == Failure::disk_error);
+    CHECK(bad->answer == nullptr);
     CHECK(bad->error.find("corrupt chunk") != std::string::npos);
     bool seen = false;
     for (std::uint64_t number = 0; number < download->piece_count && !seen; ++number) {
         const auto piece = rig.ask(download, number);
         rig.settle();
         REQUIRE(rig.is_done(piece));
-        seen = !piece->error.empty();
+        seen = piece->failure == Failure::disk_error && !piece->error.empty();
     }
     CHECK(seen);
     CHECK(rig.service.size() == 0);
@@ -245,14 +241,14 @@ TEST_CASE("backup: a full queue delays, and nothing getting on is late in the en
     Rig rig;
     rig.write("name");
     rig.runner.jobs_max = 0;
-    const auto operation = rig.open();
+    const auto asked = rig.open();
     rig.turn();
     rig.now += 4000 * ms;
     rig.turn();
-    CHECK_FALSE(rig.is_done(operation));
+    CHECK_FALSE(rig.is_done(asked));
     rig.runner.jobs_max = 1024;
     rig.settle();
-    const auto download = take(rig, operation);
+    const auto download = take(rig, asked);
     rig.runner.jobs_max = 0;
     const auto piece = rig.ask(download, 0);
     rig.turn();
@@ -273,19 +269,19 @@ TEST_CASE("backup: the deadline counts from the last progress") {
     for (int i = 0; i < 200; ++i) {
         rig.write("name" + std::to_string(i));
     }
-    const auto operation = rig.open();
+    const auto asked = rig.open();
     for (int i = 0; i < 20; ++i) {  // longer than the timeout of 5 s, together
         rig.turn();
         rig.run_one_job();
         rig.now += 1000 * ms;
     }
-    CHECK_FALSE(rig.is_done(operation));
+    CHECK_FALSE(rig.is_done(asked));
     rig.now += 6000 * ms;
     rig.turn();
     rig.now += 6000 * ms;
     rig.turn();
-    REQUIRE(rig.is_done(operation));
-    CHECK(operation->failure == Failure::timeout);
+    REQUIRE(rig.is_done(asked));
+    CHECK(asked->failure == Failure::timeout);
     rig.settle();
     CHECK(rig.service.size() == 0);
 }

@@ -32,7 +32,7 @@ TEST_CASE("stream hub: missed events come in parts, each when the one before was
     // One that its reader continues doesn't say that it has begun.
     StreamRequest request = stream_request(Kind::events, "a", false, fsm::Cursor{22});
     request.is_continued = true;
-    const auto nothing_new = bench.hub.subscribe(request);
+    const auto nothing_new = bench.hub.subscribe(request, anyone());
     bench.open(22);
     CHECK_FALSE(nothing_new->has_next());
 }

@@ -44,19 +44,19 @@ TEST_CASE("gateway: several of them count their connections together") {
     options.connections_max = 3;
     options.connections_per_address_max = 2;
     GatewayFixture fixture(options);
-    Gateway other(fixture.context, fixture.node, options);
-    REQUIRE(other.listen("127.0.0.1", 0) == "");
-    other.start();
+    const auto other = fixture.make_gateway(options);
+    REQUIRE(other->listen("127.0.0.1", 0) == "");
+    other->start();
     TestClient first = fixture.connect();
     TestClient second = fixture.connect();  // more than half on one gateway
     fixture.wait_for([&] { return fixture.gateway->connection_count() == 2; });
-    TestClient third(fixture.context, other.port());
+    TestClient third(fixture.context, other->port());
     third.receive();
     CHECK(fixture.wait_for_answer(third).status == 503);
     first.socket().close();
     fixture.wait_for([&] { return fixture.gateway->connection_count() == 1; });
-    TestClient fourth(fixture.context, other.port());
-    fixture.wait_for([&] { return other.connection_count() == 1; });
+    TestClient fourth(fixture.context, other->port());
+    fixture.wait_for([&] { return other->connection_count() == 1; });
 }
 
 }  // namespace cairn::server

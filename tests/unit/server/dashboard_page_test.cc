@@ -15,9 +15,9 @@ constexpr DashboardFile files[] = {
 };
 
 struct DashboardHarness : ApiHarness {
-    explicit DashboardHarness(std::span<const DashboardFile> dashboard,
+    explicit DashboardHarness(std::span<const DashboardFile> built_in,
                               const std::vector<std::string>& addresses = {}) {
-        options.dashboard = dashboard;
+        dashboard = built_in;
         for (const auto& address : addresses) {
             cluster.members.emplace_back().http_address = address;
         }
@@ -27,8 +27,8 @@ struct DashboardHarness : ApiHarness {
 TEST_CASE("dashboard: the page, and with whom it may speak") {
     DashboardHarness api(files, {"127.0.0.1:8080", "", "[::1]:8081", "node-3.example:80"});
     CHECK(api.send("GET", "/").status == 200);
-    CHECK(api.exchange.response.body == "<html>");
-    CHECK(api.exchange.response.content_type == "text/html; charset=utf-8");
+    CHECK(api.response.body == "<html>");
+    CHECK(api.header("Content-Type") == "text/html; charset=utf-8");
     const std::string policy = api.header("Content-Security-Policy");
     CHECK(policy.starts_with("default-src 'none'; script-src 'self'; style-src 'self'; "));
     CHECK(policy.ends_with(
@@ -48,8 +48,8 @@ TEST_CASE("dashboard: a member's address adds nothing else to the policy") {
 TEST_CASE("dashboard: a program without it says how to get it") {
     DashboardHarness api(std::span<const DashboardFile>{});
     CHECK(api.send("GET", "/").status == 200);
-    CHECK(api.exchange.response.body.find("built without the dashboard") != std::string::npos);
-    CHECK(api.exchange.response.body.find("npm") != std::string::npos);
+    CHECK(api.response.body.find("built without the dashboard") != std::string::npos);
+    CHECK(api.response.body.find("npm") != std::string::npos);
     CHECK(api.header("Content-Security-Policy").starts_with("default-src 'none'"));
     CHECK(api.status("GET", "/dashboard/app.js") == 404);
 }
@@ -57,8 +57,8 @@ TEST_CASE("dashboard: a program without it says how to get it") {
 TEST_CASE("dashboard: files by name, and no others") {
     DashboardHarness api(files);
     CHECK(api.status("GET", "/dashboard/app.js") == 200);
-    CHECK(api.exchange.response.body == "let a = 1;");
-    CHECK(api.exchange.response.content_type == "text/javascript; charset=utf-8");
+    CHECK(api.response.body == "let a = 1;");
+    CHECK(api.header("Content-Type") == "text/javascript; charset=utf-8");
     CHECK(api.header("ETag") == "\"j1\"");
     CHECK(api.header("Cache-Control") == "no-cache");
     CHECK(api.header("Vary") == "Accept-Encoding");
@@ -73,7 +73,7 @@ TEST_CASE("dashboard: files by name, and no others") {
 TEST_CASE("dashboard: the JavaScript client, also for pages of allowed origins") {
     DashboardHarness api(files);
     CHECK(api.status("GET", "/cairn.js") == 200);
-    CHECK(api.exchange.response.body == "export {};");
+    CHECK(api.response.body == "export {};");
     CHECK(api.header("ETag") == "\"c1\"");
     CHECK(api.header("Cache-Control") == "no-cache");
     CHECK(api.header("X-Content-Type-Options") == "nosniff");
@@ -85,7 +85,7 @@ TEST_CASE("dashboard: a client that has the file doesn't get it again") {
     DashboardHarness api(files, {"a:1"});
     const std::string script = "/dashboard/app.js";
     CHECK(api.status("GET", script, {{"If-None-Match", "\"other\", W/\"j1\""}}) == 304);
-    CHECK(api.exchange.response.body.empty());
+    CHECK(api.response.body.empty());
     CHECK(api.header("ETag") == "\"j1\"");
     CHECK(api.status("GET", script, {{"If-None-Match", "\"j2\""}}) == 200);
     // To a cache, the compressed file is another one.
@@ -103,14 +103,14 @@ TEST_CASE("dashboard: compressed for clients that accept it") {
     for (const char* text : {"gzip", "deflate, gzip;q=0.5, br", "GZIP", "*", "br;q=1.0, *;q=0.1"}) {
         CAPTURE(text);
         api.send("GET", "/dashboard/app.js", {{"Accept-Encoding", text}});
-        CHECK(api.exchange.response.body == "packed script");
+        CHECK(api.response.body == "packed script");
         CHECK(api.header("Content-Encoding") == "gzip");
     }
     for (const char* text :
          {"", "identity", "br", "gzip;q=0", "gzip; q=0.000, *", "*;q=0", "xgzip"}) {
         CAPTURE(text);
         api.send("GET", "/dashboard/app.js", {{"Accept-Encoding", text}});
-        CHECK(api.exchange.response.body == "let a = 1;");
+        CHECK(api.response.body == "let a = 1;");
         CHECK(api.header("Content-Encoding").empty());
     }
 }
@@ -119,7 +119,7 @@ TEST_CASE("dashboard: what it asks for again and again is compressed") {
     ApiHarness api;
     for (const char* path : {"/metrics?names=cairn_a", "/v1/cluster"}) {
         CHECK(api.status("GET", path, {{"Accept-Encoding", "gzip"}}) == 200);
-        const bool is_compressed = api.exchange.response.body.starts_with("\x1f\x8b");
+        const bool is_compressed = api.response.body.starts_with("\x1f\x8b");
         CHECK(is_compressed == (api.header("Content-Encoding") == "gzip"));
         CHECK(is_compressed == (std::string_view(path) == "/v1/cluster"));  // the other is short
         CHECK(api.header("Vary") == "Accept-Encoding");

@@ -22,26 +22,26 @@ struct PlayedDownload {
     std::weak_ptr<const Download> download;
 
     void play(GatewayFixture& fixture) {
-        fixture.node.on_submit = [this](Operation& operation) {
-            operation.failure = Failure::none;
-            if (operation.kind == Operation::Kind::backup) {
+        fixture.node.on_submit = [this](const AnyRequest& request) {
+            if (is<CreateBackup>(request)) {
                 auto made = std::make_shared<Download>();
                 made->piece_count = pieces.size();
                 for (const std::string& piece : pieces) {
                     made->bytes += piece.size();
                 }
                 download = made;
-                operation.download = std::move(made);
-            } else if (operation.kind == Operation::Kind::next_piece) {
-                REQUIRE(operation.download == download.lock());
-                asked.push_back(operation.piece_number);
-                operation.piece = pieces.at(operation.piece_number);
-                operation.error = operation.piece_number == fails_at ? "damaged" : "";
+                as<CreateBackup>(request).answer = std::move(made);
+                deliver(as<CreateBackup>(request));
+            } else if (is<ReadPiece>(request)) {
+                Asked<ReadPiece>& read = as<ReadPiece>(request);
+                CHECK(read.query.download == download.lock());
+                asked.push_back(read.query.number);
+                read.answer = pieces.at(read.query.number);
+                read.failure = read.query.number == fails_at ? Failure::disk_error : Failure::none;
+                deliver(read);
             } else {
-                PlayedNode::answer(operation, "after");
-                return;
+                PlayedNode::answer(request, "after");
             }
-            operation.on_done();
         };
     }
 };
@@ -64,7 +64,7 @@ TEST_CASE("gateway: a download comes in pieces, and the connection goes on") {
     CHECK(answers[0].body == "head" + std::string(300'000, 'x') + "foot");
     CHECK(played.asked == std::vector<std::uint64_t>{0, 1, 2, 3});
     CHECK(answers[1].body.find("after") != std::string::npos);
-    fixture.node.operations.clear();  // the node keeps nothing either
+    fixture.node.requests.clear();  // the node keeps nothing either
     CHECK(played.download.expired());
 }
 
@@ -86,6 +86,7 @@ TEST_CASE("gateway: an idle connection keeps no download") {
     TestClient client = fixture.connect();
     client.send(get_backup);
     CHECK(fixture.wait_for_answer(client).body == "headfoot");
+    fixture.node.requests.clear();
     fixture.wait_for([&] { return played.download.expired(); });
     CHECK(fixture.gateway->connection_count() == 1);
 }
@@ -100,25 +101,25 @@ TEST_CASE("gateway: a download that fails half-way ends the connection") {
     CHECK(client.answers().empty());
     CHECK(client.received().ends_with("\r\n\r\nhead"));
     CHECK(played.asked == std::vector<std::uint64_t>{0, 1});
-    fixture.wait_for([&] { return fixture.gateway->connection_count() == 0; });
-    fixture.node.operations.clear();
+    fixture.wait_for_nobody();
+    fixture.node.requests.clear();
     CHECK(played.download.expired());
 }
 
 TEST_CASE("gateway: a client that takes nothing of a download is asked for, and then let go") {
     GatewayOptions options = quick_options();
-    options.write_timeout_ms = 300;
+    options.write_timeout_ms = 30;
     options.bytes_per_second_min = std::size_t{100} << 20;
     GatewayFixture fixture(options);
     PlayedDownload played{.pieces = std::vector<std::string>(400, std::string(256 << 10, 'x'))};
     played.play(fixture);
     TestClient client = fixture.connect(false);
     client.send(get_backup);
-    fixture.wait_for([&] { return fixture.gateway->connection_count() == 1; });
-    fixture.wait_for([&] { return fixture.gateway->connection_count() == 0; });
+    fixture.wait_for([&] { return !played.asked.empty(); });
+    fixture.wait_for_nobody();
     // No further than the socket's buffers.
     CHECK(played.asked.size() < 200);
-    fixture.node.operations.clear();
+    fixture.node.requests.clear();
     CHECK(played.download.expired());
 }
 

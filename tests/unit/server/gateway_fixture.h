@@ -2,7 +2,6 @@
 // the test runs: nothing happens but within wait_for(), which has a deadline and never sleeps.
 #pragma once
 
-#include <chrono>
 #include <functional>
 #include <map>
 #include <memory>
@@ -18,6 +17,7 @@
 
 #include "server/base/coroutine.h"
 #include "server/gateway/gateway.h"
+#include "tests/unit/server/event_loop.h"
 #include "tests/unit/server/played_node.h"
 
 namespace cairn::server {
@@ -136,12 +136,20 @@ inline GatewayOptions quick_options() {
 }
 
 struct GatewayFixture {
-    explicit GatewayFixture(const GatewayOptions& options = quick_options())
-        : gateway(std::make_unique<Gateway>(context, node, options)) {
+    explicit GatewayFixture(const GatewayOptions& options = quick_options(),
+                            const ServiceOptions& service = {})
+        : gateway(make_gateway(options, service)) {
         node.node_view.node = 1;
         node.node_view.leader = 1;
         REQUIRE(gateway->listen("127.0.0.1", 0) == "");
         gateway->start();
+    }
+
+    std::unique_ptr<Gateway> make_gateway(const GatewayOptions& options = quick_options(),
+                                          ServiceOptions service = {}) {
+        service.sweep_interval_ms = options.sweep_interval_ms;
+        return std::make_unique<Gateway>(Service::start(context.get_executor(), node, service),
+                                         options);
     }
 
     TestClient connect(bool receiving = true) {
@@ -152,13 +160,15 @@ struct GatewayFixture {
         return client;
     }
 
-    // Runs everything until it is so; fails the test when it takes too long.
-    void wait_for(const std::function<bool()>& is_so) {
-        const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(20);
-        while (!is_so() && std::chrono::steady_clock::now() < deadline) {
-            context.run_one_for(std::chrono::milliseconds(100));
-        }
-        REQUIRE(is_so());
+    void wait_for(const std::function<bool()>& is_so) { run_until(context, is_so); }
+
+    void wait_for_requests(std::size_t count) {
+        wait_for([&] { return node.requests.size() == count; });
+    }
+
+    void wait_for_nobody() {
+        wait_for([&] { return gateway->connection_count() == 0; });
+        CHECK(gateway->stream_count() == 0);
     }
 
     const std::vector<Answer>& wait_for_answers(TestClient& client, std::size_t count) {

@@ -1,4 +1,4 @@
-#include "server/gateway/gateway_port.h"
+#include "server/service/gateway_port.h"
 
 #include <algorithm>
 #include <memory>
@@ -59,11 +59,10 @@ struct Listener final : EventListener {
     std::vector<std::shared_ptr<const EventBatch>> batches;
 };
 
-std::shared_ptr<Operation> local_read(std::function<void()> on_done) {
-    auto operation = std::make_shared<Operation>();
-    operation->consistency = Consistency::local;
-    operation->on_done = std::move(on_done);
-    return operation;
+AskedPointer<Get> local_read(std::function<void()> on_done) {
+    auto get = make_asked(Get{.read = {Consistency::local}});
+    get->on_done = std::move(on_done);
+    return get;
 }
 
 TEST_CASE("gateway port: a burst takes one wake-up there and one back, and keeps its order") {
@@ -78,7 +77,7 @@ TEST_CASE("gateway port: a burst takes one wake-up there and one back, and keeps
             auto open = std::make_shared<StreamOpen>();
             open->after_index = 0;
             open->on_done = [&answered] { answered.push_back(-1); };
-            port.open_stream(open);
+            port.submit(open);
         }
         port.submit(local_read([&answered, i] { answered.push_back(i); }));
     }
@@ -144,7 +143,7 @@ TEST_CASE("gateway port: batches reach the listener in place among the answers; 
     CHECK(listener.batches[0] == batch);
 }
 
-TEST_CASE("gateway port: operations don't wait behind many large events, but streams do") {
+TEST_CASE("gateway port: requests don't wait behind many large events, but streams do") {
     net::io_context context(1);
     Rig rig(context);
     GatewayPort port(context, context, rig.replica, rig.view);
@@ -160,7 +159,7 @@ TEST_CASE("gateway port: operations don't wait behind many large events, but str
     const auto open = std::make_shared<StreamOpen>();
     open->after_index = 0;
     open->on_done = [&] { before_open = listener.batches.size(); };
-    port.open_stream(open);
+    port.submit(open);
     port.submit(local_read([&] { before_read = listener.batches.size(); }));
     context.run();
     CHECK(before_read < 10);
@@ -175,7 +174,7 @@ TEST_CASE("gateway port: large results take several turns, and small ones overta
     int large = 0;
     for (int i = 0; i < 100; ++i) {
         const auto read = local_read([&large] { ++large; });
-        read->output.value = fsm::Value{fsm::Bytes(std::string(200'000, 'x'))};
+        read->answer.value = fsm::Value{fsm::Bytes(std::string(200'000, 'x'))};
         port.finished(read);
     }
     int before_small = 100;
@@ -234,7 +233,7 @@ struct BusyGateway {
         port.set_listener(&listener);
         auto open = std::make_shared<StreamOpen>();
         open->after_index = rig.replica.state_machine().applied_index();
-        port.open_stream(open);
+        port.submit(open);
         raft.poll();
         rig.settle();
     }

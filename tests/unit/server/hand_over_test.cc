@@ -69,11 +69,7 @@ TEST_CASE("hand-over: if another node leads instead, that one is asked") {
     Member& first = *group.leader();
     Member& target = group.member(first.view.node % 5 + 1);
     Member& third = group.member(target.view.node % 5 + 1);
-    const auto transfer = std::make_shared<Operation>();
-    transfer->kind = Operation::Kind::transfer_leadership;
-    transfer->member = target.view.node;
-    transfer->timeout_ms = 20'000;
-    third.replica.submit(transfer, third.port);
+    const auto transfer = third.submit(TransferLeadership{.member = target.view.node}, 20'000);
     first.cut_off = true;
     target.disk_held = true;  // it can't vote for itself
     REQUIRE(group.pass_until([&] { return group.leader() != nullptr; }));

@@ -1,5 +1,4 @@
-#include "server/gateway/http_session.h"
-
+// HTTP connections of a gateway, and its start and end.
 #include <cstdio>
 #include <string>
 
@@ -8,7 +7,6 @@
 #include <unistd.h>
 
 #include "gateway_fixture.h"
-#include "server/api/router.h"
 
 namespace cairn::server {
 namespace {
@@ -29,16 +27,6 @@ std::string chunk(const std::string& bytes) {
     return size + bytes + "\r\n";
 }
 
-void answer_at_once(GatewayFixture& fixture) {
-    fixture.node.on_submit = [](Operation& operation) {
-        if (operation.kind == Operation::Kind::write) {
-            PlayedNode::answer_set(operation);
-        } else {
-            PlayedNode::answer(operation, "x");
-        }
-    };
-}
-
 }  // namespace
 
 TEST_CASE("http session: a get is asked of the node and answered, again and again") {
@@ -46,9 +34,9 @@ TEST_CASE("http session: a get is asked of the node and answered, again and agai
     TestClient client = fixture.connect();
     for (std::size_t i = 0; i < 3; ++i) {
         client.send(get_a);
-        fixture.wait_for([&] { return fixture.node.operations.size() == i + 1; });
+        fixture.wait_for_requests(i + 1);
         CHECK(client.answers().size() == i);
-        PlayedNode::answer(*fixture.node.operations.back(), "x" + std::to_string(i));
+        PlayedNode::answer(fixture.node.requests.back(), "x" + std::to_string(i));
         const Answer answer = fixture.wait_for_answers(client, i + 1).back();
         CHECK(answer.status == 200);
         CHECK(answer.headers.at("cairn-node") == "1");
@@ -57,13 +45,11 @@ TEST_CASE("http session: a get is asked of the node and answered, again and agai
         CHECK(answer.headers.at("connection") != "close");
     }
     CHECK_FALSE(client.has_ended());
-    // In a steady state the question is not allocated anew.
-    CHECK(fixture.node.operations[0] == fixture.node.operations[2]);
 }
 
 TEST_CASE("http session: a request that comes byte by byte is the same request") {
     GatewayFixture fixture;
-    answer_at_once(fixture);
+    fixture.node.answer_at_once();
     TestClient client = fixture.connect();
     const std::string all = with_length("hello") + get_a;
     for (const char c : all) {
@@ -73,7 +59,7 @@ TEST_CASE("http session: a request that comes byte by byte is the same request")
     const std::vector<Answer> answers = fixture.wait_for_answers(client, 2);
     CHECK(answers[0].status == 201);
     CHECK(answers[1].status == 200);
-    REQUIRE(fixture.node.operations.size() == 2);
+    REQUIRE(fixture.node.requests.size() == 2);
 }
 
 TEST_CASE("http session: pipelined requests are answered in order") {
@@ -83,12 +69,12 @@ TEST_CASE("http session: pipelined requests are answered in order") {
                 "GET /nowhere HTTP/1.1\r\nHost: localhost\r\n\r\n");
     // The first answer doesn't wait for the second.
     CHECK(fixture.wait_for_answers(client, 1)[0].status == 200);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 1; });
-    CHECK(fixture.node.operations[0]->kind == Operation::Kind::write);
-    PlayedNode::answer_set(*fixture.node.operations[0]);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 2; });
+    fixture.wait_for_requests(1);
+    CHECK(is<Write>(fixture.node.requests[0]));
+    PlayedNode::answer_set(fixture.node.requests[0]);
+    fixture.wait_for_requests(2);
     CHECK(fixture.wait_for_answers(client, 2)[1].status == 201);
-    PlayedNode::answer(*fixture.node.operations[1], "x");
+    PlayedNode::answer(fixture.node.requests[1], "x");
     const std::vector<Answer> answers = fixture.wait_for_answers(client, 4);
     CHECK(answers[2].status == 200);
     CHECK(answers[3].status == 404);
@@ -96,7 +82,7 @@ TEST_CASE("http session: pipelined requests are answered in order") {
 
 TEST_CASE("http session: HEAD is answered without a body") {
     GatewayFixture fixture;
-    answer_at_once(fixture);
+    fixture.node.answer_at_once();
     TestClient client = fixture.connect();
     client.send("HEAD /v1/values/a HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
     fixture.wait_for([&] { return client.has_ended(); });
@@ -107,48 +93,40 @@ TEST_CASE("http session: HEAD is answered without a body") {
 
 TEST_CASE("http session: many pipelined requests are all answered") {
     GatewayFixture fixture;
-    answer_at_once(fixture);
+    fixture.node.answer_at_once();
     TestClient client = fixture.connect();
     std::string requests;
     for (int i = 0; i < 5000; ++i) {
         requests += get_a;
     }
     client.send_all(requests);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 5000; });
+    fixture.wait_for_requests(5000);
     fixture.wait_for_answers(client, 5000);
 }
 
 TEST_CASE("http session: a large body and a large answer pass whole") {
     GatewayFixture fixture;
     const std::string value(1 << 20, 'v');
-    std::size_t command_bytes = 0;
-    fixture.node.on_submit = [&](Operation& operation) {
-        if (operation.kind == Operation::Kind::write) {
-            command_bytes = operation.command.size();
-            PlayedNode::answer_set(operation);
-        } else {
-            PlayedNode::answer(operation, value);
-        }
-    };
+    fixture.node.answer_at_once(value);
     TestClient client = fixture.connect();
     client.send_all(with_length(value) + "GET /v1/raw/a HTTP/1.1\r\nHost: localhost\r\n\r\n");
     const std::vector<Answer> answers = fixture.wait_for_answers(client, 2);
     CHECK(answers[0].status == 201);
-    CHECK(command_bytes > value.size());
+    CHECK(as<Write>(fixture.node.requests[0]).query.command.size() > value.size());
     CHECK(answers[1].body == value);
 }
 
 TEST_CASE("http session: a client that reads slowly gets the whole answer") {
     GatewayFixture fixture;
     const std::string value(1 << 20, 'v');
-    fixture.node.on_submit = [&](Operation& operation) { PlayedNode::answer(operation, value); };
+    fixture.node.answer_at_once(value);
     TestClient client = fixture.connect(false);
     const std::string request = "GET /v1/raw/a HTTP/1.1\r\nHost: localhost\r\n\r\n";
     for (int i = 0; i < 16; ++i) {
         client.send(request);
     }
     // Until the sockets' buffers are full.
-    fixture.wait_for([&] { return !fixture.node.operations.empty(); });
+    fixture.wait_for([&] { return !fixture.node.requests.empty(); });
     fixture.context.poll();
     client.receive();
     CHECK(fixture.wait_for_answers(client, 16).back().body == value);
@@ -156,11 +134,7 @@ TEST_CASE("http session: a client that reads slowly gets the whole answer") {
 
 TEST_CASE("http session: a chunked body is decoded, whatever its pieces") {
     GatewayFixture fixture;
-    std::vector<std::string> commands;
-    fixture.node.on_submit = [&](Operation& operation) {
-        commands.push_back(operation.command);
-        PlayedNode::answer_set(operation);
-    };
+    fixture.node.answer_at_once();
     TestClient client = fixture.connect();
     client.send(with_length("hello world"));
     const std::string chunked =
@@ -173,11 +147,12 @@ TEST_CASE("http session: a chunked body is decoded, whatever its pieces") {
         fixture.context.poll();
     }
     fixture.wait_for_answers(client, 4);
-    REQUIRE(commands.size() == 4);
-    CHECK(commands[0].find("hello world") != std::string::npos);
-    CHECK(commands[1] == commands[0]);
-    CHECK(commands[2] == commands[0]);
-    CHECK(commands[3] == commands[0]);
+    REQUIRE(fixture.node.requests.size() == 4);
+    const std::string& first = as<Write>(fixture.node.requests[0]).query.command;
+    CHECK(first.find("hello world") != std::string::npos);
+    for (const AnyRequest& request : fixture.node.requests) {
+        CHECK(as<Write>(request).query.command == first);
+    }
 }
 
 TEST_CASE("http session: a malformed chunk ends the connection") {
@@ -195,7 +170,7 @@ TEST_CASE("http session: a malformed chunk ends the connection") {
         CHECK(fixture.wait_for_answer(client).status == 400);
         client.socket().shutdown(net::socket_base::shutdown_send);
         fixture.wait_for([&] { return client.has_ended(); });
-        CHECK(fixture.node.operations.empty());
+        CHECK(fixture.node.requests.empty());
     }
 }
 
@@ -214,13 +189,13 @@ TEST_CASE("http session: endless chunk extensions and chunks are refused") {
     const Answer answer = fixture.wait_for_answer(other);
     CHECK(answer.status == 413);
     CHECK(answer.headers.at("connection") == "close");
-    CHECK(fixture.node.operations.empty());
+    CHECK(fixture.node.requests.empty());
 }
 
 TEST_CASE("http session: a body that is announced too large is refused before it is read") {
     GatewayFixture fixture;
     TestClient client = fixture.connect();
-    const std::size_t too_much = body_bytes_max(ApiOptions()) + 1;
+    const std::size_t too_much = 6 * ServiceOptions().max_value_bytes + (64 << 10) + 1;
     // The client sends it all the same, and still gets the answer instead of a reset.
     client.send_all(put_raw("Content-Length: " + std::to_string(too_much) + "\r\n",
                             std::string(too_much, 'x')));
@@ -250,7 +225,7 @@ TEST_CASE("http session: a page sees also what is answered before its request is
 
 TEST_CASE("http session: 100 Continue is sent when the client waits for it, a refusal otherwise") {
     GatewayFixture fixture;
-    answer_at_once(fixture);
+    fixture.node.answer_at_once();
     TestClient client = fixture.connect();
     client.send(put_raw("Content-Length: 5\r\nExpect: 100-continue\r\n", ""));
     fixture.wait_for([&] { return !client.received().empty(); });
@@ -286,7 +261,7 @@ TEST_CASE("http session: doubtful framing is answered 400 and nothing behind it 
         CHECK(answer.headers.at("connection") == "close");
         fixture.wait_for([&] { return client.has_ended(); });
         CHECK_FALSE(client.was_reset());
-        CHECK(fixture.node.operations.empty());
+        CHECK(fixture.node.requests.empty());
     }
 }
 
@@ -311,9 +286,9 @@ TEST_CASE("http session: Connection: close and HTTP/1.0 end the connection after
         CHECK(answer.headers.at("connection") == "close");
         fixture.wait_for([&] { return client.has_ended(); });
         CHECK_FALSE(client.was_reset());
-        CHECK(fixture.node.operations.empty());
+        CHECK(fixture.node.requests.empty());
         client.socket().close();
-        fixture.wait_for([&] { return fixture.gateway->connection_count() == 0; });
+        fixture.wait_for_nobody();
     }
 }
 
@@ -322,8 +297,8 @@ TEST_CASE("http session: a client that has sent all it wants still gets its answ
     TestClient client = fixture.connect();
     client.send(get_a);
     client.socket().shutdown(net::socket_base::shutdown_send);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 1; });
-    PlayedNode::answer(*fixture.node.operations[0], "x");
+    fixture.wait_for_requests(1);
+    PlayedNode::answer(fixture.node.requests[0], "x");
     CHECK(fixture.wait_for_answer(client).status == 200);
     fixture.wait_for([&] { return client.has_ended(); });
     CHECK(fixture.gateway->connection_count() == 0);
@@ -331,7 +306,7 @@ TEST_CASE("http session: a client that has sent all it wants still gets its answ
 
 TEST_CASE("http session: one empty line before a request is forgiven, two are not") {
     GatewayFixture fixture;
-    answer_at_once(fixture);
+    fixture.node.answer_at_once();
     TestClient client = fixture.connect();
     client.send("\r");
     fixture.context.poll();
@@ -341,17 +316,17 @@ TEST_CASE("http session: one empty line before a request is forgiven, two are no
     CHECK(fixture.wait_for_answers(client, 3)[2].status == 400);
 }
 
-TEST_CASE("http session: a client that goes away during an operation costs nothing") {
+TEST_CASE("http session: a client that goes away during a call costs nothing") {
     GatewayFixture fixture;
     {
         TestClient client = fixture.connect();
         client.send(get_a);
-        fixture.wait_for([&] { return fixture.node.operations.size() == 1; });
+        fixture.wait_for_requests(1);
         client.socket().close();
         fixture.context.poll();
     }
-    PlayedNode::answer(*fixture.node.operations[0], "x");
-    fixture.wait_for([&] { return fixture.gateway->connection_count() == 0; });
+    PlayedNode::answer(fixture.node.requests[0], "x");
+    fixture.wait_for_nobody();
 }
 
 TEST_CASE("http session: heads, bodies, idle connections and slow readers have deadlines") {
@@ -385,7 +360,7 @@ TEST_CASE("http session: heads, bodies, idle connections and slow readers have d
     client.send(sent);
     fixture.wait_for([&] { return client.has_ended(); });
     CHECK(fixture.gateway->connection_count() == 0);
-    CHECK(fixture.node.operations.empty());
+    CHECK(fixture.node.requests.empty());
 }
 
 TEST_CASE("http session: a client that doesn't take its answer is cut off") {
@@ -394,13 +369,13 @@ TEST_CASE("http session: a client that doesn't take its answer is cut off") {
     options.bytes_per_second_min = std::size_t{1} << 40;
     GatewayFixture fixture(options);
     const std::string value(1 << 20, 'v');
-    fixture.node.on_submit = [&](Operation& operation) { PlayedNode::answer(operation, value); };
+    fixture.node.answer_at_once(value);
     TestClient client = fixture.connect(false);
     for (int i = 0; i < 64; ++i) {
         client.send("GET /v1/raw/a HTTP/1.1\r\nHost: localhost\r\n\r\n");
     }
-    fixture.wait_for([&] { return !fixture.node.operations.empty(); });
-    fixture.wait_for([&] { return fixture.gateway->connection_count() == 0; });
+    fixture.wait_for([&] { return !fixture.node.requests.empty(); });
+    fixture.wait_for_nobody();
 }
 
 TEST_CASE("http session: unfinished requests of all connections share one bound") {
@@ -408,7 +383,7 @@ TEST_CASE("http session: unfinished requests of all connections share one bound"
     options.buffered_bytes_max = 700'000;
     options.large_body_wait_ms = 100;
     GatewayFixture fixture(options);
-    answer_at_once(fixture);
+    fixture.node.answer_at_once();
     const std::string half(300'000, 'x');
     const std::string request = put_raw("Content-Length: 600000\r\n", half);
     TestClient first = fixture.connect();
@@ -438,7 +413,7 @@ TEST_CASE("gateway: draining finishes what is in work and closes what is idle") 
     TestClient busy = fixture.connect();
     busy.send(get_a);
     fixture.wait_for([&] {
-        return fixture.gateway->connection_count() == 2 && fixture.node.operations.size() == 1;
+        return fixture.gateway->connection_count() == 2 && fixture.node.requests.size() == 1;
     });
     fixture.context.poll();
     bool is_done = false;
@@ -450,7 +425,7 @@ TEST_CASE("gateway: draining finishes what is in work and closes what is idle") 
     Socket late(fixture.context.get_executor());
     late.connect({net::ip::make_address("127.0.0.1"), fixture.gateway->port()}, error);
     CHECK(error);
-    PlayedNode::answer(*fixture.node.operations[0], "x");
+    PlayedNode::answer(fixture.node.requests[0], "x");
     const Answer answer = fixture.wait_for_answer(busy);
     CHECK(answer.status == 200);
     CHECK(answer.headers.at("connection") == "close");
@@ -469,11 +444,11 @@ TEST_CASE("gateway: draining ends after its grace, whatever still runs") {
     GatewayFixture fixture(options);
     TestClient client = fixture.connect();
     client.send(get_a);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 1; });
+    fixture.wait_for_requests(1);
     bool is_done = false;
     fixture.gateway->drain([&] { is_done = true; });
     fixture.wait_for([&] { return is_done; });
-    CHECK_FALSE(fixture.node.operations[0]->on_done);
+    CHECK_FALSE(as<Get>(fixture.node.requests[0]).on_done);
     CHECK(fixture.gateway->connection_count() == 0);
 }
 
@@ -500,12 +475,12 @@ TEST_CASE("gateway: it may end before its connections and its context") {
     TestClient busy = fixture.connect();
     busy.send(get_a);
     fixture.wait_for([&] {
-        return fixture.gateway->connection_count() == 2 && fixture.node.operations.size() == 1;
+        return fixture.gateway->connection_count() == 2 && fixture.node.requests.size() == 1;
     });
     SUBCASE("and the context runs on") {
         fixture.gateway.reset();
         fixture.wait_for([&] { return idle.has_ended() && busy.has_ended(); });
-        CHECK_FALSE(fixture.node.operations[0]->on_done);
+        CHECK_FALSE(as<Get>(fixture.node.requests[0]).on_done);
     }
     SUBCASE("and nothing runs any more") {
         fixture.gateway.reset();
@@ -515,18 +490,19 @@ TEST_CASE("gateway: it may end before its connections and its context") {
 
 TEST_CASE("gateway: an address it can't listen on is told") {
     GatewayFixture fixture;
-    Gateway second(fixture.context, fixture.node, quick_options());
-    const std::string error = second.listen("127.0.0.1", fixture.gateway->port());
+    const auto second = fixture.make_gateway();
+    const std::string error = second->listen("127.0.0.1", fixture.gateway->port());
     CHECK(error.find("can't listen on 127.0.0.1:") == 0);
 }
 
 TEST_CASE("gateway: a host name will do to listen on") {
     GatewayFixture fixture;
-    Gateway second(fixture.context, fixture.node, quick_options());
-    CHECK(second.listen("localhost", 0) == "");
-    CHECK(second.port() != 0);
-    Gateway third(fixture.context, fixture.node, quick_options());
-    CHECK(third.listen("nowhere.invalid", 0).find("can't listen on nowhere.invalid:0: ") == 0);
+    const auto second = fixture.make_gateway();
+    CHECK(second->listen("localhost", 0) == "");
+    CHECK(second->port() != 0);
+    const auto third = fixture.make_gateway();
+    // It has an empty label, so no name server is asked.
+    CHECK(third->listen("no..where", 0).find("can't listen on no..where:0: ") == 0);
 }
 
 // UBSan checks objects through a pipe, and takes a lack of descriptors for a bad object.
@@ -538,7 +514,7 @@ constexpr bool is_sanitized = false;
 
 TEST_CASE("gateway: a lack of file descriptors is waited out" * doctest::skip(is_sanitized)) {
     GatewayFixture fixture;
-    answer_at_once(fixture);
+    fixture.node.answer_at_once();
     fixture.context.poll();
     TestClient client = fixture.connect();
     client.send(get_a);
@@ -560,20 +536,20 @@ TEST_CASE("gateway: a lack of file descriptors is waited out" * doctest::skip(is
 
 TEST_CASE("gateway: connections are dealt in turn") {
     GatewayFixture fixture;
-    PlayedNode node;
-    Gateway other(fixture.context, node, quick_options());
-    other.start();
-    Gateway first(fixture.context, fixture.node, quick_options());
-    REQUIRE(first.listen("127.0.0.1", 0) == "");
-    first.start({&other});
+    const auto other = fixture.make_gateway();
+    other->start();
+    const auto first = fixture.make_gateway();
+    REQUIRE(first->listen("127.0.0.1", 0) == "");
+    first->start({other.get()});
     std::vector<TestClient> clients;
     for (int i = 0; i < 4; ++i) {
-        clients.emplace_back(fixture.context, first.port());
-        fixture.wait_for(
-            [&] { return first.connection_count() + other.connection_count() == clients.size(); });
+        clients.emplace_back(fixture.context, first->port());
+        fixture.wait_for([&] {
+            return first->connection_count() + other->connection_count() == clients.size();
+        });
     }
-    CHECK(first.connection_count() == 2);
-    CHECK(other.connection_count() == 2);
+    CHECK(first->connection_count() == 2);
+    CHECK(other->connection_count() == 2);
 }
 
 }  // namespace cairn::server

@@ -1,5 +1,4 @@
-#include "server/gateway/http_stream_session.h"
-
+// Watches and event streams as HTTP responses.
 #include <algorithm>
 #include <memory>
 #include <optional>
@@ -52,6 +51,17 @@ void take_chunks(std::string_view rest, Stream& stream) {
     }
 }
 
+// Parsing takes long, so a long value of z's is checked and left out.
+json parse_message(std::string line) {
+    const std::size_t begin = line.find("zzz");
+    if (begin != std::string::npos) {
+        const std::size_t bytes = line.find('"', begin) - begin;
+        REQUIRE(line.compare(begin, bytes, std::string(bytes, 'z')) == 0);
+        line.erase(begin, bytes);
+    }
+    return json::parse(line);
+}
+
 Stream parse(const std::string& received) {
     Stream stream;
     const std::size_t end = received.find("\r\n\r\n");
@@ -71,7 +81,7 @@ Stream parse(const std::string& received) {
     while (!lines.empty()) {
         const std::string line = take_line(lines);
         if (!is_event_stream || line.rfind("data: ", 0) == 0) {
-            stream.messages.push_back(json::parse(line.substr(is_event_stream ? 6 : 0)));
+            stream.messages.push_back(parse_message(line.substr(is_event_stream ? 6 : 0)));
         } else if (line.rfind("id: ", 0) == 0) {
             stream.ids.push_back(line.substr(4));
         } else if (line.rfind("retry: ", 0) == 0) {
@@ -150,11 +160,6 @@ struct StreamFixture : GatewayFixture {
             return received.find(wanted, tail) != std::string::npos;
         });
         return parse(client.received());
-    }
-
-    void wait_for_nobody() {
-        wait_for([&] { return gateway->connection_count() == 0; });
-        CHECK(gateway->stream_count() == 0);
     }
 
     std::string bytes = "y";
@@ -251,15 +256,15 @@ TEST_CASE("http stream: HTTP/1.0 has no chunks, the connection's end is the body
 }
 
 TEST_CASE("http stream: one that can't be opened is an ordinary answer, and one can go on") {
-    GatewayOptions options = quick_options();
+    ServiceOptions service;
     Failure failure = Failure::none;
     SUBCASE("too many") {
-        options.streams.subscriptions_max = 0;
+        service.streams.subscriptions_max = 0;
     }
     SUBCASE("no leader") {
         failure = Failure::no_leader;
     }
-    StreamFixture fixture(options);
+    StreamFixture fixture(quick_options(), service);
     fixture.node.on_open = [failure](StreamOpen& open) {
         open.failure = failure;
         open.on_done();
@@ -310,10 +315,10 @@ TEST_CASE("http stream: a burst of events arrives whole and in order") {
 }
 
 TEST_CASE("http stream: a reader of events that was too slow gets what it missed from history") {
-    GatewayOptions options = quick_options();
-    options.streams.events_queue_messages_max = 4;
-    options.streams.part_items_max = 7;
-    StreamFixture fixture(options);
+    ServiceOptions service;
+    service.streams.events_queue_messages_max = 4;
+    service.streams.part_items_max = 7;
+    StreamFixture fixture(quick_options(), service);
     fixture.open_at_once();
     fixture.bytes = std::string(200'000, 'z');
     TestClient client = fixture.open(get("/v1/events/a", event_stream), false);
@@ -398,9 +403,8 @@ TEST_CASE("http stream: a reader that takes nothing at all is cut off") {
 
 TEST_CASE("http stream: one that is quiet stays, and is told of progress") {
     GatewayOptions options = quick_options();
-    options.write_timeout_ms = options.idle_timeout_ms = options.head_timeout_ms = 20;
-    options.streams.progress_interval_ms = 60;
-    StreamFixture fixture(options);
+    options.write_timeout_ms = options.idle_timeout_ms = 20;
+    StreamFixture fixture(options, {.streams = {.progress_interval_ms = 60}});
     fixture.open_at_once();
     TestClient client = fixture.open(get("/v1/watch/a", event_stream));
     fixture.wait_for([&] { return parse(client.received()).messages.size() >= 4; });
@@ -409,7 +413,9 @@ TEST_CASE("http stream: one that is quiet stays, and is told of progress") {
 }
 
 TEST_CASE("http stream: draining ends the body with its last chunk") {
-    StreamFixture fixture;
+    GatewayOptions options = quick_options();
+    options.linger_timeout_ms = 50;
+    StreamFixture fixture(options);
     fixture.open_at_once();
     TestClient client = fixture.open(get("/v1/watch/a", event_stream));
     fixture.wait_for_messages(client, 1);

@@ -13,20 +13,19 @@ namespace {
 const std::string get_a = "GET /v1/values/a HTTP/1.1\r\nHost: localhost\r\n\r\n";
 const std::string poll_a = "GET /v1/values/a?after=42&wait=30s HTTP/1.1\r\nHost: localhost\r\n\r\n";
 
-void answer_unchanged(Operation& operation) {
-    operation.unchanged = true;
-    operation.output.index = 42;
-    operation.on_done();
+void answer_unchanged(const AnyRequest& request) {
+    Asked<Get>& get = as<Get>(request);
+    get.answer.unchanged = true;
+    get.served.index = 42;
+    deliver(get);
 }
 
 // The node ends what it is told to.
-void play_ends(GatewayFixture& fixture) {
-    fixture.node.on_submit = [](Operation& operation) {
-        if (operation.kind == Operation::Kind::end_wait) {
-            operation.ended->failure = operation.failure;
-            answer_unchanged(*operation.ended);
-        }
-    };
+void play_ends(const AnyRequest& request) {
+    if (const auto* end = std::get_if<EndWait>(&request)) {
+        end->poll->failure = end->failure;
+        answer_unchanged(end->poll);
+    }
 }
 
 }  // namespace
@@ -35,35 +34,35 @@ TEST_CASE("long poll: waits, and requests behind it wait in order") {
     GatewayFixture fixture;
     TestClient client = fixture.connect();
     client.send(poll_a + get_a);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 1; });
+    fixture.wait_for_requests(1);
     fixture.context.poll();
-    CHECK(fixture.node.operations[0]->wait_ms == 30'000);
-    CHECK(fixture.node.operations[0]->known_index == 42);
+    CHECK(as<Get>(fixture.node.requests[0]).query.wait_ms == 30'000);
+    CHECK(as<Get>(fixture.node.requests[0]).query.known_index == 42);
     CHECK(client.answers().empty());
-    PlayedNode::answer(*fixture.node.operations[0], "new", 43);
+    PlayedNode::answer(fixture.node.requests[0], "new", 43);
     CHECK(fixture.wait_for_answer(client).status == 200);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 2; });
-    CHECK(fixture.node.operations[1]->wait_ms == 0);
-    PlayedNode::answer(*fixture.node.operations[1], "new", 43);
+    fixture.wait_for_requests(2);
+    CHECK(as<Get>(fixture.node.requests[1]).query.wait_ms == 0);
+    PlayedNode::answer(fixture.node.requests[1], "new", 43);
     fixture.wait_for_answers(client, 2);
     // Again on the same connection, unchanged this time. Nothing is ended that has ended.
     client.send(poll_a);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 3; });
-    answer_unchanged(*fixture.node.operations[2]);
+    fixture.wait_for_requests(3);
+    answer_unchanged(fixture.node.requests[2]);
     const Answer answer = fixture.wait_for_answers(client, 3).back();
     CHECK(answer.status == 304);
     CHECK(answer.headers.at("etag") == "\"42\"");
     client.send(get_a);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 4; });
-    CHECK(fixture.node.operations[3]->kind == Operation::Kind::get);
+    fixture.wait_for_requests(4);
+    CHECK(is<Get>(fixture.node.requests[3]));
 }
 
 TEST_CASE("long poll: a client that goes away ends it") {
     GatewayFixture fixture;
-    play_ends(fixture);
+    fixture.node.on_submit = play_ends;
     TestClient gone = fixture.connect();
     gone.send(poll_a);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 1; });
+    fixture.wait_for_requests(1);
     fixture.context.poll();
     SUBCASE("closed") {
         gone.socket().close();
@@ -76,19 +75,19 @@ TEST_CASE("long poll: a client that goes away ends it") {
         gone.socket().shutdown(Socket::shutdown_send);
         CHECK(fixture.wait_for_answer(gone).status == 304);
     }
-    fixture.wait_for([&] { return fixture.gateway->connection_count() == 0; });
-    REQUIRE(fixture.node.operations.size() == 2);
-    CHECK(fixture.node.operations[1]->kind == Operation::Kind::end_wait);
-    CHECK(fixture.node.operations[1]->ended == fixture.node.operations[0]);
+    fixture.wait_for_nobody();
+    REQUIRE(fixture.node.requests.size() == 2);
+    CHECK(std::get<EndWait>(fixture.node.requests[1]).poll.get() ==
+          &as<Get>(fixture.node.requests[0]));
 }
 
 TEST_CASE(
     "long poll: draining ends it, and a later one learns at once whether there is something new") {
     GatewayFixture fixture;
-    play_ends(fixture);
+    fixture.node.on_submit = play_ends;
     TestClient client = fixture.connect();
     client.send(poll_a);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 1; });
+    fixture.wait_for_requests(1);
     TestClient late = fixture.connect();
     late.send(poll_a.substr(0, 20));
     fixture.wait_for([&] { return fixture.gateway->connection_count() == 2; });
@@ -100,44 +99,44 @@ TEST_CASE(
     CHECK(answer.headers.count("retry-after") == 1);
     CHECK(answer.headers.at("connection") == "close");
     late.send(poll_a.substr(20));
-    fixture.wait_for([&] { return fixture.node.operations.size() == 3; });
-    CHECK(fixture.node.operations[2]->wait_ms == 1);
-    answer_unchanged(*fixture.node.operations[2]);
+    fixture.wait_for_requests(3);
+    CHECK(as<Get>(fixture.node.requests[2]).query.wait_ms == 1);
+    answer_unchanged(fixture.node.requests[2]);
     CHECK(fixture.wait_for_answer(late).status == 304);
     client.socket().close();
     late.socket().close();
     fixture.wait_for([&] { return is_done; });
 }
 
-TEST_CASE("long poll: a client that is gone before the answer before it leaves ends it, too") {
+TEST_CASE("long poll: a client that goes away as it begins ends it, too") {
     GatewayFixture fixture;
     TestClient client = fixture.connect(false);
-    fixture.node.on_submit = [&](Operation& operation) {
-        if (operation.wait_ms != 0) {
+    fixture.node.on_submit = [&](const AnyRequest& request) {
+        if (!is<Get>(request)) {
+            play_ends(request);
+        } else if (as<Get>(request).query.wait_ms == 0) {
+            PlayedNode::answer(request, "x");
+        } else {
             client.socket().set_option(net::socket_base::linger(true, 0));
             client.socket().close();
-        } else if (operation.kind == Operation::Kind::get) {
-            PlayedNode::answer(operation, "x");
         }
     };
     client.send(get_a + poll_a);
-    std::vector<std::shared_ptr<Operation>>& asked = fixture.node.operations;
-    fixture.wait_for([&] { return asked.size() >= 2 && fixture.gateway->connection_count() == 0; });
-    REQUIRE(asked.size() == 3);
-    CHECK(asked[2]->kind == Operation::Kind::end_wait);
-    CHECK(asked[2]->ended == asked[1]);
-    CHECK_FALSE(asked[1]->on_done);
+    fixture.wait_for_requests(3);
+    fixture.wait_for_nobody();
+    CHECK(std::get<EndWait>(fixture.node.requests[2]).poll.get() ==
+          &as<Get>(fixture.node.requests[1]));
 }
 
 TEST_CASE("long poll: the gateway may end while one waits") {
     GatewayFixture fixture;
     TestClient client = fixture.connect();
     client.send(poll_a);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 1; });
+    fixture.wait_for_requests(1);
     fixture.gateway.reset();
     fixture.wait_for([&] { return client.has_ended(); });
-    CHECK(fixture.node.operations.size() == 1);
-    CHECK_FALSE(fixture.node.operations[0]->on_done);
+    CHECK(fixture.node.requests.size() == 1);
+    CHECK_FALSE(as<Get>(fixture.node.requests[0]).on_done);
 }
 
 namespace {
@@ -165,7 +164,7 @@ TEST_CASE("large bodies: the second waits unread until the first is answered") {
     const std::string body(large, 'x');
     TestClient first = fixture.connect();
     first.send_all(put_head(large) + body);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 1; });
+    fixture.wait_for_requests(1);
     TestClient second = fixture.connect();
     TestClient third = fixture.connect();
     second.send_all(put_head(large) + body);
@@ -177,23 +176,23 @@ TEST_CASE("large bodies: the second waits unread until the first is answered") {
     // Small ones pass.
     TestClient small = fixture.connect();
     small.send_all(put_head(10) + "0123456789");
-    fixture.wait_for([&] { return fixture.node.operations.size() == 2; });
+    fixture.wait_for_requests(2);
     for (int i = 0; i < 100; ++i) {
         fixture.context.poll();
     }
-    CHECK(fixture.node.operations.size() == 2);
-    PlayedNode::answer_set(*fixture.node.operations[0]);
+    CHECK(fixture.node.requests.size() == 2);
+    PlayedNode::answer_set(fixture.node.requests[0]);
     CHECK(fixture.wait_for_answer(first).status == 201);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 3; });
-    CHECK(fixture.node.operations[2]->command.find(body) != std::string::npos);
-    PlayedNode::answer_set(*fixture.node.operations[2]);
+    fixture.wait_for_requests(3);
+    CHECK(as<Write>(fixture.node.requests[2]).query.command.find(body) != std::string::npos);
+    PlayedNode::answer_set(fixture.node.requests[2]);
     CHECK(fixture.wait_for_answer(second).status == 201);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 4; });
+    fixture.wait_for_requests(4);
     // Its connection goes away, and its room is free again.
     first.send_all(put_head(large) + body);
     third.socket().close();
-    PlayedNode::answer_set(*fixture.node.operations[3]);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 5; });
+    PlayedNode::answer_set(fixture.node.requests[3]);
+    fixture.wait_for_requests(5);
 }
 
 TEST_CASE("large bodies: announcing one costs nothing") {
@@ -201,7 +200,7 @@ TEST_CASE("large bodies: announcing one costs nothing") {
     options.large_bodies_read_max = 8 << 20;
     options.large_body_wait_ms = 100;
     GatewayFixture fixture(options);
-    fixture.node.on_submit = [](Operation& operation) { PlayedNode::answer_set(operation); };
+    fixture.node.answer_at_once();
     std::vector<TestClient> silent;
     for (int i = 0; i < 50; ++i) {
         silent.push_back(fixture.connect());
@@ -224,23 +223,23 @@ TEST_CASE("large bodies: one that is complete waits until the node has room for 
     slow.send_all(put_head(large) + "x");
     TestClient first = fixture.connect();
     first.send_all(put_head(large) + body);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 1; });
+    fixture.wait_for_requests(1);
     TestClient second = fixture.connect();
     second.send_all(put_head(large) + body + get_a);
     TestClient small = fixture.connect();
     small.send_all(put_head(10) + "0123456789");
-    fixture.wait_for([&] { return fixture.node.operations.size() == 2; });
+    fixture.wait_for_requests(2);
     for (int i = 0; i < 100; ++i) {
         fixture.context.poll();
     }
-    CHECK(fixture.node.operations.size() == 2);
-    PlayedNode::answer_set(*fixture.node.operations[0]);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 3; });
-    CHECK(fixture.node.operations[2]->command.find(body) != std::string::npos);
-    CHECK(fixture.node.operations[2]->timeout_ms <= 5000);
-    PlayedNode::answer_set(*fixture.node.operations[2]);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 4; });
-    PlayedNode::answer(*fixture.node.operations[3], "x");
+    CHECK(fixture.node.requests.size() == 2);
+    PlayedNode::answer_set(fixture.node.requests[0]);
+    fixture.wait_for_requests(3);
+    CHECK(as<Write>(fixture.node.requests[2]).query.command.find(body) != std::string::npos);
+    CHECK(as<Write>(fixture.node.requests[2]).timeout_ms <= 5000);
+    PlayedNode::answer_set(fixture.node.requests[2]);
+    fixture.wait_for_requests(4);
+    PlayedNode::answer(fixture.node.requests[3], "x");
     CHECK(fixture.wait_for_answers(second, 2)[1].status == 200);
 }
 
@@ -263,7 +262,7 @@ TEST_CASE("large bodies: those who can't wait, or wait for too long, are told") 
                                "\r\n0\r\n\r\n";
     TestClient first = fixture.connect();
     first.send_all(put_head(large) + body);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 1; });
+    fixture.wait_for_requests(1);
     for (const std::string& request : {put_head(large, origin) + body, chunks}) {
         TestClient late = fixture.connect();
         late.send_all(request);
@@ -292,9 +291,9 @@ TEST_CASE("large bodies: those who can't wait, or wait for too long, are told") 
         return std::any_of(waiting.begin(), waiting.end(),
                            [](TestClient& client) { return !client.answers().empty(); });
     });
-    CHECK(fixture.node.operations.size() == 1);
-    fixture.node.on_submit = [](Operation& operation) { PlayedNode::answer_set(operation); };
-    PlayedNode::answer_set(*fixture.node.operations[0]);
+    CHECK(fixture.node.requests.size() == 1);
+    fixture.node.answer_at_once();
+    PlayedNode::answer_set(fixture.node.requests[0]);
     CHECK(fixture.wait_for_answer(first).status == 201);
     for (TestClient& client : waiting) {
         fixture.wait_for([&] { return !client.answers().empty(); });
@@ -312,8 +311,8 @@ TEST_CASE("large bodies: one that finds no room is answered by its own name") {
     const std::string body(large, 'x');
     TestClient first = fixture.connect();
     first.send_all(put_head(large) + body);
-    fixture.wait_for([&] { return fixture.node.operations.size() == 1; });
-    fixture.node.on_submit = [](Operation& operation) { PlayedNode::answer(operation, "x"); };
+    fixture.wait_for_requests(1);
+    fixture.node.answer_at_once();
     const std::string named = "X-Request-Id: the-one-before\r\n\r\n";
     TestClient client = fixture.connect();
     client.send(get_a.substr(0, get_a.size() - 2) + named);

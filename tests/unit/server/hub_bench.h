@@ -10,7 +10,7 @@
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
-#include "server/streams/stream_hub.h"
+#include "server/service/stream_hub.h"
 #include "tests/unit/server/played_node.h"
 
 namespace cairn::server {
@@ -42,7 +42,7 @@ struct Bench {
 
     std::shared_ptr<Subscription> subscribe(Kind kind, std::string name, bool prefix = false,
                                             std::optional<fsm::Cursor> cursor = std::nullopt) {
-        return hub.subscribe(stream_request(kind, std::move(name), prefix, cursor));
+        return hub.subscribe(stream_request(kind, std::move(name), prefix, cursor), anyone());
     }
 
     // Answers the newest opening.
@@ -64,7 +64,7 @@ struct Bench {
 inline std::vector<json> take_all(Subscription& subscription) {
     std::vector<json> messages;
     while (const SharedMessage message = subscription.next()) {
-        messages.push_back(json::parse(message->payload()));
+        messages.push_back(json::parse(*message));
     }
     return messages;
 }

@@ -1,4 +1,4 @@
-#include "server/api/json_body.h"
+#include "server/gateway/formats/json_body.h"
 
 #include <string>
 

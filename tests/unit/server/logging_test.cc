@@ -1,4 +1,4 @@
-#include "server/log/logging.h"
+#include "server/observe/logging.h"
 
 #include <chrono>
 #include <filesystem>
@@ -14,7 +14,7 @@
 #include <stdlib.h>
 
 #include "server/base/printable.h"
-#include "server/log/log_writer.h"
+#include "server/observe/log_writer.h"
 
 using namespace cairn::server;
 

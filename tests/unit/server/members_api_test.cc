@@ -22,27 +22,28 @@ int add(ApiHarness& api, std::string_view body, const Headers& headers = as_json
 
 TEST_CASE("members api: what is asked for reaches the node, in one form") {
     ApiHarness api;
+    const auto change = [&] { return api.asked<ChangeMember>().query; };
     CHECK(add(api, R"({"id":4,"raft":"Node-4.Example:7004"})") == 201);
-    CHECK(api.operation.kind == Operation::Kind::add_member);
-    CHECK(api.operation.member == 4);
-    CHECK(api.operation.member_address == "node-4.example:7004");
-    CHECK_FALSE(api.operation.stays_learner);
-    CHECK(api.operation.timeout_ms == api.options.default_timeout_ms);
+    CHECK_FALSE(change().remove);
+    CHECK(change().member == 4);
+    CHECK(change().address == "node-4.example:7004");
+    CHECK_FALSE(change().stays_learner);
+    CHECK(api.asked<ChangeMember>().timeout_ms == api.options.default_timeout_ms);
     CHECK(api.status("POST", "/v1/cluster/members?timeout=2s",
                      {{"Content-Type", "Application/JSON; charset=utf-8"}},
                      R"( { "learner" : true , "raft":"[::1]:1","id":9223372036854775808 } )") ==
           201);
-    CHECK(api.operation.member == std::uint64_t{1} << 63U);
-    CHECK(api.operation.member_address == "[::1]:1");
-    CHECK(api.operation.stays_learner);
-    CHECK(api.operation.timeout_ms == 2000);
+    CHECK(change().member == std::uint64_t{1} << 63U);
+    CHECK(change().address == "[::1]:1");
+    CHECK(change().stays_learner);
+    CHECK(api.asked<ChangeMember>().timeout_ms == 2000);
     CHECK(add(api, R"({"id":4,"raft":"a:1","learner":false})") == 201);
-    CHECK_FALSE(api.operation.stays_learner);
+    CHECK_FALSE(change().stays_learner);
 
     CHECK(api.status("DELETE", "/v1/cluster/members/17?timeout=3s") == 200);
-    CHECK(api.operation.kind == Operation::Kind::remove_member);
-    CHECK(api.operation.member == 17);
-    CHECK(api.operation.timeout_ms == 3000);
+    CHECK(change().remove);
+    CHECK(change().member == 17);
+    CHECK(api.asked<ChangeMember>().timeout_ms == 3000);
 }
 
 TEST_CASE("members api: bodies that don't say who") {
@@ -101,11 +102,10 @@ TEST_CASE("members api: bodies that don't say who") {
     };
     for (const std::string& body : bad) {
         CAPTURE(body.substr(0, 100));
-        api.operation.kind = Operation::Kind::get;
         CHECK(add(api, body) == 400);
         CHECK(api.code() == "INVALID");
         CHECK(api.json()["outcome"] == "not_applied");
-        CHECK(api.operation.kind == Operation::Kind::get);  // nothing was begun
+        CHECK_FALSE(api.last.has_value());  // nothing was begun
     }
     CHECK(add(api, R"({"id":4,"id":5,"raft":"a:1"})") == 400);
     CHECK(api.json()["detail"] == "The body has the member \"id\" more than once.");
@@ -183,13 +183,13 @@ TEST_CASE("members api: what became of it") {
     CHECK(api.json()["id"] == 4);
     CHECK(api.json()["cluster"]["members"].size() == 1);
 
-    api.membership = MembershipOutcome::unchanged;
+    api.changes_members = false;
     CHECK(add(api, body) == 200);
     CHECK(api.json()["id"] == 4);
     CHECK(api.status("DELETE", "/v1/cluster/members/4") == 200);
 
-    api.membership = MembershipOutcome::conflict;
-    api.membership_error = "Not \"now\".";
+    api.failure = Failure::conflict;
+    api.error = "Not \"now\".";
     for (const bool adds : {true, false}) {
         CHECK((adds ? add(api, body) : api.status("DELETE", "/v1/cluster/members/4")) == 409);
         CHECK(api.json()["status"] == 409);
@@ -197,9 +197,10 @@ TEST_CASE("members api: what became of it") {
         CHECK(api.json()["detail"] == "Not \"now\".");
         CHECK(api.json()["outcome"] == "not_applied");
         CHECK_FALSE(api.json().contains("cluster"));
+        CHECK_FALSE(api.json().contains("leader"));
     }
 
-    api.membership = MembershipOutcome::not_found;
+    api.failure = Failure::not_member;
     CHECK(api.status("DELETE", "/v1/cluster/members/4") == 404);
     CHECK(api.code() == "NOT_FOUND");
 
@@ -219,5 +220,5 @@ TEST_CASE("members api: what became of it") {
 TEST_CASE("cluster: metrics can be chosen by their names") {
     ApiHarness api;
     CHECK(api.status("GET", "/metrics?names=cairn_b,cairn_a") == 200);
-    CHECK(api.exchange.response.body == "# HELP cairn_a A.\ncairn_a 1\n");
+    CHECK(api.response.body == "# HELP cairn_a A.\ncairn_a 1\n");
 }

@@ -46,14 +46,17 @@ struct Rig {
         membership.turn(now);
         alone.settle();
     }
-    std::shared_ptr<Operation> submit(Operation::Kind kind, raft::NodeId id) {
-        auto operation = std::make_shared<Operation>();
-        operation->kind = kind;
-        operation->member = id;
-        operation->member_address = address_of_node(id);
-        operation->accept(port, now);
-        membership.submit(operation);
-        return operation;
+    AskedPointer<ChangeMember> add(raft::NodeId id) {
+        return submit({.member = id, .address = address_of_node(id)});
+    }
+    AskedPointer<ChangeMember> remove(raft::NodeId id) {
+        return submit({.member = id, .remove = true});
+    }
+    AskedPointer<ChangeMember> submit(ChangeMember query) {
+        auto asked = make_asked(std::move(query));
+        asked->accept(port, now);
+        membership.submit(asked);
+        return asked;
     }
     static v1::MembershipRequest addition(std::uint64_t id, raft::NodeId member) {
         v1::MembershipRequest wire;
@@ -256,10 +259,10 @@ TEST_CASE("membership requests: no more wait than may, from peers and clients al
     Rig rig(options);
     rig.alone.follow(1);
     for (raft::NodeId id = 10; id < 14; ++id) {
-        rig.submit(Operation::Kind::add_member, id);
+        rig.add(id);
     }
     CHECK(rig.port.done.empty());
-    const auto over = rig.submit(Operation::Kind::add_member, 14);
+    const auto over = rig.add(14);
     REQUIRE(rig.port.done.size() == 1);
     CHECK(over->failure == Failure::overloaded);
     rig.ask(3, Rig::addition(1, 15));  // told nothing: it asks again
@@ -285,7 +288,7 @@ TEST_CASE("membership requests: answers count from who was asked, and what was a
     options.first_request_id = 1'000'000;
     Rig rig(options);
     rig.alone.follow(1);
-    const auto operation = rig.submit(Operation::Kind::add_member, 4);
+    const auto asked = rig.add(4);
     rig.settle();
     const auto requests = rig.take_requests(2);
     REQUIRE(requests.size() == 1);
@@ -301,8 +304,8 @@ TEST_CASE("membership requests: answers count from who was asked, and what was a
     CHECK(rig.port.done.empty());
     rig.reply(2, requests[0].id(), Reply::CONFLICT, "no");
     REQUIRE(rig.port.done.size() == 1);
-    CHECK(operation->membership == MembershipOutcome::conflict);
-    CHECK(operation->error == "no");
+    CHECK(asked->failure == Failure::conflict);
+    CHECK(asked->error == "no");
     rig.reply(2, requests[0].id(), Reply::DONE);  // again
     CHECK(rig.port.done.size() == 1);
 }
@@ -310,29 +313,29 @@ TEST_CASE("membership requests: answers count from who was asked, and what was a
 TEST_CASE("membership requests: an answer of each kind") {
     Rig rig;
     rig.alone.follow(1);
-    const std::vector<std::pair<Reply::Outcome, MembershipOutcome>> rows{
-        {Reply::DONE, MembershipOutcome::done},
-        {Reply::UNCHANGED, MembershipOutcome::unchanged},
-        {Reply::CONFLICT, MembershipOutcome::conflict},
-        {Reply::NOT_FOUND, MembershipOutcome::not_found},
+    const std::vector<std::pair<Reply::Outcome, Failure>> rows{
+        {Reply::DONE, Failure::none},
+        {Reply::UNCHANGED, Failure::none},
+        {Reply::CONFLICT, Failure::conflict},
+        {Reply::NOT_FOUND, Failure::not_member},
     };
     for (const auto& [wire, expected] : rows) {
-        const auto operation = rig.submit(Operation::Kind::remove_member, 3);
+        const auto asked = rig.remove(3);
         rig.settle();
         const auto requests = rig.take_requests(2);
         REQUIRE(requests.size() == 1);
         CHECK(requests[0].remove());
         rig.reply(2, requests[0].id(), wire);
-        REQUIRE(rig.port.done.back() == operation);
-        CHECK(operation->failure == Failure::none);
-        CHECK(operation->membership == expected);
+        REQUIRE(rig.port.done.back() == asked);
+        CHECK(asked->failure == expected);
+        CHECK(asked->answer.is_changed == (wire == Reply::DONE));
     }
 }
 
 TEST_CASE("membership requests: asked again after a while, and at once of the next leader") {
     Rig rig;
     rig.alone.follow(1);
-    const auto operation = rig.submit(Operation::Kind::add_member, 4);
+    const auto asked = rig.add(4);
     rig.settle();
     const auto first = rig.take_requests(2);
     REQUIRE(first.size() == 1);
@@ -359,7 +362,7 @@ TEST_CASE("membership requests: asked again after a while, and at once of the ne
     rig.reply(2, first[0].id(), Reply::DONE);  // of whom it is asked no more
     CHECK(rig.port.done.empty());
     rig.reply(3, first[0].id(), Reply::DONE);
-    CHECK(operation->membership == MembershipOutcome::done);
+    CHECK(asked->answer.is_changed);
     CHECK(rig.port.done.size() == 1);
 }
 
@@ -367,18 +370,18 @@ TEST_CASE("membership requests: what could not be sent was not tried") {
     Rig rig;
     rig.alone.follow(1);
     rig.alone.transport.takes_notes = false;
-    const auto operation = rig.submit(Operation::Kind::add_member, 4);
+    const auto asked = rig.add(4);
     rig.settle();
     rig.now += 5000 * ms;
     rig.settle();
     REQUIRE(rig.port.done.size() == 1);
-    CHECK(operation->failure == Failure::timeout);
+    CHECK(asked->failure == Failure::timeout);
 }
 
 TEST_CASE("membership requests: a leader that is to go asks for a hand-over until there is one") {
     Rig rig;
     rig.lead();
-    const auto operation = rig.submit(Operation::Kind::remove_member, 1);
+    const auto asked = rig.remove(1);
     rig.settle();
     CHECK(rig.hand_overs == 0);  // the others may be gone
     for (const raft::NodeId peer : {2, 3}) {

@@ -3,6 +3,7 @@
 #include "server/node/membership.h"
 
 #include <algorithm>
+#include <cstdint>
 #include <memory>
 #include <string>
 
@@ -15,42 +16,38 @@ namespace {
 using namespace cairn;
 using namespace cairn::server;
 using namespace cairn::server::test;
-using Asked = std::shared_ptr<Operation>;
+using AskedChange = AskedPointer<ChangeMember>;
 
-Asked make_request(Operation::Kind kind, raft::NodeId id, int timeout_ms) {
-    auto operation = std::make_shared<Operation>();
-    operation->kind = kind;
-    operation->member = id;
-    operation->timeout_ms = timeout_ms;
-    return operation;
+enum class ChangeOutcome : std::uint8_t { done, unchanged, conflict, not_found };
+
+AskedChange ask_to_add(Member& through, raft::NodeId id, const std::string& address = {},
+                       int timeout_ms = 5000) {
+    return through.submit(
+        ChangeMember{.member = id, .address = address.empty() ? address_of_node(id) : address},
+        timeout_ms);
 }
 
-Asked ask_to_add(Member& through, raft::NodeId id, const std::string& address = {},
-                 int timeout_ms = 5000) {
-    const Asked operation = make_request(Operation::Kind::add_member, id, timeout_ms);
-    operation->member_address = address.empty() ? address_of_node(id) : address;
-    through.replica.submit(operation, through.port);
-    return operation;
+AskedChange ask_to_remove(Member& through, raft::NodeId id, int timeout_ms = 5000) {
+    return through.submit(ChangeMember{.member = id, .remove = true}, timeout_ms);
 }
 
-Asked ask_to_remove(Member& through, raft::NodeId id, int timeout_ms = 5000) {
-    const Asked operation = make_request(Operation::Kind::remove_member, id, timeout_ms);
-    through.replica.submit(operation, through.port);
-    return operation;
+ChangeOutcome outcome(Group& group, Member& through, const AskedChange& change) {
+    REQUIRE(group.pass_until([&] { return Group::is_done(through, change); }));
+    if (change->failure == Failure::conflict) {
+        return ChangeOutcome::conflict;
+    }
+    if (change->failure == Failure::not_member) {
+        return ChangeOutcome::not_found;
+    }
+    REQUIRE(change->failure == Failure::none);
+    return change->answer.is_changed ? ChangeOutcome::done : ChangeOutcome::unchanged;
 }
 
-MembershipOutcome outcome(Group& group, Member& through, const Asked& operation) {
-    REQUIRE(group.pass_until([&] { return Group::is_done(through, operation); }));
-    REQUIRE(operation->failure == Failure::none);
-    return operation->membership;
-}
-
-MembershipOutcome add(Group& group, Member& through, raft::NodeId id,
-                      const std::string& address = {}) {
+ChangeOutcome add(Group& group, Member& through, raft::NodeId id, const std::string& address = {}) {
     return outcome(group, through, ask_to_add(through, id, address));
 }
 
-MembershipOutcome remove(Group& group, Member& through, raft::NodeId id) {
+ChangeOutcome remove(Group& group, Member& through, raft::NodeId id) {
     return outcome(group, through, ask_to_remove(through, id));
 }
 
@@ -70,43 +67,42 @@ TEST_CASE("membership: add, again, elsewhere; remove, again; whoever is asked") 
         CAPTURE(at_the_leader);
         Group group;
         Member& asked = at_the_leader ? *group.leader() : group.follower();
-        CHECK(add(group, asked, 4) == MembershipOutcome::done);
+        CHECK(add(group, asked, 4) == ChangeOutcome::done);
         CHECK(group.leader()->core().committed_configuration().is_learner(4));
         CHECK(group.leader()->configuration().detail(4)->address == address_of_node(4));
 
         const std::size_t before = log_size(group);
-        CHECK(add(group, asked, 4) == MembershipOutcome::unchanged);
-        const Asked elsewhere = ask_to_add(asked, 4, "elsewhere:1");
-        CHECK(outcome(group, asked, elsewhere) == MembershipOutcome::conflict);
+        CHECK(add(group, asked, 4) == ChangeOutcome::unchanged);
+        const AskedChange elsewhere = ask_to_add(asked, 4, "elsewhere:1");
+        CHECK(outcome(group, asked, elsewhere) == ChangeOutcome::conflict);
         CHECK(elsewhere->error.find("another address") != std::string::npos);
-        CHECK(add(group, asked, 5, address_of_node(4)) == MembershipOutcome::conflict);
-        CHECK(add(group, asked, 1) == MembershipOutcome::unchanged);
-        const Asked unknown = ask_to_remove(asked, 9);
-        CHECK(outcome(group, asked, unknown) == MembershipOutcome::not_found);
+        CHECK(add(group, asked, 5, address_of_node(4)) == ChangeOutcome::conflict);
+        CHECK(add(group, asked, 1) == ChangeOutcome::unchanged);
+        const AskedChange unknown = ask_to_remove(asked, 9);
+        CHECK(outcome(group, asked, unknown) == ChangeOutcome::not_found);
         CHECK(unknown->error == "There is no member with the id 9.");
         CHECK(log_size(group) == before);
 
-        CHECK(remove(group, asked, 4) == MembershipOutcome::done);
+        CHECK(remove(group, asked, 4) == ChangeOutcome::done);
         CHECK_FALSE(group.leader()->core().committed_configuration().contains(4));
-        CHECK(remove(group, asked, 4) == MembershipOutcome::unchanged);
-        const Asked again = ask_to_add(asked, 4);
-        CHECK(outcome(group, asked, again) == MembershipOutcome::conflict);
+        const AskedChange gone = ask_to_remove(asked, 4);
+        CHECK(outcome(group, asked, gone) == ChangeOutcome::unchanged);
+        CHECK(gone->answer.cluster.members.size() == 3);
+        const AskedChange again = ask_to_add(asked, 4);
+        CHECK(outcome(group, asked, again) == ChangeOutcome::conflict);
         CHECK(again->error.find("choose a new id") != std::string::npos);
-        CHECK(again->cluster.members.size() == 3);
         // The id is gone, the address isn't.
-        CHECK(add(group, asked, 5, address_of_node(4)) == MembershipOutcome::done);
+        CHECK(add(group, asked, 5, address_of_node(4)) == ChangeOutcome::done);
     }
 }
 
 TEST_CASE(
     "membership: a node that joins becomes a voter by itself, unless it is to stay a learner") {
     Group group(3, true);
-    const Asked learner = make_request(Operation::Kind::add_member, 5, 5000);
-    learner->member_address = address_of_node(5);
-    learner->stays_learner = true;
-    group.follower().replica.submit(learner, group.follower().port);
-    CHECK(outcome(group, group.follower(), learner) == MembershipOutcome::done);
-    CHECK(add(group, group.follower(), 4) == MembershipOutcome::done);
+    const AskedChange learner = group.follower().submit(
+        ChangeMember{.member = 5, .address = address_of_node(5), .stays_learner = true});
+    CHECK(outcome(group, group.follower(), learner) == ChangeOutcome::done);
+    CHECK(add(group, group.follower(), 4) == ChangeOutcome::done);
     Member& four = group.join({104, 0, true});
     Member& five = group.join({105, 0, true});
     REQUIRE(group.pass_until([&] { return four.configuration().is_voter(4); }));
@@ -124,7 +120,7 @@ TEST_CASE(
 
 TEST_CASE("membership: a learner without a data directory that is noted is not promoted") {
     Group group(3, true);
-    CHECK(add(group, *group.leader(), 4) == MembershipOutcome::done);
+    CHECK(add(group, *group.leader(), 4) == ChangeOutcome::done);
     Member& four = group.join({0, 0, true});
     group.pass(3000 * ms);
     CHECK(four.core().commit_index() == group.leader()->core().commit_index());
@@ -136,19 +132,19 @@ TEST_CASE("membership: who is to stay is asked whether it is there, not waited f
     Group group;
     group.settle();
     const raft::NodeId gone = group.follower().view.node;
-    const Asked asked = ask_to_remove(*group.leader(), gone);
+    const AskedChange asked = ask_to_remove(*group.leader(), gone);
     group.settle(1);
     group.clock.pass(1 * ms);  // no tick: no heartbeat
     group.settle();
     CHECK(Group::is_done(*group.leader(), asked));
-    CHECK(asked->membership == MembershipOutcome::done);
+    CHECK(asked->answer.is_changed);
     CHECK_FALSE(group.leader()->configuration().contains(gone));
 }
 
 TEST_CASE("membership: the last voter stays") {
     Group group(1);
-    const Asked last = ask_to_remove(*group.leader(), 1);
-    CHECK(outcome(group, *group.leader(), last) == MembershipOutcome::conflict);
+    const AskedChange last = ask_to_remove(*group.leader(), 1);
+    CHECK(outcome(group, *group.leader(), last) == ChangeOutcome::conflict);
     CHECK(last->error == "Node 1 is the only voter and can't be removed; add another voter first.");
     CHECK(group.leader() != nullptr);
     CHECK(group.leader()->removals == 0);
@@ -161,7 +157,7 @@ TEST_CASE("membership: a leader that is to go hands over, and the next one remov
         Member& old = *group.leader();
         Member& asked = at_itself ? old : group.follower();
         const raft::NodeId id = old.view.node;
-        CHECK(remove(group, asked, id) == MembershipOutcome::done);
+        CHECK(remove(group, asked, id) == ChangeOutcome::done);
         CHECK(asked.port.done.size() == 1);
         REQUIRE(group.leader() != nullptr);
         CHECK(group.leader() != &old);
@@ -178,8 +174,8 @@ TEST_CASE("membership: a leader whose removal can't be committed stays leader") 
     Member& leader = *group.leader();
     // Without the leader both of the others would be needed.
     group.follower().cut_off = true;
-    const Asked asked = ask_to_remove(leader, leader.view.node, 30'000);
-    CHECK(outcome(group, leader, asked) == MembershipOutcome::conflict);
+    const AskedChange asked = ask_to_remove(leader, leader.view.node, 30'000);
+    CHECK(outcome(group, leader, asked) == ChangeOutcome::conflict);
     CHECK(group.leader() == &leader);
     CHECK(leader.configuration().is_voter(leader.view.node));
 }
@@ -190,11 +186,11 @@ TEST_CASE("membership: a hand-over that comes to nothing is tried again") {
     // The first that is asked can't take over: its vote doesn't get to its disk.
     Member& first = group.member(hand_over_target(old.core()));
     first.disk_held = true;
-    const Asked asked = ask_to_remove(old, old.view.node, 30'000);
+    const AskedChange asked = ask_to_remove(old, old.view.node, 30'000);
     group.pass(400 * ms);  // no longer: without it the removal lacks a quorum, and that is told
     CHECK_FALSE(Group::is_done(old, asked));
     first.disk_held = false;
-    CHECK(outcome(group, old, asked) == MembershipOutcome::done);
+    CHECK(outcome(group, old, asked) == ChangeOutcome::done);
     CHECK(group.leader() != &old);
 }
 
@@ -203,14 +199,14 @@ TEST_CASE("membership: of two different requests at once the second is refused")
         CAPTURE(at_the_leader);
         Group group;
         Member& asked = at_the_leader ? *group.leader() : group.follower();
-        const Asked first = ask_to_add(asked, 4);
-        const Asked second = ask_to_add(*group.leader(), 5);
-        const Asked third = ask_to_remove(asked, 2);
+        const AskedChange first = ask_to_add(asked, 4);
+        const AskedChange second = ask_to_add(*group.leader(), 5);
+        const AskedChange third = ask_to_remove(asked, 2);
         CHECK(outcome(group, asked, first) ==
-              (at_the_leader ? MembershipOutcome::done : MembershipOutcome::conflict));
+              (at_the_leader ? ChangeOutcome::done : ChangeOutcome::conflict));
         CHECK(outcome(group, *group.leader(), second) ==
-              (at_the_leader ? MembershipOutcome::conflict : MembershipOutcome::done));
-        CHECK(outcome(group, asked, third) == MembershipOutcome::conflict);
+              (at_the_leader ? ChangeOutcome::conflict : ChangeOutcome::done));
+        CHECK(outcome(group, asked, third) == ChangeOutcome::conflict);
         CHECK(third->error ==
               "Another membership change is in progress; retry when it is complete.");
     }
@@ -218,20 +214,20 @@ TEST_CASE("membership: of two different requests at once the second is refused")
 
 TEST_CASE("membership: the same request twice comes to the same end") {
     Group group;
-    const Asked first = ask_to_add(*group.leader(), 4);
-    const Asked second = ask_to_add(group.follower(), 4);
-    CHECK(outcome(group, *group.leader(), first) == MembershipOutcome::done);
-    CHECK(outcome(group, group.follower(), second) != MembershipOutcome::conflict);
-    const Asked gone = ask_to_remove(group.follower(), 4);
-    const Asked gone_too = ask_to_remove(*group.leader(), 4);
-    CHECK(outcome(group, group.follower(), gone) != MembershipOutcome::conflict);
-    CHECK(outcome(group, *group.leader(), gone_too) != MembershipOutcome::conflict);
+    const AskedChange first = ask_to_add(*group.leader(), 4);
+    const AskedChange second = ask_to_add(group.follower(), 4);
+    CHECK(outcome(group, *group.leader(), first) == ChangeOutcome::done);
+    CHECK(outcome(group, group.follower(), second) != ChangeOutcome::conflict);
+    const AskedChange gone = ask_to_remove(group.follower(), 4);
+    const AskedChange gone_too = ask_to_remove(*group.leader(), 4);
+    CHECK(outcome(group, group.follower(), gone) != ChangeOutcome::conflict);
+    CHECK(outcome(group, *group.leader(), gone_too) != ChangeOutcome::conflict);
     CHECK_FALSE(group.leader()->configuration().contains(4));
 }
 
 TEST_CASE("membership: what the cluster changes by itself is waited for") {
     Group group(3, true);
-    REQUIRE(add(group, *group.leader(), 4) == MembershipOutcome::done);
+    REQUIRE(add(group, *group.leader(), 4) == ChangeOutcome::done);
     Member& four = group.join({104, 0, true});
     Member& lead = *group.leader();
     REQUIRE(group.pass_until([&] {
@@ -247,11 +243,11 @@ TEST_CASE("membership: what the cluster changes by itself is waited for") {
         group.settle(1);
     }
     REQUIRE(lead.configuration().is_joint());
-    const Asked asked = ask_to_remove(lead, 2);
+    const AskedChange asked = ask_to_remove(lead, 2);
     lead.replica.turn();
     CHECK_FALSE(Group::is_done(lead, asked));
     CHECK(lead.configuration().is_voter(4));
-    CHECK(outcome(group, lead, asked) == MembershipOutcome::done);
+    CHECK(outcome(group, lead, asked) == ChangeOutcome::done);
     CHECK(group.leader()->configuration().voters == std::vector<raft::NodeId>{1, 3, 4});
 }
 
@@ -260,8 +256,8 @@ TEST_CASE("membership: what a leader that died did not answer is asked of the ne
     Member& old = *group.leader();
     Member& asked = group.follower();
     old.cut_off = true;
-    const Asked request = ask_to_add(asked, 4, {}, 20'000);
-    CHECK(outcome(group, asked, request) == MembershipOutcome::done);
+    const AskedChange request = ask_to_add(asked, 4, {}, 20'000);
+    CHECK(outcome(group, asked, request) == ChangeOutcome::done);
     CHECK(group.leader() != &old);
     old.cut_off = false;
     group.pass(1000 * ms);
@@ -272,16 +268,16 @@ TEST_CASE("membership: a leader that lost its leadership passes on what it was a
     Group group;
     Member& old = *group.leader();
     old.cut_off = true;
-    const Asked lost = ask_to_add(old, 4, {}, 30'000);  // appended, and of no avail
+    const AskedChange lost = ask_to_add(old, 4, {}, 30'000);  // appended, and of no avail
     group.pass(2000 * ms);
     REQUIRE(old.configuration().is_learner(4));
     CHECK(tells(old, 4));
     CHECK(old.noted.size() == 3);  // nothing that isn't committed
     REQUIRE(group.leader() != nullptr);
     CHECK_FALSE(Group::is_done(old, lost));
-    REQUIRE(add(group, *group.leader(), 5) == MembershipOutcome::done);
+    REQUIRE(add(group, *group.leader(), 5) == ChangeOutcome::done);
     old.cut_off = false;
-    CHECK(outcome(group, old, lost) == MembershipOutcome::done);
+    CHECK(outcome(group, old, lost) == ChangeOutcome::done);
     CHECK(group.leader()->configuration().learners == std::vector<raft::NodeId>{4, 5});
     group.pass(100 * ms);
     CHECK(old.configuration() == group.leader()->configuration());
@@ -291,7 +287,7 @@ TEST_CASE("membership: an addition that is rolled back is taken back from the tr
     Group group;
     Member& old = *group.leader();
     old.cut_off = true;
-    const Asked lost = ask_to_add(old, 4, {}, 1000);
+    const AskedChange lost = ask_to_add(old, 4, {}, 1000);
     group.pass(2000 * ms);
     REQUIRE(Group::is_done(old, lost));
     CHECK(lost->failure == Failure::unknown);  // it was appended
@@ -312,7 +308,7 @@ TEST_CASE("membership: the deadline: nobody leads, nothing was tried; or it was,
     other.cut_off = true;
     group.pass(2000 * ms);
     REQUIRE(other.core().leader_id() == 0);
-    const Asked hopeless = ask_to_remove(other, 2, 500);
+    const AskedChange hopeless = ask_to_remove(other, 2, 500);
     group.pass(600 * ms);
     REQUIRE(Group::is_done(other, hopeless));
     CHECK(hopeless->failure == Failure::no_leader);
@@ -320,7 +316,7 @@ TEST_CASE("membership: the deadline: nobody leads, nothing was tried; or it was,
     group.pass(1000 * ms);
     REQUIRE(group.leader() == &lead);
 
-    const Asked on_its_way = ask_to_add(other, 4, {}, 300);
+    const AskedChange on_its_way = ask_to_add(other, 4, {}, 300);
     other.replica.turn();
     REQUIRE_FALSE(other.notes_sent.empty());
     other.notes_sent.clear();
@@ -337,18 +333,18 @@ TEST_CASE("membership: who is asked to stop says so; what is under way may come 
     Group group;
     Member& lead = *group.leader();
     Member& other = group.follower();
-    const Asked appended = ask_to_add(lead, 4);
+    const AskedChange appended = ask_to_add(lead, 4);
     lead.replica.turn();
-    const Asked fresh = ask_to_add(lead, 5);
+    const AskedChange fresh = ask_to_add(lead, 5);
     lead.replica.stop();
     CHECK(appended->failure == Failure::interrupted);
     CHECK(fresh->failure == Failure::draining);
     CHECK(lead.port.done.size() == 2);
-    const Asked late = ask_to_add(lead, 5);
+    const AskedChange late = ask_to_add(lead, 5);
     CHECK(late->failure == Failure::draining);
 
     other.transport.takes_notes = false;
-    const Asked kept = ask_to_add(other, 5);
+    const AskedChange kept = ask_to_add(other, 5);
     other.replica.turn();
     other.replica.stop();
     CHECK(kept->failure == Failure::draining);  // it never left
@@ -358,7 +354,7 @@ TEST_CASE("membership: who is told to the transport while a voter goes") {
     Group group;
     Member& lead = *group.leader();
     const raft::NodeId gone = group.follower().view.node;
-    const Asked asked = ask_to_remove(lead, gone);
+    const AskedChange asked = ask_to_remove(lead, gone);
     bool was_joint = false;
     bool was_final = false;
     for (int i = 0; i < 1000 && !Group::is_done(lead, asked); ++i) {

@@ -1,11 +1,11 @@
-#include "server/metrics/metrics.h"
+#include "server/observe/metrics.h"
 
 #include <memory>
 #include <string>
 
 #include <doctest/doctest.h>
 
-#include "server/api/router.h"
+#include "server/gateway/standard_headers.h"
 
 namespace cairn::server {
 namespace {
@@ -56,19 +56,19 @@ TEST_CASE("metrics without samples are left out, and one can be continued") {
 }
 
 TEST_CASE("requests are counted by route, method and class of status, over all gateways") {
+    constexpr const char* route = "/v1/values/{name}";
     const auto one = std::make_shared<GatewayStatistics>();
     const auto two = std::make_shared<GatewayStatistics>();
-    one->count_request(1, method_number("PUT"), 201, ms);
-    two->count_request(1, method_number("PUT"), 200, ms);
-    two->count_request(1, method_number("PUT"), 412, ms);
-    two->count_request(0, method_number("BREW"), 999, ms);
+    one->count_request(1, route, method_number("PUT"), 201, ms);
+    two->count_request(1, route, method_number("PUT"), 200, ms);
+    two->count_request(1, route, method_number("PUT"), 412, ms);
+    two->count_request(0, no_route, method_number("BREW"), 999, ms);
     two->count_problem(Code::conflict);
     CHECK(one->requests(1, method_number("PUT"), 3) == nullptr);
     MetricsBuilder metrics;
     add_gateway_metrics({one, two}, metrics);
     const std::string text = metrics.text();
     const std::string name = "cairn_http_request_duration_seconds_count";
-    const std::string route(route_name(1));
     for (const std::string& line :
          {name + "{route=\"" + route + "\",method=\"PUT\",status=\"2xx\"} 2\n",
           name + "{route=\"" + route + "\",method=\"PUT\",status=\"4xx\"} 1\n",
@@ -95,22 +95,19 @@ TEST_CASE("metrics of the process have plausible values") {
 }
 
 TEST_CASE("Server-Timing tells the parts of a write") {
-    const auto text = [](const WriteTiming& timing, std::int64_t now_ns) {
+    const auto text = [](const WriteTiming& timing, std::int64_t received_ns, std::int64_t now_ns) {
         HttpResponse response;
-        append_server_timing(timing, now_ns, response);
-        const auto headers = split_headers(response.headers);
-        REQUIRE(headers.size() == 1);
-        CHECK(headers[0].first == "Server-Timing");
-        return std::string(headers[0].second);
+        add_server_timing(timing, received_ns, now_ns, response);
+        return std::string(response.head().at("Server-Timing"));
     };
-    CHECK(text({.received_ns = ms, .started_ns = ms + 120 * us, .commit_ns = 845 * us}, 3 * ms) ==
+    CHECK(text({.started_ns = ms + 120 * us, .commit_ns = 845 * us}, ms, 3 * ms) ==
           "queue;dur=0.12, commit;dur=0.84, total;dur=2.00");
-    CHECK(text({.received_ns = ms, .started_ns = 2 * ms, .commit_ns = 1500 * us, .forwarded = true},
+    CHECK(text({.started_ns = 2 * ms, .commit_ns = 1500 * us, .forwarded = true}, ms,
                14 * ms + 50 * us) ==
           "queue;dur=1.00, forward;dur=12.05, commit;dur=1.50, total;dur=13.05");
     // Refused before it was proposed; and a clock that went back.
-    CHECK(text({.received_ns = ms}, 2 * ms) == "total;dur=1.00");
-    CHECK(text({.received_ns = 2 * ms}, ms) == "total;dur=0.00");
+    CHECK(text({}, ms, 2 * ms) == "total;dur=1.00");
+    CHECK(text({}, 2 * ms, ms) == "total;dur=0.00");
 }
 
 }  // namespace

@@ -2,16 +2,19 @@
 // be answered when the test says so.
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
+#include <variant>
 #include <vector>
 
-#include "server/api/exchange.h"
 #include "server/base/clock.h"
+#include "server/gateway/formats/stream_message.h"
 #include "server/node/backend.h"
+#include "server/service/caller.h"
 
 namespace cairn::server {
 
@@ -38,44 +41,75 @@ inline StreamRequest stream_request(StreamKind kind, std::string name, bool pref
     request.name = std::move(name);
     request.prefix = prefix;
     request.cursor = cursor;
+    request.format = &stream_format(StreamEncoding::json);
     return request;
+}
+
+// Of a stream while authentication is off.
+inline Caller anyone() {
+    Caller caller;
+    caller.refresh(TokenView());
+    return caller;
+}
+
+template <class Query>
+bool is(const AnyRequest& request) {
+    return std::holds_alternative<AskedPointer<Query>>(request);
+}
+
+template <class Query>
+Asked<Query>& as(const AnyRequest& request) {
+    return *std::get<AskedPointer<Query>>(request);
+}
+
+// Like the node's, it goes nowhere if nobody waits any more.
+inline void deliver(const Request& request) {
+    if (request.on_done) {
+        request.on_done();
+    }
 }
 
 class PlayedNode : public Backend {
  public:
-    void submit(std::shared_ptr<Operation> operation) override {
-        operations.push_back(operation);
-        if (on_submit) {
-            on_submit(*operation);
-        }
-    }
-    void open_stream(std::shared_ptr<StreamOpen> open) override {
-        opens.push_back(open);
-        if (on_open) {
-            on_open(*open);
+    void submit(AnyRequest request) override {
+        if (const auto* open = std::get_if<std::shared_ptr<StreamOpen>>(&request)) {
+            opens.push_back(*open);
+            if (on_open) {
+                on_open(**open);
+            }
+        } else {
+            requests.push_back(request);
+            if (on_submit) {
+                on_submit(request);
+            }
         }
     }
     void set_listener(EventListener* new_listener) override { listener = new_listener; }
     const NodeView& view() const override { return node_view; }
 
     // Answers a get with these bytes.
-    static void answer(Operation& operation, const std::string& bytes, fsm::Index index = 42) {
-        operation.output.status = fsm::Status::ok;
-        operation.output.kind = fsm::Output::Kind::get;
-        operation.output.index = index;
-        operation.output.value = value_of(bytes, index);
-        operation.served_index = index;
-        operation.on_done();
+    static void answer(const AnyRequest& request, const std::string& bytes, fsm::Index index = 42) {
+        Asked<Get>& get = as<Get>(request);
+        get.answer.value = value_of(bytes, index);
+        get.served.index = index;
+        deliver(get);
     }
 
-    // Answers a set.
-    static void answer_set(Operation& operation, fsm::Index index = 42) {
-        operation.output.status = fsm::Status::ok;
-        operation.output.kind = fsm::Output::Kind::set;
-        operation.output.created = true;
-        operation.output.index = index;
-        operation.served_index = index;
-        operation.on_done();
+    static void answer_set(const AnyRequest& request, fsm::Index index = 42) {
+        Asked<Write>& write = as<Write>(request);
+        fsm::Output& output = write.answer.output;
+        output.status = fsm::Status::ok;
+        output.kind = fsm::Output::Kind::set;
+        output.created = true;
+        output.index = write.served.index = index;
+        deliver(write);
+    }
+
+    // From now on, answers each set, and each get with these bytes.
+    void answer_at_once(std::string bytes = "x") {
+        on_submit = [bytes = std::move(bytes)](const AnyRequest& request) {
+            is<Write>(request) ? answer_set(request) : answer(request, bytes);
+        };
     }
 
     void publish(std::vector<fsm::Event> events, fsm::Index applied_index) {
@@ -89,9 +123,9 @@ class PlayedNode : public Backend {
         publish({created_event(name, index, bytes)}, index);
     }
 
-    std::function<void(Operation&)> on_submit;
+    std::function<void(const AnyRequest&)> on_submit;
     std::function<void(StreamOpen&)> on_open;
-    std::vector<std::shared_ptr<Operation>> operations;
+    std::deque<AnyRequest> requests;  // all but those of streams
     std::vector<std::shared_ptr<StreamOpen>> opens;
     EventListener* listener = nullptr;
     NodeView node_view;

@@ -1,4 +1,4 @@
-#include "server/http/precondition.h"
+#include "server/gateway/http/precondition.h"
 
 #include <doctest/doctest.h>
 

@@ -1,13 +1,16 @@
-#include "server/http/problem.h"
-
 #include <cmath>
 #include <ctime>
+#include <set>
 #include <string>
+#include <tuple>
+#include <utility>
+#include <vector>
 
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
-#include "server/http/allowed_origins.h"
+#include "server/gateway/http/allowed_origins.h"
+#include "server/gateway/http/http_problem.h"
 
 namespace {
 
@@ -15,17 +18,22 @@ using namespace cairn::server;
 using Json = nlohmann::json;
 using namespace std::string_literals;
 
+Json json_of(const HttpProblem& problem) {
+    std::string text;
+    append_problem_json(problem, text);
+    return Json::parse(text);
+}
+
 TEST_CASE("problem: members and headers") {
-    ProblemExtras extras;
-    extras.outcome = Outcome::not_applied;
-    extras.current_index = 42;
-    extras.leader = 3;
-    extras.retry_after_s = 1;
-    extras.allow = "GET";
-    const auto response = problem(Code::conflict, "Say \"why\"\n", extras);
-    CHECK(response.status == 412);
-    CHECK(response.content_type == "application/problem+json");
-    const auto body = Json::parse(response.body);
+    const std::string bytes = last_response_bytes(Problem{.cause = Cause::wrong_index,
+                                                          .detail = "Say \"why\"\n",
+                                                          .outcome = Outcome::not_applied,
+                                                          .retry_after_s = 1,
+                                                          .current_index = 42,
+                                                          .leader = 3});
+    CHECK(bytes.starts_with("HTTP/1.1 412 Precondition Failed\r\n"));
+    CHECK(bytes.find("\r\nContent-Type: application/problem+json\r\n") != std::string::npos);
+    const auto body = Json::parse(bytes.substr(bytes.find("\r\n\r\n")));
     CHECK(body == Json{{"type", "about:blank"},
                        {"title", "Precondition Failed"},
                        {"status", 412},
@@ -34,134 +42,129 @@ TEST_CASE("problem: members and headers") {
                        {"outcome", "not_applied"},
                        {"current_index", 42},
                        {"leader", 3}});
-    std::string bytes;
-    append_response(response, true, bytes);
     CHECK(bytes.find("\r\nETag: \"42\"\r\n") != std::string::npos);
     CHECK(bytes.find("\r\nRetry-After: 1\r\n") != std::string::npos);
-    CHECK(bytes.find("\r\nAllow: GET\r\n") != std::string::npos);
 }
 
-TEST_CASE("problem: what isn't known is left out, and a status may be another") {
-    ProblemExtras extras;
-    extras.status = 412;
-    const auto response = problem(Code::not_found, "x", extras);
+TEST_CASE("problem: what isn't known is left out") {
+    HttpResponse response = Problem{Cause::missing_for_guard, "x"};
+    response.render_problem();
     CHECK(response.status == 412);
-    CHECK(response.headers.empty());
+    CHECK(response.head().begin() == response.head().end());
     const auto body = Json::parse(response.body);
     CHECK(body["code"] == "NOT_FOUND");
     CHECK(body["status"] == 412);
     CHECK(body.size() == 5);
-    extras.outcome = Outcome::unknown;
-    CHECK(Json::parse(problem(Code::timeout, "x", extras).body)["outcome"] == "unknown");
+    CHECK(json_of(Problem{Cause::timeout, "x", Outcome::unknown})["outcome"] == "unknown");
 }
 
-TEST_CASE("problem: every code has the status of the table") {
-    const std::vector<std::tuple<Code, int, const char*>> rows = {
-        {Code::invalid, 400, "INVALID"},
-        {Code::unauthorized, 401, "UNAUTHORIZED"},
-        {Code::forbidden, 403, "FORBIDDEN"},
-        {Code::not_found, 404, "NOT_FOUND"},
-        {Code::method_not_allowed, 405, "METHOD_NOT_ALLOWED"},
-        {Code::conflict, 412, "CONFLICT"},
-        {Code::already_exists, 412, "ALREADY_EXISTS"},
-        {Code::too_large, 413, "TOO_LARGE"},
-        {Code::uri_too_long, 414, "URI_TOO_LONG"},
-        {Code::unsupported_media_type, 415, "UNSUPPORTED_MEDIA_TYPE"},
-        {Code::idempotency_mismatch, 422, "IDEMPOTENCY_MISMATCH"},
-        {Code::headers_too_large, 431, "HEADERS_TOO_LARGE"},
-        {Code::overloaded, 503, "OVERLOADED"},
-        {Code::unavailable, 503, "UNAVAILABLE"},
-        {Code::timeout, 504, "TIMEOUT"},
-        {Code::disk_full, 507, "DISK_FULL"},
-        {Code::internal, 500, "INTERNAL"},
+TEST_CASE("problem: every cause has the status and the code of the table") {
+    const std::vector<std::tuple<Cause, int, std::string>> rows = {
+        {Cause::invalid, 400, "INVALID"},
+        {Cause::unauthorized, 401, "UNAUTHORIZED"},
+        {Cause::too_many_attempts, 429, "UNAUTHORIZED"},
+        {Cause::forbidden, 403, "FORBIDDEN"},
+        {Cause::not_found, 404, "NOT_FOUND"},
+        {Cause::too_old, 410, "NOT_FOUND"},
+        {Cause::wrong_index, 412, "CONFLICT"},
+        {Cause::missing_for_guard, 412, "NOT_FOUND"},
+        {Cause::already_exists, 412, "ALREADY_EXISTS"},
+        {Cause::conflict, 409, "CONFLICT"},
+        {Cause::too_large, 413, "TOO_LARGE"},
+        {Cause::idempotency_mismatch, 422, "IDEMPOTENCY_MISMATCH"},
+        {Cause::overloaded, 503, "OVERLOADED"},
+        {Cause::unavailable, 503, "UNAVAILABLE"},
+        {Cause::timeout, 504, "TIMEOUT"},
+        {Cause::disk_full, 507, "DISK_FULL"},
+        {Cause::internal, 500, "INTERNAL"},
     };
-    for (const auto& [code, status, name] : rows) {
-        CHECK(status_of(code) == status);
-        CHECK(name_of(code) == name);
-        CHECK(reason_phrase(status) != "Unknown");
+    for (const auto& [cause, status, code] : rows) {
+        const Json body = json_of(Problem{cause, "x"});
+        CHECK(body["status"] == status);
+        CHECK(body["code"] == code);
+        CHECK(reason_phrase(status).find("nknown") == std::string::npos);
     }
 }
 
 TEST_CASE("problem: what a client sent can't break the answer") {
-    const auto response = problem(Code::invalid, shown("\xff\"\\\r\n\0<script>"s));
-    CHECK(Json::parse(response.body)["detail"] == "\"\xef\xbf\xbd\"\\\r\n\0<script>\""s);
+    CHECK(json_of(invalid(shown("\xff\"\\\r\n\0<script>"s)))["detail"] ==
+          "\"\xef\xbf\xbd\"\\\r\n\0<script>\""s);
     CHECK(shown(std::string(1000, 'a')).size() < 80);
     const std::string cut_inside = std::string(63, 'a') + "\xc3\xa4";
-    CHECK_NOTHROW(static_cast<void>(Json::parse(problem(Code::invalid, shown(cut_inside)).body)));
+    CHECK_NOTHROW(json_of(invalid(shown(cut_inside))));
 }
 
 TEST_CASE("refusals close, with their code") {
-    CHECK(refusal_response(400, "x").close);
-    CHECK(Json::parse(refusal_response(400, "x").body)["code"] == "INVALID");
-    CHECK(Json::parse(refusal_response(414, "x").body)["code"] == "URI_TOO_LONG");
-    CHECK(Json::parse(refusal_response(431, "x").body)["code"] == "HEADERS_TOO_LARGE");
-    CHECK(Json::parse(refusal_response(505, "x").body)["status"] == 505);
+    CHECK(last_response_bytes(refusal(400, "x")).find("\r\nConnection: close\r\n") !=
+          std::string::npos);
+    CHECK(json_of(refusal(400, "x"))["code"] == "INVALID");
+    CHECK(json_of(refusal(414, "x"))["code"] == "URI_TOO_LONG");
+    CHECK(json_of(refusal(431, "x"))["code"] == "HEADERS_TOO_LARGE");
+    CHECK(json_of(refusal(505, "x"))["status"] == 505);
 }
 
-// Checks the Date header and removes it.
-std::string without_date(std::string message) {
-    const std::size_t line = message.find("\r\nDate: ") + 2;
-    REQUIRE(line < message.size());
-    std::tm time{};
-    const char* const rest =
-        ::strptime(message.c_str() + line, "Date: %a, %d %b %Y %H:%M:%S GMT\r\n", &time);
-    REQUIRE(rest != nullptr);
-    CHECK(std::abs(std::difftime(::timegm(&time), std::time(nullptr))) <= 2);
-    return message.erase(line, sizeof "Date: Sun, 06 Nov 1994 08:49:37 GMT\r\n" - 1);
+using Lines = std::multiset<std::string>;
+
+// The lines of a head in any order. Checks the Date header and leaves it out.
+Lines lines_of(const std::string& head) {
+    REQUIRE(head.starts_with("HTTP/1.1 "));
+    REQUIRE(head.find("\r\n\r\n") + 4 == head.size());
+    Lines lines;
+    std::tm date{};
+    for (std::size_t at = 0, end = 0; at + 2 < head.size(); at = end + 2) {
+        end = head.find("\r\n", at);
+        const std::string line = head.substr(at, end - at);
+        if (::strptime(line.c_str(), "Date: %a, %d %b %Y %H:%M:%S GMT", &date) == nullptr) {
+            lines.insert(line);
+        }
+    }
+    CHECK(std::abs(std::difftime(::timegm(&date), std::time(nullptr))) <= 60);
+    return lines;
+}
+
+Lines head_of(HttpResponse response) {
+    std::string head;
+    append_head(response, head);
+    return lines_of(head);
 }
 
 TEST_CASE("response: bytes") {
-    HttpResponse response;
-    response.status = 201;
-    response.body = "{}";
-    response.add_header("ETag", "\"7\"");
-    std::string out;
-    append_response(response, true, out);
-    CHECK(without_date(out) ==
-          "HTTP/1.1 201 Created\r\nContent-Length: 2\r\nContent-Type: application/json\r\n"
-          "ETag: \"7\"\r\nConnection: keep-alive\r\n\r\n{}");
-    out.clear();
-    response.head_only = true;
-    append_response(response, false, out);
-    CHECK(without_date(out) ==
-          "HTTP/1.1 201 Created\r\nContent-Length: 2\r\nContent-Type: application/json\r\n"
-          "ETag: \"7\"\r\nConnection: close\r\n\r\n");
-    out.clear();
-    response.reset();
-    response.close = true;
-    append_response(response, true, out);
-    CHECK(without_date(out) == "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
-    for (int status : {204, 304}) {
-        response.reset();
-        response.status = status;
-        response.body = "never sent";
-        out.clear();
-        append_response(response, true, out);
-        CHECK(out.find("Content-") == std::string::npos);
-        CHECK(out.find("never") == std::string::npos);
+    HttpResponse created("{}");
+    created.status = 201;
+    created.set_entity_tag(7);
+    CHECK(head_of(std::move(created)) == Lines{"HTTP/1.1 201 Created", "Content-Length: 2",
+                                               "Content-Type: application/json", "ETag: \"7\"",
+                                               "Connection: keep-alive"});
+    HttpResponse last;
+    last.close = true;
+    CHECK(head_of(std::move(last)) ==
+          Lines{"HTTP/1.1 200 OK", "Content-Length: 0", "Connection: close"});
+    for (const auto& [status, line] :
+         {std::pair(204, "HTTP/1.1 204 No Content"), std::pair(304, "HTTP/1.1 304 Not Modified")}) {
+        HttpResponse empty;
+        empty.status = status;
+        CHECK(head_of(std::move(empty)) == Lines{line, "Connection: keep-alive"});
     }
 }
 
 TEST_CASE("response: the head of a body without a known length") {
-    HttpResponse response;
-    response.content_type = "text/plain";
-    response.add_header("X", "1\r\n2");
-    std::string out;
-    append_endless_head(response, true, out);
-    CHECK(without_date(out) ==
-          "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nX: 1  2\r\nTransfer-Encoding: chunked\r\n"
-          "Connection: close\r\n\r\n");
-    out.clear();
-    append_endless_head(response, false, out);
-    CHECK(out.find("Transfer-Encoding") == std::string::npos);
+    for (const bool is_chunked : {false, true}) {
+        HttpResponse response;
+        response.content_type = "text/plain";
+        std::string head;
+        append_endless_head(response, is_chunked, head);
+        Lines expected{"HTTP/1.1 200 OK", "Content-Type: text/plain", "Connection: close"};
+        if (is_chunked) {
+            expected.insert("Transfer-Encoding: chunked");
+        }
+        CHECK(lines_of(head) == expected);
+    }
 }
 
 TEST_CASE("response: a header value can't end its line") {
     HttpResponse response;
     response.add_header("X", "a\r\nSet-Cookie: b\n\0c\td"s);
-    std::string out;
-    append_response(response, true, out);
-    CHECK(out.find("X: a  Set-Cookie: b  c\td\r\n") != std::string::npos);
+    CHECK(head_of(std::move(response)).contains("X: a  Set-Cookie: b  c\td"));
 }
 
 TEST_CASE("hosts that this node answers to") {

@@ -15,7 +15,7 @@ using namespace cairn::server::test;
 
 Read make_read(bool linearizable, raft::Index needed_index = 0, std::int64_t deadline_ns = 100) {
     Read read;
-    read.operation = std::make_shared<Operation>();
+    read.request = make_asked(Get{});
     read.linearizable = linearizable;
     read.needed_index = needed_index;
     read.deadline_ns = deadline_ns;
@@ -107,40 +107,6 @@ TEST_CASE("reads: at most so many rounds are under way; what comes later gathers
     REQUIRE(rig.asked().size() == 3);
     rig.queue.on_read({rig.asked()[2], true, 1});
     CHECK(rig.ready(1) == 3);
-}
-
-TEST_CASE("reads: while the CPU is scarce, a round waits as long as every turn brings more") {
-    const ReadLimits limits;
-    Rig rig({1, 2, 3});
-    rig.node.follow(1);
-    rig.queue.set_cpu_scarce(true);
-    // Returns whether a round began.
-    const auto turn = [&rig](std::size_t reads, std::int64_t at_ns) {
-        for (std::size_t i = 0; i < reads; ++i) {
-            REQUIRE(rig.queue.submit(make_read(true)));
-        }
-        rig.queue.start_turn(at_ns);
-        rig.node.settle();
-        CHECK(rig.queue.wants_turn() == rig.asked().empty());
-        return !rig.asked().empty();
-    };
-    SUBCASE("not for a few reads") {
-        CHECK(turn(limits.thrifty_min - 1, 1));
-    }
-    SUBCASE("not with enough CPU") {
-        rig.queue.set_cpu_scarce(false);
-        CHECK(turn(limits.thrifty_min, 1));
-    }
-    SUBCASE("until a turn brings none") {
-        CHECK_FALSE(turn(limits.thrifty_min, 1));
-        CHECK_FALSE(turn(1, 2));
-        CHECK(turn(0, 3));
-    }
-    SUBCASE("for a limited time") {
-        CHECK_FALSE(turn(limits.thrifty_min, 1));
-        CHECK_FALSE(turn(1, limits.gather_ns));
-        CHECK(turn(1, limits.gather_ns + 1));
-    }
 }
 
 TEST_CASE("reads: on a slow network they don't wait for earlier rounds, up to a limit") {

@@ -20,42 +20,34 @@ TEST_CASE("replica: reads of values, prefixes and the cluster; min_index waits, 
     Rig rig;
     rig.write(set_command("a1", "x"));
     rig.write(set_command("a2", "y"));
-    CHECK(rig.get("a1") == fsm::Status::ok);
-    CHECK(rig.get("b") == fsm::Status::not_found);
+    CHECK(rig.exists("a1"));
+    CHECK_FALSE(rig.exists("b"));
 
-    auto list = std::make_shared<Operation>();
-    list->kind = Operation::Kind::list;
-    list->name = "a";
-    list->limit = 1;
-    rig.replica.submit(list, rig.port);
-    const auto status = rig.submit(Operation::Kind::cluster_status);
+    const auto list = rig.submit(List{.prefix = "a", .limit = 1});
+    const auto status = rig.submit(GetStatus{});
     rig.settle();
-    REQUIRE(list->page.items.size() == 1);
-    CHECK(list->page.items[0].name == "a1");
-    CHECK(list->page.next == "a1");
-    CHECK(status->cluster.ready);
-    CHECK(status->cluster.leader == 1);
-    CHECK(status->cluster.members.size() == 1);
+    REQUIRE(list->answer.items.size() == 1);
+    CHECK(list->answer.items[0].name == "a1");
+    CHECK(list->answer.next == "a1");
+    CHECK(status->answer.ready);
+    CHECK(status->answer.leader == 1);
+    CHECK(status->answer.members.size() == 1);
 
     rig.port.done.clear();
-    auto waiting = std::make_shared<Operation>();
-    waiting->name = "a3";
-    waiting->min_index = rig.replica.state_machine().applied_index() + 1;
-    waiting->consistency = Consistency::local;
-    auto late = std::make_shared<Operation>(*waiting);
-    late->min_index += 100;
-    late->timeout_ms = 300;
-    rig.replica.submit(waiting, rig.port);
-    rig.replica.submit(late, rig.port);
+    const fsm::Index next = rig.replica.state_machine().applied_index() + 1;
+    const auto waiting = rig.submit(Get{.name = "a3", .read = {Consistency::local, next}});
+    const auto late = rig.submit(Get{.name = "a3", .read = {Consistency::local, next + 100}}, 300);
     rig.settle();
     CHECK(rig.port.done.empty());
     rig.write(set_command("a3", "z"));
     REQUIRE(rig.port.done.size() == 2);  // the write, then the read
     CHECK(rig.port.done[1] == waiting);
-    CHECK(waiting->output.status == fsm::Status::ok);
+    CHECK(waiting->answer.value);
     rig.pass(400 * ms);
     REQUIRE(rig.port.done.size() == 3);
     CHECK(late->failure == Failure::timeout);
+    CHECK(late->served.index == next);
+    CHECK(late->served.consistency == Consistency::local);
 }
 
 TEST_CASE("replica: a long poll is answered when its value changes, else unchanged at its end") {
@@ -67,10 +59,10 @@ TEST_CASE("replica: a long poll is answered when its value changes, else unchang
     const auto set = rig.poll("a", 0, 1000);
     const auto gone = rig.poll("b", 7, 1000);
     CHECK(rig.is_done(other));
-    CHECK_FALSE(other->unchanged);
-    CHECK(*set->output.value->bytes == "1");
-    CHECK(gone->output.status == fsm::Status::not_found);
-    CHECK_FALSE(gone->unchanged);
+    CHECK_FALSE(other->answer.unchanged);
+    CHECK(*set->answer.value->bytes == "1");
+    CHECK_FALSE(gone->answer.value);
+    CHECK_FALSE(gone->answer.unchanged);
 
     const auto first = rig.poll("a", index, 1000);
     const auto second = rig.poll("a", index, 5000);
@@ -78,42 +70,49 @@ TEST_CASE("replica: a long poll is answered when its value changes, else unchang
     const auto late = rig.poll("c", 0, 300);
     rig.write(set_command("aa", "x"));
     rig.pass(280 * ms);
-    for (const auto& operation : {first, second, absent, late}) {
-        CHECK_FALSE(rig.is_done(operation));
+    for (const auto& get : {first, second, absent, late}) {
+        CHECK_FALSE(rig.is_done(get));
     }
     rig.pass(50 * ms);
     CHECK(rig.is_done(late));
-    CHECK(late->unchanged);
-    CHECK(late->output.status == fsm::Status::not_found);
+    CHECK(late->answer.unchanged);
+    CHECK_FALSE(late->answer.value);
     rig.write(set_command("a", "2"));
-    for (const auto& operation : {first, second}) {
-        CHECK(rig.is_done(operation));
-        CHECK_FALSE(operation->unchanged);
-        CHECK(*operation->output.value->bytes == "2");
-        CHECK(operation->served_index == operation->output.index);
+    for (const auto& get : {first, second}) {
+        CHECK(rig.is_done(get));
+        CHECK_FALSE(get->answer.unchanged);
+        CHECK(*get->answer.value->bytes == "2");
+        CHECK(get->served.index == get->answer.value->index);
     }
     CHECK_FALSE(rig.is_done(absent));
     rig.write(set_command("b", "x", 100 * ms));
     CHECK(rig.is_done(absent));
     // One that expires is deleted.
-    const auto expiring = rig.poll("b", absent->output.index, 5000);
+    const auto expiring = rig.poll("b", absent->answer.value->index, 5000);
     CHECK_FALSE(rig.is_done(expiring));
     rig.pass(200 * ms);
     CHECK(rig.is_done(expiring));
-    CHECK(expiring->output.status == fsm::Status::not_found);
-    CHECK_FALSE(expiring->unchanged);
+    CHECK_FALSE(expiring->answer.value);
+    CHECK_FALSE(expiring->answer.unchanged);
     rig.pass(10'000 * ms);
     CHECK(rig.port.done.size() == 12);  // each once, and four writes
+}
+
+TEST_CASE("replica: a local long poll that knows more than this node ends unchanged") {
+    Rig rig({1, 2, 3});
+    const auto poll = rig.submit(
+        Get{.name = "a", .read = {Consistency::local}, .known_index = 99, .wait_ms = 300});
+    rig.pass(250 * ms);
+    CHECK_FALSE(rig.is_done(poll));
+    rig.pass(100 * ms);
+    CHECK(rig.port.only_failure() == Failure::none);
+    CHECK(poll->answer.unchanged);
 }
 
 TEST_CASE("replica: a list at an index is that of then, waits for what is to come, or is too old") {
     Rig rig({1}, {3, 1U << 20U});
     const auto list_at = [&](fsm::Index at) {
-        auto list = std::make_shared<Operation>();
-        list->kind = Operation::Kind::list;
-        list->limit = 10;
-        list->at_index = at;
-        rig.replica.submit(list, rig.port);
+        auto list = rig.submit(List{.at_index = at});
         rig.settle();
         return list;
     };
@@ -123,18 +122,18 @@ TEST_CASE("replica: a list at an index is that of then, waits for what is to com
     rig.write(set_command("a", "2"));
     rig.write(set_command("c", "1"));
     const auto past = list_at(then);
-    REQUIRE(past->page.items.size() == 2);
-    CHECK(*past->page.items[0].value.bytes == "1");
-    CHECK(past->served_index == then);
-    CHECK_FALSE(past->page.too_old);
+    REQUIRE(past->answer.items.size() == 2);
+    CHECK(*past->answer.items[0].value.bytes == "1");
+    CHECK(past->served.index == then);
+    CHECK_FALSE(past->answer.too_old);
     rig.write(set_command("d", "1"));
-    CHECK_FALSE(list_at(then)->page.too_old);
+    CHECK_FALSE(list_at(then)->answer.too_old);
     const auto future = list_at(rig.replica.state_machine().applied_index() + 1);
     CHECK_FALSE(rig.is_done(future));
     rig.write(set_command("e", "1"));
     CHECK(rig.is_done(future));
-    CHECK(future->page.items.size() == 5);
-    CHECK(list_at(then)->page.too_old);
+    CHECK(future->answer.items.size() == 5);
+    CHECK(list_at(then)->answer.too_old);
 }
 
 TEST_CASE("replica: what is as before at the end of a turn is not new to a long poll") {
@@ -153,32 +152,25 @@ TEST_CASE("replica: what is as before at the end of a turn is not new to a long 
 
 TEST_CASE("replica: long polls can be ended, and are bounded") {
     Rig rig;
-    const auto end = [&](const std::shared_ptr<Operation>& which, Failure failure) {
-        auto operation = std::make_shared<Operation>();
-        operation->kind = Operation::Kind::end_wait;
-        operation->failure = failure;
-        operation->ended = which;
-        rig.replica.submit(operation, rig.port);
+    const auto end = [&](const AskedPointer<Get>& which, Failure failure) {
+        rig.replica.submit(EndWait{which, failure}, rig.port);
         rig.settle();
     };
     const auto first = rig.poll("a", 0, 60'000);
     const auto second = rig.poll("a", 0, 60'000);
     end(first, Failure::none);
     CHECK(rig.is_done(first));
-    CHECK(first->unchanged);
+    CHECK(first->answer.unchanged);
     CHECK_FALSE(rig.is_done(second));
     end(second, Failure::draining);
     CHECK(second->failure == Failure::draining);
     end(first, Failure::none);  // crossed its answer
     CHECK(rig.port.done.size() == 2);
     // One that isn't confirmed yet is answered when it is.
-    auto early = std::make_shared<Operation>();
-    early->name = "a";
-    early->wait_ms = 60'000;
-    rig.replica.submit(early, rig.port);
+    const auto early = rig.submit(Get{.name = "a", .wait_ms = 60'000});
     end(early, Failure::none);
     CHECK(rig.is_done(early));
-    CHECK(early->unchanged);
+    CHECK(early->answer.unchanged);
 
     rig.port.done.clear();
     for (int i = 0; i < 10'000; ++i) {
@@ -188,33 +180,29 @@ TEST_CASE("replica: long polls can be ended, and are bounded") {
     CHECK(rig.poll("a", 0, 1000)->failure == Failure::overloaded);
     rig.replica.stop();
     CHECK(rig.port.done.size() == 10'001);
-    CHECK(std::count_if(rig.port.done.begin(), rig.port.done.end(), [](const auto& operation) {
-              return operation->failure == Failure::draining;
+    CHECK(std::count_if(rig.port.done.begin(), rig.port.done.end(), [](const auto& get) {
+              return get->failure == Failure::draining;
           }) == 10'000);
 }
 
 TEST_CASE("replica: a node that gets no answer from a leader says that it isn't ready") {
     Rig rig({1, 2, 3});
     const auto ask = [&] {
-        auto question = std::make_shared<Operation>();
-        question->kind = Operation::Kind::cluster_status;
-        question->consistency = Consistency::linearizable;
-        question->timeout_ms = 50;
-        rig.replica.submit(question, rig.port);
+        auto question = rig.submit(GetStatus{}, 50);
         rig.pass(200 * ms);
         REQUIRE(rig.port.done.size() == 1);
         rig.port.done.clear();
         CHECK(question->failure == Failure::none);
-        CHECK_FALSE(question->cluster.ready);
+        CHECK_FALSE(question->answer.ready);
         return question;
     };
-    CHECK(ask()->cluster.not_ready_reason == "There is no leader, or it can't be reached.");
+    CHECK(ask()->answer.not_ready_reason == "There is no leader, or it can't be reached.");
     // One that is heard, and doesn't answer.
     raft::AppendEntries heartbeat;
     heartbeat.header = {rig.replica.node().core().options().group, 2, 1, 1};
     rig.replica.on_message(heartbeat);
     rig.settle();
-    CHECK(ask()->cluster.not_ready_reason == "The leader didn't respond in time.");
+    CHECK(ask()->answer.not_ready_reason == "The leader didn't respond in time.");
 }
 
 TEST_CASE("replica: reads that waited for earlier rounds begin theirs without another event") {
@@ -223,7 +211,7 @@ TEST_CASE("replica: reads that waited for earlier rounds begin theirs without an
     append.header = {5, 2, 1, 1};
     rig.replica.on_message(append);
     for (int i = 0; i < 3; ++i) {
-        rig.submit(Operation::Kind::get);
+        rig.submit(Get{});
         rig.settle();
     }
     std::vector<raft::ReadId> asked;
@@ -264,7 +252,7 @@ TEST_CASE("replica: a read that the leader refuses is retried with pauses, not i
     rig.replica.on_message(append);
     rig.replica.on_delivered();
     rig.settle();
-    const auto read = rig.submit(Operation::Kind::get, "a");
+    const auto read = rig.submit(Get{.name = "a"});
     rig.settle();
     std::size_t requests = 0;
     for (int i = 0; i < 100; ++i) {
@@ -323,7 +311,7 @@ TEST_CASE("replica: a stream catches up in parts: first with changes, then with 
         part->after_index = after_index;
         part->listed = listed;
         part->items_max = 2;
-        rig.replica.open_stream(part, rig.port);
+        rig.replica.submit(part, rig.port);
         rig.settle();
         return part;
     };
@@ -357,7 +345,7 @@ TEST_CASE("replica: openings that list many values take turns; one that tells no
         if (wants_present) {
             stream->listed = "";
         }
-        rig.replica.open_stream(stream, rig.port);
+        rig.replica.submit(stream, rig.port);
         opens.push_back(std::move(stream));
     };
     for (int i = 0; i < 5; ++i) {
@@ -440,24 +428,18 @@ TEST_CASE("replica: a lease read says what it was") {
     Rig rig;  // promises nothing, so it has no lease
     for (Rig* one : {&leased, &rig}) {
         one->write(set_command("a", "1"));
-        auto read = std::make_shared<Operation>();
-        read->kind = Operation::Kind::get;
-        read->name = "a";
-        read->consistency = Consistency::lease;
-        one->replica.submit(read, one->port);
+        const auto read = one->submit(Get{.name = "a", .read = {Consistency::lease}});
         one->settle();
         REQUIRE(one->port.done.back() == read);
         CHECK(read->failure == Failure::none);
-        CHECK(*read->output.value->bytes == "1");
-        CHECK(read->consistency ==
+        CHECK(*read->answer.value->bytes == "1");
+        CHECK(read->served.consistency ==
               (one == &leased ? Consistency::lease : Consistency::linearizable));
     }
     leased.replica.stop();
-    auto late = std::make_shared<Operation>();
-    late->kind = Operation::Kind::get;
-    late->consistency = Consistency::lease;
-    leased.replica.submit(late, leased.port);
+    const auto late = leased.submit(Get{.read = {Consistency::lease}});
     CHECK(late->failure == Failure::draining);
+    CHECK(late->served.consistency == Consistency::lease);
 }
 
 TEST_CASE("replica: a leader that stood still has no lease in its first turn") {
@@ -492,22 +474,19 @@ TEST_CASE("replica: a leader that stood still has no lease in its first turn") {
     };
     hear();
     const auto read = [&] {
-        const auto operation = std::make_shared<Operation>();
-        operation->kind = Operation::Kind::get;
-        operation->consistency = Consistency::lease;
-        rig.replica.submit(operation, rig.port);
+        auto get = rig.submit(Get{.read = {Consistency::lease}});
         rig.settle();
-        return operation;
+        return get;
     };
-    CHECK(read()->consistency == Consistency::lease);
+    CHECK(read()->served.consistency == Consistency::lease);
     REQUIRE(rig.port.done.size() == 1);
     rig.clock.pass(72 * ms);
-    CHECK(read()->consistency == Consistency::lease);  // undecided, as asked
+    CHECK(read()->served.consistency == Consistency::lease);  // undecided, as asked
     CHECK(rig.port.done.size() == 1);
     hear();
     REQUIRE(rig.port.done.size() == 2);
     CHECK(rig.port.done.back()->failure == Failure::none);
-    CHECK(rig.port.done.back()->consistency == Consistency::linearizable);
+    CHECK(rig.port.done.back()->served.consistency == Consistency::linearizable);
 }
 
 TEST_CASE("stream resume: nothing happened to a value that was written before the place") {

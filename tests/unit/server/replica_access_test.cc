@@ -74,13 +74,12 @@ TEST_CASE("replica: the gateways know a token before its creator does") {
     CHECK(rig.view.tokens.version() == version);  // no change, no work for the gateways
 
     const fsm::Token first = administrator('a');
-    auto change = make_write(creation(first));
-    change->kind = Operation::Kind::change_tokens;
-    rig.replica.submit(change, rig.port);
+    const auto change =
+        rig.submit(Write{.command = creation(first), .needed_version = fsm::tokens_version});
     rig.settle();
-    CHECK(change->output.status == fsm::Status::ok);
+    CHECK(change->answer.output.status == fsm::Status::ok);
     CHECK(knows(rig.view, first));
-    const auto read = rig.submit(Operation::Kind::read_tokens);
+    const auto read = rig.submit(ConfirmTokens{});
     rig.settle();
     CHECK(rig.is_done(read));
     CHECK(read->failure == Failure::none);
@@ -154,10 +153,10 @@ TEST_CASE("replica: during an upgrade, a revocation of the operator's token is r
     rig.pass(2000 * ms);
     rig.write(creation(other, file.id));
 
-    auto change = make_write(revocation(file, other));
-    change->kind = Operation::Kind::change_tokens;
-    rig.replica.submit(change, rig.port);
+    const auto change = rig.submit(
+        Write{.command = revocation(file, other), .needed_version = fsm::tokens_version});
     rig.pass(6000 * ms);
+    CHECK(change->failure == Failure::unsupported);
     CHECK(change->error.find("--admin-token-file") != std::string::npos);
     CHECK(knows(rig.view, file));
 
@@ -199,12 +198,11 @@ TEST_CASE("replica: a follower forwards the operator's token, one at a time") {
 
 TEST_CASE("replica: tokens can't be created before all members support them") {
     Rig rig;
-    const auto change = make_write(creation(administrator('a')));
-    change->kind = Operation::Kind::change_tokens;
-    rig.replica.submit(change, rig.port);
+    const auto change = rig.submit(
+        Write{.command = creation(administrator('a')), .needed_version = fsm::tokens_version});
     rig.settle();
     CHECK(rig.is_done(change));
-    CHECK_FALSE(change->error.empty());
+    CHECK(change->failure == Failure::unsupported);
     CHECK(rig.replica.state_machine().tokens()->empty());
 }
 
@@ -216,28 +214,24 @@ TEST_CASE("replica: the leader refuses administration with a token that was revo
     group.write(*group.leader(), creation(first));
     group.write(*group.leader(), creation(second, first.id));
     Member& follower = group.follower();
-    const auto ask = [&](Operation::Kind kind, const fsm::Token& token, raft::NodeId member) {
-        auto operation = std::make_shared<Operation>();
-        operation->kind = kind;
-        operation->sender = token.id;
-        operation->member = member;
-        operation->member_address = address_of_node(member);
-        operation->timeout_ms = 2000;
-        follower.replica.submit(operation, follower.port);
-        CHECK(group.pass_until([&] { return Group::is_done(follower, operation); }));
-        return operation;
+    const auto ask = [&](auto query) {
+        auto asked = follower.submit(std::move(query), 2000);
+        CHECK(group.pass_until([&] { return Group::is_done(follower, asked); }));
+        return asked;
     };
-    CHECK(ask(Operation::Kind::add_member, second, 8)->membership == MembershipOutcome::done);
+    const auto add = [&](raft::NodeId id) {
+        return ask(ChangeMember{.member = id, .address = address_of_node(id), .sender = second.id});
+    };
+    CHECK(add(8)->answer.is_changed);
     group.write(*group.leader(), revocation(second, first));
-    const auto refused = ask(Operation::Kind::add_member, second, 9);
-    CHECK(refused->failure == Failure::none);
-    CHECK(refused->membership == MembershipOutcome::conflict);
+    const auto refused = add(9);
+    CHECK(refused->failure == Failure::conflict);
     CHECK(refused->error.find("token") != std::string::npos);
     CHECK_FALSE(group.leader()->configuration().contains(9));
 
     const raft::NodeId target = follower.view.node;
-    CHECK(ask(Operation::Kind::transfer_leadership, second, target)->failure == Failure::unknown);
+    CHECK(ask(TransferLeadership{target, second.id})->failure == Failure::unknown);
     CHECK_FALSE(follower.replica.leads());
-    CHECK(ask(Operation::Kind::transfer_leadership, first, target)->failure == Failure::none);
+    CHECK(ask(TransferLeadership{target, first.id})->failure == Failure::none);
     CHECK(follower.replica.leads());
 }

@@ -75,6 +75,12 @@ struct Member {
             replica.on_persisted(written.back().sequence);
         }
     }
+    template <class Query>
+    AskedPointer<Query> submit(Query query, int timeout_ms = 5000) {
+        auto asked = make_asked(std::move(query), timeout_ms);
+        replica.submit(asked, port);
+        return asked;
+    }
     const raft::Core& core() const { return replica.node().core(); }
     const raft::Configuration& configuration() const { return core().configuration(); }
 
@@ -252,23 +258,20 @@ struct Group {
         return condition();
     }
     Failure write(Member& through, std::string command) {
-        const auto operation = make_write(std::move(command));
-        through.replica.submit(operation, through.port);
+        const auto asked = through.submit(Write{.command = std::move(command)});
         settle();
-        REQUIRE(is_done(through, operation));
-        return operation->failure;
+        REQUIRE(is_done(through, asked));
+        return asked->failure;
     }
     ClusterStatus status(Member& of) {
-        const auto operation = std::make_shared<Operation>();
-        operation->kind = Operation::Kind::cluster_status;
-        of.replica.submit(operation, of.port);
+        const auto asked = of.submit(GetStatus{});
         settle();
-        REQUIRE(of.port.done.back() == operation);
-        return operation->cluster;
+        REQUIRE(of.port.done.back() == asked);
+        return asked->answer;
     }
-    static bool is_done(const Member& through, const std::shared_ptr<Operation>& operation) {
+    static bool is_done(const Member& through, const std::shared_ptr<Request>& asked) {
         const auto& done = through.port.done;
-        return std::find(done.begin(), done.end(), operation) != done.end();
+        return std::find(done.begin(), done.end(), asked) != done.end();
     }
     raft::Term term() { return leader()->core().term(); }
 

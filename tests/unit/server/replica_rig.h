@@ -63,35 +63,30 @@ struct Rig {
             settle();
         }
     }
-    std::shared_ptr<Operation> submit(Operation::Kind kind, const std::string& name = {}) {
-        auto operation = std::make_shared<Operation>();
-        operation->kind = kind;
-        operation->name = name;
-        replica.submit(operation, port);
-        return operation;
+    template <class Query>
+    AskedPointer<Query> submit(Query query, int timeout_ms = 5000) {
+        auto asked = make_asked(std::move(query), timeout_ms);
+        replica.submit(asked, port);
+        return asked;
     }
     void write(std::string command) {
         replica.submit(make_write(std::move(command)), port);
         settle();
     }
-    fsm::Status get(const std::string& name) {
-        const auto operation = submit(Operation::Kind::get, name);
+    bool exists(const std::string& name) {
+        const auto get = submit(Get{.name = name});
         settle();
-        REQUIRE(port.done.back() == operation);
-        REQUIRE(operation->failure == Failure::none);
-        return operation->output.status;
+        REQUIRE(port.done.back() == get);
+        REQUIRE(get->failure == Failure::none);
+        return get->answer.value.has_value();
     }
-    std::shared_ptr<Operation> poll(const std::string& name, std::uint64_t known, int wait_ms) {
-        auto operation = std::make_shared<Operation>();
-        operation->name = name;
-        operation->known_index = known;
-        operation->wait_ms = wait_ms;
-        replica.submit(operation, port);
+    AskedPointer<Get> poll(const std::string& name, std::uint64_t known, int wait_ms) {
+        auto get = submit(Get{.name = name, .known_index = known, .wait_ms = wait_ms});
         settle();
-        return operation;
+        return get;
     }
-    bool is_done(const std::shared_ptr<Operation>& operation) const {
-        return std::count(port.done.begin(), port.done.end(), operation) == 1;
+    bool is_done(const std::shared_ptr<Request>& request) const {
+        return std::count(port.done.begin(), port.done.end(), request) == 1;
     }
     // Of everything, or of one name.
     std::shared_ptr<StreamOpen> open(std::optional<std::uint64_t> after_index,
@@ -105,7 +100,7 @@ struct Rig {
         if (!after_index) {
             stream->listed = "";
         }
-        replica.open_stream(stream, port);
+        replica.submit(stream, port);
         settle();
         return stream;
     }

@@ -6,6 +6,7 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/unit/server/replica_group.h"
 #include "tests/unit/server/replica_rig.h"
 
 namespace {
@@ -26,11 +27,11 @@ TEST_CASE("replica: a write is answered once it is durable, not before") {
     rig.replica.on_persisted(written.back().sequence);
     rig.replica.turn();
     CHECK(rig.port.only_failure() == Failure::none);
-    const Operation& operation = *rig.port.done[0];
-    CHECK(operation.output.kind == fsm::Output::Kind::set);
-    CHECK(operation.output.created);
-    CHECK(operation.served_index == operation.output.index);
-    CHECK(rig.view.applied_index == operation.served_index);
+    const Asked<Write>& write = rig.port.write(0);
+    CHECK(write.answer.output.kind == fsm::Output::Kind::set);
+    CHECK(write.answer.output.created);
+    CHECK(write.served.index == write.answer.output.index);
+    CHECK(rig.view.applied_index == write.served.index);
     CHECK(rig.view.leader == 1);
     CHECK(rig.port.flushes > 0);
 }
@@ -111,6 +112,23 @@ TEST_CASE("replica: a value goes when its ttl has passed on an idle node, and ne
     CHECK(rig.replica.state_machine().applied_index() == before + 1);
 }
 
+TEST_CASE("replica: a value whose ttl passed while the log had no room goes as soon as it has") {
+    raft::CoreOptions core = core_options();
+    core.uncommitted_entries_max = 2;
+    Rig rig({1}, {}, core);
+    rig.write(set_command("n", "v", 100 * ms));
+    rig.replica.submit(make_write(set_command("a", "v")), rig.port);
+    rig.replica.submit(make_write(set_command("b", "v")), rig.port);
+    rig.replica.turn();
+    const raft::Index last = rig.replica.node().core().log().last_index();
+    rig.clock.pass(200 * ms);  // the disk is slow
+    rig.replica.tick();
+    rig.replica.turn();
+    REQUIRE(rig.replica.node().core().log().last_index() == last);
+    rig.pass(20 * ms);
+    CHECK(rig.replica.state_machine().get("n") == std::nullopt);
+}
+
 TEST_CASE("replica: the wall clock may jump: people's time follows, deadlines don't") {
     Rig rig;
     rig.write(set_command("n", "v", 60'000 * ms));
@@ -144,27 +162,19 @@ TEST_CASE("replica: a restarted leader doesn't set the clock again for each old 
 
 TEST_CASE("replica: transfer to the leader itself is done at once, to a stranger never") {
     Rig rig;
-    auto transfer = std::make_shared<Operation>();
-    transfer->kind = Operation::Kind::transfer_leadership;
-    transfer->member = 1;
-    rig.replica.submit(transfer, rig.port);
+    const auto transfer = rig.submit(TransferLeadership{.member = 1});
     rig.settle();
     CHECK(rig.port.only_failure() == Failure::none);
     CHECK(transfer->error.empty());
-    auto stranger = std::make_shared<Operation>(*transfer);
-    stranger->member = 9;
-    rig.replica.submit(stranger, rig.port);
+    const auto stranger = rig.submit(TransferLeadership{.member = 9});
     REQUIRE(rig.port.done.size() == 2);
+    CHECK(stranger->failure == Failure::not_member);
     CHECK_FALSE(stranger->error.empty());
 }
 
 TEST_CASE("replica: a transfer that doesn't come to pass ends with its deadline") {
     Rig rig({1, 2, 3});
-    auto transfer = std::make_shared<Operation>();
-    transfer->kind = Operation::Kind::transfer_leadership;
-    transfer->member = 2;
-    transfer->timeout_ms = 300;
-    rig.replica.submit(transfer, rig.port);
+    rig.submit(TransferLeadership{.member = 2}, 300);
     rig.pass(250 * ms);
     CHECK(rig.port.done.empty());
     rig.pass(100 * ms);
@@ -174,10 +184,7 @@ TEST_CASE("replica: a transfer that doesn't come to pass ends with its deadline"
 TEST_CASE("replica: elections that come to nothing don't make waiting for a leader begin anew") {
     Rig rig({1, 2, 3});
     rig.replica.submit(make_write(set_command("n", "v"), 60'000), rig.port);
-    auto read = std::make_shared<Operation>();
-    read->timeout_ms = 60'000;
-    read->name = "n";
-    rig.replica.submit(read, rig.port);
+    rig.submit(Get{.name = "n"}, 60'000);
     rig.pass(1000 * ms);
     CHECK(rig.port.done.empty());
     for (int i = 0; i < 10; ++i) {
@@ -199,7 +206,7 @@ TEST_CASE("replica: a snapshot is taken on request; one that takes too long time
     Rig rig;
     rig.write(set_command("n", "v"));
     rig.port.done.clear();
-    const auto first = rig.submit(Operation::Kind::take_snapshot);
+    const auto first = rig.submit(TakeSnapshot{});
     rig.settle();
     CHECK(rig.port.done.empty());
     for (int i = 0; i < 20 && rig.port.done.empty(); ++i) {
@@ -208,13 +215,12 @@ TEST_CASE("replica: a snapshot is taken on request; one that takes too long time
     }
     CHECK(rig.port.only_failure() == Failure::none);
     CHECK(first->error.empty());
-    CHECK(first->snapshot_index == rig.replica.state_machine().applied_index());
-    CHECK(raft::test::latest_index(*rig.store) == first->snapshot_index);
+    CHECK(first->answer.index == rig.replica.state_machine().applied_index());
+    CHECK(raft::test::latest_index(*rig.store) == first->answer.index);
 
     rig.write(set_command("n", "w"));
     rig.port.done.clear();
-    const auto slow = rig.submit(Operation::Kind::take_snapshot);
-    slow->timeout_ms = 5000;
+    rig.submit(TakeSnapshot{}, 5000);
     rig.pass(5100 * ms);                                 // and the disk does nothing
     CHECK(rig.port.only_failure() == Failure::unknown);  // it may still be taken
     for (int i = 0; i < 20; ++i) {
@@ -222,26 +228,70 @@ TEST_CASE("replica: a snapshot is taken on request; one that takes too long time
         rig.settle();
     }
     CHECK(rig.port.done.size() == 1);
-    CHECK(raft::test::latest_index(*rig.store) > first->snapshot_index);
+    CHECK(raft::test::latest_index(*rig.store) > first->answer.index);
+}
+
+TEST_CASE("replica: a snapshot that can't be written fails, with the reason") {
+    Rig rig;
+    rig.write(set_command("n", "v"));
+    rig.files.set_capacity_bytes(0);
+    const auto snapshot = rig.submit(TakeSnapshot{});
+    for (int i = 0; i < 20 && !rig.is_done(snapshot); ++i) {
+        rig.settle();
+        rig.runner.run_all(*rig.store);
+    }
+    CHECK(snapshot->failure == Failure::disk_error);
+    CHECK_FALSE(snapshot->error.empty());
+}
+
+TEST_CASE("replica: a write that needs a later cluster version says what isn't available") {
+    Rig rig;
+    const auto refusal = [&rig](fsm::Version needed) {
+        const auto write =
+            rig.submit(Write{.command = set_command("n", "v"), .needed_version = needed});
+        CHECK(write->failure == Failure::unsupported);
+        return write->error;
+    };
+    CHECK(refusal(fsm::tokens_version).starts_with("Access tokens are not"));
+    CHECK(refusal(fsm::transactions_version).starts_with("Transactions and leases are not"));
+    CHECK(refusal(fsm::attributes_version).starts_with("keep_expiry is not"));
+    CHECK_FALSE(rig.exists("n"));
+}
+
+TEST_CASE("replica: a follower forwards the ids of a transaction and reports its timing") {
+    ReplicaOptions options = Rig::options({});
+    options.supported_version = fsm::latest_version;
+    Group group(3, false, options);
+    Member& follower = group.follower();
+    const auto write = follower.submit(Write{.command = set_command("n", "v"),
+                                             .needed_version = fsm::transactions_version,
+                                             .request_id = "request",
+                                             .trace_id = "trace"});
+    follower.replica.turn();
+    REQUIRE(follower.notes_sent.size() == 1);
+    const v1::ForwardRequest& sent = follower.notes_sent[0].note.forward_requests(0);
+    CHECK(sent.request_id() == "request");
+    CHECK(sent.trace_id() == "trace");
+    group.settle();
+    REQUIRE(Group::is_done(follower, write));
+    CHECK(write->answer.timing.forwarded);
+    CHECK(write->answer.timing.started_ns == group.clock.steady);
 }
 
 TEST_CASE("replica: stop answers everything, once, and takes nothing more") {
     Rig rig({1, 2, 3});
     rig.replica.submit(make_write(set_command("n", "v")), rig.port);
-    rig.submit(Operation::Kind::get, "n");
-    auto transfer = std::make_shared<Operation>();
-    transfer->kind = Operation::Kind::transfer_leadership;
-    transfer->member = 2;
-    rig.replica.submit(transfer, rig.port);
+    rig.submit(Get{.name = "n"});
+    rig.submit(TransferLeadership{.member = 2});
     auto stream = std::make_shared<StreamOpen>();
-    rig.replica.open_stream(stream, rig.port);
+    rig.replica.submit(stream, rig.port);
     rig.settle();
     CHECK(rig.port.done.empty());
     rig.replica.stop();
     CHECK(rig.port.done.size() == 3);
     CHECK(rig.port.opens.size() == 1);
-    for (const auto& operation : rig.port.done) {
-        CHECK(operation->failure == Failure::draining);
+    for (const auto& request : rig.port.done) {
+        CHECK(request->failure == Failure::draining);
     }
     rig.replica.submit(make_write(set_command("n", "w")), rig.port);
     REQUIRE(rig.port.done.size() == 4);
@@ -250,7 +300,7 @@ TEST_CASE("replica: stop answers everything, once, and takes nothing more") {
     Rig alone;
     alone.write(set_command("n", "v"));
     alone.port.done.clear();
-    alone.submit(Operation::Kind::take_snapshot);
+    alone.submit(TakeSnapshot{});
     alone.settle();
     alone.replica.stop();
     CHECK(alone.port.only_failure() == Failure::draining);

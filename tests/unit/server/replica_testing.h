@@ -102,10 +102,10 @@ class FakePort final : public ReplyChannel {
  public:
     void finished(std::shared_ptr<Request> request) override {
         REQUIRE(request != nullptr);
-        if (auto operation = std::dynamic_pointer_cast<Operation>(request)) {
-            done.push_back(std::move(operation));
+        if (auto open = std::dynamic_pointer_cast<StreamOpen>(request)) {
+            opens.push_back(std::move(open));
         } else {
-            opens.push_back(std::dynamic_pointer_cast<StreamOpen>(request));
+            done.push_back(std::move(request));
         }
     }
     void published(const std::shared_ptr<const EventBatch>& batch) override {
@@ -114,13 +114,17 @@ class FakePort final : public ReplyChannel {
     void installed(fsm::Index last) override { installed_after.push_back(last); }
     void flush() override { ++flushes; }
 
-    // How the one operation that is done ended.
+    // How the one request that is done ended.
     Failure only_failure() const {
         REQUIRE(done.size() == 1);
         return done.front()->failure;
     }
+    // One of those that are done, which must be a write.
+    const Asked<Write>& write(std::size_t number) const {
+        return dynamic_cast<const Asked<Write>&>(*done.at(number));
+    }
 
-    std::vector<std::shared_ptr<Operation>> done;
+    std::vector<std::shared_ptr<Request>> done;  // all but streams
     std::vector<std::shared_ptr<StreamOpen>> opens;
     std::vector<std::shared_ptr<const EventBatch>> batches;
     std::vector<fsm::Index> installed_after;
@@ -156,12 +160,15 @@ inline std::string set_command(std::string_view name, std::string_view value,
     return command;
 }
 
-inline std::shared_ptr<Operation> make_write(std::string command, int timeout_ms = 5000) {
-    auto operation = std::make_shared<Operation>();
-    operation->kind = Operation::Kind::write;
-    operation->command = std::move(command);
-    operation->timeout_ms = timeout_ms;
-    return operation;
+template <class Query>
+AskedPointer<Query> make_asked(Query query, int timeout_ms = 5000) {
+    auto asked = std::make_shared<Asked<Query>>(std::move(query));
+    asked->timeout_ms = timeout_ms;
+    return asked;
+}
+
+inline AskedPointer<Write> make_write(std::string command, int timeout_ms = 5000) {
+    return make_asked(Write{.command = std::move(command)}, timeout_ms);
 }
 
 inline raft::CoreOptions core_options() {

@@ -1,4 +1,4 @@
-#include "server/http/request_gate.h"
+#include "server/gateway/http/request_gate.h"
 
 #include <string>
 #include <utility>
@@ -13,23 +13,29 @@ using namespace std::string_literals;
 
 const GateLimits limits;
 
+constexpr int incomplete = -1;
+
+// Not movable, because the head points into the bytes.
 struct Checked {
-    int status = 0;  // 0: let through
+    explicit Checked(std::string sent) : bytes(std::move(sent)) {
+        const HeadParse parse = parse_head(bytes, limits, head);
+        head_bytes = parse.head_bytes;
+        status = parse.refusal ? parse.refusal->status : head_bytes == 0 ? incomplete : 0;
+        if (parse.refusal && parse.refusal->problem.detail.empty()) {
+            FAIL_CHECK("a refusal says why");
+        }
+    }
+    Checked(const Checked&) = delete;
+    Checked& operator=(const Checked&) = delete;
+
+    std::string bytes;
     RequestHead head;
+    std::size_t head_bytes = 0;
+    int status = 0;  // 0: let through
 };
 
-Checked check(std::string_view bytes) {
-    Checked checked;
-    const auto refusal = check_head(bytes, limits, checked.head);
-    checked.status = refusal ? refusal->status : 0;
-    if (refusal) {
-        CHECK_FALSE(refusal->detail.empty());
-    }
-    return checked;
-}
-
-int status_of(std::string_view bytes) {
-    return check(bytes).status;
+int status_of(const std::string& bytes) {
+    return Checked(bytes).status;
 }
 
 // A POST with these lines beside its Host.
@@ -41,17 +47,13 @@ std::string get(const std::string& target) {
     return "GET " + target + " HTTP/1.1\r\nHost: localhost\r\n\r\n";
 }
 
-HeadScan scan(std::string_view bytes) {
-    std::size_t scanned = 0;
-    return scan_head(bytes, scanned, limits);
-}
-
 TEST_CASE("gate: an ordinary request passes") {
     const std::string bytes =
         "PUT /v1/values/a?timeout=2s HTTP/1.1\r\nHost: localhost:8080\r\n"
         "Content-Type: application/json\r\nContent-Length:  13 \r\nEmpty:\r\n\r\n";
-    const auto [status, head] = check(bytes);
-    CHECK(status == 0);
+    const Checked checked(bytes);
+    const RequestHead& head = checked.head;
+    CHECK(checked.status == 0);
     CHECK(head.request.method == "PUT");
     CHECK(head.request.target == "/v1/values/a?timeout=2s");
     CHECK(head.minor_version == 1);
@@ -70,13 +72,13 @@ TEST_CASE("gate: an ordinary request passes") {
 
 TEST_CASE("gate: a head that is reused forgets the last request") {
     RequestHead head;
-    const std::string first =
+    std::string first =
         "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nExpect: 100-continue\r\n\r\n";
-    const std::string second = "GET / HTTP/1.0\r\n\r\n";
-    CHECK_FALSE(check_head(first, limits, head));
+    std::string second = "GET / HTTP/1.0\r\n\r\n";
+    CHECK(parse_head(first, limits, head).head_bytes == first.size());
     CHECK(head.chunked);
     CHECK(head.expect_continue);
-    CHECK_FALSE(check_head(second, limits, head));
+    CHECK(parse_head(second, limits, head).head_bytes == second.size());
     CHECK_FALSE(head.chunked);
     CHECK_FALSE(head.expect_continue);
     CHECK_FALSE(head.keep_alive);
@@ -147,7 +149,7 @@ TEST_CASE("gate: HTTP/1.0 has no Transfer-Encoding and needs no Host") {
     CHECK(status_of("GET / HTTP/1.0\r\n\r\n") == 0);
     CHECK(status_of("GET / HTTP/1.0\r\nHost: a\r\nHost: a\r\n\r\n") == 400);
     const auto expecting =
-        check("POST / HTTP/1.0\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n");
+        Checked("POST / HTTP/1.0\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n");
     CHECK(expecting.status == 0);
     CHECK_FALSE(expecting.head.expect_continue);
 }
@@ -169,15 +171,10 @@ TEST_CASE("gate: Host") {
 
 TEST_CASE("gate: a target in absolute form says whom it is for") {
     RequestHead head;
-    const auto check = [&](const std::string& line) {
-        const std::string bytes = line + " HTTP/1.1\r\nHost: other.example\r\n\r\n";
-        const auto refusal = check_head(bytes, GateLimits(), head);
-        return refusal ? refusal->status : 0;
-    };
-    // The views are into what is gone, so the strings are taken at once.
+    const std::string rest = " HTTP/1.1\r\nHost: other.example\r\n\r\n";
     const auto parts = [&](const std::string& line) {
-        const std::string bytes = line + " HTTP/1.1\r\nHost: other.example\r\n\r\n";
-        REQUIRE_FALSE(check_head(bytes, GateLimits(), head));
+        std::string bytes = line + rest;
+        REQUIRE(parse_head(bytes, limits, head).head_bytes == bytes.size());
         return std::string(head.request.host()) + " " + std::string(head.request.target);
     };
     CHECK(parts("GET http://localhost:80/v1/values/a?x=1") == "localhost:80 /v1/values/a?x=1");
@@ -191,9 +188,9 @@ TEST_CASE("gate: a target in absolute form says whom it is for") {
          {"http://", "http:///", "http://user@a.example/", "http://a.example?x=1", "http:/a/",
           "http://a:b/", "ws://a.example/", "a.example:80"}) {
         CAPTURE(target);
-        CHECK(check("GET "s + target) == 400);
+        CHECK(status_of("GET "s + target + rest) == 400);
     }
-    CHECK(check("CONNECT a.example:80") == 501);
+    CHECK(status_of("CONNECT a.example:80" + rest) == 501);
     CHECK(status_of("GET http://a.example/ HTTP/1.1\r\n\r\n") == 400);  // Host all the same
 }
 
@@ -268,28 +265,29 @@ TEST_CASE("gate: Expect") {
     CHECK(status_with("Expect: 200-ok\r\n") == 417);
     CHECK(status_with("Expect:\r\n") == 417);
     const std::string head = "POST / HTTP/1.1\r\nHost: a\r\nExpect: 100-Continue\r\n";
-    CHECK(check(head + "Content-Length: 1\r\n\r\n").head.expect_continue);
-    CHECK(check(head + "Transfer-Encoding: chunked\r\n\r\n").head.expect_continue);
-    CHECK_FALSE(check(head + "\r\n").head.expect_continue);
-    CHECK_FALSE(check(head + "Content-Length: 0\r\n\r\n").head.expect_continue);
+    CHECK(Checked(head + "Content-Length: 1\r\n\r\n").head.expect_continue);
+    CHECK(Checked(head + "Transfer-Encoding: chunked\r\n\r\n").head.expect_continue);
+    CHECK_FALSE(Checked(head + "\r\n").head.expect_continue);
+    CHECK_FALSE(Checked(head + "Content-Length: 0\r\n\r\n").head.expect_continue);
 }
 
 TEST_CASE("gate: Connection") {
     const std::string eleven = "GET / HTTP/1.1\r\nHost: a\r\n";
-    CHECK(check(eleven + "\r\n").head.keep_alive);
-    CHECK_FALSE(check(eleven + "Connection: close\r\n\r\n").head.keep_alive);
-    CHECK_FALSE(check(eleven + "Connection: Upgrade , Close\r\n\r\n").head.keep_alive);
-    CHECK_FALSE(check(eleven + "Connection: x\r\nConnection: close\r\n\r\n").head.keep_alive);
-    CHECK(check(eleven + "Connection: closed\r\n\r\n").head.keep_alive);
-    CHECK_FALSE(check("GET / HTTP/1.0\r\n\r\n").head.keep_alive);
-    CHECK(check("GET / HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n").head.keep_alive);
-    CHECK_FALSE(check("GET / HTTP/1.0\r\nConnection: keep-alive, close\r\n\r\n").head.keep_alive);
+    CHECK(Checked(eleven + "\r\n").head.keep_alive);
+    CHECK_FALSE(Checked(eleven + "Connection: close\r\n\r\n").head.keep_alive);
+    CHECK_FALSE(Checked(eleven + "Connection: Upgrade , Close\r\n\r\n").head.keep_alive);
+    CHECK_FALSE(Checked(eleven + "Connection: x\r\nConnection: close\r\n\r\n").head.keep_alive);
+    CHECK(Checked(eleven + "Connection: closed\r\n\r\n").head.keep_alive);
+    CHECK_FALSE(Checked("GET / HTTP/1.0\r\n\r\n").head.keep_alive);
+    CHECK(Checked("GET / HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n").head.keep_alive);
+    CHECK_FALSE(Checked("GET / HTTP/1.0\r\nConnection: keep-alive, close\r\n\r\n").head.keep_alive);
 }
 
 TEST_CASE("gate: a WebSocket key is 16 bytes in base64") {
     const auto status_with = [](const std::string& key_field) {
-        return check("GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n" +
-                     key_field + "\r\n")
+        return Checked(
+                   "GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n" +
+                   key_field + "\r\n")
             .status;
     };
     CHECK(status_with("Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n") == 0);
@@ -304,7 +302,7 @@ TEST_CASE("gate: WebSocket upgrades") {
         "Host: a\r\nConnection: keep-alive, Upgrade\r\nUpgrade: WebSocket\r\n"
         "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
     const auto wishes = [](const std::string& bytes) {
-        const auto checked = check(bytes);
+        const auto checked = Checked(bytes);
         CHECK(checked.status == 0);
         return checked.head.request.upgrade_websocket;
     };
@@ -317,65 +315,49 @@ TEST_CASE("gate: WebSocket upgrades") {
     CHECK(status_of("GET / HTTP/1.1\r\n" + upgrade + "Transfer-Encoding: chunked\r\n\r\n") == 400);
 }
 
-TEST_CASE("scan: finds the end however the bytes arrive") {
+TEST_CASE("gate: finds the end however the bytes arrive") {
     const std::string head = get("/a");
-    const std::string more = head + "GET /next HTTP/1.1\r\n";
-    CHECK(scan(more).kind == HeadScan::Kind::complete);
-    CHECK(scan(more).head_bytes == head.size());
-    std::size_t scanned = 0;
-    for (std::size_t size = 0; size < head.size(); ++size) {
-        CHECK(scan_head(std::string_view(head).substr(0, size), scanned, limits).kind ==
-              HeadScan::Kind::need_more);
-        CHECK(scanned + 1 >= size);  // a CR waits for its LF
+    CHECK(Checked(head + "GET /next HTTP/1.1\r\n").head_bytes == head.size());
+    CHECK(Checked(head).head_bytes == head.size());
+    for (std::size_t size = 1; size < head.size(); ++size) {
+        CAPTURE(size);
+        CHECK(status_of(head.substr(0, size)) == incomplete);
     }
-    const auto last = scan_head(head, scanned, limits);
-    CHECK(last.kind == HeadScan::Kind::complete);
-    CHECK(last.head_bytes == head.size());
 }
 
-TEST_CASE("scan: refuses at once what can't become a head") {
-    CHECK(scan("\x16\x03\x01").refusal.status == 400);  // a TLS hello
-    CHECK(scan("\x16\x03\x01").kind == HeadScan::Kind::refused);
-    CHECK(scan("GET / HTTP/1.1\n").kind == HeadScan::Kind::refused);
-    CHECK(scan("GET / HTTP/1.1\rX").kind == HeadScan::Kind::refused);
-    CHECK(scan("\r\n").kind == HeadScan::Kind::refused);
-    CHECK(scan("\n").kind == HeadScan::Kind::refused);
-    CHECK(scan("GET /\0"s).kind == HeadScan::Kind::refused);
-    CHECK(scan("GET / HTTP/1.1\r").kind == HeadScan::Kind::need_more);
+TEST_CASE("gate: refuses at once what can't become a head") {
+    for (const std::string& bytes :
+         {"\x16\x03\x01"s, "GET / HTTP/1.1\n"s, "GET / HTTP/1.1\rX"s, "\r\n"s, "\n"s, "GET /\0"s,
+          "GET / HTTP/1.1\r\nHost: a\n"s, "GET / HTTP/1.1\r\nHost: a\r\n\n"s}) {
+        CAPTURE(bytes);
+        CHECK(status_of(bytes) == 400);
+    }
+    CHECK(status_of("GET / HTTP/1.1\r") == incomplete);
 }
 
-TEST_CASE("scan: bounds what is read before the head ends") {
-    const std::string endless_target = "GET /" + std::string(9000, 'a');
-    CHECK(scan(endless_target).kind == HeadScan::Kind::refused);
-    CHECK(scan(endless_target).refusal.status == 414);
+TEST_CASE("gate: bounds what is read before the head ends") {
+    CHECK(status_of("GET /" + std::string(9000, 'a')) == 414);
     const std::string line = "GET / HTTP/1.1\r\n";
-    CHECK(scan(line + "X: " + std::string(8000, 'a')).kind == HeadScan::Kind::need_more);
-    const auto endless_field = scan(line + "X: " + std::string(9000, 'a'));
-    CHECK(endless_field.kind == HeadScan::Kind::refused);
-    CHECK(endless_field.refusal.status == 431);
+    CHECK(status_of(line + "X: " + std::string(8000, 'a')) == incomplete);
+    CHECK(status_of(line + "X: " + std::string(9000, 'a')) == 431);
     // Complete but too long counts as well.
-    CHECK(scan(line + "X: " + std::string(9000, 'a') + "\r\n\r\n").refusal.status == 431);
+    CHECK(status_of(line + "X: " + std::string(9000, 'a') + "\r\n\r\n") == 431);
 }
 
 TEST_CASE("gate: any byte anywhere neither crashes nor passes unseen") {
     const std::string good =
         "PUT /v1/values/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\n";
-    RequestHead head;
     for (std::size_t at = 0; at < good.size(); ++at) {
         for (int byte = 0; byte < 256; ++byte) {
             std::string bytes = good;
             bytes[at] = static_cast<char>(byte);
-            const auto refusal = check_head(bytes, limits, head);
-            const auto scanned = scan(bytes);
-            // What passes the gate is what the scan found whole.
-            if (!refusal) {
-                CHECK(scanned.kind == HeadScan::Kind::complete);
-                CHECK(scanned.head_bytes == bytes.size());
+            const Checked checked(bytes);
+            if (checked.status == 0) {
+                CHECK(checked.head_bytes == bytes.size());
+                CHECK((byte == good[at] || byte == '\t' || (byte >= ' ' && byte != 0x7f)));
             }
         }
-        CHECK(check_head(good.substr(0, at), limits, head));
     }
-    CHECK(status_of(good + "GET / HTTP/1.1\r\nHost: a\r\n\r\n") == 400);
 }
 
 }  // namespace

@@ -1,13 +1,13 @@
-#include "server/api/router.h"
+#include "server/gateway/routes/router.h"
 
 #include <cctype>
+#include <set>
 #include <string>
 #include <tuple>
 #include <vector>
 
 #include <doctest/doctest.h>
 
-#include "server/api/gateway_statistics.h"
 #include "server/base/version.h"
 #include "tests/unit/server/api_harness.h"
 
@@ -82,7 +82,7 @@ TEST_CASE("router: paths that aren't there") {
         CAPTURE(target);
         CHECK(api.status("GET", target) == 404);
         CHECK(api.code() == "NOT_FOUND");
-        CHECK(api.exchange.response.content_type == "application/problem+json");
+        CHECK(api.header("Content-Type") == "application/problem+json");
         CHECK(api.header("Cairn-Node") == "1");
     }
 }
@@ -113,7 +113,7 @@ TEST_CASE("router: a body where none is taken is refused") {
         CAPTURE(method);
         CAPTURE(target);
         CHECK(api.status(method, target, {}, "x") == 400);
-        CHECK(api.json()["detail"].get<std::string>().find("takes no body") != std::string::npos);
+        CHECK((method == "HEAD"s || api.detail().find("takes no body") != std::string::npos));
     }
     CHECK(api.status("OPTIONS", "/v1/values/a", {}, "x") == 204);
 }
@@ -129,7 +129,7 @@ TEST_CASE("router: methods") {
         {"POST", "/livez", "GET, HEAD, OPTIONS"},
         {"PUT", "/readyz", "GET, HEAD, OPTIONS"},
     };
-    for (const char* method : {"LINK", "get", "TRACE", "GE", "GET, HEAD", "other"}) {
+    for (const char* method : {"LINK", "get", "TRACE", "GE", "GETS", "other"}) {
         CAPTURE(method);
         CHECK(api.status(method, "/livez") == 501);
         CHECK(api.status(method, "/nothing") == 501);
@@ -138,7 +138,7 @@ TEST_CASE("router: methods") {
         CAPTURE(method);
         CAPTURE(target);
         CHECK(api.status(method, target) == 405);
-        CHECK(api.code() == "METHOD_NOT_ALLOWED");
+        CHECK((method == "HEAD"s || api.code() == "METHOD_NOT_ALLOWED"));
         CHECK(api.header("Allow") == allow);
         CHECK(api.status("OPTIONS", target) == 204);
         CHECK(api.header("Allow") == allow);
@@ -150,54 +150,48 @@ TEST_CASE("router: methods") {
     CHECK(api.status("GET", "/v1/values/a?method=DELETE") == 400);
 }
 
-TEST_CASE("router: read parameters reach the operation") {
+TEST_CASE("router: read parameters reach the node") {
     ApiHarness api;
     api.options.default_timeout_ms = 1234;
     api.send("GET", "/v1/values/a");
-    CHECK(api.operation.kind == Operation::Kind::get);
-    CHECK(api.operation.name == "a");
-    CHECK(api.operation.timeout_ms == 1234);
-    CHECK(api.operation.consistency == Consistency::linearizable);
-    CHECK(api.operation.min_index == 0);
+    CHECK(api.asked<Get>().query.name == "a");
+    CHECK(api.asked<Get>().timeout_ms == 1234);
+    CHECK(api.asked<Get>().query.read.consistency == Consistency::linearizable);
+    CHECK(api.asked<Get>().query.read.min_index == 0);
     api.send("GET", "/v1/values/a?consistency=local&min_index=17&timeout=1.5s");
-    CHECK(api.operation.consistency == Consistency::local);
-    CHECK(api.operation.min_index == 17);
-    CHECK(api.operation.timeout_ms == 1500);
+    CHECK(api.asked<Get>().query.read.consistency == Consistency::local);
+    CHECK(api.asked<Get>().query.read.min_index == 17);
+    CHECK(api.asked<Get>().timeout_ms == 1500);
     CHECK(api.header("Cairn-Consistency") == "local");
     api.send("GET", "/v1/values/a?timeout=1ns");
-    CHECK(api.operation.timeout_ms == 1);
+    CHECK(api.asked<Get>().timeout_ms == 1);
     api.send("GET", "/v1/values/a?timeout=60s");
-    CHECK(api.operation.timeout_ms == 60'000);
+    CHECK(api.asked<Get>().timeout_ms == 60'000);
     api.send("PUT", "/v1/values/a?timeout=2s", {}, put_x);
-    CHECK(api.operation.timeout_ms == 2000);
+    CHECK(api.asked<Write>().timeout_ms == 2000);
     api.send("GET", "/v1/values/a");
-    CHECK(api.operation.timeout_ms == 1234);
-    CHECK(api.operation.consistency == Consistency::linearizable);
-    CHECK(api.operation.min_index == 0);
-    CHECK(api.operation.command.empty());
+    CHECK(api.asked<Get>().timeout_ms == 1234);
+    CHECK(api.asked<Get>().query.read.consistency == Consistency::linearizable);
+    CHECK(api.asked<Get>().query.read.min_index == 0);
 }
 
 TEST_CASE("router: a lease can be asked for, and the answer says what it was") {
     ApiHarness api;
     api.put("a", "1");
-    for (const char* target : {"/v1/values/a", "/v1/raw/a", "/v1/values"}) {
+    for (const std::string target : {"/v1/values/a", "/v1/raw/a", "/v1/values"}) {
         CAPTURE(target);
-        const std::string asked = std::string(target) + "?consistency=lease";
+        const auto consistency_of = [&](const std::string& query) {
+            CHECK(api.status("GET", target + query) == 200);
+            return api.header("Cairn-Consistency");
+        };
+        api.has_lease = true;
         api.options.lease_reads = false;
-        CHECK(api.status("GET", asked) == 200);
-        CHECK(api.operation.consistency == Consistency::linearizable);
-        CHECK(api.header("Cairn-Consistency") == "linearizable");
+        CHECK(consistency_of("?consistency=lease") == "linearizable");
         api.options.lease_reads = true;
-        CHECK(api.status("GET", asked) == 200);
-        CHECK(api.operation.consistency == Consistency::lease);
-        CHECK(api.header("Cairn-Consistency") == "lease");
-        // A node without a lease serves it as what it says here.
-        api.operation.consistency = Consistency::linearizable;
-        api.exchange.response.headers.clear();
-        append_standard_headers(api.view, &api.operation, api.exchange);
-        CHECK(api.header("Cairn-Consistency") == "linearizable");
-        CHECK(api.status("GET", target) == 200);
-        CHECK(api.header("Cairn-Consistency") == "linearizable");
+        CHECK(consistency_of("?consistency=lease") == "lease");
+        CHECK(consistency_of("") == "linearizable");
+        api.has_lease = false;
+        CHECK(consistency_of("?consistency=lease") == "linearizable");
     }
 }
 
@@ -229,7 +223,7 @@ TEST_CASE("router: a parameter that isn't known or isn't right is refused by nam
         CAPTURE(query);
         CHECK(api.status("GET", "/v1/values/a?"s + query) == 400);
         CHECK(api.code() == "INVALID");
-        CHECK(api.json()["detail"].get<std::string>().find(part) != std::string::npos);
+        CHECK(api.detail().find(part) != std::string::npos);
     }
     CHECK(api.status("PUT", "/v1/values/a?ttl=30s", {}, put_x) == 400);
     CHECK(api.status("PUT", "/v1/values/a?consistency=local", {}, put_x) == 400);
@@ -263,18 +257,19 @@ TEST_CASE("router: failures") {
                                                   : "";
             CHECK(api.status(method, "/v1/values/a", {{"Content-Type", "application/json"}},
                              body) == row.status);
-            CHECK(api.code() == row.code);
             CHECK(api.header("Retry-After") == row.retry_after);
-            CHECK(api.json()["leader"] == 2);
-            const bool is_write = method != "GET"s && method != "HEAD"s;
-            CHECK(api.json().value("outcome", "") == (is_write ? row.outcome : ""));
             CHECK(api.header("Cairn-Leader") == "2");
+            if (method != "HEAD"s) {
+                CHECK(api.code() == row.code);
+                CHECK(api.json()["leader"] == 2);
+                CHECK(api.json().value("outcome", "") == (method != "GET"s ? row.outcome : ""));
+            }
         }
     }
     api.failure = Failure::unknown;
     api.send("POST", "/v1/values/a", {{"Content-Type", "application/json"}}, R"({"get":{}})");
     CHECK_FALSE(api.json().contains("outcome"));
-    api.view.leader = 0;
+    api.node_view.leader = 0;
     api.send("GET", "/v1/values/a");
     CHECK_FALSE(api.json().contains("leader"));
 }
@@ -283,19 +278,11 @@ TEST_CASE("router: hosts and origins") {
     ApiHarness api;
     const auto send_to = [&](std::string_view host, std::string_view method,
                              std::string_view target, const char* origin = nullptr) {
-        HttpRequest request;
-        request.method = method;
-        request.target = target;
-        request.body = method == "PUT" ? put_x : "";
-        request.headers = {{"Host", host}};
-        if (origin != nullptr) {
-            request.headers.emplace_back("Origin", origin);
-        }
-        request.upgrade_websocket = target.find("watch") != std::string_view::npos;
-        request.headers.emplace_back("Sec-WebSocket-Version", "13");
-        api.exchange.caller = &Caller::anyone();
-        const auto decision = decide(request, api.options, api.operation, api.exchange);
-        return decision == Decision::respond ? api.exchange.response.status : 0;
+        api.host = host;
+        api.upgrade_websocket = target.find("watch") != std::string_view::npos;
+        return api.status(method, target,
+                          origin != nullptr ? Headers{{"Origin", origin}} : Headers{},
+                          method == "PUT" ? put_x : "");
     };
     for (const char* target :
          {"/v1/values/a", "/livez", "/readyz", "/v1/cluster", "/nothing", "/v1/watch/a"}) {
@@ -314,10 +301,10 @@ TEST_CASE("router: hosts and origins") {
         CHECK(api.json()["outcome"] == "not_applied");
     }
     CHECK(send_to("localhost", "PUT", "/v1/values/a", "null") == 403);
-    CHECK(send_to("localhost", "PUT", "/v1/values/a", "http://localhost") == 0);
+    CHECK(send_to("localhost", "PUT", "/v1/values/a", "http://localhost") == 201);
     CHECK(send_to("localhost", "GET", "/v1/watch/a", evil) == 403);
-    CHECK(send_to("localhost", "GET", "/v1/watch/a", "http://localhost") == 0);
-    CHECK(send_to("localhost", "GET", "/v1/values/a", evil) == 0);
+    CHECK(send_to("localhost", "GET", "/v1/watch/a", "http://localhost") == 101);
+    CHECK(send_to("localhost", "GET", "/v1/values/a", evil) == 200);
 }
 
 TEST_CASE("router: CORS is off unless an origin is configured, and then for it only") {
@@ -327,12 +314,7 @@ TEST_CASE("router: CORS is off unless an origin is configured, and then for it o
     const Headers from_app = {{"Origin", app}};
     const Headers preflight = {{"Origin", app}, {"Access-Control-Request-Method", "PUT"}};
     const auto says_nothing = [&] {
-        for (const auto& [name, value] : split_headers(api.exchange.response.headers)) {
-            if (name.starts_with("Access-Control-")) {
-                return false;
-            }
-        }
-        return true;
+        return api.response.head.find("Access-Control-") == std::string::npos;
     };
     for (const char* method : {"GET", "OPTIONS"}) {
         api.send(method, "/v1/values/a", preflight);
@@ -341,10 +323,11 @@ TEST_CASE("router: CORS is off unless an origin is configured, and then for it o
         api.send(method, "/v1/values/a", {});
         CHECK(api.header("Vary").empty());
     }
-    api.options.origins.configured = {app};
+    api.options.allowed_origins = {app};
     CHECK(api.status("GET", "/v1/values/a", from_app) == 200);
     CHECK(api.header("Access-Control-Allow-Origin") == app);
     CHECK(api.header("Access-Control-Expose-Headers").find("ETag") != std::string::npos);
+    CHECK(api.header("Access-Control-Expose-Headers").find("X-Request-Id") != std::string::npos);
     CHECK(api.header("Vary") == "Origin");
     CHECK(api.status("GET", "/v1/values/b", from_app) == 404);
     CHECK(api.header("Access-Control-Allow-Origin") == app);
@@ -354,6 +337,7 @@ TEST_CASE("router: CORS is off unless an origin is configured, and then for it o
     CHECK(api.header("Access-Control-Allow-Origin") == app);
     CHECK(api.header("Access-Control-Allow-Methods") == api.header("Allow"));
     CHECK(api.header("Access-Control-Allow-Headers").find("If-Match") != std::string::npos);
+    CHECK(api.header("Access-Control-Allow-Headers").find("X-Request-Id") != std::string::npos);
     CHECK(api.status("OPTIONS", "/v1/values/a", from_app) == 204);  // asks before nothing
     CHECK(api.header("Access-Control-Allow-Methods").empty());
     for (const char* other :
@@ -370,30 +354,35 @@ TEST_CASE("router: CORS is off unless an origin is configured, and then for it o
     CHECK(says_nothing());
 }
 
+bool is_streaming(const ApiHarness& api, StreamKind kind, StreamTransport transport) {
+    const auto& open = api.statistics().streams.open[static_cast<std::size_t>(kind)];
+    return api.response.is_stream && open[static_cast<std::size_t>(transport)].value() == 1;
+}
+
+fsm::Cursor cursor_of(const StreamOpen& open) {
+    return {open.after_index.value(), open.after_position};
+}
+
 TEST_CASE("router: streams") {
     ApiHarness api;
     api.upgrade_websocket = true;
     api.send("GET", "/v1/watch/a%2Fb");
-    REQUIRE(api.decision == Decision::stream);
-    CHECK(api.exchange.stream.kind == StreamKind::watch);
-    CHECK(api.exchange.stream.name == "a/b");
-    CHECK_FALSE(api.exchange.stream.prefix);
-    CHECK_FALSE(api.exchange.stream.cursor);
+    CHECK(is_streaming(api, StreamKind::watch, StreamTransport::websocket));
+    CHECK(api.opened().name == "a/b");
+    CHECK_FALSE(api.opened().prefix);
+    CHECK_FALSE(api.opened().after_index);
     api.send("GET", "/v1/events/a/?prefix=true&cursor=42.3");
-    REQUIRE(api.decision == Decision::stream);
-    CHECK(api.exchange.stream.kind == StreamKind::events);
-    CHECK(api.exchange.stream.name == "a/");
-    CHECK(api.exchange.stream.prefix);
-    REQUIRE(api.exchange.stream.cursor);
-    CHECK(*api.exchange.stream.cursor == fsm::Cursor{42, 3});
+    CHECK(is_streaming(api, StreamKind::events, StreamTransport::websocket));
+    CHECK(api.opened().name == "a/");
+    CHECK(api.opened().prefix);
+    CHECK(cursor_of(api.opened()) == fsm::Cursor{42, 3});
     for (const char* target :
          {"/v1/watch/?prefix=true", "/v1/watch/a?prefix=true", "/v1/watch/a/.?prefix=true",
           "/v1/watch/..?prefix=true", "/v1/events/a?prefix=false&cursor=7"}) {
         CAPTURE(target);
-        api.send("GET", target);
-        CHECK(api.decision == Decision::stream);
+        CHECK(api.status("GET", target) == 101);
     }
-    CHECK_FALSE(api.exchange.stream.prefix);
+    CHECK_FALSE(api.opened().prefix);
     for (const char* target :
          {"/v1/watch/", "/v1/watch/a/", "/v1/watch/a/?prefix=false", "/v1/watch/../a?prefix=true",
           "/v1/watch/a//?prefix=true", "/v1/watch/%ff?prefix=true", "/v1/watch//?prefix=true",
@@ -402,7 +391,7 @@ TEST_CASE("router: streams") {
           "/v1/watch/a?curser=1", "/v1/watch/a?consistency=lease"}) {
         CAPTURE(target);
         CHECK(api.status("GET", target) == 400);
-        CHECK(api.decision == Decision::respond);
+        CHECK_FALSE(api.last.has_value());
     }
     // An upgrade asked for where there is no stream is an ordinary request.
     CHECK(api.status("GET", "/v1/values/a") == 404);
@@ -410,34 +399,22 @@ TEST_CASE("router: streams") {
 
 TEST_CASE("router: a stream's transport follows the request") {
     ApiHarness api;
-    const StreamRequest& stream = api.exchange.stream;
     api.send("GET", "/v1/watch/a");
-    REQUIRE(api.decision == Decision::stream);
-    CHECK(stream.transport == StreamTransport::lines);
+    CHECK(is_streaming(api, StreamKind::watch, StreamTransport::lines));
     api.send("GET", "/v1/events/a?cursor=7", {{"Accept", "text/event-stream"}});
-    REQUIRE(api.decision == Decision::stream);
-    CHECK(stream.transport == StreamTransport::event_stream);
-    CHECK(stream.cursor == fsm::Cursor{7});
+    CHECK(is_streaming(api, StreamKind::events, StreamTransport::event_stream));
+    CHECK(cursor_of(api.opened()) == fsm::Cursor{7});
     // The newer of the two, whichever is larger.
-    api.send("GET", "/v1/events/a?cursor=7", {{"last-event-id", "5.1"}});
-    REQUIRE(api.decision == Decision::stream);
-    CHECK(stream.cursor == fsm::Cursor{5, 1});
-    for (const char* id : {"", "x", "7 ", "-1"}) {
+    CHECK(api.status("GET", "/v1/events/a?cursor=7", {{"last-event-id", "5.1"}}) == 200);
+    CHECK(cursor_of(api.opened()) == fsm::Cursor{5, 1});
+    for (const char* id : {"", "x", "7 1", "-1"}) {
         CAPTURE(id);
         CHECK(api.status("GET", "/v1/events/a", {{"Last-Event-ID", id}}) == 400);
-        CHECK(api.decision == Decision::respond);
     }
     api.upgrade_websocket = true;
     api.send("GET", "/v1/watch/a?cursor=7", {{"Last-Event-ID", "x"}});
-    REQUIRE(api.decision == Decision::stream);
-    CHECK(stream.transport == StreamTransport::websocket);
-    CHECK(stream.cursor == fsm::Cursor{7});
-    // What a WebSocket that wasn't opened had agreed on says nothing about the next request.
-    api.exchange.stream.encoding = StreamEncoding::protobuf;
-    api.exchange.is_multiplexed = true;
-    api.send("GET", "/v1/watch/a");
-    CHECK(stream.encoding == StreamEncoding::json);
-    CHECK_FALSE(api.exchange.is_multiplexed);
+    CHECK(is_streaming(api, StreamKind::watch, StreamTransport::websocket));
+    CHECK(cursor_of(api.opened()) == fsm::Cursor{7});
     const Headers evil = {{"Origin", "http://evil.example"}};
     api.upgrade_websocket = false;
     CHECK(api.status("GET", "/v1/watch/a", evil) == 403);
@@ -460,7 +437,6 @@ TEST_CASE("router: cluster and health") {
     api.cluster.ready = true;
     CHECK(api.status("GET", "/readyz") == 200);
     CHECK(api.status("HEAD", "/readyz") == 200);
-    CHECK(api.exchange.response.head_only);
     api.failure = Failure::draining;
     CHECK(api.status("GET", "/readyz") == 503);
     CHECK(api.status("GET", "/livez") == 200);
@@ -469,46 +445,51 @@ TEST_CASE("router: cluster and health") {
 TEST_CASE("router: metrics, and the names of routes and methods") {
     ApiHarness api;
     CHECK(api.status("GET", "/metrics") == 200);
-    CHECK(api.exchange.response.content_type == metrics_content_type);
-    CHECK(api.exchange.response.body.ends_with("cairn_ab 2\n"));
-    CHECK(route_name(api.exchange.route) == "/metrics");
+    CHECK(api.header("Content-Type") == metrics_content_type);
+    CHECK(api.response.body.ends_with("cairn_ab 2\n"));
     CHECK(api.status("GET", "/metrics?a=1") == 400);
-    api.status("DELETE", "/v1/values/a/b?timeout=1s");
-    CHECK(route_name(api.exchange.route) == "/v1/values/{name}");
-    CHECK(method_names[api.exchange.method] == "DELETE");
-    api.status("BREW", "/v1/cluster/members/4");
-    CHECK(route_name(api.exchange.route) == "/v1/cluster/members/{id}");
-    CHECK(method_names[api.exchange.method] == "other");
-    api.status("GET", "/nothing");
-    CHECK(route_name(api.exchange.route) == "none");
+    api.send("DELETE", "/v1/values/a/b?timeout=1s");
+    api.send("BREW", "/v1/cluster/members/4");
+    api.send("GET", "/nothing");
+    std::set<std::string> counted;
+    for (std::size_t route = 0; route < route_count_max; ++route) {
+        for (std::size_t method = 0; method < method_names.size(); ++method) {
+            for (std::size_t status = 0; status < status_class_count; ++status) {
+                if (const auto* const requests = api.statistics().requests(route, method, status)) {
+                    counted.insert(std::string(method_names[method]) + " " +
+                                   std::string(requests->route_name));
+                }
+            }
+        }
+    }
+    CHECK(counted == std::set<std::string>{"GET /metrics", "DELETE /v1/values/{name}",
+                                           "other /v1/cluster/members/{id}", "GET none"});
+    CHECK(all_routes().size() < route_count_max);
 }
 
 TEST_CASE("router: body limit") {
-    ApiOptions options;
-    options.max_value_bytes = 1000;
-    CHECK(body_bytes_max(options) == 6000 + 65536);
-    HttpRequest request;
-    request.method = "PUT";
-    const auto response = body_too_large_response(request, options);
-    CHECK(response.status == 413);
-    CHECK(response.close);
-    const auto body = Json::parse(response.body);
-    CHECK(body["code"] == "TOO_LARGE");
-    CHECK(body["outcome"] == "not_applied");
-    CHECK(body["detail"].get<std::string>().find("71536") != std::string::npos);
+    ApiHarness api;
+    api.options.max_value_bytes = 1000;
+    const std::string largest = std::string(put_x) + std::string(6000 + 65536 - put_x.size(), ' ');
+    CHECK(api.status("PUT", "/v1/values/a", {}, largest) == 201);
+    CHECK(api.status("PUT", "/v1/values/a", {}, largest + " ") == 413);
+    CHECK(api.header("Connection") == "close");
+    CHECK(api.code() == "TOO_LARGE");
+    CHECK(api.json()["outcome"] == "not_applied");
+    CHECK(api.detail().find("71536") != std::string::npos);
 }
 
-TEST_CASE("router: one exchange after another leaves no trace") {
+TEST_CASE("router: one request after another leaves no trace") {
     ApiHarness api;
     api.put("a", "x");
     api.send("GET", "/v1/raw/a", {{"If-Match", "\"9\""}, {"If-None-Match", "\"1\""}});
-    CHECK(api.exchange.response.status == 412);
+    CHECK(api.response.status == 412);
     CHECK(api.status("GET", "/v1/values/a") == 200);
-    CHECK(api.exchange.response.content_type == "application/json");
+    CHECK(api.header("Content-Type") == "application/json");
     CHECK(api.json()["value"] == "x");
     CHECK(api.header("ETag") == "\"1\"");
     api.send("PUT", "/v1/values/a", {}, R"({"value":"y","ttl":"5s","prev_index":1})");
-    CHECK(api.exchange.response.status == 200);
+    CHECK(api.response.status == 200);
     CHECK(api.status("PUT", "/v1/values/b", {}, R"({"value":"z"})") == 201);
     CHECK(api.machine.get("b")->deadline_ns == 0);
     CHECK(api.status("GET", "/v1/values/c") == 404);
@@ -543,11 +524,10 @@ TEST_CASE("cluster: snapshots and leadership on request") {
 TEST_CASE("router: a page for people") {
     ApiHarness api;
     CHECK(api.status("GET", "/") == 200);
-    CHECK(api.exchange.response.content_type == "text/html; charset=utf-8");
-    CHECK(api.exchange.response.body.find("Cairn") != std::string::npos);
+    CHECK(api.header("Content-Type") == "text/html; charset=utf-8");
+    CHECK(api.response.body.find("Cairn") != std::string::npos);
     CHECK(api.header("Content-Security-Policy").find("default-src 'none'") == 0);
     CHECK(api.status("HEAD", "/") == 200);
-    CHECK(api.exchange.response.head_only);
     CHECK(api.status("POST", "/") == 405);
     CHECK(api.header("Allow") == "GET, HEAD, OPTIONS");
     CHECK(api.status("GET", "/?x=1") == 400);
@@ -559,37 +539,31 @@ TEST_CASE("router: a page for people") {
 TEST_CASE("cluster: a backup's head") {
     ApiHarness api;
     api.put("a", "x");
-    api.download = std::make_shared<const Download>(
-        Download{.cluster_id = 0xab, .index = 42, .bytes = 1000, .crc = 0x01020304});
+    api.download = {
+        .cluster_id = 0xab, .index = 42, .bytes = 1000, .crc = 0x01020304, .piece_count = 2};
     CHECK(api.status("GET", "/v1/cluster/backup") == 200);
-    CHECK(api.operation.kind == Operation::Kind::backup);
-    CHECK(api.operation.consistency == Consistency::linearizable);
-    CHECK(api.exchange.response.later_bytes == 1000);
-    CHECK(api.exchange.response.body.empty());
+    CHECK(api.response.body == std::string(500, 'a') + std::string(500, 'b'));
+    CHECK(api.header("Content-Type") == "application/octet-stream");
     CHECK(api.header("Content-Disposition") ==
           "attachment; filename=\"cairn-00000000000000ab-42.backup\"");
     CHECK(api.header("Repr-Digest") == "crc32c=:AQIDBA==:");
     CHECK(api.header("Cairn-Consistency") == "linearizable");
-    std::string message;
-    append_response(api.exchange.response, true, message);
-    CHECK(message.find("\r\nContent-Length: 1000\r\n") != std::string::npos);
-    CHECK(message.find("\r\nContent-Type: application/octet-stream\r\n") != std::string::npos);
-    CHECK(message.ends_with("\r\n\r\n"));
     // It doesn't stick to what is answered next.
     CHECK(api.status("GET", "/v1/values/a") == 200);
-    CHECK_FALSE(api.exchange.response.later_bytes.has_value());
+    CHECK(api.json()["value"] == "x");
 
+    api.download = {};  // without pieces, so that it is the last thing that the node is asked
     CHECK(api.status("GET", "/v1/cluster/backup?consistency=local&min_index=1&timeout=3s") == 200);
-    CHECK(api.operation.consistency == Consistency::local);
-    CHECK(api.operation.timeout_ms == 3000);
+    CHECK(api.asked<CreateBackup>().query.read.consistency == Consistency::local);
+    CHECK(api.asked<CreateBackup>().timeout_ms == 3000);
     CHECK(api.status("GET", "/v1/cluster/backup?consistency=lease") == 400);
     CHECK(api.status("GET", "/v1/cluster/backup?x=1") == 400);
     CHECK(api.status("POST", "/v1/cluster/backup") == 405);
     CHECK(api.header("Allow") == "GET, OPTIONS");
-    api.download = nullptr;
+    api.failure = Failure::disk_error;
+    api.error = "the disk said no";
     CHECK(api.status("GET", "/v1/cluster/backup") == 500);
-    CHECK(api.json()["detail"].get<std::string>().find("the disk said no") != std::string::npos);
-    CHECK_FALSE(api.exchange.response.later_bytes.has_value());
+    CHECK(api.detail().find("the disk said no") != std::string::npos);
     api.failure = Failure::overloaded;
     CHECK(api.status("GET", "/v1/cluster/backup") == 503);
     CHECK(api.code() == "OVERLOADED");

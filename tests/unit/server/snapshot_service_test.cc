@@ -62,32 +62,6 @@ TEST_CASE("snapshots: the entries kept before one are also limited by their size
     }
 }
 
-TEST_CASE("snapshots: few slices per tick while clients write and the CPU is scarce") {
-    SnapshotLimits limits = small_limits();
-    limits.slices_per_tick = 2;
-    Rig rig({1}, limits);
-    rig.node.lead();
-    rig.write(99);
-    rig.ask();
-    for (const std::uint64_t slices : {2, 4}) {
-        rig.write(1);
-        rig.service.tick(true);
-        rig.settle();
-        CHECK(rig.service.written_slices() == slices);
-    }
-    SUBCASE("the writes end") {
-        rig.pass(1000 * ms);
-        rig.beat();
-        rig.service.tick(true);
-    }
-    SUBCASE("the CPU is free again") {
-        rig.write(1);
-        rig.service.tick(false);
-    }
-    rig.settle();
-    CHECK(rig.service.statistics().taken == 1);
-}
-
 TEST_CASE("snapshots: a long log is trimmed in several turns") {
     SnapshotLimits limits = small_limits();
     limits.trimmed_per_turn_max = 30;

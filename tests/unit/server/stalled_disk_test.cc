@@ -201,10 +201,7 @@ TEST_CASE("scenario 8: a follower whose disk stalls leaves commit and leadership
     CHECK(group.status(slow).not_ready_reason == "The disk is stalled.");
     CHECK(group.write(slow, set_command("a", "through it")) == Failure::none);
     // Nobody can make it leader either.
-    const auto transfer = std::make_shared<Operation>();
-    transfer->kind = Operation::Kind::transfer_leadership;
-    transfer->member = slow.view.node;
-    lead.replica.submit(transfer, lead.port);
+    lead.submit(TransferLeadership{.member = slow.view.node});
     group.pass(bound);
     CHECK(group.leader() == &lead);
     CHECK(group.term() == term);
@@ -237,13 +234,10 @@ TEST_CASE("scenario 7: a leader without room takes deletes, reads and expiry, an
     CHECK(group.write(other, delete_command("b")) == Failure::none);
     CHECK_FALSE(group.status(lead).ready);
     CHECK(group.status(lead).not_ready_reason == "The disk is full.");
-    const auto read = std::make_shared<Operation>();
-    read->kind = Operation::Kind::get;
-    read->name = "a";
-    other.replica.submit(read, other.port);
+    const auto read = other.submit(Get{.name = "a"});
     group.settle();
     CHECK(read->failure == Failure::none);
-    CHECK(read->output.status == fsm::Status::not_found);
+    CHECK_FALSE(read->answer.value);
     group.pass(600 * ms);
     CHECK(lead.replica.state_machine().get("short") == std::nullopt);
     CHECK(group.leader() == &lead);

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/streams/stream_hub.h"
+#include "server/service/stream_hub.h"
 #include "tests/unit/server/played_node.h"
 
 namespace cairn::server {
@@ -55,7 +55,8 @@ struct StreamBench {
 
     std::shared_ptr<Subscription> subscribe(StreamKind kind, std::string name, bool prefix = false,
                                             std::optional<fsm::Cursor> cursor = std::nullopt) {
-        auto subscription = hub.subscribe(stream_request(kind, std::move(name), prefix, cursor));
+        auto subscription =
+            hub.subscribe(stream_request(kind, std::move(name), prefix, cursor), anyone());
         while (subscription->next()) {
         }
         return subscription;

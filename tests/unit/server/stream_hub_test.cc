@@ -1,4 +1,4 @@
-#include "server/streams/stream_hub.h"
+#include "server/service/stream_hub.h"
 
 #include <chrono>
 #include <memory>
@@ -455,7 +455,7 @@ TEST_CASE("stream hub: a hub that ends leaves nobody pointing at it") {
     {
         StreamHub hub(backend, {}, statistics);
         CHECK(backend.listener == &hub);
-        watch = hub.subscribe(stream_request(Kind::watch, "a"));
+        watch = hub.subscribe(stream_request(Kind::watch, "a"), anyone());
     }
     CHECK(backend.listener == nullptr);
     CHECK_FALSE(backend.opens.back()->on_done);

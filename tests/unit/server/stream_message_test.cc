@@ -1,4 +1,4 @@
-#include "server/streams/stream_message.h"
+#include "server/gateway/formats/stream_message.h"
 
 #include <memory>
 #include <string>
@@ -25,33 +25,32 @@ fsm::Event event_of(fsm::Event::Kind kind, fsm::Index at_index, fsm::Value value
     return event;
 }
 
-std::string text(const SharedMessage& message) {
-    return std::string(message->payload());
+std::string mark_text(StreamMark mark, const fsm::Cursor& cursor) {
+    return *stream_format(StreamEncoding::json).mark(mark, cursor, 0);
 }
 
 std::string event_text(const fsm::Event& event) {
-    return text(event_message(event, StreamKind::events, 0, fsm::Cursor::after(event),
-                              StreamEncoding::json));
+    return *stream_format(StreamEncoding::json)
+                .event(event, StreamKind::events, 0, fsm::Cursor::after(event));
 }
 
 std::string watch_text(const fsm::Event& event) {
-    return text(event_message(event, StreamKind::watch, 0, fsm::Cursor::after(event),
-                              StreamEncoding::json));
+    return *stream_format(StreamEncoding::json)
+                .event(event, StreamKind::watch, 0, fsm::Cursor::after(event));
 }
 
 std::string present_text(const std::string& name, const fsm::Value& value) {
-    return text(present_message({name, value}, 0, {9}, StreamEncoding::json));
+    return *stream_format(StreamEncoding::json).present({name, value}, 0, {9});
 }
 
 TEST_CASE("stream message: the messages of http.md") {
-    constexpr StreamEncoding json = StreamEncoding::json;
     CHECK(present_text("a", value_of("x", 7)) ==
           R"({"type":"value","name":"a","value":"x","index":7,"cursor":"9"})");
     CHECK(present_text("a", {}) ==
           R"({"type":"value","name":"a","value":null,"index":9,"cursor":"9"})");
-    CHECK(text(subscribed_message({6}, json)) == R"({"type":"subscribed","cursor":"6"})");
-    CHECK(text(progress_message({57}, json)) == R"({"type":"progress","cursor":"57"})");
-    CHECK(text(gap_message({57, 1}, json)) == R"({"type":"gap","cursor":"57.1"})");
+    CHECK(mark_text(StreamMark::subscribed, {6}) == R"({"type":"subscribed","cursor":"6"})");
+    CHECK(mark_text(StreamMark::progress, {57}) == R"({"type":"progress","cursor":"57"})");
+    CHECK(mark_text(StreamMark::gap, {57, 1}) == R"({"type":"gap","cursor":"57.1"})");
 }
 
 TEST_CASE("stream message: events") {

@@ -1,9 +1,13 @@
-#include "server/streams/stream_multiplexer.h"
+#include "server/gateway/streams/stream_multiplexer.h"
 
+#include <chrono>
+#include <exception>
 #include <future>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include <doctest/doctest.h>
@@ -12,71 +16,72 @@
 #include "cairn/server/v1/stream.pb.h"
 #include "fsm/command.h"
 #include "fsm/state_machine.h"
-#include "server/base/worker.h"
+#include "tests/unit/server/event_loop.h"
+#include "tests/unit/server/played_node.h"
 
 namespace cairn::server {
 namespace {
 
 using json = nlohmann::json;
 
-// The real state machine at once, or what the test says later.
-class MachineBackend : public Backend {
- public:
-    void submit(std::shared_ptr<Operation> operation) override {
-        submitted.push_back(operation);
-        if (!is_holding) {
-            carry_out(*operation);
-        }
-    }
-    void carry_out(Operation& operation) {
-        operation.failure = failure;
-        if (failure == Failure::none && operation.kind == Operation::Kind::write) {
-            operation.output = machine.apply(machine.applied_index() + 1, 1'000'000'000,
-                                             operation.command, events);
-        } else if (failure == Failure::none) {
-            operation.output.kind = fsm::Output::Kind::get;
-            operation.output.status = fsm::Status::not_found;
-            if (const auto value = machine.get(operation.name)) {
-                operation.output.status = fsm::Status::ok;
-                operation.output.index = value->index;
-                operation.output.value = *value;
+// The real state machine at once, or when the test says so.
+struct MachineBackend : PlayedNode {
+    MachineBackend() {
+        on_submit = [this](const AnyRequest& request) {
+            if (!is_holding) {
+                carry_out(request);
             }
-        }
-        if (operation.on_done) {
-            operation.on_done();
+        };
+        on_open = [this](StreamOpen& open) {
+            if (!is_holding) {
+                serve(open);
+            }
+        };
+    }
+
+    void carry_out(const AnyRequest& request) {
+        if (is<Write>(request)) {
+            Asked<Write>& write = as<Write>(request);
+            write.failure = failure;
+            write.answer.output =
+                failure == Failure::none ? apply(write.query.command) : fsm::Output();
+            deliver(write);
+        } else {
+            Asked<Get>& get = as<Get>(request);
+            get.failure = failure;
+            if (const auto value = machine.get(get.query.name)) {
+                get.answer.value = *value;
+            }
+            deliver(get);
         }
     }
-    void open_stream(std::shared_ptr<StreamOpen> open) override {
-        opened.push_back(open);
-        if (is_holding) {
-            return;
+
+    void serve(StreamOpen& open) const {
+        open.failure = failure;
+        open.applied_index = machine.applied_index();
+        if (open.prefix || machine.get(open.name)) {
+            open.present.items =
+                fsm::list(machine, {.prefix = open.name, .limit = open.prefix ? 100U : 1U}).items;
         }
-        open->failure = failure;
-        open->applied_index = machine.applied_index();
-        open->present.items =
-            fsm::list(machine, {.prefix = open->name, .limit = open->prefix ? 100U : 1U}).items;
-        if (!open->prefix && machine.get(open->name) == std::nullopt) {
-            open->present.items.clear();
-        }
-        open->on_done();
+        open.on_done();
     }
-    void set_listener(EventListener* new_listener) override { listener = new_listener; }
-    const NodeView& view() const override { return node_view; }
+
+    fsm::Output apply(const std::string& command) {
+        return machine.apply(machine.applied_index() + 1, 1'000'000'000, command, events);
+    }
+
+    // As another client.
+    void set(const std::string& name, const std::string& value) {
+        std::string command;
+        fsm::encode_set(name, value, std::nullopt, false, command);
+        apply(command);
+    }
 
     // Tells the streams what was written since.
-    void publish() {
-        auto batch = std::make_shared<EventBatch>();
-        batch->events = std::exchange(events, {});
-        batch->applied_index = machine.applied_index();
-        listener->on_events(batch);
-    }
+    void publish() { PlayedNode::publish(std::exchange(events, {}), machine.applied_index()); }
 
     fsm::StateMachine machine;
     std::vector<fsm::Event> events;
-    std::vector<std::shared_ptr<Operation>> submitted;
-    std::vector<std::shared_ptr<StreamOpen>> opened;
-    EventListener* listener = nullptr;
-    NodeView node_view;
     Failure failure = Failure::none;
     bool is_holding = false;
 };
@@ -85,33 +90,39 @@ struct Played {
     explicit Played(const MultiplexLimits& limits = {},
                     StreamEncoding encoding = StreamEncoding::json,
                     const StreamLimits& stream_limits = {})
-        : hub(backend, stream_limits, statistics),
-          multiplexer(hub, backend, worker, api, limits, encoding, Caller::anyone(), nullptr) {
+        : service(context.get_executor(), backend, {.streams = stream_limits}),
+          multiplexer(service, {.caller = anyone()}, limits, encoding) {
         multiplexer.on_ready = [this] { ++wakes; };
     }
-    ~Played() { multiplexer.detach(); }
+    ~Played() {
+        multiplexer.detach();
+        service.stop();
+        run_ready(context);
+    }
+    Played(const Played&) = delete;
+    Played& operator=(const Played&) = delete;
 
-    void say(const std::string& text) { CHECK_FALSE(multiplexer.receive(text, true).has_value()); }
+    // Returns the close code; 0: none.
+    int receive(const std::string& bytes, bool is_text) {
+        std::optional<int> code;
+        net::co_spawn(
+            context.get_executor(), multiplexer.receive(nullptr, bytes, is_text),
+            [&](const std::exception_ptr& error, const std::optional<CloseReason>& reason) {
+                CHECK_FALSE(error);
+                code = reason ? reason->code : 0;
+            });
+        run_until(context, [&] { return code.has_value(); });
+        run_ready(context);
+        return code.value();
+    }
+
+    void say(const std::string& text) { CHECK(receive(text, true) == 0); }
 
     std::vector<std::string> take_payloads() {
+        run_ready(context);
         std::vector<std::string> all;
-        for (StreamOutput frame; multiplexer.take(frame); frame = StreamOutput()) {
-            std::vector<boost::asio::const_buffer> buffers;
-            frame.get(buffers);
-            std::string bytes;
-            for (const auto& buffer : buffers) {
-                bytes.append(static_cast<const char*>(buffer.data()), buffer.size());
-            }
-            const unsigned length = static_cast<unsigned char>(bytes[1]);
-            REQUIRE(length < 127);
-            const std::size_t header_bytes = length == 126 ? 4 : 2;
-            const std::size_t told =
-                length < 126
-                    ? length
-                    : static_cast<std::size_t>(static_cast<unsigned char>(bytes[2])) << 8U |
-                          static_cast<unsigned char>(bytes[3]);
-            CHECK(told == bytes.size() - header_bytes);
-            all.push_back(bytes.substr(header_bytes));
+        while (const std::optional<Outgoing> message = multiplexer.take()) {
+            all.push_back(message->prefix + std::string(message->rest));
         }
         return all;
     }
@@ -131,12 +142,9 @@ struct Played {
         return all.front();
     }
 
-    MachineBackend backend;
-    StreamStatistics statistics;
-    StreamHub hub;
-    ApiOptions api;
     net::io_context context;
-    Worker worker{context.get_executor()};
+    MachineBackend backend;
+    Service service;
     StreamMultiplexer multiplexer;
     int wakes = 0;
 };
@@ -211,17 +219,17 @@ TEST_CASE("multiplexer: a bad message answers a problem under its id, and nothin
         CHECK(code_of(answer) == "INVALID");
         CHECK(answer.at("error").at("status") == 400);
     }
-    CHECK(socket.backend.submitted.empty());
-    CHECK(socket.hub.size() == 0);
+    CHECK(socket.backend.requests.empty());
+    CHECK(socket.service.stream_count() == 0);
     CHECK(code_of(socket.ask(R"({"id":4,"unsubscribe":{}})")) == "NOT_FOUND");
     CHECK(socket.ask(R"({"id":4,"name":"a","input":{"set":{"value":""}}})").count("output") == 1);
 }
 
 TEST_CASE("multiplexer: what is not the subprotocol's kind of message ends the socket") {
     Played text;
-    CHECK(text.multiplexer.receive("{}", false)->code == close_code::unsupported_data);
+    CHECK(text.receive("{}", false) == close_code::unsupported_data);
     Played binary({}, StreamEncoding::protobuf);
-    CHECK(binary.multiplexer.receive("{}", true)->code == close_code::unsupported_data);
+    CHECK(binary.receive("{}", true) == close_code::unsupported_data);
 }
 
 TEST_CASE("multiplexer: subscriptions tell theirs under their id, until they are ended") {
@@ -249,14 +257,14 @@ TEST_CASE("multiplexer: subscriptions tell theirs under their id, until they are
           std::map<int, std::vector<std::string>>{{5, {"valuea"}}, {6, {"updateda", "createdb"}}});
     answer = socket.ask(R"({"id":6,"unsubscribe":{}})");
     CHECK(answer == json{{"id", 6}, {"type", "unsubscribed"}, {"cursor", "3"}});
-    CHECK(socket.hub.size() == 1);
+    CHECK(socket.service.stream_count() == 1);
     socket.ask(R"({"id":1,"name":"b","input":{"set":{"value":"eW8="}}})");
     socket.backend.publish();
     CHECK(socket.take().empty());
     // The id is free again, and the cursor resumes.
     socket.backend.is_holding = true;
     socket.say(R"({"id":6,"subscribe":{"name":"b","kind":"events","cursor":"3"}})");
-    CHECK(socket.backend.opened.back()->after_index == 3);
+    CHECK(socket.backend.opens.back()->after_index == 3);
 }
 
 TEST_CASE("multiplexer: an id in use is refused, and what it stands for goes on") {
@@ -270,24 +278,13 @@ TEST_CASE("multiplexer: an id in use is refused, and what it stands for goes on"
                              R"({"id":2,"subscribe":{"name":"a","kind":"watch"}})"}) {
         CHECK(code_of(socket.ask(text)) == "INVALID");
     }
-    CHECK(socket.backend.submitted.size() == 1);
-    CHECK(socket.backend.opened.size() == 1);
-    socket.backend.carry_out(*socket.backend.submitted[0]);
+    CHECK(socket.backend.requests.size() == 1);
+    CHECK(socket.backend.opens.size() == 1);
+    socket.backend.carry_out(socket.backend.requests[0]);
     CHECK(socket.take().at(0).at("id") == 1);
-    socket.backend.opened[0]->applied_index = 1;
-    socket.backend.opened[0]->on_done();
+    socket.backend.opens[0]->applied_index = 1;
+    socket.backend.opens[0]->on_done();
     CHECK(socket.take().at(0).at("type") == "subscribed");
-}
-
-TEST_CASE("multiplexer: the largest message may come in pieces of a usual size") {
-    for (const std::size_t value_bytes : {1U, 1U << 20U, 64U << 20U}) {
-        Played socket;
-        socket.api.max_value_bytes = value_bytes;
-        const FrameLimits limits = socket.multiplexer.frame_limits();
-        CHECK(limits.message_bytes_max > value_bytes * 4 / 3 + 2000);
-        CHECK(limits.fragments_max >= limits.message_bytes_max / 2048);
-        CHECK(limits.fragments_max >= 1024);
-    }
 }
 
 TEST_CASE("multiplexer: there are only so many subscriptions and commands") {
@@ -304,7 +301,7 @@ TEST_CASE("multiplexer: there are only so many subscriptions and commands") {
     CHECK(code_of(answer) == "OVERLOADED");
     CHECK(answer.at("error").at("outcome") == "not_applied");
     // One that is done makes room.
-    socket.backend.carry_out(*socket.backend.submitted[0]);
+    socket.backend.carry_out(socket.backend.requests[0]);
     CHECK(socket.take().at(0).at("id") == 3);
     socket.say(R"({"id":4,"name":"a","input":{"set":{}}})");
     CHECK(socket.take().empty());
@@ -321,10 +318,7 @@ TEST_CASE("multiplexer: a subscription that is too slow ends alone, with its cur
     socket.ask(R"({"id":2,"subscribe":{"name":"a","kind":"watch"}})");
     // Written beside this socket, so that nothing is taken meanwhile.
     for (int i = 0; i < 4; ++i) {
-        std::string command;
-        fsm::encode_set("a", std::to_string(i), std::nullopt, false, command);
-        socket.backend.machine.apply(socket.backend.machine.applied_index() + 1, 1, command,
-                                     socket.backend.events);
+        socket.backend.set("a", std::to_string(i));
     }
     socket.backend.publish();
     std::map<int, json> told;
@@ -336,16 +330,13 @@ TEST_CASE("multiplexer: a subscription that is too slow ends alone, with its cur
     CHECK(code_of(told.at(1)) == "OVERLOADED");
     CHECK(told.at(1).at("cursor") == "0");
     CHECK(told.at(2).at("value") == "3");
-    CHECK(socket.hub.size() == 1);
+    CHECK(socket.service.stream_count() == 1);
 }
 
 TEST_CASE("multiplexer: a subscription that ends while it owes values gives those, then says so") {
     Played socket;
     for (const char* name : {"a/1", "a/2", "a/3"}) {
-        std::string command;
-        fsm::encode_set(name, "v", std::nullopt, false, command);
-        socket.backend.machine.apply(socket.backend.machine.applied_index() + 1, 1, command,
-                                     socket.backend.events);
+        socket.backend.set(name, "v");
     }
     socket.backend.events.clear();
     socket.say(R"({"id":1,"subscribe":{"name":"a/","prefix":true,"kind":"watch"}})");
@@ -359,7 +350,7 @@ TEST_CASE("multiplexer: a subscription that ends while it owes values gives thos
     CHECK(told[3].at("type") == "synced");
     CHECK(code_of(told[4]) == "OVERLOADED");
     CHECK(told[4].at("cursor") == "3");
-    CHECK(socket.hub.size() == 0);
+    CHECK(socket.service.stream_count() == 0);
 }
 
 TEST_CASE("multiplexer: a stream that can't be opened is a problem under its id") {
@@ -368,7 +359,7 @@ TEST_CASE("multiplexer: a stream that can't be opened is a problem under its id"
     const json answer = socket.ask(R"({"id":1,"subscribe":{"name":"a","kind":"watch"}})");
     CHECK(answer.at("id") == 1);
     CHECK(code_of(answer) == "UNAVAILABLE");
-    CHECK(socket.hub.size() == 0);
+    CHECK(socket.service.stream_count() == 0);
     const json write = socket.ask(R"({"id":1,"name":"a","input":{"set":{}}})");
     CHECK(code_of(write) == "UNAVAILABLE");
 }
@@ -392,7 +383,7 @@ TEST_CASE("multiplexer: a command with an idempotency key is done once") {
     CHECK(code_of(socket.ask(R"({"id":1,"name":"b","input":{"set":{}},"idempotency_key":"k"})")) ==
           "IDEMPOTENCY_MISMATCH");
     socket.say(R"({"id":1,"name":"b","input":{"set":{}},"timeout":"1.5s"})");
-    CHECK(socket.backend.submitted.back()->timeout_ms == 1500);
+    CHECK(as<Write>(socket.backend.requests.back()).timeout_ms == 1500);
 }
 
 TEST_CASE("multiplexer: reads are refused while answers pile up, and nothing more is received") {
@@ -430,87 +421,63 @@ TEST_CASE("multiplexer: subscriptions take turns") {
     CHECK(ids[2] != ids[3]);
 }
 
-TEST_CASE("multiplexer: what is under way when the socket ends is forgotten") {
-    auto socket = std::make_unique<Played>();
-    socket->backend.is_holding = true;
-    socket->say(R"({"id":1,"name":"a","input":{"set":{}}})");
-    socket->say(R"({"id":2,"subscribe":{"name":"a","kind":"watch"}})");
-    const auto operation = socket->backend.submitted[0];
-    const auto open = socket->backend.opened[0];
-    socket->multiplexer.detach();
-    CHECK_FALSE(operation->on_done);
-    CHECK_FALSE(open->on_done);
-    CHECK(socket->hub.size() == 0);
+TEST_CASE("multiplexer: when the socket ends, subscriptions end and answers are dropped") {
+    Played socket;
+    socket.backend.is_holding = true;
+    socket.say(R"({"id":1,"name":"a","input":{"set":{}}})");
+    socket.say(R"({"id":2,"subscribe":{"name":"a","kind":"watch"}})");
+    socket.multiplexer.detach();
+    CHECK_FALSE(socket.backend.opens[0]->on_done);
+    CHECK(socket.service.stream_count() == 0);
+    CHECK_FALSE(socket.multiplexer.is_busy());
+    socket.backend.carry_out(socket.backend.requests[0]);
+    CHECK(socket.take().empty());
+    CHECK(socket.multiplexer.held_bytes() == 0);
 }
 
-TEST_CASE("multiplexer: a write gets into the audit log even if its client disconnects first") {
-    Played played;
-    std::vector<std::string> lines;
-    {
-        StreamMultiplexer audited(
-            played.hub, played.backend, played.worker, played.api, {}, StreamEncoding::json,
-            Caller::anyone(), [&](const Exchange& exchange, const Operation&, const auto&) {
-                lines.push_back(exchange.name + " " + std::to_string(exchange.response.status));
-            });
-        played.backend.is_holding = true;
-        audited.receive(R"({"id":1,"name":"a","input":{"set":{"value":"eA=="}}})", true);
-        audited.receive(R"({"id":2,"name":"a","input":{"get":{}}})", true);
-        audited.receive(R"({"id":3,"name":"b","input":{"delete":{}}})", true);
-        audited.detach();
-    }
-    for (const auto& operation : played.backend.submitted) {
-        played.backend.carry_out(*operation);
-    }
-    CHECK(lines == std::vector<std::string>{"a 200", "b 404"});
-}
-
-TEST_CASE("multiplexer: a busy worker keeps no results of a client that is gone") {
-    Played played;
-    std::string command;
-    fsm::encode_set("a", std::string(2 * Worker::small_result_bytes_max, 'x'), {}, false, command);
-    played.backend.machine.apply(1, 1, command, played.backend.events);
+TEST_CASE("multiplexer: the worker formats large results, which count until it has dropped them") {
+    Played socket;
+    const std::string value(2 * Worker::small_result_bytes_max, 'x');
+    socket.backend.set("a", value);
     std::promise<void> release;
-    played.worker.async_run([busy = release.get_future()] { busy.wait(); }, [](const auto&) {});
-    played.say(R"({"id":1,"name":"a","input":{"get":{}}})");
-    const std::weak_ptr<Operation> operation = std::exchange(played.backend.submitted, {}).at(0);
-    CHECK_FALSE(operation.expired());
-    played.multiplexer.detach();
-    CHECK(operation.expired());
-    release.set_value();
-    played.context.run();
-}
-
-TEST_CASE("multiplexer: the worker parses large messages and formats large results") {
-    Played played;
-    const std::string value(2 * Worker::small_result_bytes_max, 'A');
-    played.say(R"({"id":1,"name":"a","input":{"set":{"value":")" + value + "\"}}}");
-    CHECK_FALSE(played.multiplexer.can_receive());  // later messages must not overtake it
-    CHECK(played.multiplexer.is_busy());
-    CHECK(played.backend.machine.size() == 0);
-    played.context.run();
-    CHECK(played.multiplexer.can_receive());
-    CHECK(played.take().at(0).contains("output"));
-
-    played.say(R"({"id":2,"name":"a","input":{"get":{}}})");
-    StreamOutput output;
-    CHECK_FALSE(played.multiplexer.take(output));
-    played.context.restart();
+    const auto block = [busy = release.get_future().share()] {
+        return busy.wait_for(std::chrono::seconds(20));
+    };
+    net::co_spawn(
+        socket.context.get_executor(), socket.service.worker().run(true, block),
+        [](const std::exception_ptr& error, std::future_status /*status*/) { CHECK_FALSE(error); });
+    socket.say(R"({"id":1,"name":"a","input":{"get":{}}})");
+    CHECK(socket.take().empty());
+    CHECK(socket.multiplexer.is_busy());
+    CHECK(socket.multiplexer.held_bytes() >= value.size());
     SUBCASE("the result arrives") {
-        played.context.run();
-        CHECK(played.multiplexer.take(output));
-        CHECK(output.unsent_bytes() > value.size());
+        release.set_value();
+        std::vector<std::string> payloads;
+        run_until(socket.context, [&] { return !(payloads = socket.take_payloads()).empty(); });
+        CHECK(payloads[0].size() > value.size());
     }
     SUBCASE("the client is gone meanwhile") {
-        played.multiplexer.detach();
-        played.context.run();
-        CHECK_FALSE(played.multiplexer.take(output));
+        socket.multiplexer.detach();
+        release.set_value();
     }
+    run_until(socket.context, [&] { return socket.multiplexer.held_bytes() == 0; });
+    CHECK(socket.take().empty());
+}
+
+TEST_CASE("multiplexer: a command doesn't overtake a large one that the worker parses") {
+    Played socket;
+    const std::string value(2 * Worker::small_request_bytes_max, 'A');
+    socket.say(R"({"id":1,"name":"a","input":{"set":{"value":")" + value + "\"}}}");
+    CHECK(socket.backend.machine.size() == 1);
+    socket.say(R"({"id":2,"name":"a","input":{"delete":{}}})");
+    CHECK(socket.backend.machine.size() == 0);
+    CHECK(socket.take().size() == 2);
 }
 
 TEST_CASE("multiplexer: protobuf says the same") {
     Played socket({}, StreamEncoding::protobuf);
     const auto ask = [&](const v1::ClientMessage& message) {
-        CHECK_FALSE(socket.multiplexer.receive(message.SerializeAsString(), false).has_value());
+        CHECK(socket.receive(message.SerializeAsString(), false) == 0);
         const std::vector<std::string> all = socket.take_payloads();
         REQUIRE(all.size() == 1);
         v1::ServerMessage answer;
@@ -545,7 +512,7 @@ TEST_CASE("multiplexer: protobuf says the same") {
     answer = ask(unsubscribe);
     CHECK(answer.has_unsubscribed());
     CHECK(answer.cursor() == "1");
-    CHECK_FALSE(socket.multiplexer.receive("\xff\xff", false).has_value());
+    CHECK(socket.receive("\xff\xff", false) == 0);
     CHECK(socket.take_payloads().size() == 1);
 }
 

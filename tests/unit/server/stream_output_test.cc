@@ -1,7 +1,8 @@
-#include "server/streams/stream_output.h"
+#include "server/gateway/streams/stream_output.h"
 
 #include <algorithm>
 #include <cstddef>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -11,12 +12,12 @@ namespace cairn::server {
 namespace {
 
 SharedMessage text(const std::string& json) {
-    return StreamMessage::make(StreamEncoding::json, [&](std::string& out) { out += json; });
+    return std::make_shared<const std::string>(json);
 }
 
 void add(StreamOutput& output, const std::string& json) {
     const SharedMessage message = text(json);
-    output.add(message, message->payload());
+    output.add(*message, message);
 }
 
 std::string unsent(const StreamOutput& output) {
@@ -41,7 +42,7 @@ TEST_CASE("stream output: comes in order, however much is sent at once") {
         add(output, "{1}");
         add(output, "{2}");
         output.add(" between ");
-        output.add_frame(text("{3}"));
+        output.add("{3}", text("another message"));
         output.add(" end");
         std::string sent;
         while (!output.empty()) {
@@ -49,7 +50,7 @@ TEST_CASE("stream output: comes in order, however much is sent at once") {
             output.consume(next.size());
             sent += next;
         }
-        CHECK(sent == "head {1}{2} between \x81\x03{3} end");
+        CHECK(sent == "head {1}{2} between {3} end");
     }
 }
 
@@ -57,11 +58,11 @@ TEST_CASE("stream output: shares a message until it is sent") {
     StreamOutput output;
     const SharedMessage message = text(std::string(1000, 'x'));
     output.add("before");
-    output.add(message, message->payload());
+    output.add(*message, message);
     std::vector<boost::asio::const_buffer> buffers;
     output.get(buffers);
     REQUIRE(buffers.size() == 2);
-    CHECK(buffers[1].data() == message->payload().data());
+    CHECK(buffers[1].data() == message->data());
     output.consume(output.unsent_bytes() - 1);
     CHECK(message.use_count() == 2);
     output.consume(1);

@@ -8,7 +8,7 @@
 
 #include <doctest/doctest.h>
 
-#include "server/streams/subscription.h"
+#include "server/service/subscription.h"
 #include "tests/unit/server/stream_bench.h"
 
 namespace cairn::server {
@@ -140,7 +140,7 @@ TEST_CASE("stream queues: who catches up keeps one part at a time") {
         bench.replay.push_back(created_event("p", index, "x"));
     }
     const auto take_slowly = [&](const StreamRequest& request) {
-        const auto stream = bench.hub.subscribe(request);
+        const auto stream = bench.hub.subscribe(request, anyone());
         std::size_t taken = 0;
         while (stream->next()) {
             ++taken;
@@ -155,7 +155,7 @@ TEST_CASE("stream queues: who catches up keeps one part at a time") {
     bench.oldest = {10};
     CHECK(take_slowly(stream_request(Kind::events, "p", true, fsm::Cursor{3})) == 2003);
     const auto replay =
-        bench.hub.subscribe(stream_request(Kind::events, "p", true, fsm::Cursor{10}));
+        bench.hub.subscribe(stream_request(Kind::events, "p", true, fsm::Cursor{10}), anyone());
     CHECK(queued.value() > 10'000);
     CHECK(take(*replay).size() == 1991);
 }
@@ -173,7 +173,7 @@ TEST_CASE("stream queues: who catches up gets one message a time when memory is 
     }
     std::vector<std::shared_ptr<Subscription>> readers;
     for (int i = 0; i < 10; ++i) {
-        readers.push_back(bench.hub.subscribe(stream_request(Kind::watch, "p", true)));
+        readers.push_back(bench.hub.subscribe(stream_request(Kind::watch, "p", true), anyone()));
     }
     CHECK(queued.value() < 100'000);
     for (const auto& reader : readers) {

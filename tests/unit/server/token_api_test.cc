@@ -1,10 +1,7 @@
-#include "server/api/token_api.h"
-
 #include <string>
 
 #include <doctest/doctest.h>
 
-#include "fsm/command.h"
 #include "server/base/token_text.h"
 #include "tests/unit/server/api_harness.h"
 
@@ -17,11 +14,7 @@ using Json = nlohmann::json;
 constexpr const char* root = R"({"name":"root","grants":[{"access":"admin"}]})";
 
 struct Tokens {
-    Tokens() {
-        std::string version;
-        fsm::encode_version(fsm::latest_version, version);
-        api.machine.apply(1, api.now_ns, version, api.events);
-    }
+    Tokens() { api.upgrade(); }
 
     int send(std::string_view method, std::string_view target, std::string_view body = {},
              const Headers& more = {}) {
@@ -68,7 +61,7 @@ TEST_CASE("tokens: what a list shows, and that it has no secrets") {
     const std::string secret = created["token"];
     CHECK(is_token_text(secret));
     REQUIRE(tokens.send("GET", "/v1/tokens") == 200);
-    const std::string& body = tokens.api.exchange.response.body;
+    const std::string& body = tokens.api.response.body;
     CHECK(body.find(secret) == std::string::npos);
     CHECK(body.find("hash") == std::string::npos);
     const Json entries = tokens.api.json()["tokens"];
@@ -100,7 +93,7 @@ TEST_CASE("tokens: bad requests say what is wrong") {
           R"({"name":"a\n","grants":[{"access":"admin"}]})"}) {
         CAPTURE(body);
         CHECK(tokens.send("POST", "/v1/tokens", body) == 400);
-        CHECK(tokens.api.json()["detail"].get<std::string>().size() > 10);
+        CHECK(tokens.api.detail().size() > 10);
     }
     for (const char* id : {"", "1", "0123456789ABCDEF", "0123456789abcdeg", "0123456789abcdef0"}) {
         CHECK(tokens.send("DELETE", "/v1/tokens/" + std::string(id)) == 400);

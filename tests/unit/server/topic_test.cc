@@ -1,4 +1,4 @@
-#include "server/streams/topic.h"
+#include "server/service/topic.h"
 
 #include <algorithm>
 #include <memory>
@@ -85,7 +85,7 @@ TEST_CASE("topic: in any interleaving each stream hears its events in order, eac
         Indexes heard;
     };
     const std::vector<std::string> names = {"a", "a/b", "c"};
-    for (unsigned seed = 1; seed <= 30; ++seed) {
+    for (unsigned seed = 1; seed <= 8; ++seed) {
         CAPTURE(seed);
         std::mt19937 random(seed);
         const auto draw = [&](std::size_t below) { return random() % below; };

@@ -1,11 +1,10 @@
 // Transactions, leases, prefixes and ttls through the HTTP API.
-#include "server/api/transaction_api.h"
-
+#include <array>
 #include <string>
+#include <vector>
 
 #include <doctest/doctest.h>
 
-#include "fsm/command.h"
 #include "tests/unit/server/api_harness.h"
 
 namespace {
@@ -14,16 +13,12 @@ using namespace cairn;
 using namespace cairn::server;
 
 struct Api : ApiHarness {
-    Api() {
-        std::string version;
-        fsm::encode_version(fsm::latest_version, version);
-        machine.apply(1, now_ns, version, events);
-    }
+    Api() { upgrade(); }
     std::string ask(std::string_view method, std::string_view target, std::string_view body = {},
                     Headers headers = {}) {
         headers.emplace_back("Content-Type", "application/json");
         const int answered = status(method, target, headers, body);
-        return std::to_string(answered) + " " + exchange.response.body;
+        return std::to_string(answered) + " " + response.body;
     }
     std::string transact(const std::string& operations) {
         return ask("POST", "/v1/txn", "{\"operations\":[" + operations + "]}");
@@ -63,7 +58,7 @@ TEST_CASE("txn: bad requests say which operation is wrong") {
           R"({"put":{"name":"a","value":"","create":true,"prev_index":1}})"}) {
         CAPTURE(operations);
         CHECK(api.transact(operations).starts_with("400 "));
-        CHECK(api.json()["detail"].get<std::string>().size() > 20);
+        CHECK(api.detail().size() > 20);
     }
     CHECK(api.ask("POST", "/v1/txn", "[]").starts_with("400 "));
     CHECK(api.machine.applied_index() == 1);
@@ -102,6 +97,39 @@ TEST_CASE("PATCH sets the ttl only") {
          {"", "{}", R"({"ttl":5})", R"({"ttl":"x"})", R"({"ttl":"1s","value":""})"}) {
         CHECK(api.ask("PATCH", "/v1/values/a", body).starts_with("400 "));
     }
+}
+
+TEST_CASE("If-None-Match: a copy from before a PATCH is not current") {
+    Api api;
+    CHECK(api.ask("PUT", "/v1/values/a", R"({"value":"1","ttl":"1s"})").starts_with("201 "));
+    const std::string tag = api.header("ETag");
+    CHECK(api.ask("PATCH", "/v1/values/a", R"({"ttl":"9s"})").starts_with("200 "));
+    CHECK(api.status("GET", "/v1/values/a", {{"If-None-Match", tag}}) == 200);
+    CHECK(api.json()["expire"] == "1970-01-01T00:00:10.000Z");
+    CHECK(api.status("GET", "/v1/raw/a", {{"If-None-Match", tag}}) == 200);
+    CHECK(api.header("Cairn-Expire") == "1970-01-01T00:00:10.000Z");
+    CHECK(api.status("GET", "/v1/values/a", {{"If-None-Match", "*"}}) == 304);
+}
+
+TEST_CASE("every write has Server-Timing, and brings its request id to the node") {
+    Api api;
+    for (const auto& [method, target, body] : std::vector<std::array<std::string_view, 3>>{
+             {"PUT", "/v1/values/a", R"({"value":"1"})"},
+             {"PUT", "/v1/values/b", R"({"value":"1","lease":"a"})"},
+             {"PATCH", "/v1/values/a", R"({"ttl":"1s"})"},
+             {"POST", "/v1/values/c", R"({"set":{}})"},
+             {"POST", "/v1/txn", R"({"operations":[{"delete":{"name":"c"}}]})"},
+             {"DELETE", "/v1/values/b", ""},
+             {"DELETE", "/v1/values?prefix=a", ""}}) {
+        CAPTURE(method);
+        CAPTURE(target);
+        CHECK(api.ask(method, target, body, {{"X-Request-Id", "id-1"}}).starts_with("20"));
+        CHECK(api.header("Server-Timing").starts_with("total;dur="));
+        CHECK(api.header("X-Request-Id") == "id-1");
+        CHECK(api.asked<Write>().query.request_id == "id-1");
+    }
+    api.send("GET", "/v1/values");
+    CHECK(api.header("Server-Timing").empty());
 }
 
 TEST_CASE("DELETE of a prefix, one level of a list, and a search") {

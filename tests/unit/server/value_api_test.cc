@@ -1,5 +1,3 @@
-#include "server/api/value_api.h"
-
 #include <string>
 
 #include <doctest/doctest.h>
@@ -44,7 +42,7 @@ TEST_CASE("GET: 200, 304, 404") {
     CHECK(api.header("Cairn-Node") == "1");
     CHECK(api.header("Cairn-Leader") == "2");
     CHECK(api.status("GET", "/v1/values/a", {{"If-None-Match", tag(index)}}) == 304);
-    CHECK(api.exchange.response.body.empty());
+    CHECK(api.response.body.empty());
     CHECK(api.header("ETag") == tag(index));
     CHECK(api.status("GET", "/v1/values/a", {{"If-None-Match", "W/" + tag(index)}}) == 304);
     CHECK(api.status("GET", "/v1/values/a", {{"If-None-Match", "\"9\", " + tag(index)}}) == 304);
@@ -60,17 +58,17 @@ TEST_CASE("GET with after: a long poll") {
     const std::string after = "?after=" + std::to_string(index);
     for (const std::string path : {"/v1/values/a", "/v1/raw/a"}) {
         CHECK(api.status("GET", path) == 200);
-        CHECK(api.operation.wait_ms == 0);
+        CHECK(api.asked<Get>().query.wait_ms == 0);
         CHECK(api.status("GET", path + after + "&wait=1.5s") == 304);
-        CHECK(api.operation.wait_ms == 1500);
-        CHECK(api.operation.known_index == index);
+        CHECK(api.asked<Get>().query.wait_ms == 1500);
+        CHECK(api.asked<Get>().query.known_index == index);
         CHECK(api.header("ETag") == tag(index));
         CHECK(api.header("Cairn-Consistency") == "linearizable");
-        CHECK(api.exchange.response.body.empty());
+        CHECK(api.response.body.empty());
         CHECK(api.status("HEAD", path + after) == 304);
-        CHECK(api.operation.wait_ms == api.options.default_timeout_ms);
+        CHECK(api.asked<Get>().query.wait_ms == api.options.default_timeout_ms);
         CHECK(api.status("GET", path + after + "&timeout=2s") == 304);
-        CHECK(api.operation.wait_ms == 2000);
+        CHECK(api.asked<Get>().query.wait_ms == 2000);
         CHECK(api.status("GET", path + after + "&wait=60s") == 304);
         CHECK(api.status("GET", path + "?after=0") == 200);
         CHECK(api.status("GET", path + "?after=0&wait=1s") == 200);
@@ -85,7 +83,7 @@ TEST_CASE("GET with after: a long poll") {
     CHECK(api.status("GET", "/v1/values/a" + after) == 503);
     api.failure = Failure::none;
     CHECK(api.status("GET", "/v1/values/a") == 200);
-    CHECK(api.operation.wait_ms == 0);
+    CHECK(api.asked<Get>().query.wait_ms == 0);
     CHECK(api.status("PUT", "/v1/values/a?after=1", {}, R"({"value":"x"})") == 400);
 }
 
@@ -104,15 +102,16 @@ TEST_CASE("GET with If-Match") {
 TEST_CASE("HEAD is GET without the body") {
     ApiHarness api;
     api.put("a", "x");
-    const auto body = api.send("GET", "/v1/values/a").body;
-    CHECK(api.status("HEAD", "/v1/values/a") == 200);
-    CHECK(api.exchange.response.head_only);
-    CHECK(api.exchange.response.body == body);
-    CHECK(api.status("HEAD", "/v1/values/b") == 404);
-    CHECK(api.exchange.response.head_only);
-    CHECK(api.status("HEAD", "/v1/raw/a") == 200);
-    CHECK(api.status("GET", "/v1/raw/a") == 200);
-    CHECK_FALSE(api.exchange.response.head_only);
+    for (const char* path : {"/v1/values/a", "/v1/values/b", "/v1/raw/a"}) {
+        CAPTURE(path);
+        const ReceivedResponse get = api.send("GET", path);
+        CHECK_FALSE(get.body.empty());
+        // The harness throws if a body follows.
+        CHECK(api.status("HEAD", path) == get.status);
+        for (const char* name : {"Content-Length", "Content-Type", "ETag"}) {
+            CHECK(api.header(name) == get.header(name));
+        }
+    }
 }
 
 TEST_CASE("PUT: 201 creates, 200 replaces") {
@@ -159,6 +158,12 @@ TEST_CASE("PUT with If-Match, header or body") {
             check_unchanged(api, "a", "x", 1);
         }
     }
+    SUBCASE("a weak tag is named as the cause") {
+        CHECK(api.status("PUT", "/v1/values/a", {{"If-Match", "W/" + tag(first)}}, put_y) == 412);
+        CHECK(api.detail().find("weak") != std::string::npos);
+        CHECK(api.status("PUT", "/v1/values/a", {{"If-Match", tag(99)}}, put_y) == 412);
+        CHECK(api.detail().find("weak") == std::string::npos);
+    }
     SUBCASE("not set: 412 for a header, 404 for prev_index") {
         for (const char* field : {"\"1\"", "*"}) {
             CHECK(api.status("PUT", "/v1/values/b", {{"If-Match", field}}, put_y) == 412);
@@ -198,7 +203,7 @@ TEST_CASE("PUT: preconditions that make no sense are 400 and not sent") {
     const auto bad = [&](const Headers& headers, std::string_view body = put_x) {
         CHECK(api.status("PUT", "/v1/values/a", headers, body) == 400);
         CHECK(api.code() == "INVALID");
-        CHECK(api.decision == Decision::respond);
+        CHECK_FALSE(api.last.has_value());
         check_unchanged(api, "a", "(none)", 0);
     };
     bad({{"If-None-Match", "\"1\""}});
@@ -211,7 +216,7 @@ TEST_CASE("PUT: preconditions that make no sense are 400 and not sent") {
     bad({{"If-Match", "1"}});
     bad({{"If-Match", ""}});
     bad({{"Idempotency-Key", "two words"}});
-    CHECK(api.json()["detail"].get<std::string>().find("idempotency key") != std::string::npos);
+    CHECK(api.detail().find("idempotency key") != std::string::npos);
 }
 
 TEST_CASE("PUT: content type") {
@@ -238,9 +243,9 @@ TEST_CASE("the size limit is that of the value's bytes") {
     ApiHarness api;
     api.options.max_value_bytes = 10;
     const auto check_too_large = [&] {
-        CHECK(api.exchange.response.status == 413);
+        CHECK(api.response.status == 413);
         CHECK(api.code() == "TOO_LARGE");
-        CHECK(api.json()["detail"].get<std::string>().find("10 bytes") != std::string::npos);
+        CHECK(api.detail().find("10 bytes") != std::string::npos);
         CHECK(api.json()["outcome"] == "not_applied");
         CHECK(api.machine.size() == 0);
     };
@@ -312,8 +317,8 @@ TEST_CASE("raw: the body is the bytes themselves") {
     CHECK(api.json() == Json{{"name", "a"}, {"index", 1}});
     CHECK(api.header("ETag") == "\"1\"");
     CHECK(api.status("GET", "/v1/raw/a") == 200);
-    CHECK(api.exchange.response.body == bytes);
-    CHECK(api.exchange.response.content_type == "application/octet-stream");
+    CHECK(api.response.body == bytes);
+    CHECK(api.header("Content-Type") == "application/octet-stream");
     CHECK(api.header("ETag") == "\"1\"");
     CHECK(api.header("X-Content-Type-Options") == "nosniff");
     CHECK(api.header("Content-Security-Policy") == "sandbox; default-src 'none'");
@@ -324,11 +329,11 @@ TEST_CASE("raw: the body is the bytes themselves") {
     CHECK(api.json()["prev_value"]["value_base64"] == "PHNjcmlwdD4A/w==");
     CHECK(api.status("PUT", "/v1/raw/a", {{"If-None-Match", "*"}}, "y") == 412);
     CHECK(api.status("GET", "/v1/raw/a") == 200);
-    CHECK(api.exchange.response.body.empty());
+    CHECK(api.response.body.empty());
     api.send("PUT", "/v1/raw/a", {}, "last");
     CHECK(api.status("DELETE", "/v1/raw/a", {{"If-Match", "\"9\""}}) == 412);
     CHECK(api.status("DELETE", "/v1/raw/a") == 200);
-    CHECK(api.exchange.response.body == "last");
+    CHECK(api.response.body == "last");
     CHECK(api.status("DELETE", "/v1/raw/a") == 404);
 }
 
@@ -377,13 +382,12 @@ TEST_CASE("list at an index") {
     api.send("GET", "/v1/values?limit=1");
     CHECK(api.json()["next"] == "a");
     CHECK(api.json()["index"] == index);
-    CHECK(api.operation.at_index == 0);
+    CHECK(api.asked<List>().query.at_index == 0);
     api.send("GET", "/v1/values?limit=1&after=a&at_index=" + std::to_string(index));
-    CHECK(api.operation.at_index == index);
+    CHECK(api.asked<List>().query.at_index == index);
     CHECK_FALSE(api.json().contains("index"));
-    api.operation.page.too_old = true;
-    render(api.operation, api.view, api.exchange);
-    CHECK(api.exchange.response.status == 410);
+    api.has_history = false;
+    CHECK(api.status("GET", "/v1/values?after=a&at_index=" + std::to_string(index)) == 410);
     CHECK(api.code() == "NOT_FOUND");
     for (const char* query : {"at_index=0", "at_index=x", "at_index=", "wait=1s"}) {
         CHECK(api.status("GET", "/v1/values?"s + query) == 400);
@@ -402,7 +406,7 @@ TEST_CASE("a list too long in bytes goes on at next") {
     int pages = 0;
     for (; pages < 10; ++pages) {
         api.send("GET", "/v1/values?after=" + after);
-        CHECK(api.exchange.response.body.size() < std::size_t{10} << 20);
+        CHECK(api.response.body.size() < std::size_t{10} << 20);
         seen += api.json()["values"].size();
         if (!api.json().contains("next")) {
             break;
@@ -477,7 +481,7 @@ TEST_CASE("POST: what is refused") {
     }
     const auto detail = [&](std::string_view body) {
         CHECK(api.status("POST", "/v1/values/a%20b", json, body) == 400);
-        return api.json()["detail"].get<std::string>();
+        return api.detail();
     };
     CHECK(detail(R"({"watch":{}})").find("/v1/watch/a%20b") != std::string::npos);
     CHECK(detail(R"({"events":{}})").find("/v1/events/a%20b") != std::string::npos);
@@ -488,6 +492,9 @@ TEST_CASE("POST: what is refused") {
                      {{"Content-Type", "application/json"}, {"If-Match", "\"1\""}}, set) == 400);
     CHECK(api.status("POST", "/v1/values/a",
                      {{"Content-Type", "application/json"}, {"Idempotency-Key", " "}}, set) == 400);
+    CHECK(api.status("POST", "/v1/values/a",
+                     {{"Content-Type", "application/json"}, {"Idempotency-Key", "a b"}},
+                     R"({"get":{}})") == 400);
     CHECK(api.status("POST", "/v1/values/a?min_index=1", json, set) == 400);
     CHECK(api.machine.size() == 0);
 }
@@ -498,29 +505,29 @@ TEST_CASE("POST: binary protobuf both ways") {
     seed::AtomicValueInput input;
     input.mutable_set()->set_value("\0\xff"s);
     CHECK(api.status("POST", "/v1/values/a", binary, input.SerializeAsString()) == 200);
-    CHECK(api.exchange.response.content_type == "application/x-protobuf");
+    CHECK(api.header("Content-Type") == "application/x-protobuf");
     seed::AtomicValueOutput output;
-    REQUIRE(output.ParseFromString(api.exchange.response.body));
+    REQUIRE(output.ParseFromString(api.response.body));
     CHECK(output.set().index() == 1);
     input.mutable_get();
     CHECK(api.status("POST", "/v1/values/a", binary, input.SerializeAsString()) == 200);
-    REQUIRE(output.ParseFromString(api.exchange.response.body));
+    REQUIRE(output.ParseFromString(api.response.body));
     CHECK(output.get().value().value() == "\0\xff"s);
     CHECK(output.get().value().index() == 1);
     input.mutable_delete_()->set_prev_index(7);
     CHECK(api.status("POST", "/v1/values/a", binary, input.SerializeAsString()) == 412);
-    CHECK(api.exchange.response.content_type == "application/problem+json");
+    CHECK(api.header("Content-Type") == "application/problem+json");
     CHECK(api.status("POST", "/v1/values/a", binary, "\xff") == 400);
     CHECK(api.status("POST", "/v1/values/a", binary, "") == 400);
     // A field of the future is not carried into the log.
     input.mutable_set()->set_value("x");
     const std::string unknown = input.SerializeAsString() + "\x82\x7d\x02zz"s;
     CHECK(api.status("POST", "/v1/values/a", binary, unknown) == 200);
-    CHECK(api.operation.command.find("zz") == std::string::npos);
+    CHECK(api.asked<Write>().query.command.find("zz") == std::string::npos);
     input.mutable_get();
     api.put("empty", "");
     CHECK(api.status("POST", "/v1/values/empty", binary, input.SerializeAsString()) == 200);
-    REQUIRE(output.ParseFromString(api.exchange.response.body));
+    REQUIRE(output.ParseFromString(api.response.body));
     CHECK(output.get().has_value());
 }
 

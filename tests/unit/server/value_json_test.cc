@@ -1,4 +1,4 @@
-#include "server/api/value_json.h"
+#include "server/gateway/formats/value_json.h"
 
 #include <memory>
 #include <string>
@@ -9,12 +9,12 @@
 #include <nlohmann/json.hpp>
 
 #include "fsm/text.h"
-#include "server/api/cluster_api.h"
-#include "server/api/json_body.h"
 #include "server/base/base64.h"
 #include "server/base/find_byte.h"
 #include "server/base/json_text.h"
 #include "server/base/version.h"
+#include "server/gateway/formats/cluster_json.h"
+#include "server/gateway/formats/json_body.h"
 
 namespace {
 
@@ -34,7 +34,7 @@ std::string value_json(std::string bytes, std::int64_t deadline_ns = 0, std::int
 }
 
 std::string body_error(std::string_view body) {
-    PutBody result;
+    Put result;
     return parse_put_body(body, result).value_or("");
 }
 
@@ -129,7 +129,7 @@ TEST_CASE("value json: lists") {
 }
 
 TEST_CASE("put body: what is one") {
-    PutBody body;
+    Put body;
     REQUIRE_FALSE(parse_put_body(R"({"value":"x"})", body));
     CHECK(body.value == "x");
     CHECK_FALSE(body.ttl_ns);
@@ -146,6 +146,7 @@ TEST_CASE("put body: what is one") {
     CHECK(body.prev_index == 0);
     REQUIRE_FALSE(parse_put_body(R"({"value":"\u0000\ud83d\ude00\"ä"})", body));
     CHECK(body.value == "\0\xf0\x9f\x98\x80\"\xc3\xa4"s);
+    body = {};
     REQUIRE_FALSE(parse_put_body(R"({"value_base64":""})", body));
     CHECK(body.value.empty());
 }
@@ -218,8 +219,8 @@ TEST_CASE("put body: the short way and the parser agree about every text") {
     // The second form has a member that only the parser knows.
     const auto check_both = [](const std::string& text) {
         CAPTURE(text);
-        PutBody plain;
-        PutBody parsed;
+        Put plain;
+        Put parsed;
         const auto plain_error = parse_put_body("{\"value\":\"" + text + "\"}", plain);
         const auto parsed_error =
             parse_put_body("{\"value\":\"" + text + "\",\"ttl\":\"1s\"}", parsed);
@@ -235,7 +236,7 @@ TEST_CASE("put body: the short way and the parser agree about every text") {
         check_both("\xe2"s + static_cast<char>(first) + "\x82");
         check_both("\xf0\x9f"s + static_cast<char>(first) + "\x80");
     }
-    PutBody body;
+    Put body;
     CHECK_FALSE(parse_put_body(" \n{ \t\"value\" : \r\"x\" } ", body));
     CHECK(body.value == "x");
     for (const char* bad : {"{\"value\":\"x\"", "{\"value\":\"x}", "{\"value\"\"x\"}",

@@ -60,17 +60,17 @@ TEST_CASE("writes: small ones pass large ones, which wait for each other") {
     rig.queue.start_turn(now);
     CHECK(rig.queue.committing() == 3);
     CHECK(rig.queue.queued() == 1);
-    CHECK(rig.queue.next_turn_ns() == INT64_MAX);  // when the others are committed
+    CHECK_FALSE(rig.queue.wants_turn());  // when the others are committed
     rig.node.settle();
     CHECK(rig.port.done.size() == 3);
     rig.queue.start_turn(now);
     rig.node.settle();
     REQUIRE(rig.port.done.size() == 4);
-    CHECK(rig.port.done[3]->command == large + "3");
+    CHECK(rig.port.write(3).query.command == large + "3");
     CHECK(rig.queue.idle());
 }
 
-TEST_CASE("writes: nothing asks for turns while writes wait for a new leader, or are gone") {
+TEST_CASE("writes: nothing asks for turns while writes wait for a new leader") {
     Rig rig({1, 2, 3});
     rig.node.lead();
     rig.node.acknowledge_all();
@@ -78,19 +78,7 @@ TEST_CASE("writes: nothing asks for turns while writes wait for a new leader, or
     rig.submit("a");
     rig.queue.start_turn(now);
     CHECK(rig.queue.queued() == 1);
-    CHECK(rig.queue.next_turn_ns() == INT64_MAX);
-
-    Rig gathering({1, 2, 3});
-    gathering.node.lead();
-    gathering.queue.set_cpu_scarce(true);
-    gathering.submit("a");
-    gathering.queue.start_turn(now);
-    gathering.submit("b", 1);
-    gathering.queue.start_turn(now);
-    REQUIRE(gathering.queue.queued() == 1);
-    gathering.queue.sweep(now + 2 * ms, 0);
-    gathering.queue.start_turn(now + 2 * ms);
-    CHECK(gathering.queue.next_turn_ns() == INT64_MAX);
+    CHECK_FALSE(rig.queue.wants_turn());
 }
 
 TEST_CASE("writes: large ones wait for the slower follower, unless it has fallen behind") {
@@ -130,64 +118,15 @@ TEST_CASE("writes: none is refused because a follower is always a little slower"
     CHECK(rig.queue.statistics().finished[static_cast<std::size_t>(Failure::none)] == 50);
 }
 
-TEST_CASE("writes: with little CPU, a proposal waits for the last one and for the same clients") {
+TEST_CASE("writes: a proposal doesn't wait for the previous one") {
     Leader rig;
-    rig.queue.set_cpu_scarce(true);
-    rig.submit("a");
-    rig.submit("b");
-    rig.turn();
-    CHECK(rig.queue.committing() == 2);  // nobody was answered before
-    rig.submit("c");
-    rig.turn();
-    CHECK(rig.queue.queued() == 1);
-    CHECK(rig.queue.next_turn_ns() == now + rig.limits.commit_wait_ns);
-    SUBCASE("not for a slow commit") {
-        rig.turn(rig.limits.commit_wait_ns);
-    }
-    SUBCASE("not with enough CPU") {
-        rig.queue.set_cpu_scarce(false);
+    for (const char* command : {"a", "b"}) {
+        rig.submit(command);
+        CHECK(rig.queue.wants_turn());
         rig.turn();
+        CHECK(rig.queue.queued() == 0);
     }
-    SUBCASE("after the commit") {
-        rig.acknowledge(2);
-        CHECK(rig.port.done.size() == 2);
-        rig.turn(rig.limits.commit_wait_ns);  // sending the answers took long
-        rig.submit("a again");
-        rig.turn();
-        CHECK(rig.queue.queued() == 2);
-        SUBCASE("until both clients are back") {
-            rig.submit("b again");
-            rig.turn();
-        }
-        SUBCASE("until no more writes come") {
-            CHECK(rig.queue.next_turn_ns() == rig.time_ns + rig.limits.next_write_ns);
-            rig.turn(rig.limits.next_write_ns);
-        }
-    }
-    CHECK(rig.queue.queued() == 0);
-}
-
-TEST_CASE("writes: with little CPU, the commit index waits for the next message") {
-    Leader rig;
-    rig.queue.set_cpu_scarce(true);
-    rig.submit("a");
-    rig.turn();
-    rig.acknowledge(2);
-    CHECK(rig.port.done.size() == 1);
-    CHECK_FALSE(rig.has_sent_commit_index());
-    SUBCASE("with entries") {
-        rig.submit("b");
-        rig.turn();
-    }
-    SUBCASE("for a read on a follower") {
-        rig.node.step(raft::ReadIndexRequest{rig.node.from(3, rig.node.node.core().term()), 7});
-    }
-    SUBCASE("but not for long") {
-        CHECK(rig.queue.next_turn_ns() == now + rig.limits.gather_ns);
-        rig.turn(rig.limits.gather_ns);
-        CHECK(rig.queue.next_turn_ns() == INT64_MAX);
-    }
-    CHECK(rig.has_sent_commit_index());
+    CHECK(rig.queue.committing() == 2);
 }
 
 TEST_CASE("writes: a follower forwards those of one turn in batches, in order") {
@@ -209,7 +148,7 @@ TEST_CASE("writes: a follower forwards those of one turn in batches, in order") 
         for (const v1::ForwardRequest& request : sent.note.forward_requests()) {
             batches += request.command().front();
             rig.reply(2, request.id(), v1::ForwardReply::DROPPED);
-            CHECK(rig.port.done.back()->command == request.command());
+            CHECK(rig.port.write(rig.port.done.size() - 1).query.command == request.command());
         }
         batches += ' ';
     }
@@ -237,11 +176,10 @@ TEST_CASE("writes: each follower gets the replies of one turn in one message") {
 
 TEST_CASE("writes: the commit index is sent at once") {
     Leader rig;
-    SUBCASE("with enough CPU") {
+    SUBCASE("for the leader's own write") {
         rig.submit("a");
     }
     SUBCASE("for the write of a follower") {
-        rig.queue.set_cpu_scarce(true);
         rig.forwarded_from(3, 1);
     }
     rig.turn();

@@ -27,10 +27,10 @@ TEST_CASE("writes: a burst is one proposal; each is answered with its own entry,
     REQUIRE(rig.port.done.size() == 3);
     for (std::size_t i = 0; i < 3; ++i) {
         CHECK(rig.port.done[i]->failure == Failure::none);
-        CHECK(rig.port.done[i]->served_index == 2 + i);  // the no-op is 1
-        CHECK(rig.port.done[i]->output.index == 2 + i);
+        CHECK(rig.port.done[i]->served.index == 2 + i);  // the no-op is 1
+        CHECK(rig.port.write(i).answer.output.index == 2 + i);
     }
-    CHECK(rig.port.done[0]->command == "a");
+    CHECK(rig.port.write(0).query.command == "a");
     CHECK(rig.node.committed.back().payload.view() == "c");
     CHECK(rig.queue.idle());
 }
@@ -80,10 +80,10 @@ TEST_CASE("writes: a snapshot leaves open what it includes, whatever stands befo
     rig.queue.on_installed(3);
     // e may be part of it. (a and b, at 2 and 3, were overwritten; open is not wrong.)
     REQUIRE(rig.port.done.size() == 3);
-    for (const auto& operation : rig.port.done) {
-        CHECK(operation->failure == Failure::interrupted);
+    for (const auto& write : rig.port.done) {
+        CHECK(write->failure == Failure::interrupted);
     }
-    CHECK(rig.port.done[2]->command == "e");
+    CHECK(rig.port.write(2).query.command == "e");
     rig.queue.on_committed({4, first + 3, 1, raft::EntryKind::no_op, {}}, {});
     REQUIRE(rig.port.done.size() == 5);
     CHECK(rig.port.done[3]->failure == Failure::dropped);
@@ -118,7 +118,7 @@ TEST_CASE("writes: what the core has no room for is refused, and not in the log"
     }
     rig.queue.start_turn(now);
     CHECK(rig.port.only_failure() == Failure::overloaded);
-    CHECK(rig.port.done[0]->command == "c");
+    CHECK(rig.port.write(0).query.command == "c");
     CHECK(rig.node.node.core().log().last_index() == 3);
     rig.submit("d");  // no room at all
     rig.queue.start_turn(now);
@@ -127,31 +127,39 @@ TEST_CASE("writes: what the core has no room for is refused, and not in the log"
     rig.node.settle();
     REQUIRE(rig.port.done.size() == 4);
     CHECK(rig.port.done[3]->failure == Failure::none);
-    CHECK(rig.port.done[3]->served_index == 3);
+    CHECK(rig.port.done[3]->served.index == 3);
     CHECK(rig.queue.idle());
 }
 
-TEST_CASE("writes: a large command is not copied on its way to the log") {
+TEST_CASE("writes: a peer's large command is not copied on its way to the log") {
     Rig rig({1});
     rig.node.lead();
-    const auto operation = make_write(std::string(100'000, 'x'));
-    const char* const bytes = operation->command.data();
-    operation->accept(rig.port, now);
-    rig.queue.submit(operation, now);
+    // Returns whether the entry has the memory of the command.
+    const auto is_kept = [&rig](std::size_t capacity) {
+        v1::ForwardRequest request;
+        request.mutable_command()->reserve(capacity);
+        request.mutable_command()->assign(100'000, 'x');
+        const void* const bytes = request.command().data();
+        rig.queue.on_forward_request(2, request, now);
+        rig.queue.start_turn(now);
+        const raft::Log& log = rig.node.node.core().log();
+        const std::string_view payload = log.at(log.last_index()).payload.view();
+        CHECK(payload == std::string(100'000, 'x'));
+        return payload.data() == bytes;
+    };
+    CHECK(is_kept(100'000));
+    CHECK_FALSE(is_kept(300'000));  // the log must not keep what is unused
+}
+
+TEST_CASE("writes: a client's large command moves into the log without a copy") {
+    Rig rig({1});
+    rig.node.lead();
+    const std::string command(100'000, 'x');
+    rig.submit(command);
     rig.queue.start_turn(now);
-    CHECK(rig.node.node.core().log().at(2).payload.view().data() == bytes);
-    // One with much memory to spare is: the log must not keep that.
-    const auto spare = make_write(std::string(100'000, 'y'));
-    spare->command.reserve(300'000);
-    const char* const spare_bytes = spare->command.data();
-    spare->accept(rig.port, now);
-    rig.queue.submit(spare, now);
-    rig.queue.start_turn(now);
-    const raft::Payload& payload = rig.node.node.core().log().at(3).payload;
-    CHECK(payload.view().data() != spare_bytes);
-    CHECK(payload.view() == std::string(100'000, 'y'));
     rig.node.settle();
-    CHECK(rig.port.done.size() == 2);
+    CHECK(rig.node.node.core().log().at(2).payload.view() == command);
+    CHECK(rig.port.write(0).query.command.empty());
 }
 
 TEST_CASE("writes: without a leader they are bounded in bytes; each end gives room again") {
@@ -246,7 +254,7 @@ TEST_CASE("writes: without a leader they are held, bounded in number and time") 
     rig.queue.start_turn(now);
     rig.queue.sweep(now + 10 * ms, 10 * ms);
     REQUIRE(rig.port.done.size() == 2);
-    CHECK(rig.port.done[1]->command == "b");
+    CHECK(rig.port.write(1).query.command == "b");
     CHECK(rig.port.done[1]->failure == Failure::no_leader);
     rig.queue.sweep(now + limits.hold_ns, limits.hold_ns);
     CHECK(rig.port.done.size() == 2);
@@ -302,8 +310,8 @@ TEST_CASE("writes: a follower passes them on; every outcome of the leader arrive
     rig.queue.on_forward_reply(2, applied, now);
     REQUIRE(rig.port.done.size() == 4);
     CHECK(rig.port.done[3]->failure == Failure::none);
-    CHECK(rig.port.done[3]->served_index == 42);
-    CHECK(rig.port.done[3]->output.index == 42);
+    CHECK(rig.port.done[3]->served.index == 42);
+    CHECK(rig.port.write(3).answer.output.index == 42);
 
     // An outcome that can't be read leaves it open.
     applied.set_id(id + 4);
@@ -505,7 +513,7 @@ TEST_CASE("writes: while leadership is handed over own ones wait and peers' are 
     rig.node.lead();
     REQUIRE(rig.node.node.transfer_leadership(2));
     rig.submit("a");
-    rig.queue.submit_internal("clock");
+    CHECK_FALSE(rig.queue.propose_internal("clock", now));
     rig.forwarded_from(3, 79);
     rig.queue.start_turn(now);
     CHECK(rig.only_reply().outcome() == v1::ForwardReply::NOT_LEADER);
@@ -550,7 +558,7 @@ TEST_CASE("writes: at the end what was queued is not applied, what was begun is 
     rig.submit("queued");
     rig.queue.fail_all();
     REQUIRE(rig.port.done.size() == 2);
-    CHECK(rig.port.done[0]->command == "queued");
+    CHECK(rig.port.write(0).query.command == "queued");
     CHECK(rig.port.done[0]->failure == Failure::draining);
     CHECK(rig.port.done[1]->failure == Failure::interrupted);
     CHECK(rig.only_reply().outcome() == v1::ForwardReply::UNKNOWN);

@@ -28,9 +28,9 @@ struct WriteRig {
         };
     }
     void submit(std::string command, int timeout_ms = 5000) {
-        const auto operation = make_write(std::move(command), timeout_ms);
-        operation->accept(port, now);
-        queue.submit(operation, now);
+        const auto write = make_write(std::move(command), timeout_ms);
+        write->accept(port, now);
+        queue.submit(write, now);
     }
     void forwarded_from(raft::NodeId peer, std::uint64_t id,
                         const std::string& command = "theirs") {

@@ -1,0 +1,76 @@
+#include "server/gateway/formats/atomic_value.h"
+
+#include <stdexcept>
+#include <utility>
+
+#include <google/protobuf/util/json_util.h>
+
+#include "fsm/command.h"
+#include "server/base/percent.h"
+#include "server/gateway/formats/json_body.h"
+
+namespace cairn::server {
+
+Result<AtomicValueInput> parse_input(std::string_view body, bool is_binary) {
+    AtomicValueInput input;
+    if (is_binary) {
+        if (!input.ParseFromArray(body.data(), static_cast<int>(body.size()))) {
+            return invalid("The body is not a valid AtomicValueInput.");
+        }
+        input.DiscardUnknownFields();
+        return input;
+    }
+    if (const CheckedJson checked = check_json(body); !checked.fault.empty()) {
+        return invalid("The body " + checked.fault + ".");
+    }
+    if (const auto error = parse_protobuf_json(body, input)) {
+        return invalid("The body is not a valid AtomicValueInput in protobuf's JSON mapping: " +
+                       *error);
+    }
+    return input;
+}
+
+Awaitable<Result<fsm::Output>> call_input(Service& service, Context& context, WriteInput command) {
+    if (command.input.has_watch() || command.input.has_events()) {
+        Problem problem =
+            invalid("This command opens a stream and can't be sent here; use GET /v1/");
+        problem.detail += command.input.has_watch() ? "watch/" : "events/";
+        percent_encode_path(std::string_view(command.name).substr(0, fsm::name_bytes_max),
+                            problem.detail);
+        problem.detail += '.';
+        problem.outcome = Outcome::not_applied;
+        co_return problem;
+    }
+    if (!command.input.has_get()) {
+        co_return co_await service.call(context, std::move(command));
+    }
+    if (std::optional<Problem> problem = check_idempotency_key(command.guard)) {
+        co_return std::move(*problem);
+    }
+    Get get{.name = command.name};
+    Result<Get::Answer> found = co_await service.call(context, std::move(get));
+    if (!found) {
+        co_return found.error();
+    }
+    if (!found->value) {
+        co_return missing_value(command.name);
+    }
+    co_return fsm::Output{.kind = fsm::Output::Kind::get,
+                          .index = found->value->index,
+                          .value = std::move(found->value)};
+}
+
+std::string output_bytes(const fsm::Output& output, bool is_binary) {
+    atomix::multiraft::atomic::value::v1::AtomicValueOutput message;
+    std::string bytes;
+    const bool is_written =
+        fsm::encode_value_output(output, message) &&
+        (is_binary ? message.SerializeToString(&bytes)
+                   : google::protobuf::util::MessageToJsonString(message, &bytes).ok());
+    if (!is_written) {
+        throw std::logic_error("an output of the service is not an AtomicValueOutput");
+    }
+    return bytes;
+}
+
+}  // namespace cairn::server

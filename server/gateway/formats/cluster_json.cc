@@ -1,0 +1,88 @@
+#include "server/gateway/formats/cluster_json.h"
+
+#include <algorithm>
+
+#include <nlohmann/json.hpp>
+
+#include "server/base/printable.h"
+#include "server/base/rfc3339.h"
+#include "server/base/version.h"
+
+namespace cairn::server {
+namespace {
+
+using Json = nlohmann::ordered_json;
+
+// With three decimals at most.
+double as_ms(std::int64_t ns) {
+    const std::int64_t us = std::max<std::int64_t>(ns, 0) / 1000;
+    return static_cast<double>(us) / 1000;
+}
+
+Json member_json(const MemberStatus& member) {
+    Json json = {{"id", member.id}, {"raft", member.raft_address}};
+    if (!member.http_address.empty()) {
+        json["http"] = member.http_address;
+    }
+    json["role"] = member.voter ? "voter" : "learner";
+    json["state"] = member.state;
+    if (member.disk_id != 0) {
+        json["disk_id"] = hexadecimal(member.disk_id);
+    }
+    if (member.match_index) {
+        json["match_index"] = *member.match_index;
+    }
+    if (member.lag) {
+        json["lag"] = *member.lag;
+    }
+    if (member.last_contact_ms) {
+        json["last_contact_ms"] = std::max<std::int64_t>(*member.last_contact_ms, 0);
+    }
+    if (member.rtt_ns) {
+        json["rtt_ms"] = as_ms(*member.rtt_ns);
+    }
+    if (member.hears) {
+        json["hears"] = *member.hears;
+    }
+    if (member.reaches) {
+        json["reaches"] = *member.reaches;
+    }
+    return json;
+}
+
+}  // namespace
+
+Json cluster_json(const ClusterStatus& status) {
+    Json json = {{"cluster_id", hexadecimal(status.cluster_id)},
+                 {"node", status.node},
+                 {"state", status.state},
+                 {"leader", status.leader},
+                 {"term", status.term},
+                 {"commit_index", status.commit_index},
+                 {"applied_index", status.applied_index},
+                 {"last_index", status.last_index},
+                 {"snapshot_index", status.snapshot_index},
+                 {"ready", status.ready}};
+    if (status.founding_id != 0) {
+        json["founding_id"] = hexadecimal(status.founding_id);
+    }
+    if (!status.ready && !status.not_ready_reason.empty()) {
+        json["not_ready_reason"] = status.not_ready_reason;
+    }
+    json["version"] = program_version;
+    json["started_at"] = rfc3339_text(status.started_utc_ns);
+    if (status.leader_since_utc_ns != 0) {
+        json["leader_since"] = rfc3339_text(status.leader_since_utc_ns);
+    }
+    if (status.disk_ns != 0) {
+        json["disk_ms"] = as_ms(status.disk_ns);
+    }
+    json["members"] = Json::array();
+    for (const auto& member : status.members) {
+        json["members"].push_back(member_json(member));
+    }
+    json["removed"] = status.removed;
+    return json;
+}
+
+}  // namespace cairn::server

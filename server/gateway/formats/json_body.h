@@ -1,0 +1,53 @@
+// JSON from clients: what every body must satisfy, and the bodies of PUT and PATCH.
+//
+// Pure functions for any thread; any bytes may come in.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include <nlohmann/json_fwd.hpp>
+
+#include "server/service/value_calls.h"
+
+namespace cairn::server {
+
+constexpr std::size_t json_values_max = 64;  // twice what most requests need
+constexpr std::size_t transaction_json_values_max = 2048;
+
+struct CheckedJson {
+    std::string fault;  // such as "is not valid JSON…"; empty: none
+    // The top-level member "id" if it is a whole number. Also set beside a fault, if the fault
+    // leaves no doubt about it.
+    std::optional<std::uint64_t> id;
+};
+
+// Accepts one valid JSON document that all parsers read alike: no object has a member twice, not
+// even under both names that protobuf gives it. Its depth and number of values are limited, so that
+// parsers that recurse or build a tree can follow.
+CheckedJson check_json(std::string_view text, std::size_t values_max = json_values_max);
+
+// Checks and parses a body. If it has a fault, the result is discarded (is_discarded()).
+nlohmann::json parse_json_body(std::string_view body, std::string& fault,
+                               std::size_t values_max = json_values_max);
+
+// Parses text that has passed check_json() in protobuf's JSON mapping. Returns why it can't, or
+// none.
+std::optional<std::string> parse_protobuf_json(std::string_view text,
+                                               google::protobuf::Message& message);
+
+// Parses {"value" or "value_base64", "ttl"?, "prev_index"?, "create"?, "lease"?, "keep_expiry"?}.
+// Unknown members are errors, because a mistyped one would otherwise change what the write does.
+// `result` is new. Returns an error message, or none.
+std::optional<std::string> parse_put_body(std::string_view body, Put& result);
+std::optional<std::string> parse_put_members(nlohmann::json& object, Put& result);
+
+// Parses {"ttl"}. Returns an error message, or none.
+std::optional<std::string> parse_touch_body(std::string_view body, std::int64_t& ttl_ns);
+
+std::string ttl_error(std::string_view text);
+
+}  // namespace cairn::server

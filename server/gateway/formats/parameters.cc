@@ -1,0 +1,218 @@
+#include "server/gateway/formats/parameters.h"
+
+#include <algorithm>
+#include <charconv>
+#include <vector>
+
+#include "fsm/text.h"
+#include "server/base/duration.h"
+#include "server/base/percent.h"
+#include "server/gateway/formats/json_body.h"
+#include "server/service/problem.h"
+
+namespace cairn::server {
+namespace {
+
+using Error = std::optional<std::string>;
+
+Error must_be(const QueryParameter& parameter, std::string_view what) {
+    return parameter.name + " must be " + std::string(what) + ", not " + shown(parameter.value) +
+           ".";
+}
+
+Error parse_number(const QueryParameter& parameter, std::uint64_t& number) {
+    const auto& text = parameter.value;
+    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+    if (error != std::errc() || end != text.data() + text.size()) {
+        return must_be(parameter, "a whole number");
+    }
+    return std::nullopt;
+}
+
+Error parse_flag(const QueryParameter& parameter, bool& flag) {
+    flag = parameter.value == "true";
+    return flag || parameter.value == "false" ? std::nullopt : must_be(parameter, "true or false");
+}
+
+// The start of a name, which may be empty.
+Error parse_name_part(const QueryParameter& parameter, std::string& out) {
+    out = parameter.value;  // for the audit log, also if it is refused
+    if (parameter.value.size() > fsm::name_bytes_max || !fsm::is_valid_utf8(parameter.value)) {
+        return parameter.name + " must be at most 512 bytes of UTF-8.";
+    }
+    return std::nullopt;
+}
+
+Error parse_milliseconds(const QueryParameter& parameter, int& out) {
+    constexpr std::int64_t ms = 1'000'000;
+    const auto time_ns = parse_duration(parameter.value);
+    if (!time_ns || *time_ns > timeout_ms_max * ms) {
+        return must_be(parameter, "a positive duration of at most 60s, such as 2s");
+    }
+    out = static_cast<int>((*time_ns + ms - 1) / ms);
+    return std::nullopt;
+}
+
+Error parse_ttl(const QueryParameter& parameter, Parameters& out) {
+    out.ttl_ns = parse_duration(parameter.value);
+    return out.ttl_ns ? std::nullopt : Error(ttl_error(parameter.value));
+}
+
+Error parse_consistency(const QueryParameter& parameter, Parameters& out) {
+    constexpr auto& names = Parameters::consistency_names;
+    const auto name = std::ranges::find(names, parameter.value);
+    if (name == names.end()) {
+        return must_be(parameter, "linearizable, local or lease");
+    }
+    out.read.consistency = static_cast<Consistency>(name - names.begin());
+    return std::nullopt;
+}
+
+Error parse_limit(const QueryParameter& parameter, Parameters& out) {
+    std::uint64_t number = 0;
+    if (auto error = parse_number(parameter, number)) {
+        return error;
+    }
+    out.limit = number;
+    return number != 0 && number <= list_limit_max
+               ? std::nullopt
+               : must_be(parameter, "a whole number from 1 to 1000");
+}
+
+Error parse_at_index(const QueryParameter& parameter, Parameters& out) {
+    if (auto error = parse_number(parameter, out.at_index)) {
+        return error;
+    }
+    return out.at_index != 0 ? std::nullopt
+                             : must_be(parameter, "the index of the list's first page");
+}
+
+Error parse_delimiter(const QueryParameter& parameter, Parameters& out) {
+    const std::string& text = parameter.value;
+    if (text.size() != 1 || text[0] <= ' ' || text[0] >= '\x7f') {
+        return must_be(parameter, "one visible ASCII character, such as /");
+    }
+    out.delimiter = text[0];
+    return std::nullopt;
+}
+
+Error parse_cursor(const QueryParameter& parameter, Parameters& out) {
+    out.cursor = fsm::Cursor::parse(parameter.value);
+    return out.cursor ? std::nullopt : must_be(parameter, "the cursor of a stream message");
+}
+
+Error parse_stream_consistency(const QueryParameter& parameter, Parameters& out) {
+    out.stream.is_local = parameter.value == "local";
+    return out.stream.is_local || parameter.value == "linearizable"
+               ? std::nullopt
+               : must_be(parameter, "linearizable or local");
+}
+
+Error parse_heartbeat(const QueryParameter& parameter, Parameters& out) {
+    const auto time_ns = parse_duration(parameter.value);
+    if (!time_ns || *time_ns < 250 * ns_per_ms || *time_ns > 9000 * ns_per_ms) {
+        return must_be(parameter, "a duration from 250ms to 9s");
+    }
+    out.stream.heartbeat_ms = static_cast<int>(*time_ns / ns_per_ms);
+    return std::nullopt;
+}
+
+Error parse_founding_id(const QueryParameter& parameter, Parameters& out) {
+    const std::string& text = parameter.value;
+    const char* const end = text.data() + text.size();
+    const auto parsed = std::from_chars(text.data(), end, out.stream.cluster.emplace(), 16);
+    return text == "0" || (text.size() == 16 && parsed.ptr == end)
+               ? std::nullopt
+               : must_be(parameter, "the 16 hexadecimal digits of a stream message, or 0");
+}
+
+struct KnownParameter {
+    std::string_view name;
+    std::uint32_t input;
+    Error (*parse)(const QueryParameter& parameter, Parameters& out);
+};
+
+constexpr KnownParameter known_parameters[] = {
+    {"timeout", Input::timeout,
+     [](const auto& given, auto& out) { return parse_milliseconds(given, out.timeout_ms); }},
+    {"consistency", Input::consistency, parse_consistency},
+    {"min_index", Input::min_index,
+     [](const auto& given, auto& out) { return parse_number(given, out.read.min_index); }},
+    {"ttl", Input::ttl, parse_ttl},
+    {"keep_expiry", Input::keep_expiry,
+     [](const auto& given, auto& out) { return parse_flag(given, out.keep_expiry); }},
+    {"details", Input::details,
+     [](const auto& given, auto& out) { return parse_flag(given, out.details); }},
+    {"prefix", Input::prefix_text,
+     [](const auto& given, auto& out) { return parse_name_part(given, out.prefix); }},
+    {"prefix", Input::prefix_flag,
+     [](const auto& given, auto& out) { return parse_flag(given, out.is_prefix); }},
+    {"delimiter", Input::delimiter, parse_delimiter},
+    {"search", Input::search,
+     [](const auto& given, auto& out) { return parse_name_part(given, out.search); }},
+    {"limit", Input::limit, parse_limit},
+    {"after", Input::after_name,
+     [](const auto& given, auto& out) { return parse_name_part(given, out.after); }},
+    {"after", Input::after_index,
+     [](const auto& given, auto& out) { return parse_number(given, out.known_index.emplace()); }},
+    {"wait", Input::wait,
+     [](const auto& given, auto& out) { return parse_milliseconds(given, out.wait_ms); }},
+    {"keys_only", Input::keys_only,
+     [](const auto& given, auto& out) { return parse_flag(given, out.keys_only); }},
+    {"at_index", Input::at_index, parse_at_index},
+    {"cursor", Input::cursor, parse_cursor},
+    {"consistency", Input::stream_parameters, parse_stream_consistency},
+    {"heartbeat", Input::stream_parameters, parse_heartbeat},
+    {"cluster", Input::stream_parameters, parse_founding_id},
+    {"names", Input::metric_names,
+     [](const auto& given, auto& out) {
+         out.metric_names = given.value;
+         return Error();
+     }},
+};
+
+}  // namespace
+
+std::optional<std::string> parse_parameter(const QueryParameter& given, std::uint32_t inputs,
+                                           Parameters& parameters) {
+    const auto* const known = std::ranges::find_if(known_parameters, [&](const auto& row) {
+        return row.name == given.name && (row.input & inputs) != 0;
+    });
+    if (known == std::end(known_parameters)) {
+        return "The query parameter " + shown(given.name) + " is not supported here.";
+    }
+    return known->parse(given, parameters);
+}
+
+std::optional<std::string> parse_parameters(std::string_view query, std::uint32_t inputs,
+                                            Parameters& parameters) {
+    parameters = {};
+    if (query.empty()) {
+        return std::nullopt;
+    }
+    std::vector<QueryParameter> all;
+    std::string error;
+    if (!parse_query(query, all, error)) {
+        return error;
+    }
+    for (const auto& given : all) {
+        if (auto refusal = parse_parameter(given, inputs, parameters)) {
+            return refusal;
+        }
+    }
+    if (parameters.read.consistency == Consistency::lease && (inputs & Input::lease) == 0) {
+        return "consistency=lease is only supported for reading and listing values.";
+    }
+    if (parameters.delimiter != 0 && parameters.at_index != 0) {
+        return "delimiter can't be used with at_index.";
+    }
+    if (!parameters.search.empty() && (parameters.delimiter != 0 || parameters.at_index != 0)) {
+        return "search can't be used with delimiter or at_index.";
+    }
+    if (parameters.wait_ms != 0 && !parameters.known_index) {
+        return "wait requires after: the index that you know, or 0 if the value doesn't exist.";
+    }
+    return std::nullopt;
+}
+
+}  // namespace cairn::server

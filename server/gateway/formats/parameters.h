@@ -1,0 +1,89 @@
+// What a request may contain, and its query parameters, parsed and checked.
+//
+// Pure functions for any thread; any bytes may come in. A query parameter that a route doesn't
+// support is an error, because a mistyped parameter would otherwise change what a request means.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "fsm/history.h"
+#include "server/base/percent.h"
+#include "server/node/queries.h"
+#include "server/service/stream_request.h"
+
+namespace cairn::server {
+
+// Parts of a request that a route can support. One bit each.
+struct Input {
+    // Query parameters. Two names have two meanings.
+    static constexpr std::uint32_t timeout = 1U << 0;
+    static constexpr std::uint32_t consistency = 1U << 1;
+    static constexpr std::uint32_t lease = 1U << 2;  // consistency=lease, too
+    static constexpr std::uint32_t min_index = 1U << 3;
+    static constexpr std::uint32_t ttl = 1U << 4;
+    static constexpr std::uint32_t prefix_text = 1U << 5;  // prefix=TEXT, for lists
+    static constexpr std::uint32_t prefix_flag = 1U << 6;  // prefix=true, for streams
+    static constexpr std::uint32_t limit = 1U << 7;
+    static constexpr std::uint32_t after_name = 1U << 8;   // after=NAME, for lists
+    static constexpr std::uint32_t after_index = 1U << 9;  // after=INDEX, for long polls
+    static constexpr std::uint32_t wait = 1U << 10;
+    static constexpr std::uint32_t keys_only = 1U << 11;
+    static constexpr std::uint32_t at_index = 1U << 12;
+    static constexpr std::uint32_t cursor = 1U << 13;
+
+    static constexpr std::uint32_t if_match = 1U << 14;
+    static constexpr std::uint32_t if_none_match = 1U << 15;
+    static constexpr std::uint32_t idempotency_key = 1U << 16;
+    static constexpr std::uint32_t websocket = 1U << 17;  // a stream, also without an upgrade
+    static constexpr std::uint32_t body = 1U << 18;
+    static constexpr std::uint32_t delimiter = 1U << 19;  // a query parameter, too
+    static constexpr std::uint32_t search = 1U << 20;     // a query parameter, too
+    static constexpr std::uint32_t metric_names = 1U << 21;
+    static constexpr std::uint32_t stream_parameters = 1U << 22;
+    static constexpr std::uint32_t keep_expiry = 1U << 23;  // a query parameter, like the next one
+    static constexpr std::uint32_t details = 1U << 24;
+
+    static constexpr std::uint32_t read = timeout | consistency | min_index;
+    static constexpr std::uint32_t write = timeout | idempotency_key;
+};
+
+struct Parameters {
+    // In the order of Consistency.
+    static constexpr auto consistency_names =
+        std::to_array<std::string_view>({"linearizable", "lease", "local"});
+
+    int timeout_ms = 0;  // 0: not set
+    ReadOptions read;
+    std::optional<std::int64_t> ttl_ns;
+    bool keep_expiry = false;
+    bool details = false;
+    std::string prefix;
+    bool is_prefix = false;
+    char delimiter = 0;  // 0: not set
+    std::string search;  // empty: not set
+    std::size_t limit = 100;
+    std::string after;
+    bool keys_only = false;
+    std::uint64_t at_index = 0;  // 0: not set
+    std::optional<fsm::Cursor> cursor;
+    StreamParameters stream;
+    std::optional<std::uint64_t> known_index;  // set for a long poll
+    int wait_ms = 0;                           // of a long poll; 0: not set
+    std::string metric_names;                  // separated by commas; empty: all
+};
+
+constexpr std::size_t list_limit_max = 1000;
+constexpr int timeout_ms_max = 60'000;
+
+// Parses the query of a route that supports `inputs`. Returns an error message, or none.
+std::optional<std::string> parse_parameters(std::string_view query, std::uint32_t inputs,
+                                            Parameters& parameters);
+// The same for one parameter that is already decoded.
+std::optional<std::string> parse_parameter(const QueryParameter& given, std::uint32_t inputs,
+                                           Parameters& parameters);
+
+}  // namespace cairn::server

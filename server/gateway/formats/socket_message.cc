@@ -1,0 +1,144 @@
+#include "server/gateway/formats/socket_message.h"
+
+#include "fsm/command.h"
+#include "server/base/append.h"
+#include "server/base/json_text.h"
+#include "server/gateway/formats/atomic_value.h"
+#include "server/gateway/formats/json_body.h"
+#include "server/gateway/formats/transaction_json.h"
+#include "server/gateway/formats/value_json.h"
+#include "server/gateway/http/http_problem.h"
+
+namespace cairn::server {
+namespace {
+
+// Sets the message or the error.
+void decode_client_message(std::string_view bytes, StreamEncoding encoding, ParsedMessage& parsed) {
+    if (encoding == StreamEncoding::protobuf) {
+        if (!parsed.message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+            parsed.message.Clear();
+            parsed.error = "The message is not a valid ClientMessage.";
+        }
+        parsed.message.DiscardUnknownFields();
+        if (parsed.message.has_txn()) {
+            drop_excess_operations(*parsed.message.mutable_txn());
+        }
+        return;
+    }
+    const CheckedJson checked = check_json(bytes, transaction_json_values_max);
+    parsed.id = checked.id;
+    if (!checked.fault.empty()) {
+        parsed.error = "The message " + checked.fault + ".";
+    } else if (const auto error = parse_protobuf_json(bytes, parsed.message)) {
+        parsed.error = "The message is invalid: " + *error;
+    }
+}
+
+std::string begin_output_json(std::uint64_t id, const Receipt& receipt) {
+    return id_prefix(id, StreamEncoding::json) +
+           (receipt.is_replayed ? "\"replayed\":true,\"output\":" : "\"output\":");
+}
+
+v1::ServerMessage reply_to(std::uint64_t id, const Receipt& receipt) {
+    v1::ServerMessage message;
+    message.set_id(id);
+    message.set_replayed(receipt.is_replayed);
+    return message;
+}
+
+}  // namespace
+
+ParsedMessage parse_client_message(std::string_view bytes, StreamEncoding encoding) {
+    ParsedMessage parsed;
+    decode_client_message(bytes, encoding, parsed);
+    if (!parsed.error.empty()) {
+        return parsed;
+    }
+    parsed.id = parsed.message.has_id() ? MessageId(parsed.message.id()) : std::nullopt;
+    if (!parsed.id) {
+        parsed.error = "The message must have an \"id\", a whole number that you choose.";
+    } else if (parsed.message.request_case() == v1::ClientMessage::REQUEST_NOT_SET) {
+        parsed.error =
+            "The message must have one of \"subscribe\", \"unsubscribe\", \"input\" and \"txn\".";
+    }
+    return parsed;
+}
+
+std::string id_prefix(std::uint64_t id, StreamEncoding encoding) {
+    if (encoding == StreamEncoding::json) {
+        return "{\"id\":" + std::to_string(id) + ",";
+    }
+    return reply_to(id, {}).SerializeAsString();
+}
+
+std::string result_message(std::uint64_t id, const fsm::Output& output, const Receipt& receipt,
+                           StreamEncoding encoding) {
+    // The AtomicValue protocol has no place for its deadline and lease.
+    const fsm::Value found = output.kind == fsm::Output::Kind::get ? *output.value : fsm::Value();
+    const std::int64_t utc_offset_ns = receipt.served->utc_offset_ns;
+    if (encoding == StreamEncoding::json) {
+        std::string json = begin_output_json(id, receipt) + output_bytes(output, false);
+        append_expire_member(found, utc_offset_ns, json);
+        append_lease_member(found.lease, json);
+        return std::move(json) + '}';
+    }
+    v1::ServerMessage message = reply_to(id, receipt);
+    message.set_lease(std::string(found.lease.or_empty()));
+    if (found.deadline_ns != 0) {
+        fsm::set_timestamp(fsm::utc_of(found.deadline_ns, utc_offset_ns),
+                           *message.mutable_expire());
+    }
+    fsm::encode_value_output(output, *message.mutable_output());
+    return message.SerializeAsString();
+}
+
+std::string result_message(std::uint64_t id, const v1::TransactionOutput& output,
+                           const Receipt& receipt, StreamEncoding encoding) {
+    if (encoding == StreamEncoding::json) {
+        std::string json = begin_output_json(id, receipt);
+        append_transaction_json(output, json);
+        return std::move(json) + '}';
+    }
+    v1::ServerMessage message = reply_to(id, receipt);
+    *message.mutable_txn() = output;
+    return message.SerializeAsString();
+}
+
+std::string error_message(MessageId id, const Problem& problem, StreamEncoding encoding,
+                          const std::optional<fsm::Cursor>& cursor) {
+    if (encoding == StreamEncoding::json) {
+        std::string json = id ? id_prefix(*id, encoding) : "{\"id\":null,";
+        if (cursor) {
+            append_all(json, "\"cursor\":\"", cursor->format(), "\",");
+        }
+        json += "\"error\":";
+        append_problem_json(problem, json);
+        return std::move(json) + '}';
+    }
+    v1::ServerMessage message = reply_to(id.value_or(0), {});
+    message.set_cursor(cursor ? cursor->format() : "");
+    v1::Problem& error = *message.mutable_error();
+    error.set_type("about:blank");
+    error.set_status(status_of(problem.cause));
+    error.set_title(std::string(reason_phrase(error.status())));
+    error.set_detail(valid_utf8(problem.detail));
+    error.set_code(std::string(name_of(code_of(problem.cause))));
+    error.set_outcome(std::string(name_of(problem.outcome)));
+    error.set_current_index(problem.current_index);
+    error.set_leader(problem.leader);
+    return message.SerializeAsString();
+}
+
+std::string unsubscribed_message(std::uint64_t id, const std::optional<fsm::Cursor>& cursor,
+                                 StreamEncoding encoding) {
+    if (encoding == StreamEncoding::json) {
+        return id_prefix(id, encoding) + "\"type\":\"unsubscribed\"" +
+               (cursor ? ",\"cursor\":\"" + cursor->format() + "\"}" : "}");
+    }
+    v1::ServerMessage message = reply_to(id, {});
+    message.mutable_unsubscribed();
+    message.set_cursor(cursor ? cursor->format() : "");
+    return message.SerializeAsString();
+}
+
+}  // namespace cairn::server

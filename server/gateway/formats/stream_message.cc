@@ -1,0 +1,225 @@
+#include "server/gateway/formats/stream_message.h"
+
+#include <array>
+#include <utility>
+
+#include "cairn/server/v1/stream.pb.h"
+#include "server/base/append.h"
+#include "server/base/json_text.h"
+#include "server/base/printable.h"
+#include "server/gateway/formats/value_json.h"
+
+namespace cairn::server {
+namespace {
+
+// `write_json` leaves the object open.
+template <typename WriteJson, typename WriteProtobuf>
+SharedMessage make_message(const fsm::Cursor& cursor, StreamEncoding encoding, WriteJson write_json,
+                           WriteProtobuf write_protobuf) {
+    std::string out;
+    if (encoding == StreamEncoding::json) {
+        write_json(out);
+        append_all(out, ",\"cursor\":\"", cursor.format(), "\"}");
+    } else {
+        v1::ServerMessage message;
+        message.set_cursor(cursor.format());
+        write_protobuf(message);
+        message.SerializeToString(&out);
+    }
+    out.shrink_to_fit();  // it may wait for a slow client
+    return std::make_shared<const std::string>(std::move(out));
+}
+
+void begin_json(std::string_view type, std::string_view name, std::string& out) {
+    out += "{\"type\":\"";
+    out += type;
+    out += "\",\"name\":";
+    append_json_string(name, out);
+    out += ',';
+}
+
+void append_index(std::string_view member, fsm::Index index, std::string& out) {
+    out += ",\"";
+    out += member;
+    out += "\":";
+    append_all(out, index);
+}
+
+// Permanent values have no "expire".
+template <typename Message>
+void set_expire(const fsm::Value& value, std::int64_t utc_offset_ns, Message& message) {
+    constexpr std::int64_t ns_per_second = 1'000'000'000;
+    if (value.deadline_ns == 0) {
+        return;
+    }
+    const std::int64_t at_ns = value.deadline_ns + utc_offset_ns;
+    std::int64_t seconds = at_ns / ns_per_second;
+    std::int64_t nanoseconds = at_ns % ns_per_second;
+    if (nanoseconds < 0) {
+        nanoseconds += ns_per_second;
+        --seconds;
+    }
+    message.mutable_expire()->set_seconds(seconds);
+    message.mutable_expire()->set_nanos(static_cast<std::int32_t>(nanoseconds));
+}
+
+template <typename Message>
+void set_value(const fsm::Event& event, Message& message) {
+    message.set_name(event.name);
+    message.set_value(event.value.bytes.data(), event.value.bytes.size());
+    message.set_index(event.value.index);
+    message.set_lease(std::string(event.value.lease.or_empty()));
+}
+
+// Without bytes, the value isn't set since value.index.
+SharedMessage watch_message(std::string_view name, const fsm::Value& value, bool expired,
+                            std::int64_t utc_offset_ns, const fsm::Cursor& cursor,
+                            StreamEncoding encoding) {
+    return make_message(
+        cursor, encoding,
+        [&](std::string& out) {
+            begin_json("value", name, out);
+            if (value.bytes) {
+                append_value_member(*value.bytes, out);
+            } else {
+                out += "\"value\":null";
+            }
+            append_index("index", value.index, out);
+            append_expire_member(value, utc_offset_ns, out);
+            append_lease_member(value.lease, out);
+            out += expired ? ",\"expired\":true" : "";
+        },
+        [&](v1::ServerMessage& message) {
+            v1::WatchedValue& watched = *message.mutable_value();
+            watched.set_name(name.data(), name.size());
+            if (value.bytes) {
+                watched.set_value(value.bytes.data(), value.bytes.size());
+            }
+            watched.set_index(value.index);
+            set_expire(value, utc_offset_ns, watched);
+            watched.set_expired(expired);
+            watched.set_lease(std::string(value.lease.or_empty()));
+        });
+}
+
+void append_event_json(const fsm::Event& event, std::int64_t utc_offset_ns, std::string& out) {
+    const bool is_deleted = event.kind == fsm::Event::Kind::deleted;
+    begin_json(is_deleted                                ? "deleted"
+               : event.kind == fsm::Event::Kind::created ? "created"
+                                                         : "updated",
+               event.name, out);
+    append_value_member(*event.value.bytes, out);
+    append_index("index", event.value.index, out);
+    if (is_deleted) {
+        out += event.expired ? ",\"expired\":true" : ",\"expired\":false";
+        append_index("deleted_index", event.at_index, out);
+    } else {
+        append_expire_member(event.value, utc_offset_ns, out);
+    }
+    append_lease_member(event.value.lease, out);
+    if (event.prev_value) {
+        out += ",\"prev_value\":";
+        append_bare_value_json(*event.prev_value, out);
+    }
+}
+
+void set_event(const fsm::Event& event, std::int64_t utc_offset_ns, v1::ServerMessage& message) {
+    switch (event.kind) {
+        case fsm::Event::Kind::created:
+            set_value(event, *message.mutable_created());
+            set_expire(event.value, utc_offset_ns, *message.mutable_created());
+            break;
+        case fsm::Event::Kind::updated:
+            set_value(event, *message.mutable_updated());
+            set_expire(event.value, utc_offset_ns, *message.mutable_updated());
+            if (event.prev_value) {
+                auto& before = *message.mutable_updated()->mutable_prev_value();
+                before.set_value(event.prev_value->bytes.data(), event.prev_value->bytes.size());
+                before.set_index(event.prev_value->index);
+                message.mutable_updated()->set_prev_lease(
+                    std::string(event.prev_value->lease.or_empty()));
+            }
+            break;
+        case fsm::Event::Kind::deleted:
+            set_value(event, *message.mutable_deleted());
+            message.mutable_deleted()->set_expired(event.expired);
+            message.mutable_deleted()->set_deleted_index(event.at_index);
+            break;
+    }
+}
+
+void set_mark(StreamMark mark, v1::ServerMessage& message) {
+    switch (mark) {
+        case StreamMark::subscribed:
+            message.mutable_subscribed();
+            break;
+        case StreamMark::synced:
+            message.mutable_synced();
+            break;
+        case StreamMark::progress:
+            message.mutable_progress();
+            break;
+        case StreamMark::gap:
+            message.mutable_gap();
+            break;
+    }
+}
+
+class GatewayFormat final : public StreamFormat {
+ public:
+    explicit GatewayFormat(StreamEncoding encoding) : encoding_(encoding) {}
+
+    SharedMessage event(const fsm::Event& event, StreamKind kind, std::int64_t utc_offset_ns,
+                        const fsm::Cursor& cursor) const override {
+        if (kind == StreamKind::watch) {
+            const bool is_deleted = event.kind == fsm::Event::Kind::deleted;
+            return watch_message(event.name,
+                                 is_deleted ? fsm::Value{{}, event.at_index, 0} : event.value,
+                                 is_deleted && event.expired, utc_offset_ns, cursor, encoding_);
+        }
+        return make_message(
+            cursor, encoding_,
+            [&](std::string& out) { append_event_json(event, utc_offset_ns, out); },
+            [&](v1::ServerMessage& message) { set_event(event, utc_offset_ns, message); });
+    }
+
+    SharedMessage present(const fsm::ListItem& item, std::int64_t utc_offset_ns,
+                          const fsm::Cursor& cursor) const override {
+        return watch_message(item.name,
+                             item.value.bytes ? item.value : fsm::Value{{}, cursor.index, 0}, false,
+                             utc_offset_ns, cursor, encoding_);
+    }
+
+    SharedMessage mark(StreamMark mark, const fsm::Cursor& cursor,
+                       std::uint64_t cluster) const override {
+        // In the order of StreamMark.
+        constexpr auto types =
+            std::to_array<std::string_view>({"subscribed", "synced", "progress", "gap"});
+        const std::string id = cluster == 0 ? "" : hexadecimal(cluster);
+        return make_message(
+            cursor, encoding_,
+            [&](std::string& out) {
+                append_all(out, "{\"type\":\"", types[static_cast<std::size_t>(mark)], "\"");
+                if (!id.empty()) {
+                    append_all(out, ",\"cluster\":\"", id, "\"");
+                }
+            },
+            [&](v1::ServerMessage& message) {
+                set_mark(mark, message);
+                message.set_cluster(id);
+            });
+    }
+
+ private:
+    StreamEncoding encoding_;
+};
+
+}  // namespace
+
+const StreamFormat& stream_format(StreamEncoding encoding) {
+    static const GatewayFormat json(StreamEncoding::json);
+    static const GatewayFormat protobuf(StreamEncoding::protobuf);
+    return encoding == StreamEncoding::json ? json : protobuf;
+}
+
+}  // namespace cairn::server

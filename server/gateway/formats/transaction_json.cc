@@ -1,0 +1,150 @@
+#include "server/gateway/formats/transaction_json.h"
+
+#include <nlohmann/json.hpp>
+
+#include "fsm/transaction.h"
+#include "server/base/duration.h"
+#include "server/base/json_text.h"
+#include "server/base/rfc3339.h"
+#include "server/gateway/formats/json_body.h"
+#include "server/gateway/formats/value_json.h"
+
+namespace cairn::server {
+namespace {
+
+using Message = v1::TransactionOperation;
+using Error = std::optional<std::string>;
+
+// Takes {"name", `index_name`?}. An empty `index_name` means none.
+template <typename Part>
+Error take_named(const nlohmann::json& json, std::string_view index_name, Part set_index) {
+    for (const auto& [name, member] : json.items()) {
+        if (name == "name") {
+            continue;
+        }
+        if (name.empty() || name != index_name) {
+            return "has an unknown member " + shown(name);
+        }
+        if (!member.is_number_unsigned()) {
+            return shown(name) + " must be a whole number";
+        }
+        set_index(member.template get<fsm::Index>());
+    }
+    return std::nullopt;
+}
+
+// One operation, such as {"check":{"name":"c","index":7}}.
+Error take_operation(nlohmann::json& json, Message& message) {
+    if (!json.is_object() || json.size() != 1) {
+        return "must be an object with one member: put, delete, check or get";
+    }
+    const std::string kind = json.begin().key();
+    nlohmann::json& content = json.begin().value();
+    if (!content.is_object() || !content.contains("name") || !content["name"].is_string()) {
+        return shown(kind) + " must be an object with a \"name\"";
+    }
+    const std::string name = content["name"];
+    if (kind == "put") {
+        Put put;
+        content.erase("name");
+        if (Error error = parse_put_members(content, put)) {
+            return "put: " + *error;
+        }
+        put.name = name;
+        move_put(put, *message.mutable_put());
+        return std::nullopt;
+    }
+    if (kind == "delete") {
+        message.mutable_delete_()->set_name(name);
+        return take_named(content, "prev_index", [&](fsm::Index index) {
+            message.mutable_delete_()->set_prev_index(index);
+        });
+    }
+    if (kind == "check") {
+        message.mutable_check()->set_name(name);
+        if (!content.contains("index")) {
+            return "check has no \"index\"; 0 means that the value must not exist";
+        }
+        return take_named(content, "index",
+                          [&](fsm::Index index) { message.mutable_check()->set_index(index); });
+    }
+    if (kind == "get") {
+        message.mutable_get()->set_name(name);
+        return take_named(content, "", [](fsm::Index) {});
+    }
+    return "has an unknown type " + shown(kind) + "; supported: put, delete, check, get";
+}
+
+fsm::Value value_of(const atomix::multiraft::atomic::value::v1::Value& message,
+                    std::string_view lease) {
+    return {fsm::Bytes(message.value()), message.index(), 0, fsm::Bytes::or_null(lease)};
+}
+
+void append_found(const v1::TransactionResult::Get& get, std::string& out) {
+    append_value_member(get.value().value(), out);
+    out += ",\"index\":" + std::to_string(get.value().index());
+    if (get.has_expire()) {
+        const std::int64_t expire_ns = get.expire().seconds() * ns_per_s + get.expire().nanos();
+        out += ",\"expire\":\"" + rfc3339_text(expire_ns) + '"';
+    }
+    append_lease_member(fsm::Bytes::or_null(get.lease()), out);
+}
+
+void append_result(const v1::TransactionResult& result, std::string& out) {
+    out += '{';
+    if (result.has_put()) {
+        out += "\"index\":" + std::to_string(result.put().index());
+        if (result.put().has_prev_value()) {
+            out += ",\"prev_value\":";
+            append_bare_value_json(value_of(result.put().prev_value(), result.put().prev_lease()),
+                                   out);
+        }
+    } else if (result.has_delete_()) {
+        out += result.delete_().deleted() > 0 ? "\"deleted\":true" : "\"deleted\":false";
+    } else if (result.has_get() && !result.get().has_value()) {
+        out += "\"value\":null";
+    } else if (result.has_get()) {
+        append_found(result.get(), out);
+    }
+    out += '}';
+}
+
+}  // namespace
+
+Error parse_transaction_json(std::string_view body, v1::Transaction& transaction) {
+    std::string fault;
+    nlohmann::json json = parse_json_body(body, fault, transaction_json_values_max);
+    if (!fault.empty()) {
+        return "The body " + fault + ".";
+    }
+    if (!json.is_object() || json.size() != 1 || !json.contains("operations") ||
+        !json["operations"].is_array()) {
+        return "The body must be {\"operations\":[…]}.";
+    }
+    int number = 0;
+    for (nlohmann::json& operation : json["operations"]) {
+        if (const Error error = take_operation(operation, *transaction.add_operations())) {
+            return "Operation " + std::to_string(number) + " " + *error + ".";
+        }
+        ++number;
+    }
+    return std::nullopt;
+}
+
+void drop_excess_operations(v1::Transaction& transaction) {
+    const int excess = transaction.operations_size() - fsm::transaction_operations_max;
+    if (excess > 1) {
+        transaction.mutable_operations()->DeleteSubrange(0, excess - 1);
+    }
+}
+
+void append_transaction_json(const v1::TransactionOutput& output, std::string& out) {
+    out += "{\"index\":" + std::to_string(output.index()) + ",\"results\":[";
+    for (int i = 0; i < output.results_size(); ++i) {
+        out += i == 0 ? "" : ",";
+        append_result(output.results(i), out);
+    }
+    out += "]}";
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,25 @@
+// Transactions and their outputs as JSON.
+//
+// Pure functions for any thread; any bytes may come in.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "cairn/server/v1/transaction.pb.h"
+
+namespace cairn::server {
+
+// Parses {"operations":[…]}. Returns an error message, or none.
+std::optional<std::string> parse_transaction_json(std::string_view body,
+                                                  v1::Transaction& transaction);
+
+// Keeps one operation too many, which is enough for the error. Freeing a million takes long, so
+// this belongs on the thread that parsed them.
+void drop_excess_operations(v1::Transaction& transaction);
+
+// {"index","results":[…]}
+void append_transaction_json(const v1::TransactionOutput& output, std::string& out);
+
+}  // namespace cairn::server

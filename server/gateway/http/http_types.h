@@ -1,0 +1,60 @@
+// An HTTP request as a plain value, and the syntax of its headers.
+//
+// A session owns it on its gateway thread. Its views point into the session's buffer and are valid
+// until the response is made.
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace cairn::server {
+
+// For ASCII. Inline, because a request compares dozens of names, and most differ in size.
+inline bool equal_ignoring_case(std::string_view a, std::string_view b) {
+    const auto lower = [](char c) { return c >= 'A' && c <= 'Z' ? c + ('a' - 'A') : c; };
+    return a.size() == b.size() && (a == b || std::ranges::equal(a, b, {}, lower, lower));
+}
+
+struct HttpRequest {
+    std::string_view method;
+    std::string_view target;     // a path with its query, or "*"; still encoded
+    std::string_view authority;  // of a URL with a host; otherwise data() == nullptr
+    std::vector<std::pair<std::string_view, std::string_view>> headers;  // in order, as sent
+    std::string_view body;
+    bool upgrade_websocket = false;  // a valid WebSocket handshake
+
+    // The first header of that name, in any case. Without one, data() == nullptr.
+    std::string_view header(std::string_view name) const {
+        for (const auto& [field, value] : headers) {
+            if (equal_ignoring_case(field, name)) {
+                return value.data() == nullptr ? std::string_view("") : value;
+            }
+        }
+        return {};
+    }
+    std::size_t count(std::string_view name) const;
+    // Of all headers of that name, which are lists. Without blanks.
+    std::vector<std::string_view> elements(std::string_view name, char separator = ',') const;
+    bool is_write() const {
+        return method == "PUT" || method == "DELETE" || method == "POST" || method == "PATCH";
+    }
+    // RFC 9112 §3.2.2: the host in the URL counts more than the Host header.
+    std::string_view host() const {
+        return authority.data() != nullptr ? authority : header("Host");
+    }
+};
+
+// Removes the part up to `separator` from the front of a header's value. Returns it without blanks.
+std::string_view take_part(std::string_view& value, char separator);
+
+// The elements of Accept or Accept-Encoding, without parameters, and their weights (q) in
+// thousandths. An element without a valid weight has 1000.
+std::vector<std::pair<std::string_view, int>> weighted_elements(std::string_view value);
+
+// "application/json" of "application/json; charset=utf-8". Empty for any other charset.
+std::string_view media_type(std::string_view content_type);
+
+}  // namespace cairn::server

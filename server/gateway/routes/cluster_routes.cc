@@ -1,0 +1,268 @@
+// The routes of the cluster and the node: status, health, metrics, members, leadership, snapshots
+// and backups.
+#include <algorithm>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include <nlohmann/json.hpp>
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/address.h"
+#include "server/base/base64.h"
+#include "server/gateway/formats/cluster_json.h"
+#include "server/gateway/formats/json_body.h"
+#include "server/gateway/http/gzip.h"
+#include "server/gateway/routes/route.h"
+#include "server/service/cluster_calls.h"
+#include "server/settings/initial_cluster.h"
+
+namespace cairn::server {
+
+// openapi.json with the program's version; made a constant by embed_openapi during the build.
+extern const std::string_view openapi_document;
+
+namespace {
+
+HttpResponse json_response(const nlohmann::ordered_json& json) {
+    return HttpResponse(json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+}
+
+HttpResponse compressed_if_accepted(const ApiRequest& request, HttpResponse response) {
+    if (accepts_gzip(request.http)) {
+        compress(response);
+    }
+    return response;
+}
+
+// ---- status and health
+
+// This node's view, also without a leader.
+Awaitable<HttpResponse> get_cluster(ApiRequest& request) {
+    const Result<ClusterStatus> status = co_await request.call(GetStatus{{Consistency::local}});
+    if (!status) {
+        co_return status.error();
+    }
+    co_return compressed_if_accepted(request, json_response(cluster_json(*status)));
+}
+
+Awaitable<HttpResponse> get_livez(ApiRequest& /*request*/) {
+    co_return HttpResponse("{\"status\":\"ok\"}");
+}
+
+Awaitable<HttpResponse> get_readyz(ApiRequest& request) {
+    const Result<ClusterStatus> status = co_await request.call(CheckHealth{});
+    if (!status) {
+        co_return status.error();
+    }
+    if (!status->ready) {
+        const std::string& reason = status->not_ready_reason;
+        Problem problem =
+            passing(Cause::unavailable, reason.empty() ? "This node is not ready." : reason);
+        problem.leader = status->leader;
+        co_return problem;
+    }
+    co_return HttpResponse("{\"status\":\"ok\"}");
+}
+
+Awaitable<HttpResponse> get_openapi(ApiRequest& /*request*/) {
+    HttpResponse response{std::string(openapi_document)};
+    response.add_header("Cache-Control", "no-cache");
+    co_return response;
+}
+
+// The lines of the metrics with these names, which are separated by commas.
+std::string select_metrics(std::string_view text, std::string_view names) {
+    const std::string wanted = fmt::format(",{},", names);
+    std::string selected;
+    for (bool is_wanted = false; !text.empty();) {
+        const std::string_view line =
+            text.substr(0, std::min(text.find('\n'), text.size() - 1) + 1);
+        // Each metric begins with this line.
+        if (constexpr std::string_view help = "# HELP "; line.starts_with(help)) {
+            const std::string_view name =
+                line.substr(help.size(), line.find(' ', help.size()) - help.size());
+            is_wanted = wanted.find(fmt::format(",{},", name)) != std::string::npos;
+        }
+        if (is_wanted) {
+            selected += line;
+        }
+        text.remove_prefix(line.size());
+    }
+    return selected;
+}
+
+Awaitable<HttpResponse> get_metrics(ApiRequest& request) {
+    Result<std::string> text = co_await request.call(GetMetrics{});
+    if (!text) {
+        co_return text.error();
+    }
+    const std::string& names = request.parameters.metric_names;
+    HttpResponse response(names.empty() ? std::move(*text) : select_metrics(*text, names));
+    response.content_type = metrics_content_type;
+    co_return compressed_if_accepted(request, std::move(response));
+}
+
+// ---- leadership and members
+
+Result<TransferLeadership> parse_transfer(const ApiRequest& request) {
+    std::string fault;
+    const nlohmann::json json = parse_json_body(request.http.body, fault);
+    const bool is_valid = json.is_object() && json.size() == 1 && json.contains("id") &&
+                          json["id"].is_number_unsigned() && json["id"].get<std::uint64_t>() != 0;
+    if (!is_valid) {
+        return invalid("The body must be {\"id\":N}, with the id of the next leader.");
+    }
+    return TransferLeadership{json["id"].get<std::uint64_t>()};
+}
+
+Awaitable<HttpResponse> post_leader(ApiRequest& request) {
+    if (!request.has_content_type(json_type)) {
+        co_return unsupported_media_type();
+    }
+    const Result<TransferLeadership> transfer = co_await request.parse(parse_transfer);
+    if (!transfer) {
+        co_return transfer.error();
+    }
+    const auto transferred = co_await request.call(*transfer);
+    if (!transferred) {
+        co_return transferred.error();
+    }
+    co_return json_response({{"leader", transfer->member}});
+}
+
+Result<ChangeMember> parse_new_member(const ApiRequest& request) {
+    std::string fault;
+    const nlohmann::json json = parse_json_body(request.http.body, fault);
+    if (!fault.empty()) {
+        return invalid("The body " + fault + ".");
+    }
+    if (!json.is_object()) {
+        return invalid(
+            "The body must be {\"id\":N,\"raft\":\"HOST:PORT\"}; add "
+            "\"learner\":true for a member that never votes.");
+    }
+    for (const auto& [key, value] : json.items()) {
+        if (key != "id" && key != "raft" && key != "learner") {
+            return invalid("The body has an unknown member " + shown(key) +
+                           "; supported: id, raft, learner.");
+        }
+    }
+    const auto id = json.find("id");
+    if (id == json.end() || !id->is_number_unsigned() || id->get<std::uint64_t>() == 0 ||
+        id->get<std::uint64_t>() > node_id_max) {
+        return invalid("\"id\" must be the new member's id, a whole number from 1 to " +
+                       std::to_string(node_id_max) + ".");
+    }
+    const auto raft = json.find("raft");
+    if (raft == json.end() || !raft->is_string()) {
+        return invalid("\"raft\" must be the new member's Raft address, as \"HOST:PORT\".");
+    }
+    const ParseResult<Address> address =
+        parse_address(raft->get_ref<const std::string&>(), PortZero::refused);
+    if (!address) {
+        return invalid("\"raft\": " + address.error().text + ".");
+    }
+    if (address->is_wildcard()) {
+        return invalid("\"raft\" must be an address that other nodes can connect to, not " +
+                       shown(address->text()) + ".");
+    }
+    const auto learner = json.find("learner");
+    if (learner != json.end() && !learner->is_boolean()) {
+        return invalid("\"learner\" must be true or false.");
+    }
+    return ChangeMember{.member = id->get<std::uint64_t>(),
+                        .address = address->text(),
+                        .stays_learner = learner != json.end() && learner->get<bool>()};
+}
+
+Awaitable<HttpResponse> post_member(ApiRequest& request) {
+    if (!request.has_content_type(json_type)) {
+        co_return unsupported_media_type();
+    }
+    const Result<ChangeMember> change = co_await request.parse(parse_new_member);
+    if (!change) {
+        co_return change.error();
+    }
+    const Result<MemberChanged> changed = co_await request.call(*change);
+    if (!changed) {
+        co_return changed.error();
+    }
+    HttpResponse response = json_response({{"id", change->member},
+                                           {"raft", change->address},
+                                           {"cluster", cluster_json(changed->cluster)}});
+    response.status = success_status(*changed);
+    co_return response;
+}
+
+Awaitable<HttpResponse> delete_member(ApiRequest& request) {
+    const ParseResult<std::uint64_t> id = parse_node_id(request.name);
+    if (!id) {
+        co_return invalid("The path must end with a member's id: " + id.error().text + ".");
+    }
+    ChangeMember change{.member = *id, .remove = true};
+    const Result<MemberChanged> changed = co_await request.call(std::move(change));
+    if (!changed) {
+        co_return changed.error();
+    }
+    co_return json_response({{"id", *id}, {"cluster", cluster_json(changed->cluster)}});
+}
+
+// ---- snapshots and backups
+
+Awaitable<HttpResponse> post_snapshot(ApiRequest& request) {
+    const Result<TakeSnapshot::Answer> taken = co_await request.call(TakeSnapshot{});
+    if (!taken) {
+        co_return taken.error();
+    }
+    co_return json_response({{"index", taken->index}});
+}
+
+// RFC 9530: the CRC in network byte order.
+std::string digest_field(std::uint32_t crc) {
+    std::string bytes;
+    for (int shift = 24; shift >= 0; shift -= 8) {
+        bytes.push_back(static_cast<char>(crc >> shift));
+    }
+    std::string field = "crc32c=:";
+    append_base64(bytes, field);
+    return field + ":";
+}
+
+Awaitable<HttpResponse> get_backup(ApiRequest& request) {
+    const Result<CreateBackup::Answer> backup =
+        co_await request.call(CreateBackup{request.parameters.read});
+    if (!backup) {
+        co_return backup.error();
+    }
+    const Download& download = **backup;
+    HttpResponse response;
+    response.content_type = "application/octet-stream";
+    response.download = *backup;
+    response.add_header("Content-Disposition",
+                        fmt::format("attachment; filename=\"cairn-{:016x}-{}.backup\"",
+                                    download.cluster_id, download.index));
+    response.add_header("Repr-Digest", digest_field(download.crc));
+    response.add_header("X-Content-Type-Options", "nosniff");
+    co_return response;
+}
+
+}  // namespace
+
+std::span<const Route> cluster_routes() {
+    static constexpr Route routes[] = {
+        {"/v1/cluster", "GET, HEAD", Input::timeout, get_cluster},
+        {"/v1/cluster/snapshot", "POST", Input::timeout, post_snapshot},
+        {"/v1/cluster/backup", "GET", Input::read, get_backup},
+        {"/v1/cluster/leader", "POST", Input::timeout | Input::body, post_leader},
+        {"/v1/cluster/members", "POST", Input::timeout | Input::body, post_member},
+        {"/v1/cluster/members/{id}", "DELETE", Input::timeout, delete_member},
+        {"/metrics", "GET, HEAD", Input::timeout | Input::metric_names, get_metrics},
+        {"/livez", "GET, HEAD", 0, get_livez, true},
+        {"/readyz", "GET, HEAD", Input::timeout, get_readyz, true},
+        {"/openapi.json", "GET, HEAD", 0, get_openapi, true},
+    };
+    return routes;
+}
+
+}  // namespace cairn::server

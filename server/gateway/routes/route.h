@@ -1,0 +1,136 @@
+// What a route is: one function from a request to its response, which parses, calls the service and
+// renders.
+//
+//     Awaitable<HttpResponse> put_value(ApiRequest& request) {
+//         Result<Put> put = co_await request.parse(parse_put);
+//         if (!put) {
+//             co_return put.error();
+//         }
+//         const Result<Written> written = co_await request.call(std::move(*put));
+//         co_return co_await request.render(written, written_response);
+//     }
+//
+// Routes run on the gateway thread. The functions for parse() and render() may run on the worker's.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "server/dashboard/dashboard_files.h"
+#include "server/gateway/formats/parameters.h"
+#include "server/gateway/http/allowed_origins.h"
+#include "server/gateway/http/http_response.h"
+#include "server/gateway/http/http_types.h"
+#include "server/gateway/http/precondition.h"
+#include "server/service/service.h"
+
+namespace cairn::server {
+
+struct ApiOptions {
+    // Host names of this node, in addition to localhost and IP addresses.
+    std::vector<std::string> allowed_hosts;
+    AllowedOrigins origins;  // in addition to the node's own
+    std::span<const DashboardFile> dashboard = dashboard_files();
+};
+
+struct ApiRequest;
+
+// One method of one path; openapi.json describes the same.
+struct Route {
+    std::string_view path;     // "/v1/values/{name}", also in metrics and logs
+    std::string_view methods;  // "PUT", "GET" or "GET, HEAD"
+    std::uint32_t inputs;      // Input bits
+    Awaitable<HttpResponse> (*handle)(ApiRequest& request);
+    bool is_public = false;  // needs no token
+
+    // Computed once, not for each request.
+    std::string_view fixed_path = path.substr(0, path.find('{'));
+    std::string_view first_method = methods.substr(0, methods.find(','));
+    bool has_variable() const { return fixed_path.size() < path.size(); }
+};
+
+// The name of an unknown path in metrics and logs.
+inline constexpr std::string_view no_route = "none";
+
+// Each source file lists its routes. Those of the same path are neighbors.
+std::span<const Route> value_routes();
+std::span<const Route> transaction_routes();
+std::span<const Route> stream_routes();
+std::span<const Route> cluster_routes();
+std::span<const Route> token_routes();
+std::span<const Route> dashboard_routes();
+
+// When a route gets it, the general checks have passed, and the inputs that the route supports are
+// read.
+struct ApiRequest {
+    // Finds the route, and prepares the context, which has its caller. All outlive this.
+    ApiRequest(const HttpRequest& http_request, const ApiOptions& api_options, Service& of_thread,
+               Context& of_session, bool has_tls);
+
+    // Returns `parse_body(*this)`.
+    template <class Parse>
+    auto parse(Parse parse_body) {
+        return service.worker().run(
+            http.body.size() > Worker::small_request_bytes_max,
+            [this, parse_body] { return parse_body(std::as_const(*this)); });
+    }
+
+    template <class Call>
+    auto call(Call made) {
+        return service.call(context, std::move(made));
+    }
+
+    // The problem of the last call, or `render_value(*this, value)`.
+    template <class Value, class Render>
+    Awaitable<HttpResponse> render(const Result<Value>& result, Render render_value) {
+        return service.worker().run(context.receipt.answer_bytes > Worker::small_result_bytes_max,
+                                    [this, &result, render_value]() -> HttpResponse {
+                                        return result ? render_value(std::as_const(*this), *result)
+                                                      : HttpResponse(result.error());
+                                    });
+    }
+
+    // Whether the body is declared as this media type.
+    bool has_content_type(std::string_view type) const {
+        return equal_ignoring_case(media_type(http.header("Content-Type")), type);
+    }
+    // Of the last call: UTC = log time (deadlines of values) + this.
+    std::int64_t utc_offset_ns() const { return context.receipt.served->utc_offset_ns; }
+
+    const HttpRequest& http;
+    const ApiOptions& options;
+    Service& service;
+    Context& context;
+    const bool is_secure;  // the connection has TLS
+
+    std::string_view path;  // still encoded, like the query
+    std::string_view query;
+    std::span<const Route> routes;  // of the path
+    const Route* route = nullptr;   // of the path and the method
+    std::size_t route_number = 0;   // the same for all routes of a path; 0: it is unknown
+
+    std::string name;           // what the path has for {name}, {id} or {file}, or the prefix
+    bool is_name_valid = true;  // as far as its percent-encoding goes
+    bool is_write = false;      // errors then say whether it was applied
+    bool is_read = false;       // the response says with which consistency
+    Parameters parameters;
+    IfMatch if_match;
+    IfNoneMatch if_none_match;
+    std::optional<std::string> idempotency_key;
+};
+
+inline constexpr std::string_view json_type = "application/json";
+inline constexpr std::string_view protobuf_type = "application/x-protobuf";
+
+inline HttpProblem unsupported_media_type(
+    std::string_view detail = "Send the body as JSON with Content-Type: application/json.") {
+    return {415, Code::unsupported_media_type, detail};
+}
+
+}  // namespace cairn::server

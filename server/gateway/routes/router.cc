@@ -1,0 +1,233 @@
+#include "server/gateway/routes/router.h"
+
+#include <algorithm>
+#include <string>
+#include <tuple>
+#include <vector>
+
+#include "server/base/percent.h"
+#include "server/gateway/http/request_trace.h"
+#include "server/gateway/http/stream_transport.h"
+
+namespace cairn::server {
+namespace {
+
+std::span<const Route> find_routes(std::string_view path) {
+    const auto matches = [path](const Route& route) {
+        return route.has_variable() ? path.starts_with(route.fixed_path) : path == route.path;
+    };
+    const std::span<const Route> routes = all_routes();
+    const auto first = std::ranges::find_if(routes, matches);
+    return {first, std::find_if_not(first, routes.end(), matches)};
+}
+
+const Route* find_method(std::span<const Route> found, std::string_view method) {
+    const auto route = std::ranges::find_if(found, [method](const Route& row) {
+        return method == "HEAD" ? row.methods.ends_with("HEAD") : method == row.first_method;
+    });
+    return route == found.end() ? nullptr : &*route;
+}
+
+// "GET, HEAD, OPTIONS"
+std::string allowed_methods(std::span<const Route> found) {
+    std::string methods;
+    for (const Route& route : found) {
+        methods.append(route.methods).append(", ");
+    }
+    return methods + "OPTIONS";
+}
+
+HttpResponse wrong_method(int status, std::string_view detail) {
+    HttpProblem problem(status, Code::method_not_allowed, detail);
+    problem.problem.outcome = Outcome::not_applied;
+    return problem;
+}
+
+// Whether the request is for this node, and for one of its routes.
+std::optional<HttpResponse> check_destination(const ApiRequest& request) {
+    const HttpRequest& http = request.http;
+    const auto host = http.host();
+    if (host.data() != nullptr && !host_allowed(host, request.options.allowed_hosts)) {
+        return HttpProblem(
+            421, Code::forbidden,
+            "The host " + shown(host) +
+                " is not allowed; use this node's IP address, or allow the host with "
+                "--allowed-host.");
+    }
+    if (request.route == nullptr && method_number(http.method) == 0) {
+        return wrong_method(501, "The method " + shown(http.method) + " is not supported.");
+    }
+    if (request.routes.empty()) {
+        return Problem{Cause::not_found,
+                       "This path does not exist; /openapi.json lists all paths."};
+    }
+    if (request.route == nullptr && http.method != "OPTIONS") {
+        const std::string methods = allowed_methods(request.routes);
+        HttpResponse response =
+            wrong_method(405, "This path does not support the method " + shown(http.method) +
+                                  "; use " + methods + ".");
+        response.add_header("Allow", methods);
+        return response;
+    }
+    const bool is_stream = (request.routes.front().inputs & Input::websocket) != 0;
+    if ((request.is_write || is_stream) && !origin_allowed(http, request.options.origins)) {
+        return Problem{Cause::forbidden,
+                       "Web pages of other origins can't write or open streams; allow an origin "
+                       "with --allowed-origin."};
+    }
+    return std::nullopt;
+}
+
+// Reads the headers that the route supports. Returns an error message, or none.
+std::optional<std::string> read_conditions(ApiRequest& request) {
+    const HttpRequest& http = request.http;
+    const std::uint32_t inputs = request.route->inputs;
+    if ((inputs & Input::if_match) != 0) {
+        request.if_match = parse_if_match(http.header("If-Match"));
+        const IfMatch::Kind kind = request.if_match.kind;
+        if (kind == IfMatch::Kind::several || kind == IfMatch::Kind::malformed ||
+            (kind != IfMatch::Kind::absent && http.count("If-Match") > 1)) {
+            return "If-Match must be one index in double quotes, such as \"42\", or *.";
+        }
+    }
+    if ((inputs & Input::if_none_match) != 0) {
+        parse_if_none_match(http.header("If-None-Match"), request.if_none_match);
+        const IfNoneMatch::Kind kind = request.if_none_match.kind;
+        if (kind == IfNoneMatch::Kind::malformed ||
+            (kind != IfNoneMatch::Kind::absent && http.count("If-None-Match") > 1)) {
+            return "If-None-Match must be * or indexes in double quotes, such as \"42\".";
+        }
+    }
+    if (const auto key = http.header("Idempotency-Key");
+        (inputs & Input::idempotency_key) != 0 && key.data() != nullptr) {
+        request.idempotency_key = key;
+    }
+    return std::nullopt;
+}
+
+// Reads what the route supports into the request. Returns an error message, or none.
+std::optional<std::string> read_inputs(ApiRequest& request) {
+    const Route& route = *request.route;
+    if (!request.http.body.empty() && (route.inputs & Input::body) == 0) {
+        return request.http.method == "DELETE"
+                   ? "DELETE takes no body; send the expected index as If-Match."
+                   : "This request takes no body.";
+    }
+    std::optional<std::string> error =
+        parse_parameters(request.query, route.inputs, request.parameters);
+    if ((route.inputs & Input::prefix_text) != 0) {
+        request.name = request.parameters.prefix;
+    }
+    if (error) {
+        return error;
+    }
+    request.context.timeout_ms = request.parameters.timeout_ms;
+    if (!request.is_name_valid) {
+        return "The path contains a '%' without two hexadecimal digits; write % as %25.";
+    }
+    request.is_read = (route.inputs & Input::consistency) != 0;
+    return read_conditions(request);
+}
+
+}  // namespace
+
+std::span<const Route> all_routes() {
+    static const std::vector<Route> all = [] {
+        std::vector<Route> routes;
+        for (const std::span<const Route> some :
+             {value_routes(), transaction_routes(), stream_routes(), cluster_routes(),
+              token_routes(), dashboard_routes()}) {
+            routes.insert(routes.end(), some.begin(), some.end());
+        }
+        // The gate accepts only OPTIONS *, which no function handles.
+        routes.push_back({"*", "GET, HEAD, PUT, DELETE, POST", 0, nullptr, true});
+        return routes;
+    }();
+    return all;
+}
+
+ApiRequest::ApiRequest(const HttpRequest& http_request, const ApiOptions& api_options,
+                       Service& of_thread, Context& of_session, bool has_tls)
+    : http(http_request),
+      options(api_options),
+      service(of_thread),
+      context(of_session),
+      is_secure(has_tls),
+      is_write(http.is_write()) {
+    std::tie(path, query) = split_target(http.target);
+    routes = find_routes(path);
+    route = find_method(routes, http.method);
+    if (!routes.empty()) {
+        route_number = static_cast<std::size_t>(routes.data() - all_routes().data()) + 1;
+        const std::string_view variable = path.substr(routes.front().fixed_path.size());
+        if (routes.front().path.ends_with("{name}")) {
+            is_name_valid = percent_decode(variable, name);
+        } else {
+            name = variable;
+        }
+    }
+    const RequestTrace trace = trace_of(http);
+    // A download needs the name of its method after the request is gone.
+    const std::size_t method = method_number(http.method);
+    context.method = method != 0 ? method_names[method] : http.method;
+    context.route = routes.empty() ? no_route : routes.front().path;
+    context.request_id = trace.request_id;
+    context.trace_id = trace.trace_id;
+    context.timeout_ms = 0;
+    context.receipt = {};
+}
+
+HttpResponse refuse_stranger(ApiRequest& request) {
+    request.name = request.path;  // for the audit log
+    return *request.context.caller.refusal();
+}
+
+std::optional<HttpResponse> check_request(ApiRequest& request) {
+    if (std::optional<HttpResponse> response = check_destination(request)) {
+        return response;
+    }
+    if (request.http.method == "OPTIONS") {
+        const std::string methods = allowed_methods(request.routes);
+        HttpResponse response;
+        response.status = 204;
+        response.add_header("Allow", methods);
+        add_preflight_headers(request.http, request.options.origins, methods, response);
+        return response;
+    }
+    // The service would refuse a stranger, too, but only after the request is parsed.
+    Caller& caller = request.context.caller;
+    caller.refresh(request.service.view().tokens);
+    if (!request.route->is_public && !caller.is_admitted()) {
+        return refuse_stranger(request);
+    }
+    if (const auto error = read_inputs(request)) {
+        return invalid(*error);
+    }
+    const auto coding = request.http.header("Content-Encoding");
+    if ((request.route->inputs & Input::body) != 0 && !coding.empty() &&
+        !equal_ignoring_case(coding, "identity")) {
+        return unsupported_media_type(
+            "Content-Encoding is not supported; send the body uncompressed.");
+    }
+    return std::nullopt;
+}
+
+void explain_problem(const ApiRequest& request, int status, Problem& problem) {
+    if (request.is_write && problem.outcome == Outcome::none) {
+        problem.outcome = Outcome::not_applied;
+    }
+    if (status == 412 && request.if_match.is_weak) {
+        problem.detail +=
+            " If-Match has a weak entity tag (W/), which never matches. Proxies that compress "
+            "responses make tags weak; send the tag without W/.";
+    }
+}
+
+bool is_event_source(const HttpRequest& request) {
+    const Route* const route =
+        find_method(find_routes(split_target(request.target).first), request.method);
+    return route != nullptr && (route->inputs & Input::cursor) != 0 &&
+           transport_of(request) == StreamTransport::event_stream;
+}
+
+}  // namespace cairn::server

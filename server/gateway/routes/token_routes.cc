@@ -1,0 +1,254 @@
+// The routes for access tokens, and for the dashboard's sessions.
+#include <array>
+#include <charconv>
+#include <string>
+#include <utility>
+
+#include <nlohmann/json.hpp>
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/clock.h"
+#include "server/base/duration.h"
+#include "server/base/printable.h"
+#include "server/base/rfc3339.h"
+#include "server/gateway/formats/json_body.h"
+#include "server/gateway/http/credentials.h"
+#include "server/gateway/routes/route.h"
+#include "server/service/token_calls.h"
+
+namespace cairn::server {
+namespace {
+
+using Json = nlohmann::ordered_json;
+using fsm::Access;
+
+// In the order of Access, from 1.
+constexpr auto access_names = std::to_array<std::string_view>({"read", "write", "admin"});
+
+Json grants_json(const fsm::Token& token) {
+    Json grants = Json::array();
+    for (const fsm::Grant& grant : token.grants) {
+        Json& json = grants.emplace_back();
+        if (grant.access != Access::admin) {
+            json["prefix"] = grant.prefix;
+        }
+        json["access"] = access_names.at(static_cast<std::size_t>(grant.access) - 1);
+    }
+    return grants;
+}
+
+HttpResponse token_response(int status, const Json& json) {
+    HttpResponse response(json.dump(-1, ' ', false, Json::error_handler_t::replace));
+    response.status = status;
+    response.add_header("Cache-Control", "no-store");
+    return response;
+}
+
+// ---- tokens
+
+// Adds the grant; returns an error message, or an empty string.
+std::string take_grant(const nlohmann::json& json, fsm::Token& token) {
+    std::string rule =
+        "Each grant must be {\"prefix\":\"app/\",\"access\":\"read\"}, with access read or write, "
+        "or {\"access\":\"admin\"}.";
+    if (!json.is_object() || !json.contains("access") || !json["access"].is_string()) {
+        return rule;
+    }
+    const auto* const access =
+        std::ranges::find(access_names, json["access"].get_ref<const std::string&>());
+    if (access == access_names.end()) {
+        return rule;
+    }
+    fsm::Grant grant{{}, static_cast<Access>(access - access_names.begin() + 1)};
+    const bool has_prefix = grant.access != Access::admin;
+    if (json.size() != (has_prefix ? 2 : 1)) {
+        return rule;
+    }
+    if (has_prefix) {
+        if (!json.contains("prefix") || !json["prefix"].is_string()) {
+            return rule;
+        }
+        grant.prefix = json["prefix"].get<std::string>();
+    }
+    token.grants.push_back(std::move(grant));
+    return {};
+}
+
+// Returns an error message, or an empty string.
+std::string take_body(std::string_view body, fsm::Token& token) {
+    std::string fault;
+    const nlohmann::json json = parse_json_body(body, fault);
+    if (!fault.empty()) {
+        return "The body " + fault + ".";
+    }
+    const bool has_both = json.is_object() && json.contains("name") && json["name"].is_string() &&
+                          json.contains("grants") && json["grants"].is_array();
+    if (!has_both) {
+        return "The body must be "
+               "{\"name\":\"ci\",\"grants\":[{\"prefix\":\"app/\",\"access\":\"write\"}]}, "
+               "with an optional \"ttl\".";
+    }
+    for (const auto& [key, value] : json.items()) {
+        if (key != "name" && key != "grants" && key != "ttl") {
+            return "The body has an unknown member " + shown(key) +
+                   "; supported: name, grants, ttl.";
+        }
+    }
+    token.name = json["name"].get<std::string>();
+    for (const nlohmann::json& grant : json["grants"]) {
+        if (std::string error = take_grant(grant, token); !error.empty()) {
+            return error;
+        }
+    }
+    if (json.contains("ttl")) {
+        const auto ttl_ns = json["ttl"].is_string()
+                                ? parse_duration(json["ttl"].get_ref<const std::string&>())
+                                : std::nullopt;
+        if (!ttl_ns) {
+            return ttl_error(json["ttl"].is_string() ? json["ttl"].get<std::string>()
+                                                     : json["ttl"].dump());
+        }
+        token.deadline_ns = *ttl_ns;
+    }
+    return {};
+}
+
+Result<CreateToken> parse_token(const ApiRequest& request) {
+    CreateToken call;
+    const std::string error = take_body(request.http.body, call.wanted.token);
+    return error.empty() ? Result<CreateToken>(std::move(call)) : invalid(error);
+}
+
+Awaitable<HttpResponse> post_token(ApiRequest& request) {
+    if (!request.has_content_type(json_type)) {
+        co_return unsupported_media_type();
+    }
+    Result<CreateToken> wanted = co_await request.parse(parse_token);
+    if (!wanted) {
+        co_return wanted.error();
+    }
+    const Result<NewToken> created = co_await request.call(std::move(*wanted));
+    if (!created) {
+        co_return created.error();
+    }
+    const fsm::Token& token = created->token;
+    Json json = {{"id", hexadecimal(token.id)},
+                 {"token", created->secret},
+                 {"name", token.name},
+                 {"grants", grants_json(token)}};
+    if (token.deadline_ns != 0) {
+        json["expire"] = rfc3339_text(system_clock().utc_ns() + token.deadline_ns);
+    }
+    co_return token_response(success_status(*created), json);
+}
+
+HttpResponse tokens_response(const fsm::TokenTable& tokens, std::int64_t utc_offset_ns) {
+    Json list = Json::array();
+    for (const auto& [id, token] : tokens.tokens()) {
+        if (token.kind != fsm::Token::Kind::token) {
+            continue;
+        }
+        Json& json = list.emplace_back(Json{{"id", hexadecimal(id)},
+                                            {"name", token.name},
+                                            {"grants", grants_json(token)},
+                                            {"index", token.index}});
+        if (token.deadline_ns != 0) {
+            json["expire"] = rfc3339_text(token.deadline_ns + utc_offset_ns);
+        }
+    }
+    return token_response(200, {{"tokens", std::move(list)}});
+}
+
+Awaitable<HttpResponse> get_tokens(ApiRequest& request) {
+    const Result<fsm::SharedTokens> tokens = co_await request.call(ListTokens{});
+    if (!tokens) {
+        co_return tokens.error();
+    }
+    constexpr std::size_t few_tokens_max = 200;  // about a millisecond
+    const auto format = [&] { return tokens_response(**tokens, request.utc_offset_ns()); };
+    co_return co_await request.service.worker().run((*tokens)->tokens().size() > few_tokens_max,
+                                                    format);
+}
+
+Awaitable<HttpResponse> delete_token(ApiRequest& request) {
+    fsm::TokenId id = 0;
+    const std::string& text = request.name;
+    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), id, 16);
+    if (error != std::errc() || hexadecimal(id) != text || end != text.data() + text.size()) {
+        co_return invalid("The path must end with a token's id, 16 hexadecimal digits.");
+    }
+    const Result<fsm::TokenId> revoked = co_await request.call(RevokeToken{id});
+    if (!revoked) {
+        co_return revoked.error();
+    }
+    co_return token_response(200, {{"id", text}});
+}
+
+// ---- sessions
+
+void set_cookie(const ApiRequest& request, std::string_view value, std::int64_t age_s,
+                HttpResponse& response) {
+    response.add_header(
+        "Set-Cookie",
+        fmt::format("{}={}; Path=/v1/session; Max-Age={}; HttpOnly; SameSite=Strict{}",
+                    login_cookie, value, age_s, request.is_secure ? "; Secure" : ""));
+}
+
+// Only pages of this very node use its cookie.
+Problem other_page() {
+    return {Cause::forbidden, "Only this node's own dashboard can use sessions."};
+}
+
+Awaitable<HttpResponse> post_session(ApiRequest& request) {
+    if (!origin_allowed(request.http, {})) {
+        co_return other_page();
+    }
+    SignIn sign_in{std::string(login_of(request.http, request.context.caller))};
+    const Result<SignedIn> created = co_await request.call(std::move(sign_in));
+    if (!created) {
+        co_return created.error();
+    }
+    const auto& [secret, token] = created->session;
+    HttpResponse response =
+        token_response(success_status(*created),
+                       {{"token", secret},
+                        {"expire", rfc3339_text(system_clock().utc_ns() + session_ttl_ns)},
+                        {"name", token.name},
+                        {"grants", grants_json(token)}});
+    if (created->login) {
+        set_cookie(request, created->login->secret, login_ttl_ns / ns_per_s, response);
+    }
+    co_return response;
+}
+
+Awaitable<HttpResponse> delete_session(ApiRequest& request) {
+    if (!origin_allowed(request.http, {})) {
+        co_return other_page();
+    }
+    SignOut sign_out{std::string(login_of(request.http, request.context.caller))};
+    if (!sign_out.login_secret.empty()) {
+        const Result<SignedOut> ended = co_await request.call(std::move(sign_out));
+        if (!ended) {
+            co_return ended.error();
+        }
+    }
+    HttpResponse response;
+    response.status = success_status(SignedOut{});
+    set_cookie(request, "", 0, response);
+    co_return response;
+}
+
+}  // namespace
+
+std::span<const Route> token_routes() {
+    static constexpr Route routes[] = {
+        {"/v1/tokens", "GET", Input::timeout, get_tokens},
+        {"/v1/tokens", "POST", Input::timeout | Input::body, post_token},
+        {"/v1/tokens/{id}", "DELETE", Input::timeout, delete_token},
+        {"/v1/session", "POST", Input::timeout, post_session, true},
+        {"/v1/session", "DELETE", Input::timeout, delete_session, true},
+    };
+    return routes;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,349 @@
+// The routes that read, write and list values: as JSON, as plain bytes, and as commands of the
+// AtomicValue protocol. Only a GET's conditions are decided here.
+#include <string>
+#include <utility>
+
+#include "server/base/duration.h"
+#include "server/base/percent.h"
+#include "server/base/rfc3339.h"
+#include "server/gateway/formats/atomic_value.h"
+#include "server/gateway/formats/json_body.h"
+#include "server/gateway/formats/value_json.h"
+#include "server/gateway/routes/route.h"
+#include "server/service/value_calls.h"
+
+namespace cairn::server {
+namespace {
+
+// A page of a list ends at about this size.
+constexpr std::size_t list_bytes_max = std::size_t{2} << 20;
+
+Guard guard_of(const ApiRequest& request) {
+    return {request.idempotency_key, request.if_match.kind != IfMatch::Kind::absent};
+}
+
+void add_name_header(std::string_view field, const fsm::Bytes& name, HttpResponse& response) {
+    if (name) {
+        std::string encoded;
+        percent_encode_path(*name, encoded);
+        response.add_header(field, encoded);
+    }
+}
+
+// For bodies that have no place for these.
+void add_attribute_headers(const ApiRequest& request, const fsm::Value& value,
+                           const fsm::ValueNotes& notes, HttpResponse& response) {
+    if (value.deadline_ns != 0) {
+        response.add_header("Cairn-Expire",
+                            rfc3339_text(expire_utc_ns(value, request.utc_offset_ns())));
+    }
+    add_name_header("Cairn-Lease", value.lease, response);
+    if (notes.time_ns != 0) {
+        response.add_header("Cairn-Time", rfc3339_text(notes.time_ns));
+    }
+    add_name_header("Cairn-By", notes.by, response);
+}
+
+// A value as JSON or, on /v1/raw, as its bytes.
+HttpResponse value_response(const ApiRequest& request, const fsm::Value& value,
+                            const fsm::ValueNotes& notes) {
+    HttpResponse response;
+    response.set_entity_tag(value.index);
+    if (!request.path.starts_with("/v1/raw/")) {
+        append_value_json(request.name, value, request.utc_offset_ns(), response.body, notes);
+        return response;
+    }
+    // Browsers must not run a value as a page of this node (CVE-2020-25864).
+    response.content_type = "application/octet-stream";
+    response.add_header("X-Content-Type-Options", "nosniff");
+    response.add_header("Content-Security-Policy", "sandbox; default-src 'none'");
+    add_attribute_headers(request, value, notes, response);
+    response.body = *value.bytes;
+    return response;
+}
+
+// ---- GET
+
+HttpResponse not_modified(fsm::Index index) {
+    HttpResponse response;
+    response.status = 304;
+    if (index != 0) {
+        response.set_entity_tag(index);
+    }
+    return response;
+}
+
+HttpResponse found_response(const ApiRequest& request, const Get::Answer& found) {
+    if (found.unchanged) {
+        return not_modified(request.parameters.known_index.value_or(0));
+    }
+    const IfMatch& match = request.if_match;
+    if (!found.value) {
+        Problem problem = missing_value(request.name);
+        // RFC 9110 §13.1.1: If-Match fails if there is no value.
+        problem.cause =
+            match.kind == IfMatch::Kind::absent ? Cause::not_found : Cause::missing_for_guard;
+        return problem;
+    }
+    const fsm::Value& value = *found.value;
+    if (match.kind == IfMatch::Kind::index && match.index != value.index) {
+        return wrong_index(value.index);
+    }
+    // PATCH changes the deadline without the index, so the client's copy may have an earlier one.
+    const bool may_be_stale =
+        value.deadline_ns != 0 && request.if_none_match.kind == IfNoneMatch::Kind::tags;
+    if (request.if_none_match.names(value.index) && !may_be_stale) {
+        return not_modified(value.index);
+    }
+    return value_response(request, value, found.notes);
+}
+
+Awaitable<HttpResponse> get_value(ApiRequest& request) {
+    const Parameters& parameters = request.parameters;
+    Get get{request.name, parameters.read, parameters.details};
+    if (parameters.known_index) {
+        get.known_index = *parameters.known_index;
+        get.wait_ms = parameters.wait_ms != 0 ? parameters.wait_ms
+                                              : request.service.timeout_ms(request.context);
+    }
+    const Result<Get::Answer> found = co_await request.call(std::move(get));
+    co_return co_await request.render(found, found_response);
+}
+
+// ---- PUT and PATCH
+
+// Adds the name and the conditions in the headers.
+Result<Put> with_conditions(const ApiRequest& request, Put put) {
+    put.name = request.name;
+    put.guard = guard_of(request);
+    const bool must_be_new = request.if_none_match.kind != IfNoneMatch::Kind::absent;
+    if (int{put.guard.is_conditional} + int{must_be_new} + int{put.prev_index.has_value()} +
+            int{put.create} >
+        1) {
+        return invalid("Use only one of If-Match, If-None-Match, \"prev_index\" and \"create\".");
+    }
+    if (request.if_none_match.kind == IfNoneMatch::Kind::tags) {
+        return invalid(
+            "Writes only support If-None-Match: *, for a value that must not exist yet.");
+    }
+    if (put.guard.is_conditional) {
+        put.prev_index = request.if_match.index;
+    }
+    put.create = put.create || must_be_new;
+    return put;
+}
+
+Result<Put> parse_put(const ApiRequest& request) {
+    Put put;
+    if (const auto error = parse_put_body(request.http.body, put)) {
+        return invalid(*error);
+    }
+    return with_conditions(request, std::move(put));
+}
+
+Result<Put> parse_put_bytes(const ApiRequest& request) {
+    return with_conditions(request, {.value = std::string(request.http.body),
+                                     .ttl_ns = request.parameters.ttl_ns,
+                                     .keep_expiry = request.parameters.keep_expiry});
+}
+
+HttpResponse written_response(const ApiRequest& request, const Written& written) {
+    HttpResponse response;
+    response.status = success_status(written);
+    response.set_entity_tag(written.index);
+    append_written_json(request.name, written.index,
+                        written.prev_value ? &*written.prev_value : nullptr, response.body);
+    return response;
+}
+
+Awaitable<HttpResponse> put_value(ApiRequest& request) {
+    if (!request.has_content_type(json_type) && request.http.count("Content-Type") > 0) {
+        co_return unsupported_media_type(
+            "Send the body as JSON with Content-Type: application/json, or send plain bytes to "
+            "/v1/raw/NAME.");
+    }
+    Result<Put> put = co_await request.parse(parse_put);
+    if (!put) {
+        co_return put.error();
+    }
+    const Result<Written> written = co_await request.call(std::move(*put));
+    co_return co_await request.render(written, written_response);
+}
+
+Awaitable<HttpResponse> put_bytes(ApiRequest& request) {
+    Result<Put> put = co_await request.parse(parse_put_bytes);
+    if (!put) {
+        co_return put.error();
+    }
+    const Result<Written> written = co_await request.call(std::move(*put));
+    co_return co_await request.render(written, written_response);
+}
+
+Result<Touch> parse_touch(const ApiRequest& request) {
+    std::int64_t ttl_ns = 0;
+    if (const auto error = parse_touch_body(request.http.body, ttl_ns)) {
+        return invalid(*error);
+    }
+    return Touch{request.name, ttl_ns, request.if_match.index, guard_of(request)};
+}
+
+Awaitable<HttpResponse> touch_value(ApiRequest& request) {
+    if (!request.has_content_type(json_type)) {
+        co_return unsupported_media_type();
+    }
+    Result<Touch> touch = co_await request.parse(parse_touch);
+    if (!touch) {
+        co_return touch.error();
+    }
+    const Result<Written> written = co_await request.call(std::move(*touch));
+    co_return co_await request.render(written, written_response);
+}
+
+// ---- DELETE
+
+HttpResponse deleted_response(const ApiRequest& request, const fsm::Value& value) {
+    return value_response(request, {value.bytes, value.index, 0, value.lease}, {});
+}
+
+Awaitable<HttpResponse> delete_value(ApiRequest& request) {
+    if (request.http.count("If-None-Match") > 0) {
+        co_return invalid("DELETE does not support If-None-Match; use If-Match.");
+    }
+    Delete remove{request.name, request.if_match.index, guard_of(request)};
+    const Result<fsm::Value> deleted = co_await request.call(std::move(remove));
+    co_return co_await request.render(deleted, deleted_response);
+}
+
+Awaitable<HttpResponse> delete_prefix(ApiRequest& request) {
+    if (request.parameters.prefix.empty()) {
+        co_return invalid("Name a prefix: DELETE /v1/values?prefix=app/.");
+    }
+    DeletePrefix remove{request.parameters.prefix, guard_of(request)};
+    const Result<Deleted> deleted = co_await request.call(std::move(remove));
+    if (!deleted) {
+        co_return deleted.error();
+    }
+    co_return HttpResponse("{\"deleted\":" + std::to_string(deleted->count) +
+                           ",\"index\":" + std::to_string(deleted->index) + "}");
+}
+
+// ---- POST
+
+Result<AtomicValueInput> parse_post(const ApiRequest& request) {
+    return parse_input(request.http.body, request.has_content_type(protobuf_type));
+}
+
+HttpResponse output_response(const ApiRequest& request, const fsm::Output& output) {
+    const bool is_binary = request.has_content_type(protobuf_type);
+    HttpResponse response(output_bytes(output, is_binary));
+    response.content_type = is_binary ? protobuf_type : json_type;
+    response.set_entity_tag(output.index);
+    if (output.kind == fsm::Output::Kind::get) {
+        add_attribute_headers(request, *output.value, {}, response);
+    }
+    return response;
+}
+
+Awaitable<HttpResponse> post_input(ApiRequest& request) {
+    if (request.http.count("If-Match") > 0 || request.http.count("If-None-Match") > 0) {
+        co_return invalid(
+            "POST does not support If-Match and If-None-Match; set prevIndex in the command.");
+    }
+    // Required, because pages of other sites can send a POST without one.
+    if (!request.has_content_type(protobuf_type) && !request.has_content_type(json_type)) {
+        co_return unsupported_media_type(
+            "Send an AtomicValueInput as application/json (protobuf's JSON mapping) or "
+            "application/x-protobuf.");
+    }
+    Result<AtomicValueInput> input = co_await request.parse(parse_post);
+    if (!input) {
+        co_return input.error();
+    }
+    request.is_read = input->has_get();
+    request.is_write = !request.is_read;
+    WriteInput command{request.name, std::move(*input), guard_of(request)};
+    const Result<fsm::Output> output =
+        co_await call_input(request.service, request.context, std::move(command));
+    co_return co_await request.render(output, output_response);
+}
+
+// ---- lists
+
+HttpResponse page_response(const ApiRequest& request, const fsm::Page& found) {
+    const Parameters& parameters = request.parameters;
+    ListPage page{found.items, found.next, 0, parameters.delimiter != 0};
+    if (!page.has_folders && parameters.search.empty()) {
+        page.at_index = request.context.receipt.served->index;
+    }
+    HttpResponse response;
+    append_list_json(page, parameters.keys_only, request.utc_offset_ns(), list_bytes_max,
+                     response.body);
+    return response;
+}
+
+Awaitable<HttpResponse> list_values(ApiRequest& request) {
+    const Parameters& given = request.parameters;
+    List list{given.prefix,    given.read,   given.after,    given.limit,
+              given.delimiter, given.search, given.at_index, given.details};
+    const Result<fsm::Page> page = co_await request.call(std::move(list));
+    co_return co_await request.render(page, page_response);
+}
+
+HttpResponse versions_response(const ApiRequest& request, const ListVersions::Answer& versions) {
+    const fsm::Index before = request.parameters.known_index.value_or(UINT64_MAX);
+    std::string body = "{\"versions\":[";
+    const fsm::PastValue* last = nullptr;
+    std::size_t count = 0;
+    for (const fsm::PastValue& version : versions) {
+        if (version.index >= before) {
+            continue;
+        }
+        if (count == request.parameters.limit || (count > 0 && body.size() > list_bytes_max)) {
+            return HttpResponse(std::move(body) + "],\"next\":" + std::to_string(last->index) +
+                                "}");
+        }
+        body += count++ > 0 ? "," : "";
+        last = &version;
+        append_version_json(version, body);
+    }
+    if (last == nullptr) {
+        return missing_value(request.name);
+    }
+    return HttpResponse(std::move(body) +
+                        (last->notes.is_truncated ? "],\"truncated\":true}" : "]}"));
+}
+
+Awaitable<HttpResponse> list_versions(ApiRequest& request) {
+    ListVersions list{request.name, request.parameters.read};
+    const Result<ListVersions::Answer> versions = co_await request.call(std::move(list));
+    co_return co_await request.render(versions, versions_response);
+}
+
+}  // namespace
+
+std::span<const Route> value_routes() {
+    constexpr std::uint32_t get = Input::read | Input::lease | Input::after_index | Input::wait |
+                                  Input::if_match | Input::if_none_match | Input::details;
+    constexpr std::uint32_t list = Input::read | Input::lease | Input::prefix_text | Input::limit |
+                                   Input::after_name | Input::keys_only | Input::at_index |
+                                   Input::delimiter | Input::search | Input::details;
+    constexpr std::uint32_t put =
+        Input::write | Input::if_match | Input::if_none_match | Input::body;
+    static constexpr Route routes[] = {
+        {"/v1/values/{name}", "GET, HEAD", get, get_value},
+        {"/v1/values/{name}", "PUT", put, put_value},
+        {"/v1/values/{name}", "DELETE", Input::write | Input::if_match, delete_value},
+        {"/v1/values/{name}", "PATCH", Input::write | Input::if_match | Input::body, touch_value},
+        {"/v1/values/{name}", "POST", Input::write | Input::body, post_input},
+        {"/v1/raw/{name}", "GET, HEAD", get, get_value},
+        {"/v1/raw/{name}", "PUT", put | Input::ttl | Input::keep_expiry, put_bytes},
+        {"/v1/raw/{name}", "DELETE", Input::write | Input::if_match, delete_value},
+        {"/v1/values", "GET, HEAD", list, list_values},
+        {"/v1/values", "DELETE", Input::write | Input::prefix_text, delete_prefix},
+        {"/v1/history/{name}", "GET, HEAD", Input::read | Input::after_index | Input::limit,
+         list_versions},
+    };
+    return routes;
+}
+
+}  // namespace cairn::server

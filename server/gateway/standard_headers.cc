@@ -1,0 +1,57 @@
+#include "server/gateway/standard_headers.h"
+
+#include <algorithm>
+#include <string>
+#include <string_view>
+
+#include "server/base/append.h"
+
+namespace cairn::server {
+
+void add_node_headers(const NodeView& view, fsm::Index index, HttpResponse& response) {
+    response.add_header("Cairn-Index",
+                        index != 0 ? index : view.applied_index.load(std::memory_order_relaxed));
+    response.add_header("Cairn-Node", view.node);
+    response.add_header("Cairn-Leader", view.leader.load(std::memory_order_relaxed));
+}
+
+void add_standard_headers(const ApiRequest& request, HttpResponse& response) {
+    const Receipt& receipt = request.context.receipt;
+    add_node_headers(request.service.view(), receipt.served ? receipt.served->index : 0, response);
+    add_cors_headers(request.http, request.options.origins, response);
+    if (receipt.is_replayed) {
+        response.add_header("Idempotency-Replayed", "true");
+    }
+    if (request.is_read) {
+        const Consistency consistency =
+            receipt.served ? receipt.served->consistency : request.parameters.read.consistency;
+        response.add_header("Cairn-Consistency",
+                            Parameters::consistency_names[static_cast<std::size_t>(consistency)]);
+        // A cached response wouldn't have this consistency.
+        response.add_header("Cache-Control", "no-cache");
+    }
+}
+
+void add_server_timing(const WriteTiming& timing, std::int64_t received_ns, std::int64_t now_ns,
+                       HttpResponse& response) {
+    std::string text;
+    const auto append = [&text](std::string_view name, std::int64_t ns) {
+        // Hundredths of a millisecond, cut.
+        const auto hundredths = static_cast<std::uint64_t>(std::max<std::int64_t>(ns, 0) / 10'000);
+        append_all(text, text.empty() ? "" : ", ", name, ";dur=", hundredths / 100, ".",
+                   hundredths / 10 % 10, hundredths % 10);
+    };
+    if (timing.started_ns != 0) {
+        append("queue", timing.started_ns - received_ns);
+        if (timing.forwarded) {
+            append("forward", now_ns - timing.started_ns);
+        }
+        if (timing.commit_ns != 0) {
+            append("commit", timing.commit_ns);
+        }
+    }
+    append("total", now_ns - received_ns);
+    response.add_header("Server-Timing", text);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,134 @@
+#include "server/gateway/streams/http_stream_session.h"
+
+#include <array>
+#include <cerrno>
+#include <utility>
+
+#include <boost/beast/http/chunk_encode.hpp>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/socket.h>
+
+#include "server/gateway/http/stream_transport.h"
+
+namespace cairn::server {
+
+void HttpStreamSession::start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
+                              HttpResponse response, bool is_chunked,
+                              std::unique_ptr<Subscription> subscription) {
+    // Otherwise a client that vanished would be noticed only after 15 minutes.
+    const auto timeout_ms = static_cast<unsigned>(gateway->options.websocket_idle_timeout_ms);
+    if (::setsockopt(socket.plain().native_handle(), IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms,
+                     sizeof timeout_ms) != 0) {
+        spdlog::debug("can't set TCP_USER_TIMEOUT for a stream: errno {}", errno);
+    }
+    const std::chrono::milliseconds write_timeout(gateway->options.write_timeout_ms);
+    auto session = std::make_shared<HttpStreamSession>(
+        std::move(gateway), std::move(socket), write_timeout, is_chunked, std::move(subscription));
+    session->begin_body(std::move(response));
+    session->is_draining_ = session->gateway_->draining;
+    session->gather();
+    spawn(session->gateway_->executor, write_all(session), "HTTP stream");
+    spawn(session->gateway_->executor, ignore_input(session), "HTTP stream");
+}
+
+HttpStreamSession::HttpStreamSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
+                                     std::chrono::milliseconds write_timeout, bool is_chunked,
+                                     std::unique_ptr<Subscription> subscription)
+    : StreamSession(std::move(gateway), std::move(socket), write_timeout),
+      is_event_stream_(subscription->request().transport == StreamTransport::event_stream),
+      is_chunked_(is_chunked),
+      subscription_(std::move(subscription)) {
+    subscription_->on_ready = [this] { wake(); };
+}
+
+void HttpStreamSession::drain() {
+    is_draining_ = true;
+    wake();
+}
+
+void HttpStreamSession::begin_body(HttpResponse response) {
+    std::string head;
+    add_stream_headers(subscription_->request().transport, response);
+    append_endless_head(response, is_chunked_, head);
+    output_.add(head);
+    if (is_event_stream_) {
+        add(retry_line(2999), nullptr, {});
+    }
+}
+
+template <class Buffers>
+void HttpStreamSession::add_framing(const Buffers& buffers) {
+    if (is_chunked_) {
+        for (const net::const_buffer part : buffers) {
+            output_.add({static_cast<const char*>(part.data()), part.size()});
+        }
+    }
+}
+
+// As one chunk.
+void HttpStreamSession::add(std::string_view before, const SharedMessage& message,
+                            std::string_view after) {
+    const std::string_view json = message ? *message : std::string_view();
+    add_framing(http::chunk_header(before.size() + json.size() + after.size()));
+    output_.add(before);
+    output_.add(json, message);
+    output_.add(after);
+    add_framing(http::chunk_crlf());
+}
+
+bool HttpStreamSession::gather() {
+    using State = Subscription::State;
+    while (!is_over_ && !output_.is_full()) {
+        if (const SharedMessage message = is_draining_ ? nullptr : subscription_->next()) {
+            if (is_event_stream_) {
+                add("id: " + subscription_->cursor()->format() + "\ndata: ", message, "\n\n");
+            } else {
+                add({}, message, "\n");
+            }
+            continue;
+        }
+        const State state = is_draining_ ? State::failed : subscription_->state();
+        if (state == State::opening || state == State::open) {
+            return false;
+        }
+        subscription_ =
+            state == State::failed ? nullptr : gateway_->service->resume(std::move(subscription_));
+        if (subscription_) {
+            subscription_->on_ready = [this] { wake(); };
+        } else {
+            is_over_ = true;
+            add_framing(http::make_chunk_last());
+        }
+    }
+    return !is_over_;
+}
+
+void HttpStreamSession::all_sent() {
+    if (is_over_) {
+        finish();
+    }
+}
+
+void HttpStreamSession::update_deadline() {
+    if (!is_finished()) {
+        set_deadline_at(write_deadline_);
+    }
+}
+
+// Notices when the client disconnects.
+Task HttpStreamSession::ignore_input(std::shared_ptr<HttpStreamSession> self) {
+    constexpr std::size_t ignored_bytes_max = 64 * 1024;
+    std::array<char, 128> ignored;
+    for (std::size_t total = 0; total <= ignored_bytes_max;) {
+        const auto [error, bytes] =
+            co_await self->socket_.async_read_some(net::buffer(ignored), as_value);
+        if (error) {
+            break;
+        }
+        total += bytes;
+    }
+    self->close();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,281 @@
+#include "server/gateway/streams/stream_multiplexer.h"
+
+#include <utility>
+
+#include "server/gateway/formats/atomic_value.h"
+#include "server/gateway/formats/parameters.h"
+#include "server/gateway/formats/socket_message.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr std::string_view id_in_use =
+    "The id is already in use on this WebSocket; choose another.";
+
+Result<StreamRequest> parse_subscribe(const v1::Subscribe& subscribe, StreamEncoding encoding) {
+    if (subscribe.kind() != v1::Subscribe::watch && subscribe.kind() != v1::Subscribe::events) {
+        return invalid("\"kind\" must be \"watch\" or \"events\".");
+    }
+    Parameters parameters;
+    for (const QueryParameter& given : {QueryParameter{"cursor", subscribe.cursor()},
+                                        {"consistency", subscribe.consistency()},
+                                        {"heartbeat", subscribe.heartbeat()},
+                                        {"cluster", subscribe.cluster()}}) {
+        constexpr std::uint32_t inputs = Input::cursor | Input::stream_parameters;
+        if (const auto error =
+                given.value.empty() ? std::nullopt : parse_parameter(given, inputs, parameters)) {
+            return invalid(*error);
+        }
+    }
+    const bool is_watch = subscribe.kind() == v1::Subscribe::watch;
+    return StreamRequest{.kind = is_watch ? StreamKind::watch : StreamKind::events,
+                         .name = subscribe.name(),
+                         .prefix = subscribe.prefix(),
+                         .cursor = parameters.cursor,
+                         .format = &stream_format(encoding),
+                         .parameters = parameters.stream};
+}
+
+}  // namespace
+
+StreamMultiplexer::StreamMultiplexer(Service& service, Context context,
+                                     const MultiplexLimits& limits, StreamEncoding encoding)
+    : service_(service), context_(std::move(context)), limits_(limits), encoding_(encoding) {
+    context_.method = "COMMAND";
+}
+
+// Room for the largest value in base64.
+std::size_t StreamMultiplexer::message_bytes_max() const {
+    return 2 * service_.options().max_value_bytes + (std::size_t{64} << 10);
+}
+
+void StreamMultiplexer::detach() {
+    is_detached_ = true;
+    channels_.clear();
+    ready_.clear();
+    answers_.clear();
+    answer_bytes_ = 0;
+}
+
+Awaitable<std::optional<CloseReason>> StreamMultiplexer::receive(std::shared_ptr<void> owner,
+                                                                 std::string_view bytes,
+                                                                 bool is_text) {
+    if (is_text != (encoding_ == StreamEncoding::json)) {
+        co_return CloseReason{close_code::unsupported_data,
+                              is_text ? "cairn.v1.proto requires binary messages"
+                                      : "cairn.v1.json requires text messages"};
+    }
+    is_receiving_ = true;
+    const bool is_large = bytes.size() > Worker::small_request_bytes_max;
+    const auto parse = [this, bytes] { return parse_client_message(bytes, encoding_); };
+    ParsedMessage parsed = co_await service_.worker().run(is_large, parse);
+    if (!parsed.error.empty()) {
+        answer(error_message(parsed.id, invalid(parsed.error), encoding_));
+    } else if (!is_detached_) {
+        co_await handle(std::move(owner), *parsed.id, parsed.message);
+        // The service has a large command encoded by the worker. The next must not overtake it.
+        co_await service_.worker().run(is_large, [] { return true; });
+    }
+    is_receiving_ = false;
+    on_ready();
+    co_return std::nullopt;
+}
+
+Task StreamMultiplexer::handle(std::shared_ptr<void> owner, std::uint64_t id,
+                               v1::ClientMessage& message) {
+    if (message.has_unsubscribe()) {
+        unsubscribe(id);
+    } else if (message.has_subscribe()) {
+        co_await subscribe(id, message.subscribe());
+    } else if (const Result<int> timeout_ms = check_command(message)) {
+        commands_.insert(id);
+        spawn(service_.executor(), execute(std::move(owner), id, std::move(message), *timeout_ms),
+              "command");
+    } else {
+        Problem problem = timeout_ms.error();
+        problem.outcome = Outcome::not_applied;
+        context_.receipt = {};
+        const std::string_view name = message.has_txn() ? std::string_view() : message.name();
+        const std::optional<Problem> unaudited = co_await service_.settle(
+            context_, name, status_of(problem.cause), !message.input().has_get());
+        answer(error_message(id, unaudited.value_or(problem), encoding_));
+    }
+}
+
+// ---- subscriptions
+
+Task StreamMultiplexer::subscribe(std::uint64_t id, const v1::Subscribe& subscribe) {
+    Result<StreamRequest> request =
+        is_in_use(id) ? invalid(id_in_use) : parse_subscribe(subscribe, encoding_);
+    if (request && channels_.size() >= limits_.subscriptions_max) {
+        request = Problem{Cause::overloaded, "A WebSocket can have at most " +
+                                                 std::to_string(limits_.subscriptions_max) +
+                                                 " subscriptions; open another."};
+    }
+    if (!request) {
+        answer(error_message(id, request.error(), encoding_));
+        co_return;
+    }
+    context_.method = "SUBSCRIBE";
+    auto subscription = co_await service_.subscribe(context_, std::move(*request));
+    context_.method = "COMMAND";
+    if (!subscription) {
+        answer(error_message(id, subscription.error(), encoding_));
+        co_return;
+    }
+    (*subscription)->on_ready = [this, id] { mark_ready(id); };
+    channels_.emplace(id, Channel{std::move(*subscription)});
+    mark_ready(id);
+}
+
+void StreamMultiplexer::unsubscribe(std::uint64_t id) {
+    const auto found = channels_.find(id);
+    if (found == channels_.end()) {
+        const Problem problem{Cause::not_found,
+                              "There is no subscription with the id " + std::to_string(id) + "."};
+        answer(error_message(id, problem, encoding_));
+        return;
+    }
+    const auto cursor = found->second.subscription->cursor();
+    channels_.erase(found);  // ready_ may still name it
+    answer(unsubscribed_message(id, cursor, encoding_));
+}
+
+void StreamMultiplexer::mark_ready(std::uint64_t id) {
+    if (!std::exchange(channels_.at(id).is_ready, true)) {
+        ready_.push_back(id);
+    }
+    on_ready();
+}
+
+// ---- commands
+
+Result<int> StreamMultiplexer::check_command(const v1::ClientMessage& message) const {
+    if (is_in_use(message.id())) {
+        return invalid(id_in_use);
+    }
+    if (commands_.size() >= limits_.commands_max) {
+        return Problem{Cause::overloaded, "A WebSocket can have at most " +
+                                              std::to_string(limits_.commands_max) +
+                                              " unfinished commands; wait for responses."};
+    }
+    if (message.timeout().empty()) {
+        return 0;
+    }
+    Parameters parameters;
+    const auto error = parse_parameter({"timeout", message.timeout()}, Input::timeout, parameters);
+    return error ? Result<int>(invalid(*error)) : parameters.timeout_ms;
+}
+
+Task StreamMultiplexer::execute(std::shared_ptr<void> /*owner*/, std::uint64_t id,
+                                v1::ClientMessage message, int timeout_ms) {
+    Context context = context_;
+    context.timeout_ms = timeout_ms;
+    Guard guard;
+    if (!message.idempotency_key().empty()) {
+        guard.idempotency_key = message.idempotency_key();
+    }
+    if (message.has_txn()) {
+        Transact transaction{std::move(*message.mutable_txn()), std::move(guard)};
+        const auto output = co_await service_.call(context, std::move(transaction));
+        co_await reply(id, output, context.receipt);
+        co_return;
+    }
+    const bool is_read = message.input().has_get();
+    WriteInput command{message.name(), std::move(*message.mutable_input()), std::move(guard)};
+    Result<fsm::Output> output = co_await call_input(service_, context, std::move(command));
+    if (is_read && is_full()) {
+        output = Problem{Cause::overloaded,
+                         "Too many unread responses on this WebSocket; read them, then retry."};
+    }
+    co_await reply(id, output, context.receipt);
+}
+
+template <class Output>
+Task StreamMultiplexer::reply(std::uint64_t id, const Result<Output>& output,
+                              const Receipt& receipt) {
+    const bool is_large = output && receipt.answer_bytes > Worker::small_result_bytes_max;
+    const std::size_t bytes = is_large ? receipt.answer_bytes : 0;
+    formatting_bytes_ += bytes;
+    if (is_large) {
+        on_ready();  // so that the session counts the memory
+    }
+    const auto format = [&] {
+        return is_detached_ ? std::string()
+               : output     ? result_message(id, *output, receipt, encoding_)
+                            : error_message(id, output.error(), encoding_);
+    };
+    std::string message = co_await service_.worker().run(is_large, format);
+    formatting_bytes_ -= bytes;
+    commands_.erase(id);
+    answer(std::move(message));
+}
+
+// ---- what the client gets
+
+void StreamMultiplexer::answer(std::string message) {
+    if (!is_detached_) {
+        message.shrink_to_fit();  // it may wait for a slow client
+        answer_bytes_ += message.size();
+        *held_bytes_ += message.size();
+        answers_.emplace_back(new std::string(std::move(message)),
+                              [held = held_bytes_](const std::string* sent) {
+                                  *held -= sent->size();
+                                  delete sent;
+                              });
+    }
+    on_ready();
+}
+
+std::optional<Outgoing> StreamMultiplexer::take() {
+    // The service would refuse each command and end each subscription, but the client has to learn
+    // that the whole connection is of no use.
+    context_.caller.refresh(service_.view().tokens);
+    if (!context_.caller.is_admitted()) {
+        detach();
+    }
+    while (answers_.empty() && !ready_.empty()) {
+        const std::uint64_t id = ready_.front();
+        ready_.pop_front();
+        const auto found = channels_.find(id);
+        // The id may be gone, or belong to a newer subscription, which has its own place.
+        if (found != channels_.end() && std::exchange(found->second.is_ready, false)) {
+            if (std::optional<Outgoing> next = take_from(id, found->second)) {
+                return next;
+            }
+        }
+    }
+    if (answers_.empty()) {
+        return std::nullopt;
+    }
+    Outgoing next{{}, *answers_.front(), answers_.front()};
+    answers_.pop_front();
+    answer_bytes_ -= next.rest.size();
+    return next;
+}
+
+std::optional<Outgoing> StreamMultiplexer::take_from(std::uint64_t id, Channel& channel) {
+    Subscription& subscription = *channel.subscription;
+    if (SharedMessage message = subscription.next()) {
+        if (!std::exchange(channel.is_ready, true)) {  // until it has none
+            ready_.push_back(id);
+        }
+        const std::string_view rest =
+            std::string_view(*message).substr(encoding_ == StreamEncoding::json ? 1 : 0);
+        return Outgoing{id_prefix(id, encoding_), rest, std::move(message)};
+    }
+    const Subscription::State state = subscription.state();
+    if (state == Subscription::State::failed || state == Subscription::State::overflowed) {
+        std::string error =
+            error_message(id, subscription.problem(), encoding_, subscription.cursor());
+        channels_.erase(id);
+        answer(std::move(error));
+    }
+    return std::nullopt;
+}
+
+std::optional<CloseReason> StreamMultiplexer::end_reason() const {
+    return context_.caller.is_admitted() ? std::nullopt : std::optional(lost_access);
+}
+
+}  // namespace cairn::server

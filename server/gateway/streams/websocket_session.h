@@ -1,0 +1,25 @@
+// One WebSocket, between a client and a StreamSource. Beast makes the handshake and the frames, and
+// checks and decodes those of the client.
+//
+// Used on the gateway thread. The close code tells the client why the connection ended; see
+// server/http.md. Silent clients are pinged. Clients that don't answer, or don't read, are
+// disconnected.
+#pragma once
+
+#include <memory>
+#include <string_view>
+
+#include "server/gateway/connection.h"
+#include "server/gateway/formats/stream_message.h"
+#include "server/gateway/http/http_response.h"
+#include "server/gateway/streams/stream_source.h"
+
+namespace cairn::server {
+
+// Takes over the connection of a request that has passed request_gate.h and has this
+// Sec-WebSocket-Key. `response` has the headers for the handshake.
+void start_websocket(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
+                     std::string_view key, HttpResponse& response, StreamEncoding encoding,
+                     std::unique_ptr<StreamSource> source);
+
+}  // namespace cairn::server

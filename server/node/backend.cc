@@ -1,0 +1,29 @@
+#include "server/node/backend.h"
+
+namespace cairn::server {
+
+std::size_t value_bytes(const Write::Answer& answer) {
+    return answer.output.value_bytes();
+}
+
+std::size_t value_bytes(const Get::Answer& answer) {
+    return answer.value ? answer.value->bytes.size() : 0;
+}
+
+std::size_t value_bytes(const List::Answer& answer) {
+    std::size_t total = 0;
+    for (const fsm::ListItem& item : answer.items) {
+        total += item.name.size() + item.value.bytes.or_empty().size();
+    }
+    return total;
+}
+
+std::size_t value_bytes(const ListVersions::Answer& answer) {
+    std::size_t total = 0;
+    for (const fsm::PastValue& version : answer) {
+        total += version.bytes.or_empty().size();
+    }
+    return total;
+}
+
+}  // namespace cairn::server

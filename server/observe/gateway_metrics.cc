@@ -1,0 +1,116 @@
+#include <array>
+#include <string>
+#include <string_view>
+
+#include "server/observe/metrics.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr auto stream_kind_names = std::to_array<std::string_view>({"watch", "events"});
+constexpr auto status_classes =
+    std::to_array<std::string_view>({"1xx", "2xx", "3xx", "4xx", "5xx"});
+static_assert(status_classes.size() == status_class_count);
+
+template <typename Read>
+std::uint64_t sum(const GatewayStatisticsList& gateways, Read read) {
+    std::uint64_t all = 0;
+    for (const auto& gateway : gateways) {
+        all += read(*gateway).value();
+    }
+    return all;
+}
+
+void add_requests(const GatewayStatisticsList& gateways, MetricsBuilder& out) {
+    out.histogram("cairn_http_request_duration_seconds",
+                  "Time from receiving a whole request to sending the response.");
+    for (std::size_t route = 0; route < route_count_max; ++route) {
+        for (std::size_t method = 0; method < method_names.size(); ++method) {
+            for (std::size_t status = 0; status < status_class_count; ++status) {
+                raft::DurationFigures all;
+                std::string_view name;
+                for (const auto& gateway : gateways) {
+                    if (const auto* requests = gateway->requests(route, method, status)) {
+                        all.add(requests->durations.figures());
+                        name = requests->route_name;
+                    }
+                }
+                if (all.count() != 0) {
+                    out.add(all, {{"route", std::string(name)},
+                                  {"method", std::string(method_names[method])},
+                                  {"status", std::string(status_classes[status])}});
+                }
+            }
+        }
+    }
+}
+
+}  // namespace
+
+void add_gateway_metrics(const GatewayStatisticsList& gateways, MetricsBuilder& out) {
+    add_requests(gateways, out);
+    out.counter("cairn_http_problems_total", "HTTP error responses, by error code.");
+    for (std::size_t code = 0; code < code_count; ++code) {
+        out.add(sum(gateways, [&](const auto& g) -> auto& { return g.problems[code]; }),
+                {{"code", std::string(name_of(static_cast<Code>(code)))}});
+    }
+    const auto total = [&](auto member) {
+        return sum(gateways, [&](const auto& g) -> auto& { return g.*member; });
+    };
+    out.gauge("cairn_http_connections", "Open client connections.",
+              total(&GatewayStatistics::connections));
+    out.counter("cairn_http_connections_accepted_total", "Accepted client connections.",
+                total(&GatewayStatistics::connections_accepted));
+    out.counter("cairn_http_connections_refused_total",
+                "Client connections rejected because there were too many.",
+                total(&GatewayStatistics::connections_refused));
+    out.counter("cairn_http_handshakes_failed_total", "TLS handshakes of clients that failed.",
+                total(&GatewayStatistics::handshakes_failed));
+    out.counter("cairn_http_wrong_tokens_total", "Requests with an invalid access token.",
+                total(&GatewayStatistics::wrong_tokens));
+    out.gauge("cairn_http_buffered_bytes",
+              "Memory used by large requests in progress and by unread responses.",
+              total(&GatewayStatistics::buffered_bytes));
+    out.counter("cairn_http_received_bytes_total",
+                "Bytes received from clients, without WebSocket messages.",
+                total(&GatewayStatistics::received_bytes));
+    const auto streams = [&](auto member) {
+        return sum(gateways, [&](const auto& g) -> auto& { return g.streams.*member; });
+    };
+    const MetricsBuilder::Labels queue{{"queue", "stream_bytes"}};
+    out.gauge("cairn_queue_depth", "");  // begun in node_metrics.cc
+    out.add(streams(&StreamStatistics::queued_bytes), queue);
+    out.gauge("cairn_queue_limit", "");
+    out.add(streams(&StreamStatistics::queued_bytes_max), queue);
+    out.gauge("cairn_streams", "Open streams, by kind and transport.");
+    for (std::size_t kind = 0; kind < stream_kind_names.size(); ++kind) {
+        for (std::size_t i = 0; i < stream_transport_names.size(); ++i) {
+            out.add(sum(gateways, [&](const auto& g) -> auto& { return g.streams.open[kind][i]; }),
+                    {{"kind", std::string(stream_kind_names[kind])},
+                     {"transport", std::string(stream_transport_names[i])}});
+        }
+    }
+    out.counter("cairn_stream_messages_total", "Messages sent on streams.",
+                streams(&StreamStatistics::messages));
+    out.counter(
+        "cairn_stream_overflows_total",
+        "Times a stream was interrupted because its client was slow or a snapshot was installed.",
+        streams(&StreamStatistics::overflowed));
+    out.counter("cairn_stream_gaps_total",
+                "Streams that resumed with a gap: changes since their cursor were no longer kept.",
+                streams(&StreamStatistics::gaps));
+    out.counter("cairn_stream_conflated_total",
+                "Values that a watch skipped because a newer one replaced them.",
+                streams(&StreamStatistics::conflated));
+    out.counter("cairn_stream_late_events_total",
+                "Events that streams got late because their gateway thread had fallen behind.",
+                streams(&StreamStatistics::late_events));
+    raft::DurationFigures lag;
+    for (const auto& gateway : gateways) {
+        lag.add(gateway->streams.lag.figures());
+    }
+    out.histogram("cairn_stream_lag_seconds",
+                  "Time from applying a change to sending it on a stream.", lag);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,230 @@
+#include "server/service/audit_log.h"
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <iterator>
+#include <utility>
+
+#include <fcntl.h>
+#include <pthread.h>
+#include <spdlog/fmt/fmt.h>
+#include <spdlog/spdlog.h>
+#include <unistd.h>
+
+#include "server/base/clock.h"
+#include "server/base/printable.h"
+#include "server/base/rfc3339.h"
+
+namespace cairn::server {
+namespace {
+
+int open_file(const std::string& path) {
+    return ::open(path.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+}
+
+void append_audit_member(std::string_view name, std::string_view text, std::string& out) {
+    out += fmt::format(",\"{}\":", name);
+    append_printable_json(text, out);
+}
+
+// Anything can be in a name that was refused.
+void append_audit_name(std::string_view name, std::size_t bytes_max, std::string& out) {
+    const bool is_cut = name.size() > bytes_max;
+    append_audit_member("name", std::string(name.substr(0, bytes_max)) + (is_cut ? "…" : ""), out);
+}
+
+}  // namespace
+
+std::string audit_text(const AuditLine& line) {
+    constexpr std::size_t method_bytes_max = 32;
+    std::string text = "{\"time\":\"";
+    append_rfc3339(line.utc_ns, text);
+    text += '"';
+    if (line.token != 0) {
+        append_audit_member("token", hexadecimal(line.token), text);
+        append_audit_member("token_name", line.token_name, text);
+    }
+    append_audit_member("address", line.remote, text);
+    append_audit_member("method", line.method.substr(0, method_bytes_max), text);
+    append_audit_member("route", line.route, text);
+    append_audit_name(line.name, line.name_bytes_max, text);
+    std::string_view before = ",\"operations\":[";
+    for (const AuditedOperation& operation : line.operations) {
+        text += fmt::format("{}{{\"type\":\"{}\"", std::exchange(before, ","), operation.type);
+        append_audit_name(operation.name, line.name_bytes_max, text);
+        text += '}';
+    }
+    text += line.operations.empty() ? "" : "]";
+    if (line.index != 0) {
+        text += fmt::format(",\"index\":{}", line.index);
+    }
+    if (line.omitted != 0) {
+        text += fmt::format(",\"omitted\":{}", line.omitted);
+    }
+    return text + fmt::format(",\"status\":{}}}\n", line.status);
+}
+
+std::shared_ptr<AuditLog> AuditLog::open(const std::string& path, std::string& error) {
+    const int file = open_file(path);
+    if (file < 0) {
+        error = "can't open " + path + ": " + std::strerror(errno);
+        return nullptr;
+    }
+    return std::shared_ptr<AuditLog>(new AuditLog(file, path));
+}
+
+AuditLog::AuditLog(int file, std::string path) : path_(std::move(path)), file_(file) {
+    // Some files reject even this, which spares a first write that can't get its line.
+    set_failing(::write(file_, "", 0) < 0);
+    thread_ = std::thread([this] { run(); });
+}
+
+void AuditLog::write(std::string line, bool is_kept, std::function<void(bool)> done) {
+    {
+        const std::lock_guard lock(mutex_);
+        if (!stopping_) {
+            waiting_bytes_ += line.size();
+            waiting_.push_back({std::move(line), is_kept, std::exchange(done, nullptr)});
+        }
+    }
+    if (done) {
+        done(false);
+    } else {
+        wake_.notify_one();
+    }
+}
+
+bool AuditLog::admits_stranger(std::uint64_t address) {
+    const auto now = std::chrono::steady_clock::now();
+    if (strangers_of_address_.admits(address, now) && all_strangers_.admits(0, now)) {
+        return true;
+    }
+    ++omitted_;
+    return false;
+}
+
+void AuditLog::reopen() {
+    {
+        const std::lock_guard lock(mutex_);
+        reopen_ = true;
+    }
+    wake_.notify_one();
+}
+
+void AuditLog::stop() {
+    {
+        const std::lock_guard lock(mutex_);
+        stopping_ = true;
+    }
+    wake_.notify_one();
+    if (thread_.joinable()) {
+        thread_.join();
+        ::close(file_);
+    }
+}
+
+void AuditLog::run() {
+    pthread_setname_np(pthread_self(), "cairn-audit");
+    std::vector<Entry> entries;
+    // For the count of omitted lines, and to try kept lines again.
+    auto due_at = std::chrono::steady_clock::now();
+    for (bool is_last = false; !is_last;) {
+        std::unique_lock lock(mutex_);
+        wake_.wait_until(lock, due_at,
+                         [this] { return stopping_ || reopen_ || !waiting_.empty(); });
+        std::ranges::move(std::exchange(waiting_, {}), std::back_inserter(entries));
+        waiting_bytes_ = 0;
+        is_last = stopping_;
+        const bool reopen = std::exchange(reopen_, false);
+        lock.unlock();
+        if (reopen) {
+            open_again();
+        }
+        if (const auto now = std::chrono::steady_clock::now(); now >= due_at || is_last) {
+            due_at = now + std::chrono::seconds(1);
+            add_omitted(entries);
+        }
+        write_entries(entries);
+    }
+    for (const Entry& entry : entries) {
+        spdlog::error("this line is missing from the audit log: {}",
+                      std::string_view(entry.line).substr(0, entry.line.size() - 1));
+    }
+}
+
+void AuditLog::add_omitted(std::vector<Entry>& entries) {
+    const bool is_retrying = !entries.empty() && !entries.front().done;  // the count can wait
+    if (const std::uint64_t count = is_retrying ? 0 : omitted_.exchange(0); count != 0) {
+        const AuditLine line{.utc_ns = system_clock().utc_ns(), .omitted = count};
+        entries.push_back({audit_text(line), true, nullptr});
+    }
+}
+
+void AuditLog::write_entries(std::vector<Entry>& entries) {
+    if (entries.empty()) {
+        return;
+    }
+    std::string text = is_torn_ ? "\n" : "";
+    std::size_t end = text.size();
+    for (const Entry& entry : entries) {
+        text += entry.line;
+    }
+    const std::size_t written = write_out(text);
+    // Pipes and terminals can't be synced.
+    const bool is_good = written == text.size() && (::fdatasync(file_) == 0 || errno == EINVAL);
+    set_failing(!is_good);
+    std::vector<Entry> left;
+    for (Entry& entry : entries) {
+        if (entry.done) {
+            std::exchange(entry.done, nullptr)(is_good);
+        }
+        end += entry.line.size();
+        if (entry.is_kept && end > written) {
+            left.push_back(std::move(entry));
+        }
+    }
+    entries = std::move(left);
+}
+
+std::size_t AuditLog::write_out(std::string_view text) {
+    std::size_t written = 0;
+    while (written < text.size()) {
+        const ssize_t bytes = ::write(file_, text.data() + written, text.size() - written);
+        if (bytes >= 0) {
+            written += static_cast<std::size_t>(bytes);
+        } else if (errno != EINTR) {
+            break;
+        }
+    }
+    is_torn_ = written == 0 ? is_torn_ : text[written - 1] != '\n';
+    return written;
+}
+
+void AuditLog::set_failing(bool is_failing) {
+    if (is_failing_.exchange(is_failing) == is_failing) {
+        return;
+    }
+    if (is_failing) {
+        spdlog::error(
+            "can't write the audit log {}: {}; rejecting writes and administrative requests until "
+            "that works",
+            path_, std::strerror(errno));
+    } else {
+        spdlog::info("the audit log {} can be written again", path_);
+    }
+}
+
+void AuditLog::open_again() {
+    const int opened = open_file(path_);
+    if (opened < 0) {
+        spdlog::warn("can't reopen the audit log {}: {}; still writing to the old file", path_,
+                     std::strerror(errno));
+        return;
+    }
+    ::close(file_);
+    file_ = opened;
+    is_torn_ = false;
+}
+
+}  // namespace cairn::server

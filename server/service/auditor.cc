@@ -1,0 +1,86 @@
+#include "server/service/auditor.h"
+
+#include <string>
+#include <string_view>
+
+#include "server/base/clock.h"
+
+namespace cairn::server {
+namespace {
+
+// Of a name in the line of a client without a valid token.
+constexpr std::size_t strangers_name_bytes_max = 100;
+
+Problem unwritable() {
+    Problem problem =
+        passing(Cause::unavailable,
+                "The audit log of this node can't be written; retry, or use another node.");
+    problem.outcome = Outcome::not_applied;
+    return problem;
+}
+
+// Completes on the executor, with whether the line is on disk.
+auto write_line(AuditLog& log, std::string text, bool is_kept, const Executor& executor) {
+    return net::async_initiate<const net::deferred_t, void(bool)>(
+        [&log, is_kept, executor](auto handler, std::string line) {
+            // std::function must be copyable.
+            auto shared = std::make_shared<decltype(handler)>(std::move(handler));
+            log.write(std::move(line), is_kept,
+                      [executor, shared = std::move(shared)](bool is_written) mutable {
+                          net::post(executor, [shared = std::move(shared), is_written] {
+                              std::move (*shared)(is_written);
+                          });
+                      });
+        },
+        net::deferred, std::move(text));
+}
+
+}  // namespace
+
+std::optional<Problem> Auditor::refusal(const Claim& claim) const {
+    if (!log_ || !is_audited(claim) || log_->is_ready()) {
+        return std::nullopt;
+    }
+    return unwritable();
+}
+
+Awaitable<std::optional<Problem>> Auditor::write(const Context& context, const Claim& claim,
+                                                 int status) {
+    const std::optional<Served>& served = context.receipt.served;
+    const bool was_carried_out = served && is_audited(claim);
+    const bool is_stranger = !context.caller.is_admitted() && !was_carried_out;
+    if (is_stranger && !log_->admits_stranger(context.address_key)) {
+        co_return std::nullopt;
+    }
+    AuditLine line{.utc_ns = system_clock().utc_ns(),
+                   .remote = context.address,
+                   .method = context.method,
+                   .route = context.route,
+                   .name = claim.name,
+                   .operations = claim.operations,
+                   .index = served && claim.is_change ? served->index : 0,
+                   .status = status};
+    if (is_stranger) {
+        line.operations = {};
+        line.name_bytes_max = strangers_name_bytes_max;
+    }
+    if (const fsm::Token* const token = context.caller.owner()) {
+        line.token = token->id;
+        line.token_name = token->name;
+    }
+    const bool is_written =
+        co_await write_line(*log_, audit_text(line), was_carried_out, executor_);
+    if (is_written) {
+        co_return std::nullopt;
+    }
+    if (!was_carried_out) {
+        co_return unwritable();
+    }
+    Problem problem = passing(
+        Cause::unavailable,
+        "The audit log of this node can't be written; the request may have been carried out.");
+    problem.outcome = Outcome::unknown;
+    co_return problem;
+}
+
+}  // namespace cairn::server

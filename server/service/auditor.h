@@ -1,0 +1,41 @@
+// Decides which requests get a line in the audit log, and waits until it is on disk.
+//
+// Internal to the service, on its thread. Without an audit log it refuses nothing, and no line is
+// due.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "server/base/coroutine.h"
+#include "server/service/audit_log.h"
+#include "server/service/call.h"
+
+namespace cairn::server {
+
+class Auditor {
+ public:
+    Auditor(const Executor& executor, std::shared_ptr<AuditLog> log)
+        : executor_(executor), log_(std::move(log)) {}
+
+    // Why a call must not begin: it would need a line, and the log can't take one.
+    std::optional<Problem> refusal(const Claim& claim) const;
+    // Whether a request that ends with this status needs a line.
+    bool is_due(const Claim& claim, int status) const {
+        return log_ && (is_audited(claim) || status == 401 || status == 403 || status == 429);
+    }
+    // Returns a problem to answer with instead if the line can't be written now.
+    Awaitable<std::optional<Problem>> write(const Context& context, const Claim& claim, int status);
+
+ private:
+    static bool is_audited(const Claim& claim) {
+        return claim.is_change ||
+               (claim.who == Claim::Who::administrator && !claim.is_continuation);
+    }
+
+    Executor executor_;
+    std::shared_ptr<AuditLog> log_;
+};
+
+}  // namespace cairn::server

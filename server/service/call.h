@@ -1,0 +1,121 @@
+// What every call to the service consists of.
+//
+// A type of call is a plain struct with three functions, which Service::call() finds by
+// overloading:
+//
+//     Result<Query> query_of(Call&, const Terms&)      checks it, and says what to ask the node
+//     Claim claim_of(const Call&)                      says who may make it, and what to audit
+//     Result<R> result_of(const Call&, Query::Answer&, const Context&)
+//
+// query_of() runs first, on the worker's thread if bytes_of() the call is large. The others run on
+// the gateway thread. None of them waits.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include <boost/container/small_vector.hpp>
+
+#include "fsm/tokens.h"
+#include "server/node/backend.h"
+#include "server/service/audit_log.h"
+#include "server/service/caller.h"
+#include "server/service/problem.h"
+
+namespace cairn::server {
+
+class NodeWait;
+
+// What the service says about a call, beside its result or problem.
+struct Receipt {
+    std::optional<Served> served;       // none: the node wasn't asked
+    std::optional<WriteTiming> timing;  // of a write
+    bool is_replayed = false;      // the result is that of an earlier call with its idempotency key
+    std::size_t answer_bytes = 0;  // of the names and values in the result
+    bool is_settled = false;       // it has its line in the audit log, or needs none
+};
+
+// Who calls, and through what. The front end owns it and keeps it until the call is over. It serves
+// one call at a time.
+struct Context {
+    Caller caller;
+    std::string address;            // the client's IP address
+    std::uint64_t address_key = 0;  // the same for all addresses of one client
+    // How the front end names the request in the audit log.
+    std::string_view method;
+    std::string_view route;
+    std::string request_id;  // for the log of a node that a write is forwarded to; may be empty
+    std::string trace_id;
+    int timeout_ms = 0;  // 0: the node's default
+    int waited_ms = 0;   // for room in the front end; counts against the timeout of a write
+
+    Receipt receipt;
+    NodeWait* wait = nullptr;  // the service's, while the node works on the call
+};
+
+struct Terms {
+    const Caller& caller;
+    std::size_t max_value_bytes = 0;
+};
+
+struct Claim {
+    enum class Who : std::uint8_t {
+        anybody,        // also without a token
+        token,          // any that has the rights in `uses`
+        administrator,  // is audited
+    };
+    struct Use {
+        fsm::Access access = fsm::Access::read;
+        std::string_view name;  // in the call
+        bool is_prefix = false;
+    };
+
+    Who who = Who::token;
+    // It is audited, and its problems say whether it was applied. The state machine or the leader
+    // checks the rights again, so that a node that is behind can't accept what it should not.
+    bool is_change = false;
+    boost::container::small_vector<Use, 1> uses = {};
+    // For the audit log.
+    std::string name = {};
+    std::vector<AuditedOperation> operations = {};
+    bool is_continuation = false;  // of a call that has its line
+};
+
+// The defaults for the functions of a call.
+
+// The size of what query_of() has to go through.
+template <class Call>
+std::size_t bytes_of(const Call& /*call*/) {
+    return 0;
+}
+
+// For the audit log.
+template <class Value>
+int success_status(const Value& /*result*/) {
+    return 200;
+}
+
+// Adds to the problem of a call that the node didn't carry out.
+template <class Call>
+void explain(const Call& /*call*/, Failure /*failure*/, Problem& /*problem*/) {}
+
+// A query of the node can be a call itself.
+template <class Query>
+concept NodeQuery = requires { typename Query::Answer; };
+
+template <NodeQuery Query>
+Result<Query> query_of(Query& call, const Terms& /*terms*/) {
+    return call;
+}
+
+template <NodeQuery Query>
+Result<typename Query::Answer> result_of(const Query& /*call*/, typename Query::Answer& answer,
+                                         const Context& /*context*/) {
+    return std::move(answer);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,216 @@
+#include "server/service/gateway_port.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <span>
+#include <utility>
+
+#include <boost/asio/post.hpp>
+
+#include "server/base/clock.h"
+#include "server/base/worker.h"
+
+namespace cairn::server {
+namespace {
+
+// The gateway's event loop does other work after events or results of this size. A small answer
+// counts as much as the events that take the same time.
+constexpr std::size_t bytes_per_turn = std::size_t{1} << 20;
+constexpr std::size_t answer_bytes = 4096;
+constexpr std::size_t overtaking_bytes_max = 16U << 10;  // of a small result
+// Delivered in one step. An event can concern hundreds of prefixes.
+constexpr std::size_t part_events_max = 8;
+// Of those that are read from the history at once.
+constexpr std::size_t batch_events_max = 1000;
+
+constexpr std::size_t event_overhead_bytes = 512;  // small events count, too
+
+std::size_t size_of(const fsm::Event& event) {
+    return event_overhead_bytes + event.name.size() + event.value.bytes.size() +
+           (event.prev_value ? event.prev_value->bytes.size() : 0);
+}
+
+std::size_t size_of(const EventBatch& batch) {
+    std::size_t bytes = event_overhead_bytes;
+    for (const fsm::Event& event : batch.events) {
+        bytes += size_of(event);
+    }
+    return bytes;
+}
+
+// The next events that are delivered in one step, from `begin` on.
+std::shared_ptr<const EventBatch> part_of(const std::shared_ptr<const EventBatch>& batch,
+                                          std::size_t begin) {
+    const std::span<const fsm::Event> rest = std::span(batch->events).subspan(begin);
+    std::size_t count = 0;
+    for (std::size_t bytes = 0;
+         count < std::min(rest.size(), part_events_max) && bytes < bytes_per_turn; ++count) {
+        bytes += size_of(rest[count]);
+    }
+    if (count == batch->events.size()) {
+        return batch;
+    }
+    const std::span<const fsm::Event> events = rest.first(count);
+    return std::make_shared<EventBatch>(EventBatch{
+        .events = {events.begin(), events.end()},
+        .applied_index = count == rest.size() ? batch->applied_index : rest[count].at_index - 1,
+        .utc_offset_ns = batch->utc_offset_ns,
+        .applied_ns = batch->applied_ns,
+        .is_late = batch->is_late,
+        .history_lost = batch->history_lost && begin == 0});
+}
+
+// False for answers to streams, which must stay in order with the events.
+bool is_small_result(const Request& request) {
+    return request.answer_bytes() <= overtaking_bytes_max;
+}
+
+// Returns how many bytes the event loop may have to format for it. A byte has up to six in JSON,
+// and the worker formats the largest results.
+std::size_t deliver(const Request& request) {
+    const std::size_t answered = request.answer_bytes();
+    const std::size_t bytes = answered == SIZE_MAX ? 0 : answered;  // streams format theirs later
+    if (request.on_done) {
+        request.on_done();
+    }
+    return std::max(answer_bytes, 6 * std::min(bytes, Worker::small_result_bytes_max));
+}
+
+}  // namespace
+
+GatewayPort::GatewayPort(boost::asio::io_context& gateway_context,
+                         boost::asio::io_context& raft_context, Replica& replica,
+                         const NodeView& view)
+    : gateway_context_(gateway_context),
+      raft_context_(raft_context),
+      replica_(replica),
+      view_(view),
+      same_thread_(&gateway_context == &raft_context) {}
+
+void GatewayPort::submit(AnyRequest request) {
+    if (same_thread_) {
+        replica_.submit(std::move(request), *this);
+    } else if (questions_.put(std::move(request))) {
+        boost::asio::post(raft_context_, [this] { take_questions(); });
+    }
+}
+
+void GatewayPort::take_questions() {
+    questions_.take_all(taken_questions_);
+    for (AnyRequest& question : taken_questions_) {
+        replica_.submit(std::move(question), *this);
+    }
+    taken_questions_.clear();
+}
+
+void GatewayPort::finished(std::shared_ptr<Request> request) {
+    outgoing_.emplace_back(std::move(request));
+}
+
+void GatewayPort::published(const std::shared_ptr<const EventBatch>& batch) {
+    if (!is_behind_ && untaken_bytes_ > untaken_bytes_max) {
+        is_behind_ = true;
+        behind_since_ns_ = batch->applied_ns;
+    }
+    if (!is_behind_) {
+        sent_ = {batch->applied_index};
+        send(batch);
+    }
+}
+
+void GatewayPort::installed(fsm::Index last) {
+    if (!is_behind_) {
+        is_behind_ = true;
+        behind_since_ns_ = 0;
+        sent_ = {last};
+    }
+}
+
+void GatewayPort::send_from_history() {
+    const std::shared_ptr<EventBatch> batch = replica_.events_after(sent_, batch_events_max);
+    batch->applied_ns = behind_since_ns_;
+    is_behind_ = batch->events.size() == batch_events_max;
+    sent_ =
+        is_behind_ ? fsm::Cursor::after(batch->events.back()) : fsm::Cursor{batch->applied_index};
+    send(batch);
+}
+
+void GatewayPort::send(std::shared_ptr<const EventBatch> batch) {
+    untaken_bytes_ += size_of(*batch);
+    outgoing_.emplace_back(std::move(batch));
+}
+
+void GatewayPort::flush() {
+    while (is_behind_ && untaken_bytes_ <= untaken_bytes_max) {
+        send_from_history();
+    }
+    if (outgoing_.empty()) {
+        return;
+    }
+    if (same_thread_ && !is_delivering()) {
+        std::swap(taken_answers_, outgoing_);
+        deliver_some();
+    } else if (answers_.put_all(outgoing_) && !same_thread_) {  // else deliver_some() takes them
+        boost::asio::post(gateway_context_, [this] { take_answers(); });
+    }
+}
+
+void GatewayPort::take_answers() {
+    if (!is_delivering()) {  // otherwise deliver_some() takes them later
+        answers_.take_all(taken_answers_);
+        deliver_some();
+    }
+}
+
+void GatewayPort::deliver_some() {
+    std::size_t bulk_bytes = 0;
+    std::int64_t bulk_ns = 0;
+    const auto deliver_bulk = [&] {
+        while (!bulk_.empty() && bulk_bytes < bytes_per_turn && bulk_ns < turn_ns_max) {
+            const std::int64_t began_ns = system_clock().steady_ns();
+            bulk_bytes += deliver_from_bulk();
+            bulk_ns += system_clock().steady_ns() - began_ns;
+        }
+    };
+    deliver_bulk();
+    for (std::size_t bytes = 0; delivered_ < taken_answers_.size() && bytes < bytes_per_turn;) {
+        Answer next = std::move(taken_answers_[delivered_++]);
+        const auto* const request = std::get_if<std::shared_ptr<Request>>(&next);
+        if (request != nullptr && is_small_result(**request)) {
+            bytes += deliver(**request);
+        } else {
+            bulk_.push_back(std::move(next));
+            deliver_bulk();
+        }
+    }
+    if (delivered_ == taken_answers_.size()) {
+        delivered_ = 0;
+        taken_answers_.clear();
+        answers_.take_all(taken_answers_);
+    }
+    if (is_delivering()) {
+        boost::asio::post(gateway_context_, [this] { deliver_some(); });
+    }
+}
+
+std::size_t GatewayPort::deliver_from_bulk() {
+    if (const auto* request = std::get_if<std::shared_ptr<Request>>(&bulk_.front())) {
+        const std::size_t bytes = deliver(**request);
+        bulk_.pop_front();
+        return bytes;
+    }
+    const auto& batch = std::get<std::shared_ptr<const EventBatch>>(bulk_.front());
+    const std::shared_ptr<const EventBatch> part = part_of(batch, delivered_events_);
+    if (listener_ != nullptr) {
+        listener_->on_events(part);
+    }
+    delivered_events_ += part->events.size();
+    if (delivered_events_ == batch->events.size()) {
+        delivered_events_ = 0;
+        untaken_bytes_ -= size_of(*batch);
+        bulk_.pop_front();
+    }
+    return size_of(*part);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,80 @@
+// Connects one gateway thread with the replica: requests in one direction, answers and events in
+// the other.
+//
+// If the gateway runs on the Raft thread, questions are plain calls, and the answers come at the
+// end of a turn. Otherwise a mailbox in each direction keeps the order and needs one wake-up per
+// burst. A gateway thread that falls behind doesn't collect events in its mailbox: it gets them
+// from the node's history once it has taken the others, like a slow client. Its streams only get
+// them later. Small answers overtake large results and events that take more than one turn to
+// deliver.
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <variant>
+#include <vector>
+
+#include <boost/asio/io_context.hpp>
+
+#include "server/base/mailbox.h"
+#include "server/node/backend.h"
+#include "server/node/replica.h"
+
+namespace cairn::server {
+
+class GatewayPort final : public Backend, public ReplyChannel {
+ public:
+    // Of events that the gateway thread hasn't taken yet. The last batch may exceed it.
+    static constexpr std::size_t untaken_bytes_max = std::size_t{8} << 20;
+
+    GatewayPort(boost::asio::io_context& gateway_context, boost::asio::io_context& raft_context,
+                Replica& replica, const NodeView& view);
+
+    // Backend, on the gateway's thread.
+    void submit(AnyRequest request) override;
+    void set_listener(EventListener* listener) override { listener_ = listener; }
+    const NodeView& view() const override { return view_; }
+
+    // ReplyChannel, on the Raft thread.
+    void finished(std::shared_ptr<Request> request) override;
+    void published(const std::shared_ptr<const EventBatch>& batch) override;
+    void installed(fsm::Index last) override;
+    void flush() override;
+
+ private:
+    using Answer = std::variant<std::shared_ptr<Request>, std::shared_ptr<const EventBatch>>;
+
+    void take_questions();
+    void send_from_history();
+    void send(std::shared_ptr<const EventBatch> batch);
+    void take_answers();
+    bool is_delivering() const { return !taken_answers_.empty() || !bulk_.empty(); }
+    void deliver_some();
+    // Delivers an answer or a part of a batch, so that the gateway can do other work between the
+    // parts. Returns its size.
+    std::size_t deliver_from_bulk();
+
+    boost::asio::io_context& gateway_context_;
+    boost::asio::io_context& raft_context_;
+    Replica& replica_;
+    const NodeView& view_;
+    const bool same_thread_;
+    EventListener* listener_ = nullptr;  // gateway thread
+    Mailbox<AnyRequest> questions_;
+    std::vector<AnyRequest> taken_questions_;  // raft thread
+    std::vector<Answer> outgoing_;             // raft thread: this turn's answers
+    fsm::Cursor sent_;                         // raft thread: all events up to here
+    bool is_behind_ = false;                   // raft thread: the next events are in the history
+    std::int64_t behind_since_ns_ = 0;         // raft thread: EventBatch::applied_ns
+    std::atomic<std::size_t> untaken_bytes_{0};
+    Mailbox<Answer> answers_;
+    std::vector<Answer> taken_answers_;  // gateway thread
+    std::size_t delivered_ = 0;          // gateway thread: of those
+    std::deque<Answer> bulk_;            // gateway thread: all but small answers, in order
+    std::size_t delivered_events_ = 0;   // gateway thread: of the first of those
+};
+
+}  // namespace cairn::server

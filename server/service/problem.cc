@@ -1,0 +1,141 @@
+#include "server/service/problem.h"
+
+#include <cstddef>
+#include <iterator>
+
+namespace cairn::server {
+namespace {
+
+struct CauseNames {
+    Code code;
+    int status;
+};
+
+// In the order of Cause.
+constexpr CauseNames cause_names[] = {
+    {Code::invalid, 400},    {Code::unauthorized, 401}, {Code::unauthorized, 429},
+    {Code::forbidden, 403},  {Code::not_found, 404},    {Code::not_found, 410},
+    {Code::conflict, 412},   {Code::not_found, 412},    {Code::already_exists, 412},
+    {Code::conflict, 409},   {Code::too_large, 413},    {Code::idempotency_mismatch, 422},
+    {Code::overloaded, 503}, {Code::unavailable, 503},  {Code::timeout, 504},
+    {Code::disk_full, 507},  {Code::internal, 500},
+};
+static_assert(std::size(cause_names) == static_cast<std::size_t>(Cause::internal) + 1);
+
+// Until somebody frees space, or the next snapshot does.
+constexpr int disk_full_retry_after_s = 10;
+
+Problem failure_problem(Failure failure, std::string_view error) {
+    switch (failure) {
+        case Failure::no_leader:
+            return passing(
+                Cause::unavailable,
+                "There is no leader, or it can't be reached; retry, or use another node.");
+        case Failure::overloaded:
+            return passing(Cause::overloaded,
+                           "This node or the leader is overloaded; retry later.");
+        case Failure::dropped:
+            return passing(Cause::unavailable,
+                           "The leader changed before the write was committed; retry it.");
+        case Failure::interrupted:
+            return passing(Cause::unavailable, "The leader was lost before it responded.");
+        case Failure::draining:
+            return passing(Cause::unavailable, "This node is shutting down; use another node.");
+        case Failure::disk_full:
+            return {.cause = Cause::disk_full,
+                    .detail =
+                        "The leader's disk is full. Reads and deletes still work; writes need "
+                        "free space on that disk.",
+                    .retry_after_s = disk_full_retry_after_s};
+        case Failure::unknown:
+            return {Cause::timeout, "The request timed out."};
+        case Failure::unsupported:
+            return passing(Cause::unavailable, error);
+        case Failure::conflict:
+            return {Cause::conflict, std::string(error)};
+        case Failure::not_member:
+            return {Cause::not_found, std::string(error)};
+        case Failure::disk_error:
+            return {Cause::internal, std::string(error)};
+        case Failure::timeout:
+        case Failure::none:
+            break;
+    }
+    return {Cause::timeout, "The request timed out; retry, or set a longer timeout (at most 60s)."};
+}
+
+}  // namespace
+
+Code code_of(Cause cause) {
+    return cause_names[static_cast<std::size_t>(cause)].code;
+}
+
+int status_of(Cause cause) {
+    return cause_names[static_cast<std::size_t>(cause)].status;
+}
+
+std::string shown(std::string_view text) {
+    constexpr std::size_t shown_bytes_max = 64;
+    std::string result = "\"";
+    result += text.substr(0, shown_bytes_max);
+    result += text.size() > shown_bytes_max ? "…\"" : "\"";
+    return result;
+}
+
+Problem invalid(std::string_view detail) {
+    return {Cause::invalid, std::string(detail)};
+}
+
+Problem passing(Cause cause, std::string_view detail) {
+    return {.cause = cause, .detail = std::string(detail), .retry_after_s = 1};
+}
+
+Problem invalid_token() {
+    return {Cause::unauthorized,
+            "The token is not valid; it may have been revoked or have expired."};
+}
+
+Problem missing_value(std::string_view name) {
+    return {Cause::not_found, "The value " + shown(name) + " does not exist."};
+}
+
+Problem wrong_index(fsm::Index current_index) {
+    return {.cause = Cause::wrong_index,
+            .detail =
+                "The condition failed: the current index is " + std::to_string(current_index) + ".",
+            .current_index = current_index};
+}
+
+Problem problem_of(Failure failure, std::string_view error, std::uint64_t leader, bool is_change) {
+    Problem problem = failure_problem(failure, error);
+    problem.leader = failure < Failure::unsupported ? leader : 0;
+    if (is_change && (failure == Failure::interrupted || failure == Failure::unknown)) {
+        problem.outcome = Outcome::unknown;
+        problem.detail +=
+            " The write may have been applied. If you sent an Idempotency-Key, retry with it; "
+            "otherwise check the current state first.";
+    }
+    return problem;
+}
+
+Problem problem_of(const fsm::Output& output, std::string_view idempotency_key) {
+    switch (output.status) {
+        case fsm::Status::idempotency_mismatch:
+            return {Cause::idempotency_mismatch,
+                    "The idempotency key " + shown(idempotency_key) +
+                        " was used for another request; use a new one."};
+        case fsm::Status::invalid:
+            return invalid("The cluster rejected the command as invalid.");
+        case fsm::Status::unauthorized:
+            return invalid_token();
+        case fsm::Status::forbidden:
+            return {Cause::forbidden, "Your token doesn't allow this."};
+        default:  // another node broke the protocol
+            return {Cause::internal,
+                    "The leader's response doesn't match the request; check that all nodes run the "
+                    "same version.",
+                    Outcome::unknown};
+    }
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,83 @@
+// Why a call has no result. Each front end renders it in its own way.
+//
+// Plain values, for any thread. `detail` may contain anything that a client sent.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include <boost/system/result.hpp>
+
+#include "fsm/types.h"
+#include "server/base/problem_code.h"
+#include "server/node/backend.h"
+
+namespace cairn::server {
+
+enum class Cause : std::uint8_t {
+    invalid,
+    unauthorized,
+    too_many_attempts,  // with wrong tokens
+    forbidden,
+    not_found,
+    too_old,            // the history doesn't reach back that far
+    wrong_index,        // a condition failed
+    missing_for_guard,  // a condition failed because there is no value; see Guard
+    already_exists,     // a value that was to be created
+    conflict,           // the state doesn't allow it, whatever the conditions
+    too_large,
+    idempotency_mismatch,
+    overloaded,
+    unavailable,
+    timeout,
+    disk_full,
+    internal,
+};
+
+// Whether a failed write was applied.
+enum class Outcome : std::uint8_t { none, not_applied, unknown };
+
+// An operation of a transaction whose condition failed.
+struct FailedOperation {
+    std::uint32_t number = 0;
+    std::string name;
+    fsm::Index current_index = 0;  // 0: the value doesn't exist
+};
+
+struct Problem {
+    Cause cause = Cause::internal;
+    std::string detail;  // for people
+    Outcome outcome = Outcome::none;
+    int retry_after_s = 0;         // 0: a retry doesn't help, or needn't wait
+    fsm::Index current_index = 0;  // of the value whose condition failed; 0: none
+    std::uint64_t leader = 0;      // 0: not known, or of no use
+    std::vector<FailedOperation> failed = {};
+};
+
+template <class T>
+using Result = boost::system::result<T, Problem>;
+
+// How the audit log and the clients of every transport name a cause.
+Code code_of(Cause cause);
+int status_of(Cause cause);
+
+// At most 64 bytes of what a client sent, in quotes, for a detail.
+std::string shown(std::string_view text);
+
+Problem invalid(std::string_view detail);
+// Something that passes: the client should retry after a second.
+Problem passing(Cause cause, std::string_view detail);
+Problem invalid_token();
+Problem missing_value(std::string_view name);
+Problem wrong_index(fsm::Index current_index);
+
+// For a request that the node didn't carry out. `error` is Request::error.
+Problem problem_of(Failure failure, std::string_view error, std::uint64_t leader, bool is_change);
+// For a command that the state machine rejected for a reason that any command can have, or whose
+// output isn't of the expected kind.
+Problem problem_of(const fsm::Output& output, std::string_view idempotency_key);
+
+}  // namespace cairn::server

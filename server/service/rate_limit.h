@@ -1,0 +1,50 @@
+// Limits how often the clients of one address can do something.
+//
+// For any thread.
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstdint>
+#include <mutex>
+
+#include "server/base/random_number.h"
+
+namespace cairn::server {
+
+class RateLimit {
+ public:
+    using TimePoint = std::chrono::steady_clock::time_point;
+
+    RateLimit(double burst, double per_second) : burst_(burst), per_second_(per_second) {}
+
+    // Counts one; false if there were too many.
+    bool admits(std::uint64_t address, TimePoint now) {
+        const std::lock_guard lock(mutex_);
+        // Few addresses share a place, and nobody can choose which.
+        Place& place = places_[((address ^ secret_) * 0x9e3779b97f4a7c15U) >> 52U];
+        const std::chrono::duration<double> passed = now - place.counted_at;
+        place.count = std::max(0.0, place.count - passed.count() * per_second_);
+        place.counted_at = now;
+        if (place.count >= burst_) {
+            return false;
+        }
+        ++place.count;
+        return true;
+    }
+
+ private:
+    struct Place {
+        double count = 0;
+        TimePoint counted_at{};
+    };
+
+    const double burst_;
+    const double per_second_;
+    std::mutex mutex_;
+    const std::uint64_t secret_ = random_number();
+    std::array<Place, 4096> places_{};
+};
+
+}  // namespace cairn::server

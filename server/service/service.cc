@@ -1,0 +1,236 @@
+#include "server/service/service.h"
+
+#include <algorithm>
+#include <chrono>
+#include <string>
+
+#include "fsm/command.h"
+#include "server/base/name_check.h"
+
+namespace cairn::server {
+
+NodeWait::NodeWait(const Executor& executor, Context& call_context, std::shared_ptr<Request> asked)
+    : context(call_context), request(std::move(asked)), done(executor) {
+    context.wait = this;
+    request->on_done = [this] {
+        is_answered = true;
+        unlink();
+        done.notify();
+    };
+}
+
+NodeWait::~NodeWait() {
+    context.wait = nullptr;
+    request->on_done = nullptr;
+}
+
+std::shared_ptr<Service> Service::start(const Executor& executor, Backend& backend,
+                                        const ServiceOptions& options) {
+    auto service = std::make_shared<Service>(executor, backend, options);
+    spawn(executor, sweep(service), "service sweeper");
+    return service;
+}
+
+Service::Service(const Executor& executor, Backend& backend, const ServiceOptions& options)
+    : executor_(executor),
+      backend_(backend),
+      view_(backend.view()),
+      options_(options),
+      auditor_(executor, options.audit_log),
+      hub_(backend, options.streams, statistics_->streams),
+      worker_(executor),
+      sweep_timer_(executor) {}
+
+Task Service::sweep(std::shared_ptr<Service> self) {
+    Service& service = *self;
+    std::chrono::steady_clock::time_point sweep_at{};
+    std::uint64_t reviewed_tokens = 0;  // TokenView::version()
+    while (!service.is_stopped_) {
+        const auto now = std::chrono::steady_clock::now();
+        if (now >= sweep_at) {
+            sweep_at = now + std::chrono::milliseconds(service.options_.sweep_interval_ms);
+            service.hub_.tick(now);
+        } else {
+            service.hub_.beat(now);
+        }
+        if (const std::uint64_t tokens = service.view_.tokens.version();
+            std::exchange(reviewed_tokens, tokens) != tokens) {
+            service.end_polls(Failure::none, [&service](Caller& caller) {
+                caller.refresh(service.view_.tokens);
+                return !caller.is_admitted();  // then conclude() refuses it
+            });
+        }
+        service.sweep_timer_.expires_at(std::min(sweep_at, now + service.hub_.beat_interval()));
+        co_await service.sweep_timer_.async_wait(as_value);
+    }
+}
+
+std::optional<Problem> Service::authorize(Context& context, const Claim& claim) const {
+    Caller& caller = context.caller;
+    caller.refresh(view_.tokens);
+    if (claim.who == Claim::Who::anybody) {
+        return std::nullopt;
+    }
+    if (!caller.is_admitted()) {
+        return caller.refusal();
+    }
+    if (claim.who == Claim::Who::administrator && !caller.allows(fsm::Access::admin, {})) {
+        return Problem{Cause::forbidden, "Only tokens of administrators allow this."};
+    }
+    for (const Claim::Use& use : claim.uses) {
+        if (!caller.allows(use.access, use.name)) {
+            return Problem{Cause::forbidden,
+                           std::string("Your token doesn't allow ") +
+                               (use.access == fsm::Access::read ? "reading " : "writing ") +
+                               (use.is_prefix ? "all names that start with " : "") +
+                               shown(use.name) + "."};
+        }
+    }
+    return std::nullopt;
+}
+
+std::optional<Problem> Service::admit(Context& context, const Claim& claim) const {
+    if (auto problem = authorize(context, claim)) {
+        return problem;
+    }
+    if (is_stopped_) {
+        return problem_of(Failure::draining, {}, view_.leader.load(), claim.is_change);
+    }
+    return auditor_.refusal(claim);
+}
+
+void Service::complete_write(Write& write, const Context& context, fsm::TokenId sender) const {
+    if (sender != 0) {
+        fsm::append_sender(sender, write.command);
+    }
+    write.request_id = context.request_id;
+    write.trace_id = context.trace_id;
+}
+
+std::optional<Problem> Service::conclude(NodeWait& wait, const Claim& claim) const {
+    Receipt& receipt = wait.context.receipt;
+    const Request& request = *wait.request;
+    if (!wait.is_answered) {
+        receipt.served.emplace();
+        Problem problem = problem_of(Failure::draining, {}, view_.leader.load(), claim.is_change);
+        problem.outcome = claim.is_change ? Outcome::unknown : Outcome::none;
+        return problem;
+    }
+    receipt.served = request.served;
+    // A token that was revoked while the node worked on a read must not see the result.
+    if (auto problem = claim.is_change ? std::nullopt : authorize(wait.context, claim)) {
+        return problem;
+    }
+    if (request.failure != Failure::none) {
+        return problem_of(request.failure, request.error, view_.leader.load(), claim.is_change);
+    }
+    receipt.answer_bytes = request.answer_bytes();
+    return std::nullopt;
+}
+
+Awaitable<Result<std::unique_ptr<Subscription>>> Service::subscribe(Context& context,
+                                                                    StreamRequest request) {
+    context.receipt = {};
+    if (!is_name(request.name, request.prefix)) {
+        co_return invalid(name_rule);
+    }
+    const Claim claim{.uses = {{fsm::Access::read, request.name, request.prefix}},
+                      .name = request.name};
+    if (std::optional<Problem> refusal = admit(context, claim)) {
+        std::optional<Problem> unaudited =
+            co_await settle(context, claim.name, status_of(refusal->cause), false);
+        co_return std::move(unaudited ? *unaudited : *refusal);
+    }
+    std::unique_ptr<Subscription> subscription = hub_.subscribe(std::move(request), context.caller);
+    if (!subscription) {
+        Problem problem =
+            passing(Cause::overloaded, "This node has too many streams; use another node.");
+        problem.leader = view_.leader.load();
+        co_return problem;
+    }
+    co_return subscription;
+}
+
+std::unique_ptr<Subscription> Service::resume(std::unique_ptr<Subscription> subscription) {
+    StreamRequest request = subscription->request();
+    request.cursor = subscription->cursor();
+    request.is_continued = true;
+    Caller caller = subscription->caller();
+    subscription.reset();  // it counts as one of all streams
+    return is_stopped_ ? nullptr : hub_.subscribe(std::move(request), std::move(caller));
+}
+
+Awaitable<std::optional<Problem>> Service::confirm(Context& context) {
+    statistics_->wrong_tokens.add();
+    if (!options_.wrong_tokens->admits(context.address_key, std::chrono::steady_clock::now())) {
+        Problem problem =
+            passing(Cause::too_many_attempts,
+                    "There were too many requests with an invalid token from your address.");
+        problem.outcome = Outcome::not_applied;
+        co_return problem;
+    }
+    const Claim claim{.who = Claim::Who::anybody};
+    std::optional<Problem> problem = admit(context, claim);
+    if (!problem) {
+        const auto asked = std::make_shared<Asked<ConfirmTokens>>(ConfirmTokens{});
+        NodeWait wait(executor_, context, asked);
+        submit(asked, wait);
+        co_await wait.done.wait();
+        problem = conclude(wait, claim);
+        context.receipt = {};
+    }
+    co_return problem;
+}
+
+Awaitable<std::optional<Problem>> Service::settle(Context& context, std::string_view name,
+                                                  int status, bool is_change) {
+    const Claim claim{.is_change = is_change, .name = std::string(name)};
+    if (std::exchange(context.receipt.is_settled, true) || !auditor_.is_due(claim, status)) {
+        co_return std::nullopt;
+    }
+    co_return co_await auditor_.write(context, claim, status);
+}
+
+void Service::end_poll(NodeWait& wait, Failure failure) {
+    if (wait.poll && wait.is_linked()) {
+        backend_.submit(EndWait{std::exchange(wait.poll, nullptr), failure});
+    }
+}
+
+void Service::end_polls(Failure failure, const std::function<bool(Caller&)>& is_ended) {
+    for (auto next = waits_.begin(); next != waits_.end();) {
+        NodeWait& wait = *next++;  // the answer takes it out of the list, perhaps at once
+        if (wait.poll && is_ended(wait.context.caller)) {
+            end_poll(wait, failure);
+        }
+    }
+}
+
+void Service::cancel(Context& context) {
+    if (context.wait != nullptr) {
+        end_poll(*context.wait, Failure::none);
+    }
+}
+
+void Service::drain() {
+    is_draining_ = true;
+    end_polls(Failure::draining, [](Caller& /*caller*/) { return true; });
+}
+
+void Service::stop() {
+    if (std::exchange(is_stopped_, true)) {
+        return;
+    }
+    is_draining_ = true;
+    while (!waits_.empty()) {
+        NodeWait& wait = waits_.front();
+        waits_.pop_front();
+        wait.request->on_done = nullptr;
+        wait.done.notify();
+    }
+    hub_.stop();
+    worker_.stop();
+    sweep_timer_.cancel();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,227 @@
+// The only way from a front end to the node. Whatever must hold for every request is here, once:
+// rights, the audit log, deadlines and cancellation.
+//
+// One service belongs to one gateway thread. A coroutine can't abandon what it awaits, so a call
+// always runs to its end and gets its line in the audit log, even if its connection is gone. Front
+// ends keep the service alive while they use it. After stop() it doesn't use the backend any more,
+// only its NodeView.
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <type_traits>
+#include <utility>
+
+#include "server/base/auto_unlink_hook.h"
+#include "server/base/coroutine.h"
+#include "server/base/worker.h"
+#include "server/node/backend.h"
+#include "server/observe/gateway_statistics.h"
+#include "server/service/auditor.h"
+#include "server/service/call.h"
+#include "server/service/rate_limit.h"
+#include "server/service/stream_hub.h"
+
+namespace cairn::server {
+
+struct ServiceOptions {
+    std::size_t max_value_bytes = std::size_t{1} << 20;
+    int default_timeout_ms = 5000;
+    bool lease_reads = false;  // otherwise Consistency::lease is linearizable
+    StreamLimits streams;
+    std::shared_ptr<AuditLog> audit_log;  // null: none
+    // Of all services that have copies of these options. Valid tokens always work, so that a broken
+    // program can't lock out others behind the same proxy.
+    std::shared_ptr<RateLimit> wrong_tokens = std::make_shared<RateLimit>(20, 1);
+    int sweep_interval_ms = 250;  // how soon long polls and streams notice that a token is gone
+};
+
+// A call while the node works on it. Internal to the service.
+class NodeWait : public AutoUnlinkHook {
+ public:
+    NodeWait(const Executor& executor, Context& call_context, std::shared_ptr<Request> asked);
+    ~NodeWait();
+    NodeWait(const NodeWait&) = delete;
+    NodeWait& operator=(const NodeWait&) = delete;
+
+    Context& context;
+    const std::shared_ptr<Request> request;
+    AskedPointer<Get> poll;  // the request, while it is a long poll that may be ended
+    Event done;
+    bool is_answered = false;  // otherwise the request still belongs to the node
+};
+
+template <class Call>
+using QueryOf =
+    typename decltype(query_of(std::declval<Call&>(), std::declval<const Terms&>()))::value_type;
+
+template <class Call>
+using ResultOf =
+    decltype(result_of(std::declval<const Call&>(), std::declval<typename QueryOf<Call>::Answer&>(),
+                       std::declval<const Context&>()));
+
+class Service {
+ public:
+    // The result has to be stopped; until then it keeps itself alive.
+    static std::shared_ptr<Service> start(const Executor& executor, Backend& backend,
+                                          const ServiceOptions& options);
+    Service(const Executor& executor, Backend& backend, const ServiceOptions& options);
+
+    // Makes one of the calls of value_calls.h, token_calls.h and cluster_calls.h, and fills in
+    // context.receipt.
+    template <class Call>
+    Awaitable<ResultOf<Call>> call(Context& context, Call call);
+
+    // The subscription may still be opening. It fails when the caller's token is gone. Waits only
+    // for the audit log, if it is refused.
+    Awaitable<Result<std::unique_ptr<Subscription>>> subscribe(Context& context,
+                                                               StreamRequest request);
+    // Replaces a subscription that has overflowed by one that continues at its cursor. Null if
+    // there are too many.
+    std::unique_ptr<Subscription> resume(std::unique_ptr<Subscription> subscription);
+
+    // For a caller in the state `unknown`, whose token may be newer than this node's state: asks
+    // the cluster, and refreshes the caller. A problem if that failed, or may not be tried again
+    // yet.
+    Awaitable<std::optional<Problem>> confirm(Context& context);
+
+    // For a request that the front end answers without a call, unless context.receipt is settled.
+    // Returns a problem to answer with instead if its line is due and can't be written.
+    Awaitable<std::optional<Problem>> settle(Context& context, std::string_view name, int status,
+                                             bool is_change);
+
+    // The client is gone: ends its long poll. Other calls run to their end.
+    void cancel(Context& context);
+    // Ends long polls, now and from now on.
+    void drain();
+    // Ends all calls and subscriptions. The outcome of changes in progress is unknown.
+    void stop();
+
+    bool is_draining() const { return is_draining_ || view_.draining.load(); }
+    int timeout_ms(const Context& context) const {
+        return context.timeout_ms != 0 ? context.timeout_ms : options_.default_timeout_ms;
+    }
+    const ServiceOptions& options() const { return options_; }
+    const NodeView& view() const { return view_; }
+    const Executor& executor() const { return executor_; }
+    Worker& worker() { return worker_; }
+    const std::shared_ptr<GatewayStatistics>& statistics() const { return statistics_; }
+    std::size_t stream_count() const { return hub_.size(); }
+
+ private:
+    static Task sweep(std::shared_ptr<Service> self);
+
+    std::optional<Problem> authorize(Context& context, const Claim& claim) const;
+    // Also checks that the call can be audited, and that the node is still there.
+    std::optional<Problem> admit(Context& context, const Claim& claim) const;
+    template <class Query>
+    void complete(Query& query, const Context& context, const Claim& claim) const;
+    void complete_write(Write& write, const Context& context, fsm::TokenId sender) const;
+    template <class Query>
+    void submit(const AskedPointer<Query>& asked, NodeWait& wait);
+    // What stands in the way of a result after the wait.
+    std::optional<Problem> conclude(NodeWait& wait, const Claim& claim) const;
+    void end_poll(NodeWait& wait, Failure failure);
+    void end_polls(Failure failure, const std::function<bool(Caller&)>& is_ended);
+
+    Executor executor_;
+    Backend& backend_;
+    const NodeView& view_;
+    const ServiceOptions options_;
+    const std::shared_ptr<GatewayStatistics> statistics_ = std::make_shared<GatewayStatistics>();
+    Auditor auditor_;
+    StreamHub hub_;
+    Worker worker_;
+    Timer sweep_timer_;
+    AutoUnlinkList<NodeWait> waits_;
+    bool is_draining_ = false;
+    bool is_stopped_ = false;
+};
+
+template <class Call>
+Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
+    using Query = QueryOf<Call>;
+    context.receipt = {};
+    context.caller.refresh(view_.tokens);
+    const auto make_query = [&] {
+        return query_of(call, {context.caller, options_.max_value_bytes});
+    };
+    Result<Query> query =
+        co_await worker_.run(bytes_of(call) > Worker::small_request_bytes_max, make_query);
+    const Claim claim = claim_of(call);
+    std::optional<Problem> problem = query ? admit(context, claim) : query.error();
+
+    AskedPointer<Query> asked;
+    if (!problem) {
+        complete(*query, context, claim);
+        asked = std::make_shared<Asked<Query>>(std::move(*query));
+        NodeWait wait(executor_, context, asked);
+        submit(asked, wait);
+        co_await wait.done.wait();
+        problem = conclude(wait, claim);
+        if (problem && wait.is_answered) {
+            explain(call, asked->failure, *problem);
+        }
+        if constexpr (std::is_same_v<Query, Write>) {
+            context.receipt.timing = wait.is_answered ? asked->answer.timing : WriteTiming();
+            context.receipt.is_replayed = !problem && asked->answer.output.replayed;
+        }
+    }
+
+    ResultOf<Call> result =
+        problem ? ResultOf<Call>(std::move(*problem)) : result_of(call, asked->answer, context);
+    const int status = result ? success_status(*result) : status_of(result.error().cause);
+    if (auditor_.is_due(claim, status)) {
+        problem = co_await auditor_.write(context, claim, status);
+        if (problem) {
+            result = std::move(*problem);
+        }
+    }
+    context.receipt.is_settled = true;
+    if (!result && claim.is_change && result.error().outcome == Outcome::none) {
+        Problem refusal = result.error();
+        refusal.outcome = Outcome::not_applied;
+        co_return refusal;
+    }
+    co_return result;
+}
+
+// Adds what a front end doesn't decide.
+template <class Query>
+void Service::complete(Query& query, const Context& context, const Claim& claim) const {
+    // Calls that need no token name their sender themselves.
+    const fsm::TokenId sender = claim.who == Claim::Who::anybody ? 0 : context.caller.id();
+    if constexpr (std::is_same_v<Query, Write>) {
+        complete_write(query, context, sender);
+    } else if constexpr (requires { query.sender; }) {
+        query.sender = sender;
+    } else if constexpr (requires { query.read; }) {
+        if (query.read.consistency == Consistency::lease && !options_.lease_reads) {
+            query.read.consistency = Consistency::linearizable;
+        }
+    }
+    if constexpr (std::is_same_v<Query, Get>) {
+        // A wait of 0 would make a long poll an ordinary read.
+        query.wait_ms = is_draining() ? std::min(query.wait_ms, 1) : query.wait_ms;
+    }
+}
+
+template <class Query>
+void Service::submit(const AskedPointer<Query>& asked, NodeWait& wait) {
+    asked->timeout_ms = timeout_ms(wait.context);
+    if constexpr (std::is_same_v<Query, Write>) {
+        // However long the front end waited for room, the write gets some time.
+        asked->timeout_ms =
+            std::max(asked->timeout_ms - wait.context.waited_ms, std::min(asked->timeout_ms, 1000));
+    } else if constexpr (std::is_same_v<Query, Get>) {
+        wait.poll = asked->query.wait_ms > 0 ? asked : nullptr;
+    }
+    waits_.push_back(wait);
+    backend_.submit(asked);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,221 @@
+#include "server/service/stream_hub.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+namespace cairn::server {
+namespace {
+
+constexpr std::size_t whole_name = SIZE_MAX;
+// Each takes a few milliseconds to free.
+constexpr std::size_t trimmed_messages_max = 20'000;
+constexpr std::size_t relieved_bytes_max = std::size_t{4} << 20;
+
+}  // namespace
+
+StreamHub::StreamHub(Backend& backend, const StreamLimits& limits, StreamStatistics& statistics,
+                     Clock& node_clock)
+    : backend_(&backend),
+      view_(backend.view()),
+      node_clock_(node_clock),
+      limits_(limits),
+      statistics_(statistics),
+      relieve_above_(limits.queued_bytes_max) {
+    statistics_.queued_bytes_max.set(limits_.queued_bytes_max);
+    backend.set_listener(this);
+}
+
+StreamHub::~StreamHub() {
+    for (Subscription* subscription : subscriptions_) {
+        subscription->on_ready = nullptr;
+        subscription->hub_ = nullptr;
+    }
+    stop();
+}
+
+void StreamHub::stop() {
+    if (backend_ == nullptr) {
+        return;
+    }
+    std::exchange(backend_, nullptr)->set_listener(nullptr);
+    for (Subscription* subscription : subscriptions_) {
+        subscription->fail(Failure::draining);
+    }
+}
+
+std::unique_ptr<Subscription> StreamHub::subscribe(StreamRequest request, Caller caller) {
+    if (subscriptions_.size() >= limits_.subscriptions_max) {
+        return nullptr;
+    }
+    std::unique_ptr<Subscription> subscription(
+        new Subscription(*this, std::move(request), std::move(caller)));
+    subscriptions_.insert(subscription.get());
+    subscription->ask();
+    return subscription;
+}
+
+std::shared_ptr<Topic> StreamHub::topic_of(const StreamRequest& request) {
+    const std::size_t length = request.prefix ? request.name.size() : whole_name;
+    std::shared_ptr<Topic>& topic = topics_[{request.kind, request.format}][length][request.name];
+    if (!topic) {
+        topic = std::make_shared<Topic>(request.kind == StreamKind::watch, limits_,
+                                        statistics_.queued_bytes);
+    }
+    return topic;
+}
+
+void StreamHub::forget(Subscription& subscription) {
+    if (subscription.was_opened_) {
+        count_open(subscription, -1);
+    }
+    subscriptions_.erase(&subscription);
+}
+
+SharedMessage StreamHub::counted(SharedMessage message) {
+    raft::Counter& bytes = statistics_.queued_bytes;
+    const std::string* plain = message.get();
+    bytes.add(plain->size() + message_overhead_bytes);
+    return SharedMessage(plain, [message = std::move(message), &bytes](const std::string*) {
+        bytes.set(bytes.value() - message->size() - message_overhead_bytes);
+    });
+}
+
+std::size_t StreamHub::part_bytes_max() const {
+    const bool has_room = statistics_.queued_bytes.value() < limits_.queued_bytes_max / 2;
+    return has_room ? limits_.part_bytes_max : 0;
+}
+
+void StreamHub::on_events(const std::shared_ptr<const EventBatch>& batch) {
+    applied_index_ = std::max(applied_index_, batch->applied_index);
+    if (subscriptions_.empty()) {
+        return;
+    }
+    if (batch->is_late) {
+        statistics_.late_events.add(batch->events.size());
+    }
+    if (batch->history_lost) {
+        for (Subscription* subscription : subscriptions_) {
+            subscription->lose_history();
+        }
+    }
+    for (const fsm::Event& event : batch->events) {
+        for (auto& [style, topics] : topics_) {
+            put(*batch, event, style, topics);
+        }
+    }
+    relieve();
+}
+
+void StreamHub::put(const EventBatch& batch, const fsm::Event& event, const Style& style,
+                    Topics& topics) {
+    const fsm::Cursor place = fsm::Cursor::after(event);
+    SharedMessage message;
+    for (auto& [length, by_name] : topics) {
+        const std::string_view name = event.name;
+        if (length > name.size() && length != whole_name) {
+            continue;
+        }
+        const auto topic = by_name.find(name.substr(0, length));
+        if (topic == by_name.end() || topic->second.use_count() == 1) {  // or without readers
+            continue;
+        }
+        if (!message) {
+            message = counted(style.second->event(event, style.first, batch.utc_offset_ns, place));
+        }
+        topic->second->put(name, place, message, batch.applied_ns);
+    }
+}
+
+void StreamHub::tick(std::chrono::steady_clock::time_point now) {
+    relieve_above_ = limits_.queued_bytes_max;
+    review();
+    relieve();
+    beat(now);
+}
+
+void StreamHub::beat(std::chrono::steady_clock::time_point now) {
+    const Subscription::Beat beat{.now = now,
+                                  .before = std::exchange(beaten_at_, now).value_or(now),
+                                  .newest = {applied_index_},
+                                  .founding_id = view_.founding_id,
+                                  .is_current = node_clock_.steady_ns() < view_.current_until_ns,
+                                  .is_cut_off = view_.is_cut_off};
+    beat_interval_ = Subscription::beat_interval_max;
+    for (Subscription* subscription : subscriptions_) {
+        subscription->beat(beat);
+        beat_interval_ = std::min(beat_interval_, subscription->beat_interval());
+    }
+}
+
+// Frees what no client needs any more, and ends the streams of those who need more than is kept.
+// Unless memory is short, it leaves some for the next review: freeing all could take seconds.
+void StreamHub::review() {
+    std::size_t trims_left = trimmed_messages_max;
+    const std::size_t target = relieved_bytes();
+    for (Subscription* subscription : subscriptions_) {
+        subscription->review();
+    }
+    for (auto& [style, topics] : topics_) {
+        for (auto& [length, by_name] : topics) {
+            for (auto& [name, topic] : by_name) {
+                topic->end_review();
+                while ((trims_left > 0 || statistics_.queued_bytes.value() > target) &&
+                       topic->trim_one()) {
+                    trims_left -= trims_left > 0 ? 1 : 0;
+                }
+            }
+            std::erase_if(by_name, [](const auto& entry) {
+                return entry.second.use_count() == 1 && entry.second->empty();
+            });
+        }
+        std::erase_if(topics, [](const auto& entry) { return entry.second.empty(); });
+    }
+}
+
+void StreamHub::relieve() {
+    const raft::Counter& queued = statistics_.queued_bytes;
+    if (queued.value() <= relieve_above_) {
+        return;
+    }
+    review();
+    if (queued.value() > limits_.queued_bytes_max) {
+        drop_largest(relieved_bytes());
+        review();
+    }
+    const std::size_t margin = limits_.queued_bytes_max - relieved_bytes();
+    relieve_above_ = std::max(limits_.queued_bytes_max, queued.value() + margin);
+}
+
+std::size_t StreamHub::relieved_bytes() const {
+    return limits_.queued_bytes_max - std::min(limits_.queued_bytes_max / 8, relieved_bytes_max);
+}
+
+// The topics that need the most memory go first.
+void StreamHub::drop_largest(std::size_t target) {
+    const raft::Counter& queued = statistics_.queued_bytes;
+    std::vector<Topic*> largest;
+    for (auto& [style, topics] : topics_) {
+        for (auto& [length, by_name] : topics) {
+            for (auto& [name, topic] : by_name) {
+                largest.push_back(topic.get());
+            }
+        }
+    }
+    std::ranges::sort(largest, std::greater<>(), &Topic::bytes);
+    for (Topic* topic : largest) {
+        if (queued.value() <= target) {
+            break;
+        }
+        topic->drop(queued.value() - target);
+    }
+}
+
+void StreamHub::count_open(const Subscription& subscription, int change) {
+    const StreamRequest& request = subscription.request();
+    raft::Counter& open = statistics_.open[static_cast<std::size_t>(request.kind)]
+                                          [static_cast<std::size_t>(request.transport)];
+    open.set(open.value() + static_cast<std::uint64_t>(change));
+}
+
+}  // namespace cairn::server

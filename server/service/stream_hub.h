@@ -1,0 +1,100 @@
+// All watches and event streams of one gateway thread. It renders each event once for all clients
+// and puts it into the topics that it concerns.
+//
+// Used on the gateway thread. A topic (topic.h) exists for each name or prefix that somebody
+// follows. Finding the topics of an event takes the same time however many there are. The answers
+// that subscriptions catch up with are in order with the batches of events, so nothing is missed or
+// repeated. The hub limits the memory for slow clients. It has no sockets and no timer.
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <unordered_set>
+#include <utility>
+
+#include "fsm/name_hash.h"
+#include "server/base/clock.h"
+#include "server/node/backend.h"
+#include "server/service/subscription.h"
+#include "server/service/topic.h"
+
+namespace cairn::server {
+
+class StreamHub : public EventListener {
+ public:
+    // Registers itself as the backend's listener until it is stopped or destroyed.
+    StreamHub(Backend& backend, const StreamLimits& limits, StreamStatistics& statistics,
+              Clock& node_clock = system_clock());
+    // Subscriptions may outlive the hub, but not be used any more.
+    ~StreamHub() override;
+    StreamHub(const StreamHub&) = delete;
+    StreamHub& operator=(const StreamHub&) = delete;
+
+    // Null if there are too many streams. If the backend answers at once, the subscription is
+    // already open or failed.
+    std::unique_ptr<Subscription> subscribe(StreamRequest request, Caller caller);
+    // Makes all subscriptions fail. There must be no new ones.
+    void stop();
+
+    std::size_t size() const { return subscriptions_.size(); }
+
+    void on_events(const std::shared_ptr<const EventBatch>& batch) override;
+
+    // Frees memory, then beats. To be called a few times per second.
+    void tick(std::chrono::steady_clock::time_point now);
+    // Sends progress messages, and ends streams if the node is cut off.
+    void beat(std::chrono::steady_clock::time_point now);
+    // When the streams need the next beat, counted from the last.
+    std::chrono::milliseconds beat_interval() const { return beat_interval_; }
+
+ private:
+    // What a queued message costs beside its text.
+    static constexpr std::size_t message_overhead_bytes = 256;
+
+    friend class Subscription;
+
+    using TopicsByName =
+        std::unordered_map<std::string, std::shared_ptr<Topic>, fsm::NameHash, std::equal_to<>>;
+    // By the length of the prefix; SIZE_MAX: whole names.
+    using Topics = std::map<std::size_t, TopicsByName>;
+
+    // Subscriptions with the same one share their messages.
+    using Style = std::pair<StreamKind, const StreamFormat*>;
+
+    std::shared_ptr<Topic> topic_of(const StreamRequest& request);
+    void forget(Subscription& subscription);
+    void count_open(const Subscription& subscription, int change);
+    // The same message. It counts as queued until the last client has it.
+    SharedMessage counted(SharedMessage message);
+    // Subscriptions that catch up leave half of the memory to the topics, then get one message a
+    // time.
+    std::size_t part_bytes_max() const;
+    void put(const EventBatch& batch, const fsm::Event& event, const Style& style, Topics& topics);
+    void review();
+    // If all clients together leave too much unread, frees more than necessary, so that this is
+    // rare.
+    void relieve();
+    std::size_t relieved_bytes() const;  // the queued bytes that relieve() aims for
+    void drop_largest(std::size_t target);
+
+    Backend* backend_;  // null after stop()
+    const NodeView& view_;
+    Clock& node_clock_;
+    const StreamLimits limits_;
+    StreamStatistics& statistics_;
+    std::unordered_set<Subscription*> subscriptions_;  // order-free: each is treated alike
+    std::map<Style, Topics> topics_;
+    fsm::Index applied_index_ = 0;  // of the newest batch
+    std::size_t relieve_above_;     // queued bytes
+    std::optional<std::chrono::steady_clock::time_point> beaten_at_;
+    std::chrono::milliseconds beat_interval_ = Subscription::beat_interval_max;
+};
+
+}  // namespace cairn::server

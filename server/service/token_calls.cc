@@ -1,0 +1,194 @@
+#include "server/service/token_calls.h"
+
+#include <span>
+#include <utility>
+
+#include "fsm/command.h"
+#include "fsm/text.h"
+#include "server/base/printable.h"
+#include "server/base/token_text.h"
+
+namespace cairn::server {
+namespace {
+
+NewToken with_secret(fsm::Token token) {
+    std::string secret = make_token();
+    token.hash = token_hash(secret);
+    token.id = fsm::token_id_of(token.hash);
+    return {std::move(secret), std::move(token)};
+}
+
+Write creation_of(std::span<const fsm::Token> tokens) {
+    Write write{.needed_version = fsm::tokens_version};
+    fsm::encode_create_tokens(tokens, write.command);
+    return write;
+}
+
+Write revocation_of(fsm::TokenId id) {
+    Write write{.needed_version = fsm::tokens_version};
+    fsm::encode_revoke_token(id, write.command);
+    return write;
+}
+
+// Why no cluster would accept this token, or an empty string.
+std::string token_fault(const fsm::Token& token) {
+    if (token.name.size() > fsm::token_name_bytes_max || !fsm::valid_name(token.name)) {
+        return "\"name\" must be 1 to 100 bytes of UTF-8 without control characters.";
+    }
+    if (token.grants.empty() || token.grants.size() > fsm::token_grants_max) {
+        return "A token must have 1 to " + std::to_string(fsm::token_grants_max) + " grants.";
+    }
+    for (const fsm::Grant& grant : token.grants) {
+        if (!fsm::valid_prefix(grant.prefix)) {
+            return "The prefix " + shown(grant.prefix) + " can't start a valid name.";
+        }
+    }
+    if (fsm::prefix_bytes(token.grants) > fsm::token_prefix_bytes_max) {
+        return "The prefixes of a token can have at most " +
+               std::to_string(fsm::token_prefix_bytes_max) + " bytes together.";
+    }
+    return {};
+}
+
+// `result`, unless the state machine refused the change.
+template <class Value>
+Result<Value> unless_refused(const fsm::Output& output, Value result) {
+    switch (output.status) {
+        case fsm::Status::ok:
+            return result;
+        case fsm::Status::not_found:
+            return Problem{Cause::not_found, "There is no such token."};
+        case fsm::Status::conflict:
+            return Problem{Cause::conflict,
+                           "This is the last permanent token of an administrator; create another "
+                           "one first."};
+        case fsm::Status::invalid:
+            return Problem{Cause::conflict,
+                           "The token was not created. The first token must be for an "
+                           "administrator and have no ttl, and there can be at most " +
+                               std::to_string(fsm::tokens_max) + "."};
+        default:
+            return problem_of(output, {});
+    }
+}
+
+}  // namespace
+
+Result<Write> query_of(CreateToken& call, const Terms& /*terms*/) {
+    if (const std::string fault = token_fault(call.wanted.token); !fault.empty()) {
+        return invalid(fault);
+    }
+    call.wanted = with_secret(std::move(call.wanted.token));
+    return creation_of({&call.wanted.token, 1});
+}
+
+Claim claim_of(const CreateToken& call) {
+    const fsm::TokenId id = call.wanted.token.id;
+    return {.is_change = true, .name = id == 0 ? "" : hexadecimal(id)};
+}
+
+Result<NewToken> result_of(const CreateToken& call, Write::Answer& answer,
+                           const Context& /*context*/) {
+    return unless_refused(answer.output, call.wanted);
+}
+
+int success_status(const NewToken& /*created*/) {
+    return 201;
+}
+
+Result<Write> query_of(RevokeToken& call, const Terms& /*terms*/) {
+    return revocation_of(call.id);
+}
+
+Claim claim_of(const RevokeToken& call) {
+    return {.is_change = true, .name = hexadecimal(call.id)};
+}
+
+Result<fsm::TokenId> result_of(const RevokeToken& call, Write::Answer& answer,
+                               const Context& /*context*/) {
+    return unless_refused(answer.output, call.id);
+}
+
+Result<ConfirmTokens> query_of(ListTokens& /*call*/, const Terms& /*terms*/) {
+    return ConfirmTokens{};
+}
+
+Claim claim_of(const ListTokens& /*call*/) {
+    return {.who = Claim::Who::administrator};
+}
+
+// The service has refreshed the caller after the answer.
+Result<fsm::SharedTokens> result_of(const ListTokens& /*call*/, ConfirmTokens::Answer& /*answer*/,
+                                    const Context& context) {
+    return context.caller.tokens();
+}
+
+Result<Write> query_of(SignIn& call, const Terms& terms) {
+    const Caller& caller = terms.caller;
+    if (caller.state() == Caller::State::anyone) {
+        return Problem{Cause::conflict,
+                       "This cluster has no tokens, so there is nothing to sign in to."};
+    }
+    const fsm::Token* const parent = caller.state() == Caller::State::missing
+                                         ? caller.find_login(call.login_secret)
+                                         : caller.token();
+    if (parent == nullptr) {
+        return *caller.refusal();
+    }
+    fsm::Token session{.kind = fsm::Token::Kind::session,
+                       .parent = parent->id,
+                       .name = parent->name,
+                       .grants = parent->grants,
+                       .deadline_ns = session_ttl_ns};
+    std::vector<fsm::Token> tokens;
+    if (parent->kind != fsm::Token::Kind::login) {
+        fsm::Token login = session;
+        login.kind = fsm::Token::Kind::login;
+        login.deadline_ns = login_ttl_ns;
+        call.created.login = with_secret(std::move(login));
+        session.parent = tokens.emplace_back(call.created.login->token).id;
+    }
+    call.created.session = with_secret(std::move(session));
+    tokens.push_back(call.created.session.token);
+    Write write = creation_of(tokens);
+    fsm::append_sender(parent->id, write.command);
+    return write;
+}
+
+Claim claim_of(const SignIn& /*call*/) {
+    return {.who = Claim::Who::anybody, .is_change = true};
+}
+
+Result<SignedIn> result_of(const SignIn& call, Write::Answer& answer, const Context& /*context*/) {
+    return unless_refused(answer.output, call.created);
+}
+
+int success_status(const SignedIn& /*created*/) {
+    return 201;
+}
+
+Result<Write> query_of(SignOut& call, const Terms& terms) {
+    const fsm::Token* const login = terms.caller.find_login(call.login_secret);
+    if (login == nullptr) {
+        return invalid_token();
+    }
+    Write write = revocation_of(login->id);
+    fsm::append_sender(login->id, write.command);
+    return write;
+}
+
+Claim claim_of(const SignOut& /*call*/) {
+    return {.who = Claim::Who::anybody, .is_change = true};
+}
+
+// The state machine refuses it only if the login has ended already.
+Result<SignedOut> result_of(const SignOut& /*call*/, Write::Answer& /*answer*/,
+                            const Context& /*context*/) {
+    return SignedOut{};
+}
+
+int success_status(const SignedOut& /*ended*/) {
+    return 204;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,328 @@
+#include "server/service/value_calls.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "fsm/transaction.h"
+#include "server/base/duration.h"
+#include "server/base/name_check.h"
+#include "server/service/write_command.h"
+
+namespace cairn::server {
+namespace {
+
+static_assert(duration_max_ns == fsm::ttl_ns_max, "a ttl that is accepted must not fail to apply");
+
+Claim read_claim(std::string_view name, bool is_prefix) {
+    return {.uses = {{fsm::Access::read, name, is_prefix}}, .name = std::string(name)};
+}
+
+Claim write_claim(std::string_view name) {
+    return {.is_change = true, .uses = {{fsm::Access::write, name}}, .name = std::string(name)};
+}
+
+void set_ttl(std::int64_t ttl_ns, google::protobuf::Duration& message) {
+    message.set_seconds(ttl_ns / ns_per_s);
+    message.set_nanos(static_cast<std::int32_t>(ttl_ns % ns_per_s));
+}
+
+// The AtomicValue protocol has neither leases nor keep_expiry.
+bool needs_transaction(const Put& put) {
+    return !put.lease.empty() || put.keep_expiry;
+}
+
+// Of a transaction with one put or touch.
+Result<Written> written_by_transaction(const fsm::Output& output, const WriteSubject& subject) {
+    const Result<v1::TransactionOutput> message = transaction_output(output, 1, subject);
+    if (!message) {
+        return message.error();
+    }
+    const v1::TransactionResult::Put& put = message->results(0).put();
+    Written written{put.index(), put.created(), std::nullopt};
+    if (put.has_prev_value()) {
+        written.prev_value = {fsm::Bytes(put.prev_value().value()), put.prev_value().index(), 0,
+                              fsm::Bytes::or_null(put.prev_lease())};
+    }
+    return written;
+}
+
+AuditedOperation audited(const v1::TransactionOperation& operation) {
+    switch (operation.operation_case()) {
+        case v1::TransactionOperation::kPut:
+            return {"put", operation.put().name()};
+        case v1::TransactionOperation::kDelete:
+            return {"delete", operation.delete_().name()};
+        case v1::TransactionOperation::kCheck:
+            return {"check", operation.check().name()};
+        case v1::TransactionOperation::kGet:
+            return {"get", operation.get().name()};
+        case v1::TransactionOperation::kTouch:
+            return {"touch", operation.touch().name()};
+        case v1::TransactionOperation::kDeletePrefix:
+            return {"delete_prefix", operation.delete_prefix().prefix()};
+        case v1::TransactionOperation::OPERATION_NOT_SET:
+            break;
+    }
+    return {"none", {}};
+}
+
+// Of a set or an update.
+template <class Command>
+std::optional<Problem> check_input(const Command& command, const Terms& terms) {
+    if (command.has_ttl() && !fsm::ttl_ns_of(command.ttl())) {
+        return invalid("ttl must be a positive duration of at most 100 years.");
+    }
+    return check_value_size(command.value().size(), terms);
+}
+
+}  // namespace
+
+// ---- reads
+
+Result<Get> query_of(Get& get, const Terms& /*terms*/) {
+    return is_name(get.name, false) ? Result<Get>(get) : invalid(name_rule);
+}
+
+Claim claim_of(const Get& get) {
+    return read_claim(get.name, false);
+}
+
+Claim claim_of(const List& list) {
+    return read_claim(list.prefix, true);
+}
+
+Result<fsm::Page> result_of(const List& list, fsm::Page& page, const Context& /*context*/) {
+    if (page.too_old) {
+        return Problem{Cause::too_old, "This node's history doesn't reach back to at_index " +
+                                           std::to_string(list.at_index) +
+                                           "; start the list again."};
+    }
+    return std::move(page);
+}
+
+Result<ListVersions> query_of(ListVersions& list, const Terms& /*terms*/) {
+    return is_name(list.name, false) ? Result<ListVersions>(list) : invalid(name_rule);
+}
+
+Claim claim_of(const ListVersions& list) {
+    return read_claim(list.name, false);
+}
+
+// ---- Put
+
+void move_put(Put& put, v1::TransactionOperation::Put& operation) {
+    operation.set_name(put.name);
+    operation.set_value(std::move(put.value));
+    operation.set_create(put.create);
+    operation.set_keep_expiry(put.keep_expiry);
+    operation.set_lease(put.lease);
+    if (put.ttl_ns) {
+        set_ttl(*put.ttl_ns, *operation.mutable_ttl());
+    }
+    if (put.prev_index) {
+        operation.set_prev_index(*put.prev_index);
+    }
+}
+
+std::size_t bytes_of(const Put& put) {
+    return put.value.size();
+}
+
+Result<Write> query_of(Put& put, const Terms& terms) {
+    if (!is_name(put.name, false)) {
+        return invalid(name_rule);
+    }
+    if (needs_transaction(put)) {
+        v1::Transaction transaction;
+        move_put(put, *transaction.add_operations()->mutable_put());
+        return encode_write(transaction, put.guard, terms);
+    }
+    if (auto problem = check_value_size(put.value.size(), terms)) {
+        return std::move(*problem);
+    }
+    return encode_write(put.guard, [&](std::string& out, const fsm::Idempotency& idempotency) {
+        if (put.prev_index) {
+            fsm::encode_update(put.name, put.value, put.ttl_ns, *put.prev_index, out, idempotency);
+        } else {
+            fsm::encode_set(put.name, put.value, put.ttl_ns, put.create, out, idempotency);
+        }
+    });
+}
+
+Claim claim_of(const Put& put) {
+    Claim claim = write_claim(put.name);
+    if (!put.lease.empty()) {
+        claim.uses.push_back({fsm::Access::write, put.lease});
+    }
+    return claim;
+}
+
+Result<Written> result_of(const Put& put, Write::Answer& answer, const Context& /*context*/) {
+    const bool has_prev_index_0 = !put.guard.is_conditional && put.prev_index == fsm::Index{0};
+    const WriteSubject subject{put.name, put.guard, has_prev_index_0, put.keep_expiry};
+    fsm::Output& output = answer.output;
+    if (needs_transaction(put)) {
+        return written_by_transaction(output, subject);
+    }
+    if (output.status != fsm::Status::ok) {
+        return write_problem(output, subject);
+    }
+    return Written{output.index, output.created, std::move(output.prev_value)};
+}
+
+int success_status(const Written& written) {
+    return written.created ? 201 : 200;
+}
+
+// ---- Touch
+
+Result<Write> query_of(Touch& touch, const Terms& terms) {
+    if (!is_name(touch.name, false)) {
+        return invalid(name_rule);
+    }
+    v1::Transaction transaction;
+    v1::TransactionOperation::Touch& operation = *transaction.add_operations()->mutable_touch();
+    operation.set_name(touch.name);
+    operation.set_prev_index(touch.prev_index);
+    set_ttl(touch.ttl_ns, *operation.mutable_ttl());
+    return encode_write(transaction, touch.guard, terms);
+}
+
+Claim claim_of(const Touch& touch) {
+    return write_claim(touch.name);
+}
+
+Result<Written> result_of(const Touch& touch, Write::Answer& answer, const Context& /*context*/) {
+    return written_by_transaction(answer.output,
+                                  {.name = touch.name, .guard = touch.guard, .needs_value = true});
+}
+
+// ---- Delete and DeletePrefix
+
+Result<Write> query_of(Delete& remove, const Terms& /*terms*/) {
+    if (!is_name(remove.name, false)) {
+        return invalid(name_rule);
+    }
+    return encode_write(remove.guard, [&](std::string& out, const fsm::Idempotency& idempotency) {
+        fsm::encode_delete(remove.name, remove.prev_index, out, idempotency);
+    });
+}
+
+Claim claim_of(const Delete& remove) {
+    return write_claim(remove.name);
+}
+
+Result<fsm::Value> result_of(const Delete& remove, Write::Answer& answer,
+                             const Context& /*context*/) {
+    if (answer.output.status != fsm::Status::ok || !answer.output.value) {
+        return write_problem(answer.output, {remove.name, remove.guard});
+    }
+    return std::move(*answer.output.value);
+}
+
+Result<Write> query_of(DeletePrefix& remove, const Terms& terms) {
+    v1::Transaction transaction;
+    transaction.add_operations()->mutable_delete_prefix()->set_prefix(remove.prefix);
+    return encode_write(transaction, remove.guard, terms);
+}
+
+Claim claim_of(const DeletePrefix& remove) {
+    return write_claim(remove.prefix);
+}
+
+Result<Deleted> result_of(const DeletePrefix& remove, Write::Answer& answer,
+                          const Context& /*context*/) {
+    const auto output = transaction_output(answer.output, 1, {remove.prefix, remove.guard});
+    if (!output) {
+        return output.error();
+    }
+    return Deleted{output->results(0).delete_().deleted(), output->index()};
+}
+
+// ---- Transact
+
+std::size_t bytes_of(const Transact& call) {
+    return call.transaction.ByteSizeLong();
+}
+
+Result<Write> query_of(Transact& call, const Terms& terms) {
+    return encode_write(call.transaction, call.guard, terms);
+}
+
+Claim claim_of(const Transact& call) {
+    Claim claim{.is_change = true};
+    if (call.transaction.operations_size() > fsm::transaction_operations_max) {
+        return claim;  // it is invalid
+    }
+    for (const fsm::NameUse& use : fsm::uses_of(call.transaction)) {
+        claim.uses.push_back({use.access, use.name});
+    }
+    for (const v1::TransactionOperation& operation : call.transaction.operations()) {
+        claim.operations.push_back(audited(operation));
+    }
+    if (!claim.uses.empty()) {
+        // The first name that it writes, if there is one.
+        claim.name = std::ranges::max_element(claim.uses, {}, &Claim::Use::access)->name;
+    }
+    return claim;
+}
+
+Result<v1::TransactionOutput> result_of(const Transact& call, Write::Answer& answer,
+                                        const Context& /*context*/) {
+    const bool has_prev_index_0 =
+        std::ranges::any_of(call.transaction.operations(), [](const auto& operation) {
+            return operation.put().has_prev_index() && operation.put().prev_index() == 0;
+        });
+    return transaction_output(answer.output, call.transaction.operations_size(),
+                              {{}, call.guard, has_prev_index_0});
+}
+
+// ---- WriteInput
+
+std::size_t bytes_of(const WriteInput& call) {
+    return call.input.set().value().size() + call.input.update().value().size();
+}
+
+Result<Write> query_of(WriteInput& call, const Terms& terms) {
+    const auto& input = call.input;
+    if (!is_name(call.name, false)) {
+        return invalid(name_rule);
+    }
+    if (!input.has_set() && !input.has_update() && !input.has_delete_()) {
+        return invalid("The command is empty; it must be get, set, update or delete.");
+    }
+    if (auto problem = input.has_set() ? check_input(input.set(), terms)
+                                       : check_input(input.update(), terms)) {
+        return std::move(*problem);
+    }
+    const std::string bytes = input.SerializeAsString();
+    return encode_write(call.guard, [&](std::string& out, const fsm::Idempotency& idempotency) {
+        fsm::encode_input(call.name, bytes, out, idempotency);
+    });
+}
+
+Claim claim_of(const WriteInput& call) {
+    const auto& input = call.input;
+    Claim claim = write_claim(call.name);
+    claim.operations = {{input.has_set()       ? "set"
+                         : input.has_update()  ? "update"
+                         : input.has_delete_() ? "delete"
+                                               : "none",
+                         call.name}};
+    return claim;
+}
+
+Result<fsm::Output> result_of(const WriteInput& call, Write::Answer& answer,
+                              const Context& /*context*/) {
+    using Kind = fsm::Output::Kind;
+    const Kind kind = answer.output.kind;
+    if (answer.output.status != fsm::Status::ok ||
+        (kind != Kind::set && kind != Kind::update && kind != Kind::remove)) {
+        const bool has_prev_index_0 =
+            call.input.has_update() && call.input.update().prev_index() == 0;
+        return write_problem(answer.output, {call.name, call.guard, has_prev_index_0});
+    }
+    return std::move(answer.output);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,127 @@
+// The calls that read and write values; see call.h. Get, List and ListVersions are in
+// server/node/queries.h.
+//
+// Conditions of writes become part of the command: the state machine decides them, in log order.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "atomix/multiraft/atomic/value/v1/fsm.pb.h"
+#include "cairn/server/v1/transaction.pb.h"
+#include "server/service/call.h"
+
+namespace cairn::server {
+
+Result<Get> query_of(Get& get, const Terms& terms);
+Claim claim_of(const Get& get);
+
+Claim claim_of(const List& list);
+Result<fsm::Page> result_of(const List& list, fsm::Page& page, const Context& context);
+
+Result<ListVersions> query_of(ListVersions& list, const Terms& terms);
+Claim claim_of(const ListVersions& list);
+
+// What protects a write from being applied twice, or to something that the client hasn't seen.
+struct Guard {
+    std::optional<std::string> idempotency_key;
+    // The client made the whole request depend on the value, so a missing one is
+    // Cause::missing_for_guard instead of Cause::not_found.
+    bool is_conditional = false;
+};
+
+// The calls that have a guard check it themselves.
+std::optional<Problem> check_idempotency_key(const Guard& guard);
+
+struct Put {
+    std::string name;
+    std::string value;
+    std::optional<std::int64_t> ttl_ns;
+    std::optional<fsm::Index> prev_index;  // 0: any existing value
+    bool create = false;                   // the value must not exist
+    std::string lease;                     // empty: none
+    bool keep_expiry = false;
+    Guard guard;
+};
+
+struct Written {
+    fsm::Index index = 0;
+    bool created = false;
+    std::optional<fsm::Value> prev_value;  // if the write had a prev_index
+};
+
+std::size_t bytes_of(const Put& put);
+Result<Write> query_of(Put& put, const Terms& terms);
+Claim claim_of(const Put& put);
+Result<Written> result_of(const Put& put, Write::Answer& answer, const Context& context);
+int success_status(const Written& written);
+
+// As an operation of a transaction. Takes the value.
+void move_put(Put& put, v1::TransactionOperation::Put& operation);
+
+// Sets only the time to live.
+struct Touch {
+    std::string name;
+    std::int64_t ttl_ns = 0;
+    fsm::Index prev_index = 0;  // 0: any
+    Guard guard;
+};
+
+Result<Write> query_of(Touch& touch, const Terms& terms);
+Claim claim_of(const Touch& touch);
+Result<Written> result_of(const Touch& touch, Write::Answer& answer, const Context& context);
+
+// Its result is the value that it deleted.
+struct Delete {
+    std::string name;
+    fsm::Index prev_index = 0;  // 0: any
+    Guard guard;
+};
+
+Result<Write> query_of(Delete& remove, const Terms& terms);
+Claim claim_of(const Delete& remove);
+Result<fsm::Value> result_of(const Delete& remove, Write::Answer& answer, const Context& context);
+
+struct DeletePrefix {
+    std::string prefix;
+    Guard guard;
+};
+
+struct Deleted {
+    std::uint64_t count = 0;
+    fsm::Index index = 0;
+};
+
+Result<Write> query_of(DeletePrefix& remove, const Terms& terms);
+Claim claim_of(const DeletePrefix& remove);
+Result<Deleted> result_of(const DeletePrefix& remove, Write::Answer& answer,
+                          const Context& context);
+
+// The transaction can be anything, but has no unknown fields: they would get into the log.
+struct Transact {
+    v1::Transaction transaction;
+    Guard guard;
+};
+
+std::size_t bytes_of(const Transact& call);
+Result<Write> query_of(Transact& call, const Terms& terms);
+Claim claim_of(const Transact& call);
+Result<v1::TransactionOutput> result_of(const Transact& call, Write::Answer& answer,
+                                        const Context& context);
+
+// A set, update or delete of the AtomicValue protocol, without unknown fields.
+struct WriteInput {
+    std::string name;
+    atomix::multiraft::atomic::value::v1::AtomicValueInput input;
+    Guard guard;
+};
+
+std::size_t bytes_of(const WriteInput& call);
+Result<Write> query_of(WriteInput& call, const Terms& terms);
+Claim claim_of(const WriteInput& call);
+Result<fsm::Output> result_of(const WriteInput& call, Write::Answer& answer,
+                              const Context& context);
+
+}  // namespace cairn::server

@@ -1,0 +1,171 @@
+#include "server/service/write_command.h"
+
+#include <algorithm>
+#include <string>
+
+#include "fsm/transaction.h"
+
+namespace cairn::server {
+namespace {
+
+using v1::TransactionFailure;
+
+std::string_view create_hint(const WriteSubject& subject) {
+    return subject.has_prev_index_0 ? " \"prev_index\":0 means any existing value; to create a "
+                                      "value only if it doesn't exist, use \"create\":true."
+                                    : "";
+}
+
+Problem missing_for(const WriteSubject& subject) {
+    Problem problem = missing_value(subject.name);
+    problem.cause = subject.guard.is_conditional ? Cause::missing_for_guard : Cause::not_found;
+    problem.detail += create_hint(subject);
+    return problem;
+}
+
+Problem operation_problem(const TransactionFailure& failure, const WriteSubject& subject) {
+    const std::string name = shown(failure.name());
+    switch (failure.reason()) {
+        case TransactionFailure::NO_LEASE:
+            return {Cause::wrong_index, "The lease " + name + " doesn't exist."};
+        case TransactionFailure::LEASE_FULL:
+            return {Cause::conflict, "The lease " + name + " has " +
+                                         std::to_string(fsm::tied_values_max) + " values already."};
+        case TransactionFailure::LEASE_TIED:
+            return invalid("A lease can't have a lease itself: " + name + ".");
+        case TransactionFailure::TOO_MANY:
+            return {
+                Cause::conflict,
+                "With " + name + ", the request deletes more than " +
+                    std::to_string(fsm::deleted_together_max) +
+                    " values, including those that end with their lease; delete fewer at once."};
+        default:
+            break;
+    }
+    if (failure.current_index() == 0) {
+        return {Cause::wrong_index, "The condition failed: " + name + " doesn't exist." +
+                                        std::string(create_hint(subject))};
+    }
+    return {.cause = Cause::wrong_index,
+            .detail = "The condition failed: the current index of " + name + " is " +
+                      std::to_string(failure.current_index()) + ".",
+            .current_index = subject.name.empty() ? 0 : failure.current_index()};
+}
+
+// Invalid input is reported before limits, and limits before failed conditions.
+int rank_of(const TransactionFailure& failure) {
+    switch (failure.reason()) {
+        case TransactionFailure::LEASE_TIED:
+            return 2;
+        case TransactionFailure::CONDITION:
+        case TransactionFailure::NO_LEASE:
+            return 0;
+        default:
+            return 1;
+    }
+}
+
+Problem transaction_problem(const v1::TransactionOutput& output, const WriteSubject& subject) {
+    if (subject.needs_value && output.failed(0).current_index() == 0) {
+        return missing_for(subject);
+    }
+    Problem problem =
+        operation_problem(*std::ranges::max_element(output.failed(), {}, rank_of), subject);
+    if (subject.name.empty()) {
+        for (const TransactionFailure& failure : output.failed()) {
+            problem.failed.push_back(
+                {failure.operation(), failure.name(), failure.current_index()});
+        }
+    }
+    return problem;
+}
+
+}  // namespace
+
+std::optional<Problem> check_value_size(std::size_t value_bytes, const Terms& terms) {
+    if (value_bytes <= terms.max_value_bytes) {
+        return std::nullopt;
+    }
+    return Problem{Cause::too_large, "The value is too large; the limit is " +
+                                         std::to_string(terms.max_value_bytes) +
+                                         " bytes (--max-value-bytes)."};
+}
+
+std::optional<Problem> check_idempotency_key(const Guard& guard) {
+    constexpr std::size_t key_bytes_max = 255;
+    const auto is_visible = [](char c) { return c > ' ' && c < '\x7f'; };
+    const std::optional<std::string>& key = guard.idempotency_key;
+    if (!key ||
+        (!key->empty() && key->size() <= key_bytes_max && std::ranges::all_of(*key, is_visible))) {
+        return std::nullopt;
+    }
+    return invalid(
+        "An idempotency key must have 1 to 255 visible ASCII characters, without spaces.");
+}
+
+// FNV-1a.
+std::uint64_t request_fingerprint(std::string_view command, bool is_conditional) {
+    constexpr std::uint64_t prime = 0x100000001b3U;
+    std::uint64_t hash = 0xcbf29ce484222325U;
+    for (const char c : command) {
+        hash = (hash ^ static_cast<unsigned char>(c)) * prime;
+    }
+    return (hash ^ (is_conditional ? 1U : 0U)) * prime;
+}
+
+Result<Write> encode_write(const v1::Transaction& transaction, const Guard& guard,
+                           const Terms& terms) {
+    for (const v1::TransactionOperation& operation : transaction.operations()) {
+        if (auto problem = check_value_size(operation.put().value().size(), terms)) {
+            return std::move(*problem);
+        }
+    }
+    if (const std::string fault = fsm::transaction_fault(transaction); !fault.empty()) {
+        return invalid(fault);
+    }
+    Result<Write> write = encode_write(guard, [&](std::string& out, const auto& idempotency) {
+        fsm::encode_transaction(transaction, out, idempotency);
+    });
+    if (write) {
+        write->needed_version =
+            std::max(fsm::transactions_version, fsm::version_needed(transaction));
+    }
+    return write;
+}
+
+Problem write_problem(const fsm::Output& output, const WriteSubject& subject) {
+    switch (output.status) {
+        case fsm::Status::not_found:
+            return missing_for(subject);
+        case fsm::Status::conflict:
+            return wrong_index(output.index);
+        case fsm::Status::already_exists:
+            return {.cause = Cause::already_exists,
+                    .detail = "The value " + shown(subject.name) + " already exists.",
+                    .current_index = output.index};
+        default:
+            return problem_of(output, subject.guard.idempotency_key.value_or(""));
+    }
+}
+
+Result<v1::TransactionOutput> transaction_output(const fsm::Output& output, int operation_count,
+                                                 const WriteSubject& subject) {
+    if (output.kind == fsm::Output::Kind::transaction && output.status == fsm::Status::invalid) {
+        return invalid("The transaction would return more than " +
+                       std::to_string(fsm::returned_bytes_max) +
+                       " bytes of values; get fewer at once.");
+    }
+    v1::TransactionOutput message;
+    const bool is_read =
+        output.value && message.ParseFromArray(output.value->bytes.data(),
+                                               static_cast<int>(output.value->bytes.size()));
+    if (is_read && message.failed_size() > 0) {
+        return transaction_problem(message, subject);
+    }
+    if (!is_read || message.results_size() != operation_count) {
+        return problem_of(output, subject.guard.idempotency_key.value_or(""));
+    }
+    return message;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,55 @@
+// What the calls that write values have in common: their command for the log, and the problems in
+// its output. Internal to the service.
+//
+// Pure functions for any thread.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+#include "fsm/command.h"
+#include "server/service/value_calls.h"
+
+namespace cairn::server {
+
+std::optional<Problem> check_value_size(std::size_t value_bytes, const Terms& terms);
+
+// Identifies what a write does, so that a key can't be used for two different ones. Kept in the
+// replicated state: it must be the same in all versions.
+std::uint64_t request_fingerprint(std::string_view command, bool is_conditional);
+
+// `encode(out, idempotency)` appends the command.
+template <class Encode>
+Result<Write> encode_write(const Guard& guard, const Encode& encode) {
+    if (auto problem = check_idempotency_key(guard)) {
+        return std::move(*problem);
+    }
+    Write write;
+    encode(write.command, fsm::Idempotency{});
+    if (guard.idempotency_key) {
+        const auto fingerprint = request_fingerprint(write.command, guard.is_conditional);
+        write.command.clear();
+        encode(write.command, fsm::Idempotency{*guard.idempotency_key, fingerprint});
+    }
+    return write;
+}
+
+Result<Write> encode_write(const v1::Transaction& transaction, const Guard& guard,
+                           const Terms& terms);
+
+// What the problems of a write say about it.
+struct WriteSubject {
+    std::string_view name;  // empty: a transaction of the client, whose problems list operations
+    const Guard& guard;
+    bool has_prev_index_0 = false;  // people mistake it for "create"
+    bool needs_value = false;       // of a transaction: a missing value is not a failed condition
+};
+
+// For a single write whose status isn't ok, or whose output lacks something.
+Problem write_problem(const fsm::Output& output, const WriteSubject& subject);
+// Of a transaction with this many operations.
+Result<v1::TransactionOutput> transaction_output(const fsm::Output& output, int operation_count,
+                                                 const WriteSubject& subject);
+
+}  // namespace cairn::server

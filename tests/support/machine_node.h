@@ -1,0 +1,78 @@
+// A node without Raft, threads or a disk: the real state machine, and made-up answers about the
+// cluster.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "fsm/state_machine.h"
+#include "server/node/backend.h"
+
+namespace cairn::server {
+
+class MachineNode : public Backend {
+ public:
+    MachineNode();
+
+    // Carries the request out at once. Its answer waits for deliver().
+    void submit(AnyRequest request) override;
+    void set_listener(EventListener* /*listener*/) override {}
+    const NodeView& view() const override { return node_view; }
+    // False if no answer was waiting.
+    bool deliver();
+
+    // Applies the entry that makes all commands of this release available.
+    void upgrade();
+
+    // Throws unless the last request was of this type.
+    template <class Query>
+    const Asked<Query>& asked() const {
+        return *std::get<AskedPointer<Query>>(last.value());
+    }
+    const StreamOpen& opened() const {
+        return *std::get<std::shared_ptr<StreamOpen>>(last.value());
+    }
+
+    std::optional<AnyRequest> last;
+    NodeView node_view;
+    fsm::StateMachine machine;
+    std::vector<fsm::Event> events;
+    std::int64_t now_ns = 1'000'000'000;
+    std::int64_t utc_offset_ns = 0;
+    Failure failure = Failure::none;  // what it answers instead of carrying out
+    std::string error;                // for that failure
+    ClusterStatus cluster;
+    bool has_lease = true;
+    bool has_history = true;  // for lists with at_index
+    bool changes_members = true;
+    Download download;
+
+ private:
+    template <class Query>
+    void take(const AskedPointer<Query>& request);
+    void take(const std::shared_ptr<StreamOpen>& open);
+    void take(const EndWait& /*end*/) {}  // long polls never wait here
+
+    void carry_out(Asked<Write>& write);
+    void carry_out(Asked<Get>& get) const;
+    void carry_out(Asked<List>& list) const;
+    void carry_out(Asked<ListVersions>& list) const;
+    void carry_out(Asked<GetStatus>& get) const { get.answer = cluster; }
+    void carry_out(Asked<ChangeMember>& change) const {
+        change.answer = {changes_members, cluster};
+    }
+    void carry_out(Asked<TakeSnapshot>& take) const { take.answer.index = machine.applied_index(); }
+    void carry_out(Asked<CreateBackup>& create) const;
+    static void carry_out(Asked<ConfirmTokens>& /*confirm*/) {}
+    static void carry_out(Asked<GetMetrics>& get);
+    static void carry_out(Asked<TransferLeadership>& transfer);
+    static void carry_out(Asked<ReadPiece>& read);
+
+    std::vector<std::shared_ptr<Request>> answered_;
+};
+
+}  // namespace cairn::server
