@@ -80,8 +80,9 @@ class Torment:
         self.readers = []  # (event that ends them, what waits for that)
         self.big_values_left = BIG_VALUES_MAX
         self.was_full = 0  # answers 507 to the writes that fill a log
-        # One node keeps its whole log, which is what the streams are held against in the end.
-        self.keeper = self.choose.choice(cluster.nodes)
+        # One node keeps its whole log, which is what the streams are held against in the end. The member with the
+        # lowest id accepts the longest log before it takes a snapshot; the others may not hold BIG_VALUES_MAX.
+        self.keeper = min(cluster.nodes, key=lambda node: node.id)
 
     def possible(self):
         return [f for f in FAULTS if len(self.cluster.nodes) >= f.nodes_min and f.needs not in self.unavailable]
