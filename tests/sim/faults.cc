@@ -404,8 +404,15 @@ void Faults::bring_everybody_up() {
             create(id, true);
         }
     }
+    fsm::Version version = 0;
     for (const auto& [id, node] : nodes_) {
-        if (!node->is_retired()) {
+        version =
+            std::max(version, node->is_running() ? node->replica().state_machine().version() : 0);
+    }
+    for (const auto& [id, node] : nodes_) {
+        if (node->is_running()) {
+            node->upgrade_for(version);
+        } else if (!node->is_retired()) {
             node->start();
         }
     }

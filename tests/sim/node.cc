@@ -144,6 +144,13 @@ fsm::Version SimNode::supported_version() const {
                : fsm::latest_version;
 }
 
+void SimNode::upgrade_for(fsm::Version cluster_version) {
+    if (is_running() && supported_version() < cluster_version) {
+        world_.trace.sometimes("old program left behind");
+        die();
+    }
+}
+
 server::ReplicaOptions SimNode::replica_options() {
     const Swarm& swarm = world_.swarm;
     server::ReplicaOptions options;

@@ -105,6 +105,8 @@ class SimNode final : public Host,
     DirectoryCopy copy_directory() const { return {files_->clone(), identity_}; }
     void put_back(const DirectoryCopy& copy);
     void stop_mischief();
+    // Restarts it with the current program if the members refuse its old one.
+    void upgrade_for(fsm::Version cluster_version);
     // For a test of the simulation itself: a storage that reports what isn't durable.
     void break_storage() { broken_storage_ = true; }
 
