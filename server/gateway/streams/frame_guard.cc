@@ -60,7 +60,6 @@ std::size_t FrameGuard::header_bytes_needed() const {
 void FrameGuard::begin_frame(TimePoint now) {
     header_bytes_ = 0;
     close_payload_.clear();
-    has_seen_close_ = has_seen_close_ || header_[0] == close_byte;
     const std::size_t length_bytes = length_bytes_of(header_[1]);
     payload_left_ = length_bytes == 0 ? header_[1] & ~mask_bit : 0;
     for (std::size_t i = 0; i < length_bytes; ++i) {

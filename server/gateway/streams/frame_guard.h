@@ -45,7 +45,6 @@ class FrameGuard {
     std::size_t scan(std::string_view bytes, TimePoint now);
 
     const std::optional<FrameViolation>& violation() const { return violation_; }
-    bool has_seen_close() const { return has_seen_close_; }
     // When the message that isn't complete began; none between messages.
     const std::optional<TimePoint>& message_began() const { return message_began_; }
     // Of its payload.
@@ -63,7 +62,6 @@ class FrameGuard {
     const std::uint32_t control_frames_max_;
     std::array<unsigned char, 14> header_{};
     std::uint8_t header_bytes_ = 0;
-    bool has_seen_close_ = false;
     std::uint32_t fragments_ = 0;       // of the message that has begun
     std::uint32_t control_frames_ = 0;  // since window_began_
     std::uint64_t payload_left_ = 0;    // of this frame

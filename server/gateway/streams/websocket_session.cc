@@ -39,6 +39,9 @@ std::string close_frame(const CloseReason& reason) {
 CloseReason explained(std::string_view frame, std::size_t message_bytes_max) {
     const auto code = static_cast<std::uint16_t>(256U * static_cast<unsigned char>(frame.at(2)) +
                                                  static_cast<unsigned char>(frame.at(3)));
+    if (code == websocket::close_code::normal) {
+        return {code, {}};  // the answer to a close frame without a code
+    }
     if (code == close_code::too_big) {
         return {code, "the message is too large; the limit is " +
                           std::to_string(message_bytes_max) + " bytes"};
@@ -218,8 +221,8 @@ void WebSocketSession::on_reply(std::string frame) {
     if (!frame.starts_with(close_frame_start)) {
         pong_ = std::move(frame);
         wake();
-    } else if (guard_.has_seen_close()) {
-        end(std::move(frame), true);
+    } else if (stream_.reason()) {
+        end(std::move(frame), true);  // has the client's code
     } else {
         end(close_frame(explained(frame, source_->message_bytes_max())), true);
     }
