@@ -105,4 +105,21 @@ bool valid_prefix(std::string_view prefix) {
     return prefix.empty() || valid_name(std::string(prefix) + "x");
 }
 
+bool is_storable_name(std::string_view name, Version version) {
+    return version >= etcd_version ? !name.empty() && name.size() <= any_name_bytes_max
+                                   : valid_name(name);
+}
+
+bool is_storable_prefix(std::string_view prefix, Version version) {
+    return version >= etcd_version ? prefix.size() <= any_name_bytes_max : valid_prefix(prefix);
+}
+
+Version version_of_name(std::string_view name) {
+    return valid_name(name) ? 0 : etcd_version;
+}
+
+Version version_of_prefix(std::string_view prefix) {
+    return valid_prefix(prefix) ? 0 : etcd_version;
+}
+
 }  // namespace cairn::fsm

@@ -7,6 +7,8 @@
 #include <cstddef>
 #include <string_view>
 
+#include "fsm/types.h"
+
 namespace cairn::fsm {
 
 struct DecodedCharacter {
@@ -27,11 +29,20 @@ inline bool is_valid_utf8(std::string_view bytes) {
 }
 
 constexpr std::size_t name_bytes_max = 512;
+constexpr std::size_t any_name_bytes_max = 4096;
 
-// 1 to 512 bytes of valid UTF-8 without control characters (C0, DEL, C1), in which no segment
-// between slashes is empty, "." or "..".
+// A name that a path can have, and the only kind before cluster version 10: 1 to 512 bytes of valid
+// UTF-8 without control characters (C0, DEL, C1), in which no segment between slashes is empty, "."
+// or "..".
 bool valid_name(std::string_view name);
 // How a valid name can start. Also empty.
 bool valid_prefix(std::string_view prefix);
+
+// The same for what a cluster can store: from version 10 on, any 1 to 4,096 bytes.
+bool is_storable_name(std::string_view name, Version version = latest_version);
+bool is_storable_prefix(std::string_view prefix, Version version = latest_version);
+// The first cluster version that can store it; 0: any.
+Version version_of_name(std::string_view name);
+Version version_of_prefix(std::string_view prefix);
 
 }  // namespace cairn::fsm

@@ -82,6 +82,9 @@ Output add(Token token, const TokenCommandEntry& entry, const Token* sender, boo
     if (const Token* const existing = table.find(token.id)) {
         return {.status = Status::already_exists, .kind = kind, .index = existing->index};
     }
+    if (const Token* const existing = table.find_by_certificate(token.certificate)) {
+        return {.status = Status::conflict, .kind = kind, .index = existing->index};
+    }
     table.add(std::move(token));
     return {.kind = kind, .index = entry.index};
 }

@@ -27,7 +27,8 @@ struct TokenCommandEntry {
 // administrator creates tokens and revokes those of others. A token can create its own logins, and
 // a login its own sessions. Each of them can end itself and what it created, and a session its
 // login. The last permanent administrator stays: Status::conflict. From cluster version 7 on, a
-// revoked token can't be created again: Status::forbidden.
+// revoked token can't be created again: Status::forbidden. A certificate that another token has
+// is Status::conflict.
 Output run_token_command(const server::v1::TokenCommand& command, const TokenCommandEntry& entry,
                          SharedTokens& tokens);
 

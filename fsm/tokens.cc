@@ -15,7 +15,8 @@ namespace {
 bool is_valid_grant(const Grant& grant) {
     return grant.access >= Access::read && grant.access <= Access::backup &&
            (takes_prefix(grant.access) || grant.prefix.empty()) &&
-           (grant.access == Access::write || grant.max_bytes == 0) && valid_prefix(grant.prefix);
+           (grant.access == Access::write || grant.max_bytes == 0) &&
+           is_storable_prefix(grant.prefix);
 }
 
 bool includes(Access granted, Access wanted) {
@@ -75,6 +76,12 @@ const Token* TokenTable::find(TokenId id) const {
     return found == nullptr || found->first != id ? nullptr : found->second.get();
 }
 
+const Token* TokenTable::find_by_certificate(std::string_view common_name) const {
+    const auto* const found =
+        by_certificate_.lower_bound(std::pair(std::string(common_name), TokenId{0}));
+    return found == nullptr || found->first != common_name ? nullptr : find(found->second);
+}
+
 TokenId TokenTable::owner_of(TokenId id) const {
     const Token* token = find(id);
     while (token != nullptr && token->parent != 0) {
@@ -103,6 +110,9 @@ void TokenTable::insert(Token token) {
     if (token.deadline_ns != 0) {
         deadlines_.insert({token.deadline_ns, id});
     }
+    if (!token.certificate.empty()) {
+        by_certificate_.insert({token.certificate, id});
+    }
     permanent_admins_ += keeps_the_way_in(token) ? 1 : 0;
     tokens_.insert({id, std::make_shared<const Token>(std::move(token))});
 }
@@ -115,6 +125,9 @@ void TokenTable::erase(TokenId id) {
     }
     if (token.deadline_ns != 0) {
         deadlines_.erase(std::pair(token.deadline_ns, id));
+    }
+    if (!token.certificate.empty()) {
+        by_certificate_.erase(std::pair(token.certificate, id));
     }
     permanent_admins_ -= keeps_the_way_in(token) ? 1 : 0;
     tokens_.erase(id);
@@ -220,7 +233,8 @@ std::optional<TokenTable> TokenTable::decode(std::string_view bytes) {
     }
     for (const server::v1::Token& token : message.tokens()) {
         Token decoded = decode_token(token);
-        if (!is_valid_token(decoded) || table.find(decoded.id) != nullptr) {
+        if (!is_valid_token(decoded) || table.find(decoded.id) != nullptr ||
+            table.find_by_certificate(decoded.certificate) != nullptr) {
             return std::nullopt;
         }
         table.insert(std::move(decoded));
@@ -241,14 +255,16 @@ bool is_valid_token(const Token& token) {
            token.grants.size() <= token_grants_max &&
            prefix_bytes(token.grants) <= token_prefix_bytes_max &&
            token.deadline_ns >= (is_child ? 1 : 0) &&
-           std::ranges::all_of(token.grants, is_valid_grant);
+           token.certificate.size() <= (is_child ? 0 : token_certificate_bytes_max) &&
+           is_valid_utf8(token.certificate) && std::ranges::all_of(token.grants, is_valid_grant);
 }
 
 Version version_of_grants(const Token& token) {
-    Version version = 0;
+    Version version = token.certificate.empty() ? 0 : etcd_version;
     for (const Grant& grant : token.grants) {
         version = std::max({version, grant.max_bytes != 0 ? limits_version : 0,
-                            grant.access == Access::backup ? backup_access_version : 0});
+                            grant.access == Access::backup ? backup_access_version : 0,
+                            version_of_prefix(grant.prefix)});
     }
     return version;
 }
@@ -284,6 +300,7 @@ void encode_token(const Token& token, server::v1::Token& message) {
     message.set_deadline_ns(token.deadline_ns);
     message.set_index(token.index);
     message.set_is_from_file(token.is_from_file);
+    message.set_certificate(token.certificate);
 }
 
 Token decode_token(const server::v1::Token& message) {
@@ -295,7 +312,8 @@ Token decode_token(const server::v1::Token& message) {
                 .name = message.name(),
                 .deadline_ns = message.deadline_ns(),
                 .index = message.index(),
-                .is_from_file = message.is_from_file()};
+                .is_from_file = message.is_from_file(),
+                .certificate = message.certificate()};
     for (const server::v1::Grant& grant : message.grants()) {
         token.grants.push_back({grant.prefix(),
                                 static_cast<Access>(std::min(grant.access(), invalid)),

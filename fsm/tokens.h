@@ -33,6 +33,7 @@ using TokenId = std::uint64_t;
 
 constexpr std::size_t token_hash_bytes = 32;  // SHA-256
 constexpr std::size_t token_name_bytes_max = 100;
+constexpr std::size_t token_certificate_bytes_max = 256;
 constexpr std::size_t token_grants_max = 16;
 constexpr std::size_t token_prefix_bytes_max = 1024;  // of all its grants together
 constexpr std::size_t tokens_max = 10'000;
@@ -79,6 +80,8 @@ struct Token {
     std::int64_t deadline_ns = 0;  // log time; 0: permanent
     Index index = 0;               // log index of the command that created it
     bool is_from_file = false;     // a node has it in --admin-token-file; since cluster version 7
+    // Client certificates with this common name have its rights. Empty: none. Since version 10.
+    std::string certificate = {};
 
     // Whether it may do this with all names that start with `name`. A login may do nothing.
     bool allows(Access access, std::string_view name) const;
@@ -103,6 +106,8 @@ class TokenTable {
  public:
     // Null if there is none. Valid as long as the table.
     const Token* find(TokenId id) const;
+    // Null if there is none. No two tokens have the same one.
+    const Token* find_by_certificate(std::string_view common_name) const;
     // The token that `id` is, or has signed in with; 0: none.
     TokenId owner_of(TokenId id) const;
     // In the order of their ids. O(n).
@@ -156,6 +161,7 @@ class TokenTable {
     bool has_valid_parent(const Token& token) const;
 
     SharedSet<Entry, IdOf> tokens_;
+    SharedSet<std::pair<std::string, TokenId>> by_certificate_;
     SharedSet<Child> children_;
     SharedSet<std::pair<Index, TokenId>> children_by_age_;
     SharedSet<std::pair<std::int64_t, TokenId>> deadlines_;
@@ -171,7 +177,7 @@ using SharedTokens = std::shared_ptr<const TokenTable>;
 // deadline for sessions and sign-ins.
 bool is_valid_token(const Token& token);
 
-// The cluster version that its grants need; 0: any that has tokens.
+// The cluster version that its grants and certificate need; 0: any that has tokens.
 Version version_of_grants(const Token& token);
 
 // Limited by token_prefix_bytes_max.

@@ -33,8 +33,10 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //   8  replicated limits (limits.h); max_bytes on grants; earlier versions and idempotency results
 //      are taken from whoever has the most (shares.h)
 //   9  grants for backups (tokens.h)
+//  10  any names (text.h); create index and version of values; the commands of the etcd API
+//      (etcd/commands.h); tokens for client certificates
 using Version = std::uint32_t;
-constexpr Version latest_version = 9;
+constexpr Version latest_version = 10;
 constexpr Version tokens_version = 4;
 constexpr Version transactions_version = 5;
 constexpr Version short_turns_version = 6;
@@ -42,6 +44,7 @@ constexpr Version attributes_version = 7;
 constexpr Version strict_access_version = 7;
 constexpr Version limits_version = 8;
 constexpr Version backup_access_version = 9;
+constexpr Version etcd_version = 10;
 
 using Index = std::uint64_t;
 
@@ -50,6 +53,13 @@ struct Value {
     Index index = 0;               // log index of the command that wrote it
     std::int64_t deadline_ns = 0;  // log time; 0: permanent
     Bytes lease = {};              // the name of the value that this one ends with; null: none
+    // Both are 0 unless it has replaced another value, and before cluster version 10.
+    Index first_index = 0;
+    std::uint64_t overwrites = 0;
+
+    // The entry that created the name, and the number of writes from that one on.
+    Index create_index() const { return overwrites == 0 ? index : first_index; }
+    std::uint64_t version() const { return overwrites + 1; }
 };
 
 // Since cluster version 5, like everything below.
@@ -118,9 +128,36 @@ enum class Status : std::uint8_t {
     grant_full = 9,            // or beyond the max_bytes of a grant of the sender's token
 };
 
+// Why a request of the etcd API isn't carried out. The numbers are sent between nodes.
+enum class Refusal : std::uint8_t {
+    none,
+    // In any state.
+    no_key,
+    key_too_long,
+    reserved_key,
+    no_operation,
+    value_provided,  // with ignore_value
+    lease_provided,  // with ignore_lease
+    invalid_sort,
+    too_many_operations,
+    duplicate_key,
+    ttl_too_large,
+    // In this state.
+    writes_and_reads_past,
+    key_not_found,
+    lease_not_found,
+    lease_exists,
+    lease_full,
+    lease_tied,
+    compacted,
+    future_revision,
+    too_many_keys,
+    result_too_large,
+};
+
 // What a command did, or an earlier one with the same idempotency key.
 struct Output {
-    enum class Kind : std::uint8_t { none, get, set, update, remove, tokens, transaction };
+    enum class Kind : std::uint8_t { none, get, set, update, remove, tokens, transaction, etcd };
     Status status = Status::ok;
     Kind kind = Kind::none;
     bool created = false;  // set: there was no value before
@@ -128,7 +165,7 @@ struct Output {
     // conflict, already_exists: the current value's index. tokens: likewise, of the token.
     Index index = 0;
     // get: the value; remove: what was deleted; transaction: the bytes of a TransactionOutput, also
-    // for a conflict.
+    // for a conflict. etcd: the bytes of an EtcdOutput, and `index` is the revision.
     std::optional<Value> value;
     std::optional<Value> prev_value;  // update: what was replaced
     bool replayed = false;            // from an earlier command with the same idempotency key

@@ -8,6 +8,8 @@ protoc_command = [
 protoc_outputs = ['@BASENAME@.pb.cc', '@BASENAME@.pb.h']
 
 subdir('atomix/multiraft/atomic/value/v1')
+subdir('mvccpb')
+subdir('etcdserverpb')
 subdir('cairn/server/v1')
 subdir('cairn/raft/v1')
 

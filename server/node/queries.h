@@ -115,6 +115,7 @@ struct MemberStatus {
     std::uint64_t id = 0;
     std::string raft_address;
     std::string http_address;  // empty: not known yet
+    std::string etcd_url;      // empty: not known yet, or it doesn't serve the etcd API
     bool voter = true;
     std::uint64_t disk_id = 0;  // of its data directory; 0: not recorded yet
     // "leader", "follower", "candidate", "pre_candidate", "unreachable" or "unknown"

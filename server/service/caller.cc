@@ -23,8 +23,11 @@ void Caller::look_up(const TokenView& tokens) {
         state_ = State::unready;
     } else if (tokens_->empty()) {
         state_ = State::anyone;
-    } else if (!credentials_) {
+    } else if (!credentials_ && certificate_.empty()) {
         state_ = State::missing;
+    } else if (!credentials_) {
+        token_ = tokens_->find_by_certificate(certificate_);
+        state_ = token_ != nullptr ? State::known : State::unknown;
     } else {
         const fsm::Token* const token = find(*credentials_);
         token_ = token != nullptr && token->kind != fsm::Token::Kind::login ? token : nullptr;
@@ -50,7 +53,11 @@ std::optional<Problem> Caller::refusal() const {
                 Cause::unauthorized,
                 "This cluster requires a token; send it as Authorization: Bearer TOKEN."};
         case State::unknown:
-            return invalid_token();
+            return credentials_
+                       ? invalid_token()
+                       : Problem{Cause::unauthorized,
+                                 "No token is for the certificate " + shown(certificate_) +
+                                     "; create one with cairn token create --certificate."};
         case State::unready:
             return passing(Cause::unavailable,
                            "This node doesn't know the access tokens yet; retry, or use another "

@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "fsm/tokens.h"
 #include "server/node/backend.h"
@@ -21,13 +22,19 @@ class Caller {
         anyone,   // authentication is off
         known,    // has a valid token
         missing,  // sent no token
-        unknown,  // sent one that this node doesn't know
+        unknown,  // sent one, or a certificate, that this node doesn't know
         unready,  // this node doesn't know the tokens yet
     };
 
     // Takes the token that a request was sent with, which may be anything. Costs next to nothing if
     // it is the same as the last one.
     void identify(std::optional<std::string_view> credentials, const TokenView& tokens);
+    // The common name of the verified certificate of its connection. It counts for requests that
+    // are sent without a token. Before the first identify().
+    void set_certificate(std::string common_name) {
+        certificate_ = std::move(common_name);
+        version_ = 0;
+    }
     // Looks its token up again if the tokens have changed.
     void refresh(const TokenView& tokens) {
         if (tokens.version() != version_) {
@@ -67,6 +74,7 @@ class Caller {
     fsm::SharedTokens tokens_;
     const fsm::Token* token_ = nullptr;       // in tokens_
     std::optional<std::string> credentials_;  // as sent
+    std::string certificate_;                 // empty: none
 };
 
 }  // namespace cairn::server

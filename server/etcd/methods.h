@@ -1,0 +1,113 @@
+// The methods of the etcd v3 API, apart from their transports. gRPC and JSON find a method here and
+// call it with serialized messages.
+//
+// For the gateway thread. Rights, the audit log and limits are the service's; see
+// server/service/service.h.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "server/service/service.h"
+
+namespace google::protobuf {
+class Message;
+}
+
+namespace cairn::server::etcd {
+
+// Clients choose their features by it. Kubernetes asks for progress from 3.5.13 on.
+inline constexpr std::string_view server_version = "3.5.16";
+inline constexpr std::string_view cluster_version = "3.5.0";
+
+enum class GrpcCode : std::uint8_t {
+    ok = 0,
+    cancelled = 1,
+    unknown = 2,
+    invalid_argument = 3,
+    deadline_exceeded = 4,
+    not_found = 5,
+    permission_denied = 7,
+    resource_exhausted = 8,
+    failed_precondition = 9,
+    out_of_range = 11,
+    unimplemented = 12,
+    internal = 13,
+    unavailable = 14,
+    unauthenticated = 16,
+};
+
+struct Status {
+    GrpcCode code = GrpcCode::ok;
+    std::string message = {};  // clients recognize etcd's errors by their exact text
+};
+
+// etcd's error for a problem of the service.
+Status status_for(const Problem& problem);
+
+// The largest request that a method takes; a larger one gets etcd's error.
+std::size_t request_bytes_max(const ServiceOptions& options);
+
+// One call. The transport owns it and its context, and keeps them and the request until the method
+// has returned, also if the client is gone. It has set the context's caller, address, timeout and
+// room, and the method and route for the audit log.
+struct Call {
+    Service& service;
+    Context& context;
+    bool needs_leader = false;  // the metadata "hasleader: true"
+};
+
+struct Reply {
+    Status status = {};
+    std::string message = {};  // the serialized response, if the status is ok
+};
+
+// A call with many requests and responses. The transport takes the responses at the client's pace.
+// Calls to the service keep it alive for a while after close().
+class Stream {
+ public:
+    virtual ~Stream() = default;
+
+    // False while it is busy with earlier ones; on_ready announces the change.
+    virtual bool wants_request() const = 0;
+    virtual void take_request(std::string_view request) = 0;
+    // The client sends no more.
+    virtual void end_requests() = 0;
+    // Appends one serialized response. False if there is none now; on_ready announces more.
+    virtual bool next(std::string& out) = 0;
+    // After next() was false: the status that the call ends with, if it is over.
+    virtual std::optional<Status> end() const = 0;
+    // The transport is done with it. on_ready isn't called any more.
+    virtual void close() = 0;
+
+    // May be called at any time on this thread, also from the functions above. It must not call
+    // them, but have that done later.
+    std::function<void()> on_ready;
+};
+
+struct Method {
+    std::string_view grpc_path;                // "/etcdserverpb.KV/Range"
+    std::string_view json_path;                // "/kv/range", after "/v3"
+    const google::protobuf::Message& request;  // empty ones, for their types
+    const google::protobuf::Message& response;
+    // One of these two is null. A stream copies what it needs of the call, but not its room.
+    Awaitable<Reply> (*call)(Call& call, std::string_view request) = nullptr;
+    std::shared_ptr<Stream> (*open)(const Call& call, std::shared_ptr<Service> service) = nullptr;
+};
+
+// A method that has two JSON paths is listed twice.
+std::span<const Method> methods();
+
+// For any other gRPC or JSON path: Unimplemented, with Cairn's way to do that if there is one.
+Status unimplemented(std::string_view path);
+
+// For GET /health: why this node can't serve the API; empty: it can. Needs no token.
+Awaitable<std::string> check_health(Call& call);
+
+}  // namespace cairn::server::etcd
