@@ -89,6 +89,15 @@ def clean_environment(**more):
     return {**kept, **more}
 
 
+def is_etcd_healthy(port, host="127.0.0.1"):
+    connection = http.client.HTTPConnection(host, port, timeout=5.0)
+    try:
+        connection.request("GET", "/health")
+        return connection.getresponse().status == 200
+    finally:
+        connection.close()
+
+
 class Node:
     def __init__(self, cluster, node_id):
         self.cluster = cluster
@@ -99,6 +108,7 @@ class Node:
         self.enter = None  # called in the new process: where it is to live
         self.http_port = free_port()
         self.raft_port = free_port()
+        self.etcd_port = free_port() if cluster.etcd else None  # None: it starts without --etcd
         self.data_dir = os.path.join(cluster.directory, f"data-{node_id}")
         self.log_path = os.path.join(cluster.directory, f"log-{node_id}")
         self.process = None
@@ -110,6 +120,8 @@ class Node:
         command = [
             self.program or binary, "serve", "--id", str(self.id), "--data-dir", self.data_dir,
             "--http", f"{self.host}:{self.http_port}", *self.cluster.options, *options]
+        if self.etcd_port is not None:
+            command += ["--etcd", self.etcd_address]
         if self.joins is not None:
             command += ["--raft", self.raft_address, "--join", f"{self.joins.host}:{self.joins.http_port}"]
             if self.cluster.token:
@@ -145,6 +157,10 @@ class Node:
     @property
     def raft_address(self):
         return f"{self.host}:{self.raft_port}"
+
+    @property
+    def etcd_address(self):
+        return f"{self.host}:{self.etcd_port}"
 
     @property
     def running(self):
@@ -202,6 +218,9 @@ class Node:
         finally:
             client.close()
 
+    def serves_etcd(self):
+        return is_etcd_healthy(self.etcd_port, self.host)
+
     def status(self):
         client = self.client(5.0)
         try:
@@ -246,7 +265,8 @@ def _named_status(status):
 
 
 class Cluster:
-    def __init__(self, size=3, options=()):
+    def __init__(self, size=3, options=(), etcd=False):
+        self.etcd = etcd  # whether nodes serve the etcd API
         self.directory = tempfile.mkdtemp(prefix="cairn-test-")
         self.options = list(options)
         self.token = None  # that all clients of this cluster send
@@ -259,6 +279,8 @@ class Cluster:
         for node in self.nodes:
             node.start()
         self.wait_ready()
+        if self.etcd:
+            self.wait_for_etcd()
         return self
 
     def require_tokens(self):
@@ -332,6 +354,12 @@ class Cluster:
         wait_until(lambda: client.request("POST", "/v1/txn", refused).status == 412, 20.0 * slowness,
                    "there are transactions")
         client.close()
+
+    def wait_for_etcd(self):
+        """A new cluster serves the etcd API once its leader has heard from all members."""
+        for node in self.nodes:
+            if node.running and node.etcd_port is not None:
+                wait_until(node.serves_etcd, 20.0 * slowness, f"node {node.id} serves the etcd API")
 
     def wait_caught_up(self, timeout=15.0):
         """All running nodes have applied what the furthest of them had when this was called."""

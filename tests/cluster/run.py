@@ -3,7 +3,8 @@
 
 A test asks for what it needs by the names of its parameters:
   cluster       three running nodes, shared by the tests of one file (made anew after a failure)
-  make_cluster  a function (size=3, options=(), start=True) that makes a cluster of the test's own
+  etcd_cluster  the same with the etcd API; a file uses only one of the two
+  make_cluster  a function (size=3, options=(), start=True, etcd=False) that makes a cluster of the test's own
   directory     an empty directory
   name          a name for values that no other test uses
   transport     each transport of streams: the test runs once for each
@@ -63,19 +64,21 @@ class Fixtures:
         self.directories = []
 
     def give(self, test, transport):
-        makers = {"cluster": self.cluster, "make_cluster": lambda: self.make_cluster,
+        makers = {"cluster": self.cluster, "etcd_cluster": lambda: self.cluster(etcd=True),
+                  "make_cluster": lambda: self.make_cluster,
                   "directory": self.directory, "transport": lambda: transport,
                   "name": lambda: f"{test.__name__}-{transport}" if transport else test.__name__}
         return {p: makers[p]() for p in inspect.signature(test).parameters}
 
-    def cluster(self):
+    def cluster(self, etcd=False):
         if self.shared is None:
-            self.shared = harness.Cluster()
+            self.shared = harness.Cluster(etcd=etcd)
             self.shared.start()
+        assert self.shared.etcd == etcd, "a file uses either cluster or etcd_cluster"
         return self.shared
 
-    def make_cluster(self, size=3, options=(), start=True):
-        made = harness.Cluster(size, options)
+    def make_cluster(self, size=3, options=(), start=True, etcd=False):
+        made = harness.Cluster(size, options, etcd)
         self.own.append(made)
         return made.start() if start else made
 
