@@ -27,6 +27,9 @@ using TcpStream = beast::basic_stream<net::ip::tcp, Executor>;
 using TlsStream = ssl::stream<TcpStream&>;
 using Parser = http::response_parser<http::buffer_body>;
 
+// Cairn-Lease can have the longest name, percent-encoded.
+constexpr std::uint32_t header_bytes_max = 32'768;
+
 struct Asking {
     const Endpoint& endpoint;
     const HttpAccess& access;
@@ -95,6 +98,29 @@ Task read_body(Stream& stream, beast::flat_buffer& buffer, Parser& parser, Askin
     }
 }
 
+// What to do if the error is the server's rejection of the client certificate, or else an empty
+// string. With TLS 1.3 that arrives after the handshake, before the server has read the request.
+std::string alert_fault(const boost::system::error_code& error, const HttpAccess& access) {
+    if (error.category() != net::error::get_ssl_category()) {
+        return {};
+    }
+    switch (ERR_GET_REASON(static_cast<unsigned long>(error.value())) - SSL_AD_REASON_OFFSET) {
+        case SSL_AD_CERTIFICATE_EXPIRED:
+            return "the client certificate " + access.certificate + " has expired";
+        case SSL_AD_CERTIFICATE_REQUIRED:
+        case SSL_AD_BAD_CERTIFICATE:
+        case SSL_AD_UNSUPPORTED_CERTIFICATE:
+        case SSL_AD_CERTIFICATE_UNKNOWN:
+        case SSL_AD_UNKNOWN_CA:
+            return access.certificate.empty()
+                       ? "the server requires a client certificate; set --cert and --key"
+                       : "the server rejected the client certificate " + access.certificate +
+                             "; use one for clients from a CA that the server trusts";
+        default:
+            return {};
+    }
+}
+
 // Sends the request and reads the response.
 template <class Stream>
 Task exchange(Stream& stream, Asking& asking) {
@@ -106,8 +132,13 @@ Task exchange(Stream& stream, Asking& asking) {
     beast::flat_buffer buffer;
     Parser parser;
     parser.body_limit(boost::none);
+    parser.header_limit(header_bytes_max);
     const auto [read_error, read] =
         co_await http::async_read_header(stream, buffer, parser, as_value);
+    if (const std::string fault = alert_fault(read_error, asking.access); !fault.empty()) {
+        reply = {.failure = fault, .is_final = true};
+        co_return;
+    }
     if (read_error) {
         reply.failure = write_error ? write_error.message() : read_error.message();
         co_return;
@@ -177,6 +208,10 @@ Task exchange_with_tls(TcpStream& socket, ssl::context& trust, Asking& asking) {
         co_await exchange(stream, asking);
         co_return;
     }
+    if (const std::string fault = alert_fault(error, asking.access); !fault.empty()) {
+        reply = {.failure = fault, .is_final = true};
+        co_return;
+    }
     const long verify_result = SSL_get_verify_result(session);
     const bool is_plain =
         error.category() == net::error::get_ssl_category() &&
@@ -223,6 +258,30 @@ std::string dial_failure(const raft::Dialed& dialed, const std::string& host) {
                                                        : dialed.error.message());
 }
 
+// Returns an empty string, or what is wrong with the files.
+std::string load_certificate(const HttpAccess& access, ssl::context& context) {
+    const auto fault = [](const std::string& option, const std::string& path, const char* wrong) {
+        return option + ": " + path + ": " + (std::ifstream(path) ? wrong : "can't read this file");
+    };
+    boost::system::error_code error;
+    context.use_certificate_chain_file(access.certificate, error);
+    if (error) {
+        return fault("--cert", access.certificate, "no certificate in PEM format");
+    }
+    // Otherwise OpenSSL would ask for the password on the terminal.
+    SSL_CTX_set_default_passwd_cb(context.native_handle(),
+                                  [](char*, int, int, void*) { return -1; });
+    context.use_private_key_file(access.key.empty() ? access.certificate : access.key,
+                                 ssl::context::pem, error);
+    if (!error && SSL_CTX_check_private_key(context.native_handle()) == 1) {
+        return {};
+    }
+    return access.key.empty()
+               ? fault("--cert", access.certificate, "the file has no key; set --key")
+               : fault("--key", access.key,
+                       "not the key of --cert, in PEM format and without a password");
+}
+
 }  // namespace
 
 std::string HttpClient::load_trust() {
@@ -244,6 +303,11 @@ std::string HttpClient::load_trust() {
         // Also trusts an intermediate CA without the root above it.
         X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(trust.native_handle()),
                                     X509_V_FLAG_PARTIAL_CHAIN);
+    }
+    if (!access_.certificate.empty()) {
+        if (std::string fault = load_certificate(access_, trust); !fault.empty()) {
+            return fault;
+        }
     }
     trust_->context = std::move(trust);
     return {};

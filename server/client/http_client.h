@@ -65,6 +65,9 @@ struct HttpAccess {
     std::string ca;     // PEM file with the certificates of trusted CAs; empty: those of the system
     std::string ca_option = "--ca";  // sets `ca`, for error messages
     bool trusts_system = false;      // also with `ca`
+    // PEM files of a client certificate, for servers that ask for one; empty: none.
+    std::string certificate = {};
+    std::string key = {};  // empty: it is in `certificate`
 };
 
 // Copies can be used on other threads.
@@ -91,7 +94,7 @@ class HttpClient {
         std::map<std::string, std::shared_ptr<raft::NameLookup>> by_address;
     };
 
-    // Returns an empty string, or what is wrong with the CA file.
+    // Returns an empty string, or what is wrong with a file of `access_`.
     std::string load_trust();
     std::shared_ptr<raft::NameLookup> host_of(const Address& address);
 
