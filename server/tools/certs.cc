@@ -20,7 +20,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fsm/text.h"
 #include "server/base/address.h"
+#include "server/base/printable.h"
 #include "server/base/shell_word.h"
 #include "server/base/token_text.h"
 
@@ -155,23 +157,31 @@ Pair make_ca() {
     return ca;
 }
 
-Pair make_host(const std::vector<std::string>& hosts, const Pair& ca) {
-    Pair host = begin_pair(hosts.front(), host_validity_s);
-    X509* const made = host.certificate.get();
+// `names` is the subject's alternative names in OpenSSL's syntax; empty: none.
+Pair make_leaf(const std::string& common_name, const std::string& uses, const std::string& names,
+               const Pair& ca) {
+    Pair leaf = begin_pair(common_name, host_validity_s);
+    X509* const made = leaf.certificate.get();
     X509* const issuer = ca.certificate.get();
+    add_extension(made, issuer, NID_basic_constraints, "critical,CA:FALSE");
+    add_extension(made, issuer, NID_key_usage, "critical,digitalSignature");
+    add_extension(made, issuer, NID_ext_key_usage, uses);
+    if (!names.empty()) {
+        add_extension(made, issuer, NID_subject_alt_name, names);
+    }
+    add_extension(made, issuer, NID_subject_key_identifier, "hash");
+    add_extension(made, issuer, NID_authority_key_identifier, "keyid:always");
+    sign(made, ca);
+    return leaf;
+}
+
+Pair make_host(const std::vector<std::string>& hosts, const Pair& ca) {
     std::string names;
     for (const std::string& name : hosts) {
         names += names.empty() ? "" : ",";
         names += (is_ip_address(name) ? "IP:" : "DNS:") + name;
     }
-    add_extension(made, issuer, NID_basic_constraints, "critical,CA:FALSE");
-    add_extension(made, issuer, NID_key_usage, "critical,digitalSignature");
-    add_extension(made, issuer, NID_ext_key_usage, "serverAuth,clientAuth");
-    add_extension(made, issuer, NID_subject_alt_name, names);
-    add_extension(made, issuer, NID_subject_key_identifier, "hash");
-    add_extension(made, issuer, NID_authority_key_identifier, "keyid:always");
-    sign(made, ca);
-    return host;
+    return make_leaf(hosts.front(), "serverAuth,clientAuth", names, ca);
 }
 
 using Settings = std::vector<std::pair<std::string, std::string>>;  // options of `cairn serve`
@@ -337,23 +347,70 @@ std::vector<std::vector<std::string>> servers_in(const std::string& directory) {
     return servers;
 }
 
+// `path` is under `directory`.
+void replace_pair(const std::string& directory, const std::string& path, const Pair& pair) {
+    const std::string draft = directory + "/.renewed";
+    ::unlink((draft + ".key").c_str());  // of a renewal that was interrupted
+    ::unlink((draft + ".crt").c_str());
+    write_pair(draft, pair);
+    for (const char* const type : {".key", ".crt"}) {
+        require_file(std::rename((draft + type).c_str(), (path + type).c_str()) == 0, path + type);
+    }
+}
+
+void require_new_pair(const std::string& path) {
+    for (const char* const type : {".crt", ".key"}) {
+        if (exists(path + type)) {
+            throw CertsError{path + type + " exists; to replace it, use --renew"};
+        }
+    }
+}
+
+std::string issue_client(const CertsOptions& options) {
+    const std::string& name = options.client;
+    if (!options.hosts.empty()) {
+        throw CertsError{"HOST and --client: give only one"};
+    }
+    if (name.size() > common_name_bytes_max || !fsm::valid_name(name) ||
+        name.find('/') != std::string::npos) {
+        throw CertsError{"--client: " + in_quotes(name) +
+                         " is not a valid name; use 1 to 64 bytes of UTF-8 without slashes and "
+                         "control characters"};
+    }
+    if (!exists(options.directory + "/ca.key")) {
+        throw CertsError{options.directory +
+                         " has no ca.key; use the directory in which cairn certs created the "
+                         "certificates of the servers"};
+    }
+    const Pair pair = make_leaf(name, "clientAuth", {}, read_ca(options.directory + "/ca"));
+    const std::string clients = options.directory + "/clients";
+    const std::string path = clients + "/" + name;
+    if (options.renews) {
+        require_file(exists(path + ".crt"), path + ".crt");
+        replace_pair(options.directory, path, pair);
+        return fmt::format("renewed {}.crt and its key\n", path);
+    }
+    require_new_pair(path);
+    require_file(::mkdir(clients.c_str(), 0700) == 0 || errno == EEXIST, clients);
+    write_pair(path, pair);
+    return fmt::format(
+        "Created {0}.crt and its key. Nodes accept it if they run with\n"
+        "--client-ca set to their copy of ca.crt. It has no rights until a token names it:\n\n"
+        "  cairn token create {1} --certificate {1} --write PREFIX\n\n"
+        "Then use it:\n\n  export CAIRN_CERT={2} CAIRN_KEY={3}\n",
+        path, shell_word(name), shell_word(path + ".crt"), shell_word(path + ".key"));
+}
+
 std::string renew(const CertsOptions& options) {
     const Pair ca = read_ca(options.directory + "/ca");
     auto servers = options.hosts.empty() ? servers_in(options.directory) : options.hosts;
     for (std::vector<std::string>& hosts : servers) {  // so that an error changes nothing
         add_hosts_of(options.directory + "/" + hosts.front() + ".crt", hosts);
     }
-    const std::string draft = options.directory + "/.renewed";
     std::string text;
     for (const std::vector<std::string>& hosts : servers) {
         const std::string path = options.directory + "/" + hosts.front();
-        ::unlink((draft + ".key").c_str());  // of a renewal that was interrupted
-        ::unlink((draft + ".crt").c_str());
-        write_pair(draft, make_host(hosts, ca));
-        for (const char* const type : {".key", ".crt"}) {
-            require_file(std::rename((draft + type).c_str(), (path + type).c_str()) == 0,
-                         path + type);
-        }
+        replace_pair(options.directory, path, make_host(hosts, ca));
         text += fmt::format("renewed {}.crt and its key, for {}\n", path, fmt::join(hosts, ", "));
     }
     return text +
@@ -367,18 +424,13 @@ std::string make_certs(const CertsOptions& options, std::string& text) {
     const std::string ca_path = directory + "/ca";
     const std::string token_path = directory + "/admin.token";
     try {
-        if (options.renews) {
-            text = renew(options);
+        if (options.renews || !options.client.empty()) {
+            text = options.client.empty() ? renew(options) : issue_client(options);
             return {};
         }
         require_file(::mkdir(directory.c_str(), 0700) == 0 || errno == EEXIST, directory);
         for (const std::vector<std::string>& hosts : options.hosts) {
-            const std::string path = directory + "/" + hosts.front();
-            for (const char* const type : {".crt", ".key"}) {
-                if (exists(path + type)) {
-                    throw CertsError{path + type + " exists; to replace it, use --renew"};
-                }
-            }
+            require_new_pair(directory + "/" + hosts.front());
         }
         const bool is_new = !exists(ca_path + ".crt") && !exists(ca_path + ".key");
         const Pair ca = is_new ? make_ca() : read_ca(ca_path);

@@ -1,7 +1,8 @@
 // `cairn certs`: the certificates, keys and administrator token with which a secure cluster starts.
 //
-// Offline, for main. Keys are P-256. A certificate works for clients and for other members, as
-// server and as client. Only a renewal changes files that exist.
+// Offline, for main. Keys are P-256. A server's certificate works for clients and for other
+// members, as server and as client. A client's has no host name, so members don't accept it as one
+// of them. Only a renewal changes files that exist.
 #pragma once
 
 #include <string>
@@ -14,7 +15,10 @@ struct CertsOptions {
     // Of each server, its host names and IP addresses in the form of parse_host(). The first one
     // names its files.
     std::vector<std::vector<std::string>> hosts;
-    // Replaces their keys and certificates, which keep their names. No hosts: of all servers.
+    // The common name of a client certificate to create, as DIR/clients/NAME.crt; empty: none.
+    std::string client = {};
+    // Replaces their keys and certificates, which keep their names. With neither hosts nor a
+    // client: of all servers.
     bool renews = false;
 };
 
