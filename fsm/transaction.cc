@@ -4,8 +4,6 @@
 #include <set>
 #include <utility>
 
-#include "fsm/text.h"
-
 namespace cairn::fsm {
 
 namespace {
@@ -18,13 +16,13 @@ static_assert(static_cast<int>(Write::Failure::Reason::too_many) ==
 Write::Operation decode_put(const OperationMessage::Put& put) {
     const bool must_exist = put.has_prev_index() || put.keep_expiry();
     return {.action = Write::Action::put,
-            .name = put.name(),
+            .name = any_name(put),
             .condition = put.create() ? Write::Condition::exactly(0)
                          : must_exist ? Write::Condition::existing(put.prev_index())
                                       : Write::Condition(),
             .ttl_ns = ttl_ns_of(put.ttl()).value_or(0),
             .value = put.value(),
-            .lease = put.lease(),
+            .lease = any_lease(put),
             .keeps_expiry = put.keep_expiry(),
             .copies_previous = put.has_prev_index()};
 }
@@ -36,20 +34,20 @@ Write::Operation decode_operation(const OperationMessage& message) {
             return decode_put(message.put());
         case OperationMessage::kDelete: {
             const Index index = message.delete_().prev_index();
-            return {Write::Action::remove, message.delete_().name(),
+            return {Write::Action::remove, any_name(message.delete_()),
                     index == 0 ? Write::Condition() : Write::Condition::exactly(index)};
         }
         case OperationMessage::kCheck:
-            return {Write::Action::check, message.check().name(),
+            return {Write::Action::check, any_name(message.check()),
                     Write::Condition::exactly(message.check().index())};
         case OperationMessage::kGet:
-            return {Write::Action::get, message.get().name()};
+            return {Write::Action::get, any_name(message.get())};
         case OperationMessage::kTouch:
-            return {Write::Action::touch, message.touch().name(),
+            return {Write::Action::touch, any_name(message.touch()),
                     Write::Condition::existing(message.touch().prev_index()),
                     ttl_ns_of(message.touch().ttl()).value_or(0)};
         case OperationMessage::kDeletePrefix:
-            return {Write::Action::remove_prefix, message.delete_prefix().prefix()};
+            return {Write::Action::remove_prefix, any_prefix(message.delete_prefix())};
         case OperationMessage::OPERATION_NOT_SET:
             break;
     }
@@ -63,7 +61,33 @@ Write decode_operations(const server::v1::Transaction& transaction) {
     return write;
 }
 
+// Whether a name is in its field for bytes, which programs before cluster version 10 don't know.
+// The parts of other kinds of operations are empty.
+bool has_name_bytes(const OperationMessage& message) {
+    return !message.put().name_bytes().empty() || !message.delete_().name_bytes().empty() ||
+           !message.check().name_bytes().empty() || !message.get().name_bytes().empty() ||
+           !message.touch().name_bytes().empty() || !message.delete_prefix().prefix_bytes().empty();
+}
+
+bool has_name_string(const OperationMessage& message) {
+    return !message.put().name().empty() || !message.delete_().name().empty() ||
+           !message.check().name().empty() || !message.get().name().empty() ||
+           !message.touch().name().empty() || !message.delete_prefix().prefix().empty();
+}
+
+Version version_of_operation(const OperationMessage& message) {
+    const OperationMessage::Put& put = message.put();
+    if (has_name_bytes(message) || !put.lease_bytes().empty()) {
+        return etcd_version;
+    }
+    const std::string_view name = operation_name(message);
+    return std::max({put.keep_expiry() ? attributes_version : transactions_version,
+                     message.has_delete_prefix() ? version_of_prefix(name) : version_of_name(name),
+                     put.lease().empty() ? 0 : version_of_name(put.lease())});
+}
+
 std::string put_fault(const OperationMessage::Put& put) {
+    const std::string& lease = any_lease(put);
     if (put.value().size() > value_bytes_max) {
         return "the value is too large";
     }
@@ -73,27 +97,33 @@ std::string put_fault(const OperationMessage::Put& put) {
     if (put.create() && put.has_prev_index()) {
         return "use only one of \"create\" and \"prev_index\"";
     }
-    if (put.keep_expiry() && (put.has_ttl() || !put.lease().empty())) {
+    if (put.keep_expiry() && (put.has_ttl() || !lease.empty())) {
         return "\"keep_expiry\" can't be used with \"ttl\" or \"lease\"";
     }
     if (put.keep_expiry() && put.create()) {
         return "\"keep_expiry\" needs an existing value, so it can't be used to create one";
     }
-    if (!put.lease().empty() && (!valid_name(put.lease()) || put.lease() == put.name())) {
+    if (!put.lease().empty() && !put.lease_bytes().empty()) {
+        return "it has the lease both as text and as bytes; send only one of them";
+    }
+    if (!lease.empty() && (!is_storable_name(lease) || lease == any_name(put))) {
         return "\"lease\" must be the name of another value";
     }
     return {};
 }
 
 std::string operation_fault(const OperationMessage& operation, std::string_view name) {
+    if (has_name_string(operation) && has_name_bytes(operation)) {
+        return "it has the name both as text and as bytes; send only one of them";
+    }
     if (operation.has_delete_prefix()) {
-        return name.empty() || !valid_prefix(name) ? "the prefix must be the start of a name" : "";
+        return is_storable_name(name) ? "" : "the prefix must have 1 to 4096 bytes";
     }
     if (operation.operation_case() == OperationMessage::OPERATION_NOT_SET) {
         return "it must be put, delete, check or get";
     }
-    if (!valid_name(name)) {
-        return "it has no valid name";
+    if (!is_storable_name(name)) {
+        return "the name must have 1 to 4096 bytes";
     }
     if (operation.has_touch() && !ttl_ns_of(operation.touch().ttl())) {
         return "the ttl must be positive and at most 100 years";
@@ -110,13 +140,13 @@ void encode_result(const Write::Operation& operation, const Write::Result& resul
                    const StateMachine& machine, server::v1::TransactionResult& message) {
     const std::optional<Value>& found = result.found;
     const bool has_attributes = found && machine.version() >= attributes_version;
-    const std::string lease(has_attributes ? found->lease.or_empty() : "");
+    const std::string_view lease = has_attributes ? found->lease.or_empty() : "";
     switch (operation.action) {
         case Write::Action::check:
             message.mutable_check();
             break;
         case Write::Action::get:
-            message.mutable_get()->set_lease(lease);
+            set_any_lease(lease, *message.mutable_get());
             if (found) {
                 set_value(*found, *message.mutable_get()->mutable_value());
             }
@@ -130,7 +160,7 @@ void encode_result(const Write::Operation& operation, const Write::Result& resul
             message.mutable_put()->set_created(!found);
             if (found && operation.copies_previous) {
                 set_value(*found, *message.mutable_put()->mutable_prev_value());
-                message.mutable_put()->set_prev_lease(lease);
+                set_any_prev_lease(lease, *message.mutable_put());
             }
             break;
         case Write::Action::touch:
@@ -144,6 +174,10 @@ void encode_result(const Write::Operation& operation, const Write::Result& resul
 }
 
 }  // namespace
+
+std::string_view operation_name(const OperationMessage& operation) {
+    return decode_operation(operation).name;
+}
 
 std::string transaction_fault(const server::v1::Transaction& transaction) {
     const int count = transaction.operations_size();
@@ -171,9 +205,11 @@ std::string transaction_fault(const server::v1::Transaction& transaction) {
 }
 
 Version version_needed(const server::v1::Transaction& transaction) {
-    const auto keeps_expiry = [](const auto& each) { return each.put().keep_expiry(); };
-    return std::ranges::any_of(transaction.operations(), keeps_expiry) ? attributes_version
-                                                                       : transactions_version;
+    Version version = transactions_version;
+    for (const OperationMessage& operation : transaction.operations()) {
+        version = std::max(version, version_of_operation(operation));
+    }
+    return version;
 }
 
 bool only_reads(const server::v1::Transaction& transaction) {
@@ -206,7 +242,7 @@ Output transaction_output(const Write& write, const Write::Outcome& outcome,
     for (const Write::Failure& failure : outcome.failures) {
         server::v1::TransactionFailure& added = *message.add_failed();
         added.set_operation(static_cast<std::uint32_t>(failure.operation));
-        added.set_name(failure.name.data(), failure.name.size());
+        set_any_name(failure.name, added);
         added.set_current_index(failure.current_index);
         added.set_reason(static_cast<server::v1::TransactionFailure::Reason>(failure.reason));
     }

@@ -3,14 +3,59 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/text.h"
 #include "fsm/write_engine.h"
 
 namespace cairn::fsm {
 
 constexpr int transaction_operations_max = 128;
+
+// The messages of transactions and streams have two fields for each name: a string, and bytes for a
+// name that isn't UTF-8. These functions use the right one.
+template <class Message>
+const std::string& any_name(const Message& message) {
+    return message.name_bytes().empty() ? message.name() : message.name_bytes();
+}
+template <class Message>
+const std::string& any_lease(const Message& message) {
+    return message.lease_bytes().empty() ? message.lease() : message.lease_bytes();
+}
+template <class Message>
+const std::string& any_prev_lease(const Message& message) {
+    return message.prev_lease_bytes().empty() ? message.prev_lease() : message.prev_lease_bytes();
+}
+template <class Message>
+const std::string& any_prefix(const Message& message) {
+    return message.prefix_bytes().empty() ? message.prefix() : message.prefix_bytes();
+}
+template <class Message>
+void set_any_name(std::string_view name, Message& message) {
+    *(is_valid_utf8(name) ? message.mutable_name() : message.mutable_name_bytes()) = name;
+}
+template <class Message>
+void set_any_lease(std::string_view lease, Message& message) {
+    if (!lease.empty()) {
+        *(is_valid_utf8(lease) ? message.mutable_lease() : message.mutable_lease_bytes()) = lease;
+    }
+}
+template <class Message>
+void set_any_prev_lease(std::string_view lease, Message& message) {
+    if (!lease.empty()) {
+        *(is_valid_utf8(lease) ? message.mutable_prev_lease()
+                               : message.mutable_prev_lease_bytes()) = lease;
+    }
+}
+template <class Message>
+void set_any_prefix(std::string_view prefix, Message& message) {
+    *(is_valid_utf8(prefix) ? message.mutable_prefix() : message.mutable_prefix_bytes()) = prefix;
+}
+
+// The name or prefix of an operation; empty if it has none.
+std::string_view operation_name(const server::v1::TransactionOperation& operation);
 
 // Why no state allows this transaction; empty: one may.
 std::string transaction_fault(const server::v1::Transaction& transaction);

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "fsm/text.h"
+#include "server/base/append.h"
 #include "server/base/base64.h"
 #include "server/base/find_byte.h"
 
@@ -69,12 +70,12 @@ void append_json_string(std::string_view text, std::string& out) {
     out += '"';
 }
 
-void append_value_member(std::string_view bytes, std::string& out) {
+void append_bytes_member(std::string_view key, std::string_view bytes, std::string& out) {
     if (fsm::is_valid_utf8(bytes)) {
-        out += "\"value\":\"";
+        append_all(out, "\"", key, "\":\"");
         append_escaped(bytes, out);
     } else {
-        out += "\"value_base64\":\"";
+        append_all(out, "\"", key, "_base64\":\"");
         append_base64(bytes, out);
     }
     out += '"';

@@ -124,7 +124,7 @@ bool BatchDelete::walk() {
         }
         std::vector<std::string> names;
         for (const Json& value : member_of(page, "values")) {
-            names.push_back(string_of(value, "name"));
+            names.push_back(name_of(value));
         }
         const auto is_asked_for = [&](const auto& name) { return name.starts_with(options_.name); };
         if (!member_of(page, "values").is_array() || !std::ranges::all_of(names, is_asked_for)) {
@@ -134,10 +134,10 @@ bool BatchDelete::walk() {
         if (!delete_page(names)) {
             return false;
         }
-        if (!page.contains("next")) {
+        list.after_name = name_of(page, "next");
+        if (list.after_name.empty()) {
             break;
         }
-        list.after_name = string_of(page, "next");
     }
     return true;
 }
@@ -168,7 +168,7 @@ bool BatchDelete::delete_names(std::span<const std::string> names) {
         count = std::min(count, names.size());
         Json operations = Json::array();
         for (const std::string& name : names.first(count)) {
-            operations.push_back(Json{{"delete", Json{{"name", name}}}});
+            operations.push_back(Json{{"delete", with_bytes("name", name)}});
         }
         const Result result =
             send({.verb = Verb::transact}, Json{{"operations", std::move(operations)}}.dump());
@@ -194,7 +194,8 @@ BatchDelete::Result BatchDelete::send(Options request, std::string body) {
     }
     request.idempotency_key = new_idempotency_key();
     const Asked asked = endpoints_.ask(make_question(request, std::move(body)), Repeat::keyed);
-    if (asked.reply.failure.empty() && asked.reply.status == 409) {
+    // 413: the names are too long together.
+    if (asked.reply.failure.empty() && (asked.reply.status == 409 || asked.reply.status == 413)) {
         return Result::too_many;
     }
     const Json answer = parse_json(asked.reply.body);

@@ -152,6 +152,10 @@ class Walk {
             found_.endpoints.push_back(value);
         } else if (option.check_name("--ca")) {
             found_.ca = value;
+        } else if (option.check_name("--cert")) {
+            found_.certificate = value;
+        } else if (option.check_name("--key")) {
+            found_.key = value;
         } else if (option.check_name("--token-file")) {
             found_.token_file = value;
         }
@@ -225,6 +229,8 @@ void set_names_question(const Completions& completions, Options& options) {
     options.consistency = "local";
     options.timeout = names_timeout;
     options.ca = completions.ca;
+    options.certificate = completions.certificate;
+    options.key = completions.key;
     options.token_file = completions.token_file;
     std::vector<server::Endpoint> told;
     for (const std::string& text : completions.endpoints) {

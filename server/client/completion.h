@@ -25,6 +25,8 @@ struct Completions {
     // Options that were given.
     std::vector<std::string> endpoints;
     std::string ca;
+    std::string certificate;
+    std::string key;
     std::string token_file;
 };
 

@@ -92,7 +92,8 @@ int edit_value(const Options& options, Endpoints& endpoints) {
     }
     if (*edited == *old_bytes) {
         ::unlink(path.c_str());
-        const Json same{{"name", options.name}, {"index", index}, {"changed", false}};
+        Json same = with_bytes("name", options.name);
+        same.update({{"index", index}, {"changed", false}});
         return printed(options.json ? json_line(same.dump()) : "not changed\n");
     }
     const Asked saved = save_edited(options, index, *edited, endpoints);

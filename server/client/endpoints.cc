@@ -47,6 +47,11 @@ std::string reason_of(const server::HttpReply& reply, const Json& problem) {
         return "the value did not change in time";
     }
     const std::string detail = string_of(problem, "detail");
+    if (detail == "The query parameter \"name\" is not supported here.") {
+        return "this name needs a newer version of Cairn; upgrade the cluster, or use 1 to 512 "
+               "bytes of UTF-8 without control characters and without empty, \".\" or \"..\" parts "
+               "between slashes";
+    }
     return (detail.empty() ? "HTTP status " + std::to_string(reply.status)
                            : server::printable(detail.substr(0, detail_bytes_max))) +
            (reply.status == 401 ? " Set the token with --token-file or CAIRN_TOKEN." : "");

@@ -80,7 +80,7 @@ class WatchInbox {
                 if (!taken_.wait(lock, endpoints.stop(), has_room)) {
                     return false;
                 }
-                updates_.push_back({string_of(message, "name"), std::string(line)});
+                updates_.push_back({name_of(message), std::string(line)});
                 bytes_ += line.size();
                 child.wake();
                 return true;
@@ -219,10 +219,15 @@ void WatchExecutor::handle(WatchUpdate update) {
 
 std::optional<int> WatchExecutor::run_command(const Json& message) {
     const std::optional<std::string> bytes = value_bytes(message);
-    child_.start({"CAIRN_NAME=" + string_of(message, "name"),
-                  "CAIRN_INDEX=" + std::to_string(number_of(message, "index")),
-                  bytes ? "CAIRN_DELETED=" : "CAIRN_DELETED=1"},
-                 bytes ? *bytes : std::string_view());
+    // A NUL would end the variable, and the rest of the name would become another one.
+    std::string name;
+    for (const char letter : name_of(message)) {
+        name += letter == '\0' ? std::string("\\x00") : std::string(1, letter);
+    }
+    child_.start(
+        {"CAIRN_NAME=" + name, "CAIRN_INDEX=" + std::to_string(number_of(message, "index")),
+         bytes ? "CAIRN_DELETED=" : "CAIRN_DELETED=1"},
+        bytes ? *bytes : std::string_view());
     while (goes_on()) {
         if (const std::optional<ChildProcess::Ended> ended = child_.wait(); ended && goes_on()) {
             return ended->status;

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/text.h"
 #include "server/base/base64.h"
 #include "server/base/clock.h"
 #include "server/base/duration.h"
@@ -112,8 +113,10 @@ Asked rewrite_value(Options options, const std::string& bytes, Endpoints& endpoi
     keeping.idempotency_key = new_idempotency_key();
     Asked asked =
         endpoints.ask(make_question(keeping, bytes), Repeat::keyed, {}, lacks_keep_expiry);
-    return lacks_keep_expiry(asked) ? rewrite_by_copying(std::move(options), bytes, endpoints)
-                                    : asked;
+    // A cluster that is too old for keep_expiry has no other names.
+    return lacks_keep_expiry(asked) && fsm::valid_name(options.name)
+               ? rewrite_by_copying(std::move(options), bytes, endpoints)
+               : asked;
 }
 
 }  // namespace cairn::client

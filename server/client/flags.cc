@@ -7,6 +7,7 @@
 
 #include "fsm/text.h"
 #include "fsm/tokens.h"
+#include "server/base/base64.h"
 #include "server/base/byte_size.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
@@ -101,6 +102,14 @@ ParseResult<std::string> parse_token_name(const std::string& text) {
     return ParseResult<std::string>(text);
 }
 
+ParseResult<std::string> parse_common_name(const std::string& text) {
+    if (text.empty() || text.size() > fsm::token_certificate_bytes_max ||
+        !fsm::is_valid_utf8(text)) {
+        return parse_error(in_quotes(text) + " is not a common name; use 1 to 256 bytes of UTF-8");
+    }
+    return ParseResult<std::string>(text);
+}
+
 ParseResult<std::string> parse_token_id(const std::string& text) {
     if (text.size() != 16 || text.find_first_not_of("0123456789abcdef") != std::string::npos) {
         return parse_error(
@@ -156,6 +165,22 @@ void check_curl(const Options& options) {
     }
 }
 
+void finish_name(const CLI::App& command, Options& options) {
+    const std::string argument = command.get_option_no_throw("NAME") != nullptr ? "NAME" : "PREFIX";
+    if (options.is_name_base64) {
+        const std::string text = std::exchange(options.name, {});
+        if (!server::decode_base64(text, options.name)) {
+            throw CLI::ValidationError(argument,
+                                       in_quotes(text) + " is not standard base64 with padding");
+        }
+    }
+    if (options.name.size() > fsm::any_name_bytes_max ||
+        (options.name.empty() && argument == "NAME" && !options.is_prefix)) {
+        throw CLI::ValidationError(
+            argument, in_quotes(options.name) + " is not a valid name; use 1 to 4096 bytes");
+    }
+}
+
 // Checks that need more than one option.
 void finish(const CLI::App& command, Options& options) {
     const Verb verb = options.verb;
@@ -163,13 +188,7 @@ void finish(const CLI::App& command, Options& options) {
     if (verb == Verb::watch || verb == Verb::events) {
         options.timeout = options.has_timeout ? options.timeout : stream_timeout;
     }
-    if (command.get_option_no_throw("NAME") != nullptr && !options.is_prefix &&
-        !fsm::valid_name(options.name)) {
-        throw CLI::ValidationError(
-            "NAME", in_quotes(options.name) +
-                        " is not a valid name; use 1 to 512 bytes of UTF-8 without control "
-                        "characters and without empty, \".\" or \"..\" parts between slashes");
-    }
+    finish_name(command, options);
     if (verb == Verb::transact) {
         options.source = options.value.empty() || options.value == "-" ? ValueSource::standard_input
                                                                        : ValueSource::file;
@@ -217,6 +236,10 @@ CLI::App& add(Verb verb, CLI::App& parent, const std::string& name, const std::s
     add_option(command, "--ca", "FILE", options.ca, parse_credentials_path,
                "PEM file with the CAs to trust for https:// nodes\n"
                "[CAIRN_CA, default those of this machine]");
+    add_option(command, "--cert", "FILE", options.certificate, parse_credentials_path,
+               "PEM file with a client certificate for https:// nodes\n[CAIRN_CERT]");
+    add_option(command, "--key", "FILE", options.key, parse_credentials_path,
+               "PEM file with the key of --cert\n[CAIRN_KEY, default the file of --cert]");
     add_option(command, "--token-file", "FILE", options.token_file, parse_credentials_path,
                "File with the access token. The environment variable CAIRN_TOKEN\n"
                "can contain the token itself");
@@ -242,6 +265,14 @@ CLI::App& add(Verb verb, CLI::App& parent, const std::string& name, const std::s
 
 void add_name(CLI::App& command, Options& options) {
     add_option(command, "NAME", "", options.name, any_text, "Name of the value").required();
+    command.add_flag("--name-base64", options.is_name_base64,
+                     "NAME is in base64, for example because it has a NUL byte");
+}
+
+void add_prefix(CLI::App& command, Options& options, const std::string& help) {
+    add_option(command, "PREFIX", "", options.name, any_text, help);
+    command.add_flag("--name-base64", options.is_name_base64,
+                     "PREFIX is in base64, for example because it has a NUL byte");
 }
 
 void add_read(CLI::App& command, Options& options) {
@@ -279,7 +310,7 @@ void add_reads(CLI::App& app, Options& options) {
 
     CLI::App& list =
         *add(Verb::list, app, "list", "List values in name order", options).group("Values");
-    add_option(list, "PREFIX", "", options.name, any_text, "List only names that start with this");
+    add_prefix(list, options, "List only names that start with this");
     add_read(list, options);
     add_option(list, "--limit", "N", options.limit,
                server::whole_number<std::uint64_t>(0, UINT64_MAX),
@@ -290,8 +321,7 @@ void add_reads(CLI::App& app, Options& options) {
     CLI::App& usage = add(Verb::usage, app, "usage",
                           "Show the size of the data and of its folders, largest first", options);
     usage.group("Values");
-    add_option(usage, "PREFIX", "", options.name, any_text,
-               "Count only names that start with this");
+    add_prefix(usage, options, "Count only names that start with this");
     add_read(usage, options);
 
     CLI::App& history = add(Verb::history, app, "history",
@@ -431,8 +461,7 @@ void add_transfers(CLI::App& app, Options& options) {
     CLI::App& exporting =
         *add(Verb::export_values, app, "export", "Print values for cairn import", options)
              .group("Values");
-    add_option(exporting, "PREFIX", "", options.name, any_text,
-               "Export only names that start with this");
+    add_prefix(exporting, options, "Export only names that start with this");
     CLI::App& importing = *add(Verb::import_values, app, "import",
                                "Set values that cairn export printed, from standard input", options)
                                .group("Values");
@@ -469,12 +498,7 @@ void add_cluster(CLI::App& app, Options& options) {
 // Names that start with this. Can be repeated; commas belong to the name.
 void add_prefixes(CLI::App& command, const std::string& option, std::vector<std::string>& prefixes,
                   const std::string& help) {
-    CLI::callback_t read = [&prefixes, option](const CLI::results_t& texts) {
-        for (const std::string& text : texts) {
-            if (!fsm::valid_prefix(text)) {
-                throw CLI::ValidationError(option, in_quotes(text) + " can't start a valid name");
-            }
-        }
+    CLI::callback_t read = [&prefixes](const CLI::results_t& texts) {
         prefixes = texts;
         return true;
     };
@@ -508,6 +532,9 @@ void add_tokens(CLI::App& app, Options& options) {
     create.add_flag("--backup", options.backup,
                     "Allow downloading backups, which contain all values");
     create.add_flag("--admin", options.admin, "Allow everything, including members and tokens");
+    add_option(create, "--certificate", "COMMON_NAME", options.common_name, parse_common_name,
+               "Also give its rights to client certificates with this common name,\n"
+               "on nodes with --client-ca");
     add_option(create, "--ttl", "DURATION", options.ttl, parse_ttl,
                "Expire the token after this time, such as 12h or 90d\n[default never]");
     add(Verb::list_tokens, tokens, "list", "List the access tokens, without their secrets",

@@ -42,7 +42,7 @@ bool VanishedNames::take(const Json& message, const MessageSink& sink) {
             complain("changes since --cursor are lost, so some deleted names may not be reported");
         }
     } else if (type == "value") {
-        std::string name = string_of(message, "name");
+        std::string name = name_of(message);
         unconfirmed_.erase(name);
         if (member_of(message, "value").is_null() && !message.contains("value_base64")) {
             existing_.erase(name);
@@ -54,11 +54,9 @@ bool VanishedNames::take(const Json& message, const MessageSink& sink) {
             std::strtoull(string_of(message, "cursor").c_str(), nullptr, 10);
         for (const std::string& name : std::exchange(unconfirmed_, {})) {
             // The cursor is that of all messages before `synced`.
-            const Json gone{{"type", "value"},
-                            {"name", name},
-                            {"value", nullptr},
-                            {"index", index},
-                            {"cursor", "0"}};
+            Json gone{{"type", "value"}};
+            set_bytes(gone, "name", name);
+            gone.update({{"value", nullptr}, {"index", index}, {"cursor", "0"}});
             if (!sink(gone, gone.dump())) {
                 return false;
             }

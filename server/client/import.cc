@@ -36,15 +36,15 @@ struct ImportedValue {
 
 server::ParseResult<ImportedValue> parse_exported(const std::string& line) {
     const Json json = parse_json(line);
-    ImportedValue value{.name = string_of(json, "name"),
-                        .lease = string_of(json, "lease"),
+    ImportedValue value{.name = name_of(json),
+                        .lease = name_of(json, "lease"),
                         .expire_ns = server::parse_rfc3339(string_of(json, "expire")),
                         .line_bytes = line.size()};
     if (value.name.empty() || !value_bytes(json)) {
         return server::parse_error("is not a value that cairn export wrote");
     }
-    if (!member_of(json, "lease").is_null() &&
-        (!fsm::valid_name(value.lease) || value.lease == value.name)) {
+    if ((!member_of(json, "lease").is_null() || json.contains("lease_base64")) &&
+        (!fsm::is_storable_name(value.lease) || value.lease == value.name)) {
         return server::parse_error("has a \"lease\" that is not the name of another value");
     }
     if (json.contains("ttl") || (!member_of(json, "expire").is_null() && !value.expire_ns)) {
@@ -52,7 +52,8 @@ server::ParseResult<ImportedValue> parse_exported(const std::string& line) {
             "has an invalid expiry; write it as \"expire\":\"2030-01-31T12:00:00.000Z\"");
     }
     const char* const member = json.contains("value_base64") ? "value_base64" : "value";
-    value.put = Json{{"name", value.name}, {member, json[member]}};
+    value.put = with_bytes("name", value.name);
+    value.put[member] = json[member];
     return value;
 }
 
@@ -159,7 +160,7 @@ Json Import::operations() {
             put["ttl"] = *ttl;
         }
         if (!value.lease.empty()) {
-            put["lease"] = value.lease;
+            set_bytes(put, "lease", value.lease);
         }
         if (!options_.replace) {
             put["create"] = true;
@@ -198,7 +199,7 @@ bool Import::drop_failed(const Asked& asked) {
     std::map<std::uint64_t, bool> untied;  // whether the lease exists
     for (const Json& failure : member_of(answer, "failed")) {
         const std::uint64_t number = number_of(failure, "operation");
-        const std::string name = string_of(failure, "name");
+        const std::string name = name_of(failure);
         const bool exists = number_of(failure, "current_index") != 0;
         if (number < batch_.size() && name == batch_[number].lease) {
             untied[number] = exists;

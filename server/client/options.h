@@ -50,16 +50,19 @@ struct Options {
     std::vector<server::Endpoint> endpoints{{{"127.0.0.1", 8080}}};
     // An endpoint on another machine without http:// or https://, or empty. No token is sent then.
     std::string ambiguous_endpoint;
-    std::string ca;          // PEM file with trusted CAs; empty: those of the system
-    std::string token_file;  // if not empty, instead of `token`
-    std::string token;       // empty: none
+    std::string ca;           // PEM file with trusted CAs; empty: those of the system
+    std::string certificate;  // PEM file with a client certificate; empty: none
+    std::string key;          // PEM file with its key; empty: it is in `certificate`
+    std::string token_file;   // if not empty, instead of `token`
+    std::string token;        // empty: none
     std::chrono::milliseconds timeout{10'000};  // for all attempts together
     bool has_timeout = false;                   // it isn't the default
     bool json = false;
     bool curl = false;  // print the curl line instead
 
-    std::string name;        // of a value; of a list or with is_prefix: how names begin
-    bool is_prefix = false;  // watch, events, remove
+    std::string name;             // of a value; of a list or with is_prefix: how names begin
+    bool is_prefix = false;       // watch, events, remove
+    bool is_name_base64 = false;  // as it was typed; `name` is decoded
     ValueSource source = ValueSource::text;
     std::string value;  // the text, or the file's name
     std::string ttl;
@@ -94,6 +97,7 @@ struct Options {
     bool learner = false;
 
     std::string token_name;
+    std::string common_name;  // of the client certificates that get its rights; empty: none
     std::vector<std::string> readable;  // prefixes
     std::vector<std::string> writable;
     std::uint64_t max_bytes = 0;  // under each writable prefix; 0: no limit

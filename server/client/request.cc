@@ -6,6 +6,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/duration.h"
+#include "server/base/name_check.h"
 #include "server/base/percent.h"
 #include "server/base/random_number.h"
 #include "server/base/shell_word.h"
@@ -15,6 +16,7 @@ namespace cairn::client {
 namespace {
 
 using server::is_plain_in_shell;
+using server::name_target;
 using server::ns_per_ms;
 using server::shell_word;
 
@@ -35,19 +37,13 @@ void add_if_given(std::string_view name, std::string_view value, std::string& ta
     }
 }
 
-std::string path_of(std::string_view prefix, std::string_view name) {
-    std::string path(prefix);
-    server::percent_encode_path(name, path);
-    return path;
-}
-
 std::string in_tag(const std::string& condition) {
     return condition == "*" ? condition : "\"" + condition + "\"";
 }
 
 void make_read(const Options& options, server::HttpQuestion& question) {
     const bool waits = !options.after_index.empty();
-    question.target = path_of(options.json || waits ? "/v1/values/" : "/v1/raw/", options.name);
+    question.target = name_target(options.json || waits ? "/v1/values/" : "/v1/raw/", options.name);
     add_if_given("consistency", options.consistency, question.target);
     add_if_given("min_index", options.min_index, question.target);
     if (waits) {
@@ -69,10 +65,10 @@ void make_write(const Options& options, std::string value, server::HttpQuestion&
         add_parameter("prefix", options.name, question.target);
     } else if (options.verb == Verb::remove) {
         question.method = "DELETE";
-        question.target = path_of("/v1/values/", options.name);
+        question.target = name_target("/v1/values/", options.name);
     } else {
         question.method = "PUT";
-        question.target = path_of("/v1/raw/", options.name);
+        question.target = name_target("/v1/raw/", options.name);
         question.headers.emplace_back("Content-Type", "application/octet-stream");
         question.body = std::move(value);
         add_if_given("ttl", options.ttl, question.target);
@@ -118,15 +114,15 @@ void make_usage(const Options& options, server::HttpQuestion& question) {
 
 void make_renewal(const Options& options, server::HttpQuestion& question) {
     question.method = "PATCH";
-    question.target = path_of("/v1/values/", options.name);
+    question.target = name_target("/v1/values/", options.name);
     question.headers = {{"Content-Type", "application/json"},
                         {"If-Match", in_tag(options.if_match)}};
     question.body = Json{{"ttl", options.ttl}}.dump();
 }
 
 void make_stream(const Options& options, server::HttpQuestion& question) {
-    question.target =
-        path_of(options.verb == Verb::watch ? "/v1/watch/" : "/v1/events/", options.name);
+    question.target = name_target(options.verb == Verb::watch ? "/v1/watch/" : "/v1/events/",
+                                  options.name, options.is_prefix);
     if (options.is_prefix) {
         add_parameter("prefix", "true", question.target);
     }
@@ -158,10 +154,10 @@ void make_token_request(const Options& options, server::HttpQuestion& question) 
         grants.push_back({{"access", "backup"}});
     }
     for (const std::string& prefix : options.readable) {
-        grants.push_back({{"prefix", prefix}, {"access", "read"}});
+        grants.emplace_back(with_bytes("prefix", prefix))["access"] = "read";
     }
     for (const std::string& prefix : options.writable) {
-        grants.push_back({{"prefix", prefix}, {"access", "write"}});
+        grants.emplace_back(with_bytes("prefix", prefix))["access"] = "write";
         if (options.max_bytes != 0) {
             grants.back()["max_bytes"] = options.max_bytes;
         }
@@ -169,6 +165,9 @@ void make_token_request(const Options& options, server::HttpQuestion& question) 
     Json body{{"name", options.token_name}, {"grants", std::move(grants)}};
     if (!options.ttl.empty()) {
         body["ttl"] = options.ttl;
+    }
+    if (!options.common_name.empty()) {
+        body["certificate"] = options.common_name;
     }
     make_post("/v1/tokens", body, question);
 }
@@ -229,7 +228,7 @@ server::HttpQuestion make_question(const Options& options, std::string value) {
             add_if_given("min_index", options.min_index, question.target);
             break;
         case Verb::history:
-            question.target = path_of("/v1/history/", options.name);
+            question.target = name_target("/v1/history/", options.name);
             break;
         case Verb::watch:
         case Verb::events:
@@ -299,7 +298,9 @@ std::string curl_line(const Options& options, const server::Endpoint& endpoint,
                 break;
         }
     } else if (!question.body.empty()) {
-        data = " --data-raw " + shell_word(question.body);
+        std::string body = json_line(question.body);
+        body.pop_back();
+        data = " --data-raw " + shell_word(body);
     }
     line += "curl -sS";
     const bool is_stream = options.verb == Verb::watch || options.verb == Verb::events;
@@ -320,6 +321,12 @@ std::string curl_line(const Options& options, const server::Endpoint& endpoint,
     }
     if (!options.ca.empty()) {
         line += " --cacert " + shell_word(options.ca);
+    }
+    if (!options.certificate.empty()) {
+        line += " --cert " + shell_word(options.certificate);
+    }
+    if (!options.key.empty()) {
+        line += " --key " + shell_word(options.key);
     }
     if (!options.token_file.empty() || !options.token.empty()) {
         // Not as an argument, which everybody on the machine can read.

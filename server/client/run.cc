@@ -81,8 +81,8 @@ int run_get(const Options& options, Endpoints& endpoints) {
     }
     const Json value = parse_json(asked.reply.body);
     const std::optional<std::string> bytes = value_bytes(value);
-    if (is_for_people && value.contains("lease")) {
-        complain("the value ends with its lease " + server::in_quotes(string_of(value, "lease")));
+    if (const std::string lease = name_of(value, "lease"); is_for_people && !lease.empty()) {
+        complain("the value ends with its lease " + server::in_quotes(lease));
     }
     return bytes ? deliver(options, *bytes) : foreign_answer(asked);
 }
@@ -109,6 +109,9 @@ int fail_write(const Options& options, Asked asked) {
     if (options.backup && reason.starts_with("Each grant must be") &&
         reason.find("backup") == std::string::npos) {
         reason = asked.endpoint.text() + " is too old for --backup; no token was created";
+    }
+    if (reason.starts_with("The body has an unknown member \"certificate\"")) {
+        reason = asked.endpoint.text() + " is too old for --certificate; no token was created";
     }
     return fail(options, asked);
 }
@@ -192,8 +195,11 @@ int run_history(const Options& options, Endpoints& endpoints) {
 std::string names_text(const Json& page) {
     std::string text;
     for (const Json& value : member_of(page, "values")) {
-        const std::string name = string_of(value, "name");
-        text += (is_terminal() ? server::printable(name) : name) + "\n";
+        const std::string name = name_of(value);
+        // A script must not take one name for two, or for a shorter one.
+        const bool is_one_line =
+            name.find('\n') == std::string::npos && name.find('\0') == std::string::npos;
+        text += (is_one_line && !is_terminal() ? name : server::printable(name)) + "\n";
     }
     return text;
 }
@@ -220,16 +226,16 @@ int run_list(Options options, Endpoints& endpoints) {
             return exit_refused;
         }
         const std::uint64_t size = page["values"].size();
-        if (!page.contains("next") || (is_limited && size >= options.limit)) {
+        const std::optional<std::string> next = bytes_of(page, "next");
+        if (!next || (is_limited && size >= options.limit)) {
             return exit_done;
         }
         options.limit -= is_limited ? size : 0;
         // Names have to grow, or a faulty server could keep this running forever.
-        const std::string next = string_of(page, "next");
-        if (next <= options.after_name) {
+        if (*next <= options.after_name) {
             return foreign_answer(asked);
         }
-        options.after_name = next;
+        options.after_name = *next;
         // All pages show the same moment.
         if (is_first && number_of(page, "index") != 0) {
             options.at_index = std::to_string(number_of(page, "index"));
@@ -330,12 +336,17 @@ int run_status(const Options& options, Endpoints& endpoints) {
     return printed(status_text(seen), status);
 }
 
-// Prints names for a shell that completes words, or nothing.
+// Prints names for a shell that completes words, or nothing. The shell shows them as they are.
 int run_complete(Options options, Endpoints& endpoints) {
     options.verb = Verb::list;
     const Asked asked = endpoints.ask(make_question(options, {}), Repeat::harmless);
     const Json page = parse_json(asked.reply.body);
-    return asked.verdict.exit_status == exit_done ? printed(names_text(page)) : exit_unavailable;
+    std::string text;
+    for (const Json& value : member_of(page, "values")) {
+        const std::string name = name_of(value);
+        text += is_plain_text(name, "") ? name + "\n" : "";
+    }
+    return asked.verdict.exit_status == exit_done ? printed(text) : exit_unavailable;
 }
 
 int run_verb(const Options& options, std::string value, Endpoints& endpoints) {
@@ -389,7 +400,14 @@ int run(const Options& options) {
     if (options.curl) {
         return printed(curl_line(options, options.endpoints.front(), make_question(options, {})));
     }
-    server::HttpAccess access{.token = options.token, .ca = options.ca};
+    if (options.certificate.empty() && !options.key.empty()) {
+        complain("--key: needs --cert, the certificate that it belongs to");
+        return exit_usage;
+    }
+    server::HttpAccess access{.token = options.token,
+                              .ca = options.ca,
+                              .certificate = options.certificate,
+                              .key = options.key};
     if (!options.token_file.empty()) {
         server::ParseResult<std::string> read = server::read_token_file(options.token_file);
         if (!read) {

@@ -24,7 +24,7 @@ constexpr std::size_t value_bytes_shown = 100;
 // A string or a whole number.
 std::string shown(const Json& object, const char* key) {
     const Json& member = member_of(object, key);
-    return member.is_number_unsigned() ? member.dump() : printable(string_of(object, key));
+    return member.is_number_unsigned() ? member.dump() : printable(name_of(object, key));
 }
 
 std::string or_dash(const std::string& text) {
@@ -202,16 +202,41 @@ std::uint64_t number_of(const Json& object, const char* key) {
     return member.is_number_unsigned() ? member.get<std::uint64_t>() : 0;
 }
 
-std::optional<std::string> value_bytes(const Json& holder) {
-    if (member_of(holder, "value").is_string()) {
-        return string_of(holder, "value");
+std::optional<std::string> bytes_of(const Json& object, const std::string& key) {
+    if (const Json& text = member_of(object, key.c_str()); text.is_string()) {
+        return text.get<std::string>();
     }
+    const std::string base64_key = key + "_base64";
+    const Json& base64 = member_of(object, base64_key.c_str());
     std::string bytes;
-    if (member_of(holder, "value_base64").is_string() &&
-        server::decode_base64(string_of(holder, "value_base64"), bytes)) {
+    if (base64.is_string() && server::decode_base64(base64.get_ref<const std::string&>(), bytes)) {
         return bytes;
     }
     return std::nullopt;
+}
+
+std::string name_of(const Json& object, const std::string& key) {
+    return bytes_of(object, key).value_or("");
+}
+
+void set_bytes(Json& object, const std::string& key, std::string_view bytes) {
+    if (fsm::is_valid_utf8(bytes)) {
+        object[key] = bytes;
+        return;
+    }
+    std::string base64;
+    server::append_base64(bytes, base64);
+    object[key + "_base64"] = std::move(base64);
+}
+
+Json with_bytes(const std::string& key, std::string_view bytes) {
+    Json object;
+    set_bytes(object, key, bytes);
+    return object;
+}
+
+std::optional<std::string> value_bytes(const Json& holder) {
+    return bytes_of(holder, "value");
 }
 
 bool is_plain_text(std::string_view text, std::string_view allowed) {
@@ -311,12 +336,15 @@ std::string tokens_text(const Json& list) {
     for (const Json& token : member_of(list, "tokens")) {
         std::string access;
         for (const Json& grant : member_of(token, "grants")) {
-            const std::string prefix =
-                grant.contains("prefix") ? " " + server::in_quotes(string_of(grant, "prefix")) : "";
-            access += (access.empty() ? "" : ", ") + shown(grant, "access") + prefix;
+            const std::optional<std::string> prefix = bytes_of(grant, "prefix");
+            access += (access.empty() ? "" : ", ") + shown(grant, "access") +
+                      (prefix ? " " + server::in_quotes(*prefix) : "");
             if (const std::uint64_t max_bytes = number_of(grant, "max_bytes"); max_bytes != 0) {
                 access += " up to " + byte_size_text(max_bytes);
             }
+        }
+        if (const std::string common_name = string_of(token, "certificate"); !common_name.empty()) {
+            access += "; certificate " + server::in_quotes(common_name, common_name.size());
         }
         rows.push_back(
             {shown(token, "id"), shown(token, "name"), or_dash(shown(token, "expire")), access});

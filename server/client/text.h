@@ -27,6 +27,15 @@ const Json& member_of(const Json& object, const char* key);
 std::string string_of(const Json& object, const char* key);
 std::uint64_t number_of(const Json& object, const char* key);
 
+// The bytes in the member `key`, or in `key`_base64; none when neither is there.
+std::optional<std::string> bytes_of(const Json& object, const std::string& key);
+// The same for a member that has a name or a prefix; empty when neither is there.
+std::string name_of(const Json& object, const std::string& key = "name");
+// Sets `key` if the bytes are UTF-8, otherwise `key`_base64.
+void set_bytes(Json& object, const std::string& key, std::string_view bytes);
+// An object with only this member.
+Json with_bytes(const std::string& key, std::string_view bytes);
+
 // The bytes in "value" or "value_base64"; none when neither is there.
 std::optional<std::string> value_bytes(const Json& holder);
 

@@ -6,6 +6,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "server/base/base64.h"
 #include "server/client/failure.h"
 #include "server/client/output.h"
 #include "server/client/request.h"
@@ -22,6 +23,20 @@ struct Folders {
     bool is_truncated = false;
 };
 
+// False if the page has something else in their place.
+bool add_folders(const Json& page, std::vector<std::string>& prefixes) {
+    for (const Json& folder : member_of(page, "folders")) {
+        if (!folder.is_string()) {
+            return false;
+        }
+        prefixes.push_back(folder.get<std::string>());
+    }
+    return std::ranges::all_of(member_of(page, "folders_base64"), [&](const Json& folder) {
+        return folder.is_string() &&
+               server::decode_base64(folder.get<std::string>(), prefixes.emplace_back());
+    });
+}
+
 // Those directly under the prefix. None after a failure, as with ask_usage().
 std::optional<Folders> list_folders(Options options, Endpoints& endpoints, int& exit_status) {
     options.verb = Verb::list;
@@ -35,18 +50,16 @@ std::optional<Folders> list_folders(Options options, Endpoints& endpoints, int& 
             exit_status = fail(options, asked);
             return std::nullopt;
         }
-        for (const Json& folder : member_of(page, "folders")) {
-            if (!folder.is_string()) {
-                exit_status = foreign_answer(asked);
-                return std::nullopt;
-            }
-            if (found.prefixes.size() == folders_max) {
-                return found;
-            }
-            found.prefixes.push_back(folder.get<std::string>());
+        if (!add_folders(page, found.prefixes)) {
+            exit_status = foreign_answer(asked);
+            return std::nullopt;
         }
-        found.is_truncated = page.contains("next");
-        options.after_name = string_of(page, "next");
+        if (found.prefixes.size() > folders_max) {
+            found.prefixes.resize(folders_max);
+            return found;
+        }
+        options.after_name = name_of(page, "next");
+        found.is_truncated = !options.after_name.empty();
     }
     return found;
 }
@@ -87,13 +100,13 @@ int show_usage(const Options& options, Endpoints& endpoints) {
         if (!usage) {
             return exit_status;
         }
-        counted.emplace_back(Json{{"prefix", prefix}}).update(*usage);
+        counted.emplace_back(with_bytes("prefix", prefix)).update(*usage);
     }
     std::ranges::sort(counted, [](const Json& a, const Json& b) {
-        return std::pair(number_of(b, "bytes"), string_of(a, "prefix")) <
-               std::pair(number_of(a, "bytes"), string_of(b, "prefix"));
+        return std::pair(number_of(b, "bytes"), name_of(a, "prefix")) <
+               std::pair(number_of(a, "bytes"), name_of(b, "prefix"));
     });
-    Json report{{"prefix", options.name}};
+    Json report = with_bytes("prefix", options.name);
     report.update(*total);
     report["folders"] = std::move(counted);
     if (folders->is_truncated) {

@@ -12,6 +12,7 @@
 #include <spdlog/spdlog.h>
 #include <unistd.h>
 
+#include "server/base/base64.h"
 #include "server/base/clock.h"
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
@@ -31,7 +32,14 @@ void append_audit_member(std::string_view name, std::string_view text, std::stri
 // Anything can be in a name that was refused.
 void append_audit_name(std::string_view name, std::size_t bytes_max, std::string& out) {
     const bool is_cut = name.size() > bytes_max;
-    append_audit_member("name", std::string(name.substr(0, bytes_max)) + (is_cut ? "…" : ""), out);
+    std::string text;
+    const bool is_text = fsm::is_valid_utf8(name);
+    if (is_text) {
+        text = name.substr(0, bytes_max);
+    } else {
+        append_base64(name.substr(0, bytes_max), text);
+    }
+    append_audit_member(is_text ? "name" : "name_base64", text + (is_cut ? "…" : ""), out);
 }
 
 }  // namespace

@@ -41,7 +41,7 @@ struct AuditLine {
     std::uint64_t index = 0;  // of the write; 0: nothing was changed, or it isn't known
     int status = 0;
     std::uint64_t omitted = 0;  // the line only counts this many lines of strangers
-    std::size_t name_bytes_max = fsm::name_bytes_max;  // longer names are cut
+    std::size_t name_bytes_max = fsm::any_name_bytes_max;  // longer names are cut
 };
 
 // With its newline.

@@ -39,11 +39,6 @@ std::string token_fault(const fsm::Token& token) {
     if (token.grants.empty() || token.grants.size() > fsm::token_grants_max) {
         return "A token must have 1 to " + std::to_string(fsm::token_grants_max) + " grants.";
     }
-    for (const fsm::Grant& grant : token.grants) {
-        if (!fsm::valid_prefix(grant.prefix)) {
-            return "The prefix " + shown(grant.prefix) + " can't start a valid name.";
-        }
-    }
     if (fsm::prefix_bytes(token.grants) > fsm::token_prefix_bytes_max) {
         return "The prefixes of a token can have at most " +
                std::to_string(fsm::token_prefix_bytes_max) + " bytes together.";
@@ -94,6 +89,12 @@ Claim claim_of(const CreateToken& call) {
 
 Result<NewToken> result_of(const CreateToken& call, Write::Answer& answer,
                            const Context& /*context*/) {
+    if (answer.output.status == fsm::Status::conflict) {
+        return Problem{Cause::conflict,
+                       "Another token is for the certificate " +
+                           shown(call.wanted.token.certificate) +
+                           "; revoke that token first, or use another common name."};
+    }
     return unless_refused(answer.output, call.wanted);
 }
 

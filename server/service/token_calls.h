@@ -18,7 +18,7 @@ struct NewToken {
 };
 
 struct CreateToken {
-    NewToken wanted;  // its name, grants and time to live; the service fills in the rest
+    NewToken wanted;  // its name, grants, certificate and time to live; the service adds the rest
 };
 
 Result<Write> query_of(CreateToken& call, const Terms& terms);

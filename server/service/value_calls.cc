@@ -42,25 +42,26 @@ Result<Written> written_by_transaction(const fsm::Output& output, const WriteSub
     Written written{put.index(), put.created(), std::nullopt};
     if (put.has_prev_value()) {
         written.prev_value = {fsm::Bytes(put.prev_value().value()), put.prev_value().index(), 0,
-                              fsm::Bytes::or_null(put.prev_lease())};
+                              fsm::Bytes::or_null(fsm::any_prev_lease(put))};
     }
     return written;
 }
 
 AuditedOperation audited(const v1::TransactionOperation& operation) {
+    const std::string_view name = fsm::operation_name(operation);
     switch (operation.operation_case()) {
         case v1::TransactionOperation::kPut:
-            return {"put", operation.put().name()};
+            return {"put", name};
         case v1::TransactionOperation::kDelete:
-            return {"delete", operation.delete_().name()};
+            return {"delete", name};
         case v1::TransactionOperation::kCheck:
-            return {"check", operation.check().name()};
+            return {"check", name};
         case v1::TransactionOperation::kGet:
-            return {"get", operation.get().name()};
+            return {"get", name};
         case v1::TransactionOperation::kTouch:
-            return {"touch", operation.touch().name()};
+            return {"touch", name};
         case v1::TransactionOperation::kDeletePrefix:
-            return {"delete_prefix", operation.delete_prefix().prefix()};
+            return {"delete_prefix", name};
         case v1::TransactionOperation::OPERATION_NOT_SET:
             break;
     }
@@ -71,7 +72,7 @@ std::vector<std::string_view> put_names(const v1::Transaction& transaction) {
     std::vector<std::string_view> names;
     for (const v1::TransactionOperation& operation : transaction.operations()) {
         if (operation.has_put()) {
-            names.emplace_back(operation.put().name());
+            names.emplace_back(fsm::any_name(operation.put()));
         }
     }
     return names;
@@ -126,11 +127,11 @@ Claim claim_of(const GetUsage& usage) {
 // ---- Put
 
 void move_put(Put& put, v1::TransactionOperation::Put& operation) {
-    operation.set_name(put.name);
+    fsm::set_any_name(put.name, operation);
     operation.set_value(std::move(put.value));
     operation.set_create(put.create);
     operation.set_keep_expiry(put.keep_expiry);
-    operation.set_lease(put.lease);
+    fsm::set_any_lease(put.lease, operation);
     if (put.ttl_ns) {
         set_ttl(*put.ttl_ns, *operation.mutable_ttl());
     }
@@ -155,7 +156,8 @@ Result<Write> query_of(Put& put, const Terms& terms) {
     if (auto problem = check_value_size(put.value.size(), terms)) {
         return std::move(*problem);
     }
-    return encode_write(put.guard, [&](std::string& out, const fsm::Idempotency& idempotency) {
+    const fsm::Version version = fsm::version_of_name(put.name);
+    return encode_write(put.guard, version, [&](std::string& out, const auto& idempotency) {
         if (put.prev_index) {
             fsm::encode_update(put.name, put.value, put.ttl_ns, *put.prev_index, out, idempotency);
         } else {
@@ -200,7 +202,7 @@ Result<Write> query_of(Touch& touch, const Terms& terms) {
     }
     v1::Transaction transaction;
     v1::TransactionOperation::Touch& operation = *transaction.add_operations()->mutable_touch();
-    operation.set_name(touch.name);
+    fsm::set_any_name(touch.name, operation);
     operation.set_prev_index(touch.prev_index);
     set_ttl(touch.ttl_ns, *operation.mutable_ttl());
     return encode_write(transaction, touch.guard, terms);
@@ -221,7 +223,8 @@ Result<Write> query_of(Delete& remove, const Terms& /*terms*/) {
     if (!is_name(remove.name, false)) {
         return invalid(name_rule);
     }
-    return encode_write(remove.guard, [&](std::string& out, const fsm::Idempotency& idempotency) {
+    const fsm::Version version = fsm::version_of_name(remove.name);
+    return encode_write(remove.guard, version, [&](std::string& out, const auto& idempotency) {
         fsm::encode_delete(remove.name, remove.prev_index, out, idempotency);
     });
 }
@@ -240,7 +243,7 @@ Result<fsm::Value> result_of(const Delete& remove, Write::Answer& answer,
 
 Result<Write> query_of(DeletePrefix& remove, const Terms& terms) {
     v1::Transaction transaction;
-    transaction.add_operations()->mutable_delete_prefix()->set_prefix(remove.prefix);
+    fsm::set_any_prefix(remove.prefix, *transaction.add_operations()->mutable_delete_prefix());
     return encode_write(transaction, remove.guard, terms);
 }
 
@@ -324,7 +327,8 @@ Result<Write> query_of(WriteInput& call, const Terms& terms) {
         return std::move(*problem);
     }
     const std::string bytes = input.SerializeAsString();
-    return encode_write(call.guard, [&](std::string& out, const fsm::Idempotency& idempotency) {
+    const fsm::Version version = fsm::version_of_name(call.name);
+    return encode_write(call.guard, version, [&](std::string& out, const auto& idempotency) {
         fsm::encode_input(call.name, bytes, out, idempotency);
     });
 }

@@ -24,7 +24,7 @@ Problem missing_for(const WriteSubject& subject) {
 }
 
 Problem operation_problem(const TransactionFailure& failure, const WriteSubject& subject) {
-    const std::string name = shown(failure.name());
+    const std::string name = shown(fsm::any_name(failure));
     switch (failure.reason()) {
         case TransactionFailure::NO_LEASE:
             return {Cause::wrong_index, "The lease " + name + " doesn't exist."};
@@ -74,7 +74,7 @@ Problem transaction_problem(const v1::TransactionOutput& output, const WriteSubj
     if (subject.name.empty()) {
         for (const TransactionFailure& failure : output.failed()) {
             problem.failed.push_back(
-                {failure.operation(), failure.name(), failure.current_index()});
+                {failure.operation(), fsm::any_name(failure), failure.current_index()});
         }
     }
     return problem;
@@ -123,12 +123,12 @@ Result<Write> encode_write(const v1::Transaction& transaction, const Guard& guar
     if (const std::string fault = fsm::transaction_fault(transaction); !fault.empty()) {
         return invalid(fault);
     }
-    Result<Write> write = encode_write(guard, [&](std::string& out, const auto& idempotency) {
-        fsm::encode_transaction(transaction, out, idempotency);
-    });
+    const fsm::Version version = fsm::version_needed(transaction);
+    Result<Write> write =
+        encode_write(guard, version, [&](std::string& out, const auto& idempotency) {
+            fsm::encode_transaction(transaction, out, idempotency);
+        });
     if (write) {
-        write->needed_version =
-            std::max(fsm::transactions_version, fsm::version_needed(transaction));
         write->only_reads = fsm::only_reads(transaction);
     }
     return write;

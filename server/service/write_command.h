@@ -20,13 +20,13 @@ std::optional<Problem> check_value_size(std::size_t value_bytes, const Terms& te
 // replicated state: it must be the same in all versions.
 std::uint64_t request_fingerprint(std::string_view command, bool is_conditional);
 
-// `encode(out, idempotency)` appends the command.
+// `encode(out, idempotency)` appends the command. See Write::needed_version.
 template <class Encode>
-Result<Write> encode_write(const Guard& guard, const Encode& encode) {
+Result<Write> encode_write(const Guard& guard, fsm::Version needed_version, const Encode& encode) {
     if (auto problem = check_idempotency_key(guard)) {
         return std::move(*problem);
     }
-    Write write;
+    Write write{.needed_version = needed_version};
     encode(write.command, fsm::Idempotency{});
     if (guard.idempotency_key) {
         const auto fingerprint = request_fingerprint(write.command, guard.is_conditional);

@@ -14,6 +14,7 @@
 #include "fsm/state_machine.h"
 #include "fsm/text.h"
 #include "fsm/tokens.h"
+#include "fsm/transaction.h"
 #include "raft/disk/data_directory.h"
 #include "raft/disk/snapshot_reader.h"
 #include "server/base/base64.h"
@@ -76,10 +77,10 @@ void describe_input(const Input& input, bool with_values, Json& json) {
 
 Json describe_put(const v1::TransactionOperation::Put& put, bool with_values) {
     Json json;
-    describe_text("name", put.name(), json);
+    describe_text("name", fsm::any_name(put), json);
     describe_written(put, with_values, json);
-    if (!put.lease().empty()) {
-        describe_text("lease", put.lease(), json);
+    if (!fsm::any_lease(put).empty()) {
+        describe_text("lease", fsm::any_lease(put), json);
     }
     if (put.keep_expiry()) {
         json["keep_expiry"] = true;
@@ -90,7 +91,7 @@ Json describe_put(const v1::TransactionOperation::Put& put, bool with_values) {
 // Without its hash.
 void describe_token(const fsm::Token& token, Json& json) {
     constexpr std::array kinds{"token", "login", "session"};
-    constexpr std::array accesses{"none", "read", "write", "admin"};
+    constexpr std::array accesses{"none", "read", "write", "admin", "backup"};
     const auto name_of = [](const auto& names, auto number) {
         const auto place = static_cast<std::size_t>(number);
         return place < names.size() ? names[place] : "invalid";
@@ -102,6 +103,9 @@ void describe_token(const fsm::Token& token, Json& json) {
     }
     if (!token.name.empty()) {
         describe_text("name", token.name, json);
+    }
+    if (!token.certificate.empty()) {
+        describe_text("certificate", token.certificate, json);
     }
     Json grants = Json::array();
     for (const fsm::Grant& grant : token.grants) {
@@ -133,6 +137,55 @@ void describe_token_command(const v1::TokenCommand& command, Json& json) {
     }
 }
 
+// The puts and deletes of both branches. The parser has limited how deep they nest.
+void describe_etcd_txn(const etcdserverpb::TxnRequest& txn, bool with_values, Json& json) {
+    for (const auto* const branch : {&txn.success(), &txn.failure()}) {
+        for (const etcdserverpb::RequestOp& operation : *branch) {
+            if (operation.has_request_put()) {
+                Json& put = json["puts"].emplace_back(Json::object());
+                describe_text("name", operation.request_put().key(), put);
+                describe_value(operation.request_put().value(), with_values, put);
+                if (const std::int64_t lease = operation.request_put().lease(); lease != 0) {
+                    put["lease_id"] = hexadecimal(static_cast<std::uint64_t>(lease));
+                }
+            } else if (operation.has_request_delete_range()) {
+                const etcdserverpb::DeleteRangeRequest& range = operation.request_delete_range();
+                Json& remove = json["deletes"].emplace_back(Json::object());
+                describe_text("name", range.key(), remove);
+                if (!range.range_end().empty()) {
+                    describe_text("range_end", range.range_end(), remove);
+                }
+            } else if (operation.has_request_txn()) {
+                describe_etcd_txn(operation.request_txn(), with_values, json);
+            }
+        }
+    }
+}
+
+void describe_etcd_command(const v1::EtcdCommand& command, bool with_values, Json& json) {
+    const auto describe_lease = [&json](const char* does, std::int64_t id) {
+        json["does"] = does;
+        json["lease_id"] = hexadecimal(static_cast<std::uint64_t>(id));
+    };
+    if (command.has_txn()) {
+        json["does"] = "etcd_txn";
+        json["comparisons"] = command.txn().compare_size();
+        describe_etcd_txn(command.txn(), with_values, json);
+    } else if (command.has_grant_lease()) {
+        describe_lease("etcd_grant_lease", command.grant_lease().id());
+        json["ttl_s"] = command.grant_lease().ttl_s();
+    } else if (command.has_renew_lease()) {
+        describe_lease("etcd_renew_lease", command.renew_lease());
+    } else if (command.has_revoke_lease()) {
+        describe_lease("etcd_revoke_lease", command.revoke_lease());
+    } else if (command.has_compact()) {
+        json["does"] = "etcd_compact";
+        json["revision"] = command.compact();
+    } else {
+        json["does"] = "invalid command";
+    }
+}
+
 void describe_command(std::string_view bytes, bool with_values, Json& json) {
     v1::Command command;
     json["bytes"] = bytes.size();
@@ -156,6 +209,10 @@ void describe_command(std::string_view bytes, bool with_values, Json& json) {
                 json["puts"].push_back(describe_put(operation.put(), with_values));
             }
         }
+        return;
+    }
+    if (command.has_etcd()) {
+        describe_etcd_command(command.etcd(), with_values, json);
         return;
     }
     if (command.has_clock()) {

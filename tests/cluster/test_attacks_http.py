@@ -356,7 +356,7 @@ def test_heads_at_the_limit(cluster):
     rest = len("Host: localhost\r\nConnection: close\r\nX: \r\n")
     assert status(request(line, "Connection: close", "X: " + "y" * (8192 - rest))) == (200, True)
     assert status(request(line, "Connection: close", "X: " + "y" * (8193 - rest))) == (431, True)
-    target = "/v1/values/" + "y" * (8192 - len("/v1/values/"))
+    target = "/v1/values/" + "y" * (32768 - len("/v1/values/"))
     assert status(request("GET " + target, "Connection: close")) == (400, True)  # too long a name, but read
     assert status(request("GET " + target + "y", "Connection: close")) == (414, True)
     fields = [f"X{i}: y" for i in range(62)]

@@ -6,7 +6,7 @@
 #include <google/protobuf/util/json_util.h>
 
 #include "fsm/command.h"
-#include "server/base/percent.h"
+#include "server/base/name_check.h"
 #include "server/gateway/formats/json_body.h"
 
 namespace cairn::server {
@@ -32,12 +32,11 @@ Result<AtomicValueInput> parse_input(std::string_view body, bool is_binary) {
 
 Awaitable<Result<fsm::Output>> call_input(Service& service, Context& context, WriteInput command) {
     if (command.input.has_watch() || command.input.has_events()) {
+        const std::string target =
+            name_target(command.input.has_watch() ? "/v1/watch/" : "/v1/events/",
+                        std::string_view(command.name).substr(0, fsm::any_name_bytes_max));
         Problem problem =
-            invalid("This command opens a stream and can't be sent here; use GET /v1/");
-        problem.detail += command.input.has_watch() ? "watch/" : "events/";
-        percent_encode_path(std::string_view(command.name).substr(0, fsm::name_bytes_max),
-                            problem.detail);
-        problem.detail += '.';
+            invalid("This command opens a stream and can't be sent here; use GET " + target + ".");
         problem.outcome = Outcome::not_applied;
         co_return problem;
     }

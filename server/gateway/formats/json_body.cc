@@ -194,9 +194,10 @@ std::optional<std::string> take_put_member(const std::string& name, nlohmann::js
         (name == "create" ? body.create : body.keep_expiry) = member.get<bool>();
         return std::nullopt;
     }
-    if (name != "value" && name != "value_base64" && name != "ttl" && name != "lease") {
+    if (name != "value" && name != "value_base64" && name != "ttl") {
         return "The body has an unknown member " + shown(name) +
-               "; supported: value, value_base64, ttl, prev_index, create, lease, keep_expiry.";
+               "; supported: value, value_base64, ttl, prev_index, create, lease, lease_base64, "
+               "keep_expiry.";
     }
     if (!member.is_string()) {
         return shown(name) + " must be a string.";
@@ -204,11 +205,6 @@ std::optional<std::string> take_put_member(const std::string& name, nlohmann::js
     auto& text = member.get_ref<std::string&>();
     if (name == "value") {
         body.value = std::move(text);
-    } else if (name == "lease") {
-        body.lease = std::move(text);
-        return fsm::valid_name(body.lease)
-                   ? std::nullopt
-                   : std::optional<std::string>("\"lease\" must be the name of a value.");
     } else if (name == "ttl") {
         body.ttl_ns = parse_duration(text);
         return body.ttl_ns ? std::nullopt : std::optional(ttl_error(text));
@@ -243,6 +239,23 @@ std::optional<std::string> parse_protobuf_json(std::string_view text,
                        std::min<std::size_t>(status.message().size(), reason_bytes_max));
 }
 
+std::optional<std::string> take_bytes_member(nlohmann::json& object, const std::string& key) {
+    const bool is_text = object.contains(key);
+    const auto member = object.find(is_text ? key : key + "_base64");
+    if (member == object.end() || !member->is_string() ||
+        (is_text && object.contains(key + "_base64"))) {
+        return std::nullopt;
+    }
+    std::string bytes;
+    if (is_text) {
+        bytes = std::move(member->get_ref<std::string&>());
+    } else if (!decode_base64(member->get_ref<const std::string&>(), bytes)) {
+        return std::nullopt;
+    }
+    object.erase(member);
+    return bytes;
+}
+
 std::optional<std::string> parse_put_body(std::string_view body, Put& result) {
     if (parse_plain_body(body, result.value)) {
         return std::nullopt;
@@ -263,6 +276,13 @@ std::optional<std::string> parse_put_body(std::string_view body, Put& result) {
 
 std::optional<std::string> parse_put_members(nlohmann::json& object, Put& result) {
     result = {};
+    if (object.contains("lease") || object.contains("lease_base64")) {
+        result.lease = take_bytes_member(object, "lease").value_or("");
+        if (!fsm::is_storable_name(result.lease)) {
+            return "\"lease\" must be the name of a value: a string of 1 to 4096 bytes, or "
+                   "\"lease_base64\" instead.";
+        }
+    }
     for (auto& [name, member] : object.items()) {
         if (auto error = take_put_member(name, member, result)) {
             return error;

@@ -39,9 +39,13 @@ nlohmann::json parse_json_body(std::string_view body, std::string& fault,
 std::optional<std::string> parse_protobuf_json(std::string_view text,
                                                google::protobuf::Message& message);
 
-// Parses {"value" or "value_base64", "ttl"?, "prev_index"?, "create"?, "lease"?, "keep_expiry"?}.
-// Unknown members are errors, because a mistyped one would otherwise change what the write does.
-// `result` is new. Returns an error message, or none.
+// Takes the member `key`, or `key`_base64, out of the object. None unless it has exactly one of the
+// two, and that is a valid string.
+std::optional<std::string> take_bytes_member(nlohmann::json& object, const std::string& key);
+
+// Parses {"value" or "value_base64", "ttl"?, "prev_index"?, "create"?, "lease"? or "lease_base64"?,
+// "keep_expiry"?}. Unknown members are errors, because a mistyped one would otherwise change what
+// the write does. `result` is new. Returns an error message, or none.
 std::optional<std::string> parse_put_body(std::string_view body, Put& result);
 std::optional<std::string> parse_put_members(nlohmann::json& object, Put& result);
 

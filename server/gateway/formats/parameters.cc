@@ -34,11 +34,20 @@ Error parse_flag(const QueryParameter& parameter, bool& flag) {
     return flag || parameter.value == "false" ? std::nullopt : must_be(parameter, "true or false");
 }
 
-// The start of a name, which may be empty.
+// A name or its start, which may be empty.
 Error parse_name_part(const QueryParameter& parameter, std::string& out) {
     out = parameter.value;  // for the audit log, also if it is refused
-    if (parameter.value.size() > fsm::name_bytes_max || !fsm::is_valid_utf8(parameter.value)) {
-        return parameter.name + " must be at most 512 bytes of UTF-8.";
+    if (!fsm::is_storable_prefix(parameter.value)) {
+        return parameter.name + " must be at most 4096 bytes.";
+    }
+    return std::nullopt;
+}
+
+Error parse_search(const QueryParameter& parameter, Parameters& out) {
+    constexpr std::size_t words_bytes_max = 512;
+    out.search = parameter.value;
+    if (out.search.size() > words_bytes_max || !fsm::is_valid_utf8(out.search)) {
+        return "search must be at most 512 bytes of UTF-8.";
     }
     return std::nullopt;
 }
@@ -143,13 +152,14 @@ constexpr KnownParameter known_parameters[] = {
      [](const auto& given, auto& out) { return parse_flag(given, out.keep_expiry); }},
     {"details", Input::details,
      [](const auto& given, auto& out) { return parse_flag(given, out.details); }},
+    {"name", Input::name,
+     [](const auto& given, auto& out) { return parse_name_part(given, out.name.emplace()); }},
     {"prefix", Input::prefix_text,
      [](const auto& given, auto& out) { return parse_name_part(given, out.prefix); }},
     {"prefix", Input::prefix_flag,
      [](const auto& given, auto& out) { return parse_flag(given, out.is_prefix); }},
     {"delimiter", Input::delimiter, parse_delimiter},
-    {"search", Input::search,
-     [](const auto& given, auto& out) { return parse_name_part(given, out.search); }},
+    {"search", Input::search, parse_search},
     {"limit", Input::limit, parse_limit},
     {"after", Input::after_name,
      [](const auto& given, auto& out) { return parse_name_part(given, out.after); }},

@@ -46,6 +46,7 @@ struct Input {
     static constexpr std::uint32_t stream_parameters = 1U << 22;
     static constexpr std::uint32_t keep_expiry = 1U << 23;  // a query parameter, like the next one
     static constexpr std::uint32_t details = 1U << 24;
+    static constexpr std::uint32_t name = 1U << 25;  // name=NAME, instead of {name} in the path
 
     static constexpr std::uint32_t read = timeout | consistency | min_index;
     static constexpr std::uint32_t write = timeout | idempotency_key;
@@ -61,6 +62,7 @@ struct Parameters {
     std::optional<std::int64_t> ttl_ns;
     bool keep_expiry = false;
     bool details = false;
+    std::optional<std::string> name;
     std::string prefix;
     bool is_prefix = false;
     char delimiter = 0;  // 0: not set

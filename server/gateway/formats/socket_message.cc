@@ -1,6 +1,7 @@
 #include "server/gateway/formats/socket_message.h"
 
 #include "fsm/command.h"
+#include "fsm/transaction.h"
 #include "server/base/append.h"
 #include "server/base/json_text.h"
 #include "server/gateway/formats/atomic_value.h"
@@ -34,6 +35,11 @@ void decode_client_message(std::string_view bytes, StreamEncoding encoding, Pars
     }
 }
 
+template <class Message>
+bool has_two_names(const Message& message) {
+    return !message.name().empty() && !message.name_bytes().empty();
+}
+
 std::string begin_output_json(std::uint64_t id, const Receipt& receipt) {
     return id_prefix(id, StreamEncoding::json) +
            (receipt.is_replayed ? "\"replayed\":true,\"output\":" : "\"output\":");
@@ -60,6 +66,8 @@ ParsedMessage parse_client_message(std::string_view bytes, StreamEncoding encodi
     } else if (parsed.message.request_case() == v1::ClientMessage::REQUEST_NOT_SET) {
         parsed.error =
             "The message must have one of \"subscribe\", \"unsubscribe\", \"input\" and \"txn\".";
+    } else if (has_two_names(parsed.message) || has_two_names(parsed.message.subscribe())) {
+        parsed.error = "The message has the name both as text and as bytes; send only one of them.";
     }
     return parsed;
 }
@@ -83,7 +91,7 @@ std::string result_message(std::uint64_t id, const fsm::Output& output, const Re
         return std::move(json) + '}';
     }
     v1::ServerMessage message = reply_to(id, receipt);
-    message.set_lease(std::string(found.lease.or_empty()));
+    fsm::set_any_lease(found.lease.or_empty(), message);
     if (found.deadline_ns != 0) {
         fsm::set_timestamp(fsm::utc_of(found.deadline_ns, utc_offset_ns),
                            *message.mutable_expire());

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "cairn/server/v1/stream.pb.h"
+#include "fsm/transaction.h"
 #include "server/base/append.h"
 #include "server/base/json_text.h"
 #include "server/base/printable.h"
@@ -33,8 +34,8 @@ SharedMessage make_message(const fsm::Cursor& cursor, StreamEncoding encoding, W
 void begin_json(std::string_view type, std::string_view name, std::string& out) {
     out += "{\"type\":\"";
     out += type;
-    out += "\",\"name\":";
-    append_json_string(name, out);
+    out += "\",";
+    append_bytes_member("name", name, out);
     out += ',';
 }
 
@@ -65,10 +66,10 @@ void set_expire(const fsm::Value& value, std::int64_t utc_offset_ns, Message& me
 
 template <typename Message>
 void set_value(const fsm::Event& event, Message& message) {
-    message.set_name(event.name);
+    fsm::set_any_name(event.name, message);
     message.set_value(event.value.bytes.data(), event.value.bytes.size());
     message.set_index(event.value.index);
-    message.set_lease(std::string(event.value.lease.or_empty()));
+    fsm::set_any_lease(event.value.lease.or_empty(), message);
 }
 
 // Without bytes, the value isn't set since value.index.
@@ -91,14 +92,14 @@ SharedMessage watch_message(std::string_view name, const fsm::Value& value, bool
         },
         [&](v1::ServerMessage& message) {
             v1::WatchedValue& watched = *message.mutable_value();
-            watched.set_name(name.data(), name.size());
+            fsm::set_any_name(name, watched);
             if (value.bytes) {
                 watched.set_value(value.bytes.data(), value.bytes.size());
             }
             watched.set_index(value.index);
             set_expire(value, utc_offset_ns, watched);
             watched.set_expired(expired);
-            watched.set_lease(std::string(value.lease.or_empty()));
+            fsm::set_any_lease(value.lease.or_empty(), watched);
         });
 }
 
@@ -136,8 +137,8 @@ void set_event(const fsm::Event& event, std::int64_t utc_offset_ns, v1::ServerMe
                 auto& before = *message.mutable_updated()->mutable_prev_value();
                 before.set_value(event.prev_value->bytes.data(), event.prev_value->bytes.size());
                 before.set_index(event.prev_value->index);
-                message.mutable_updated()->set_prev_lease(
-                    std::string(event.prev_value->lease.or_empty()));
+                fsm::set_any_prev_lease(event.prev_value->lease.or_empty(),
+                                        *message.mutable_updated());
             }
             break;
         case fsm::Event::Kind::deleted:

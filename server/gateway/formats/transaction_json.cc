@@ -15,13 +15,10 @@ namespace {
 using Message = v1::TransactionOperation;
 using Error = std::optional<std::string>;
 
-// Takes {"name", `index_name`?}. An empty `index_name` means none.
+// Takes {`index_name`?}, the rest of an operation. An empty `index_name` means none.
 template <typename Part>
 Error take_named(const nlohmann::json& json, std::string_view index_name, Part set_index) {
     for (const auto& [name, member] : json.items()) {
-        if (name == "name") {
-            continue;
-        }
         if (name.empty() || name != index_name) {
             return "has an unknown member " + shown(name);
         }
@@ -40,28 +37,28 @@ Error take_operation(nlohmann::json& json, Message& message) {
     }
     const std::string kind = json.begin().key();
     nlohmann::json& content = json.begin().value();
-    if (!content.is_object() || !content.contains("name") || !content["name"].is_string()) {
-        return shown(kind) + " must be an object with a \"name\"";
+    const std::optional<std::string> name = take_bytes_member(content, "name");
+    if (!name) {
+        return shown(kind) +
+               " must be an object with a \"name\", or with \"name_base64\" in standard base64";
     }
-    const std::string name = content["name"];
     if (kind == "put") {
         Put put;
-        content.erase("name");
         if (Error error = parse_put_members(content, put)) {
             return "put: " + *error;
         }
-        put.name = name;
+        put.name = *name;
         move_put(put, *message.mutable_put());
         return std::nullopt;
     }
     if (kind == "delete") {
-        message.mutable_delete_()->set_name(name);
+        fsm::set_any_name(*name, *message.mutable_delete_());
         return take_named(content, "prev_index", [&](fsm::Index index) {
             message.mutable_delete_()->set_prev_index(index);
         });
     }
     if (kind == "check") {
-        message.mutable_check()->set_name(name);
+        fsm::set_any_name(*name, *message.mutable_check());
         if (!content.contains("index")) {
             return "check has no \"index\"; 0 means that the value must not exist";
         }
@@ -69,7 +66,7 @@ Error take_operation(nlohmann::json& json, Message& message) {
                           [&](fsm::Index index) { message.mutable_check()->set_index(index); });
     }
     if (kind == "get") {
-        message.mutable_get()->set_name(name);
+        fsm::set_any_name(*name, *message.mutable_get());
         return take_named(content, "", [](fsm::Index) {});
     }
     return "has an unknown type " + shown(kind) + "; supported: put, delete, check, get";
@@ -87,7 +84,7 @@ void append_found(const v1::TransactionResult::Get& get, std::string& out) {
         const std::int64_t expire_ns = get.expire().seconds() * ns_per_s + get.expire().nanos();
         out += ",\"expire\":\"" + rfc3339_text(expire_ns) + '"';
     }
-    append_lease_member(fsm::Bytes::or_null(get.lease()), out);
+    append_lease_member(fsm::Bytes::or_null(fsm::any_lease(get)), out);
 }
 
 void append_result(const v1::TransactionResult& result, std::string& out) {
@@ -96,8 +93,8 @@ void append_result(const v1::TransactionResult& result, std::string& out) {
         out += "\"index\":" + std::to_string(result.put().index());
         if (result.put().has_prev_value()) {
             out += ",\"prev_value\":";
-            append_bare_value_json(value_of(result.put().prev_value(), result.put().prev_lease()),
-                                   out);
+            append_bare_value_json(
+                value_of(result.put().prev_value(), fsm::any_prev_lease(result.put())), out);
         }
     } else if (result.has_delete_()) {
         out += result.delete_().deleted() > 0 ? "\"deleted\":true" : "\"deleted\":false";

@@ -3,7 +3,9 @@
 #include <limits>
 #include <utility>
 
+#include "fsm/text.h"
 #include "server/base/append.h"
+#include "server/base/base64.h"
 #include "server/base/json_text.h"
 #include "server/base/rfc3339.h"
 
@@ -22,8 +24,8 @@ std::int64_t saturating_add(std::int64_t a, std::int64_t b) {
 
 // {"name":"…"
 void begin_object(std::string_view name, std::string& out) {
-    out += "{\"name\":";
-    append_json_string(name, out);
+    out += '{';
+    append_bytes_member("name", name, out);
 }
 
 void append_index(fsm::Index index, std::string& out) {
@@ -43,14 +45,36 @@ void append_notes(const fsm::ValueNotes& notes, std::string& out) {
 }
 
 // From "index" to the end of the object.
-void end_value(const fsm::Value& value, const fsm::ValueNotes& notes, std::int64_t utc_offset_ns,
+void end_value(const fsm::Value& value, const fsm::ValueNotes* details, std::int64_t utc_offset_ns,
                std::string& out) {
     append_index(value.index, out);
     append_expire_member(value, utc_offset_ns, out);
     append_lease_member(value.lease, out);
-    append_notes(notes, out);
+    if (details != nullptr) {
+        append_notes(*details, out);
+        append_all(out, ",\"create_index\":", value.create_index(),
+                   ",\"version\":", value.version());
+    }
     out += '}';
 }
+
+// The elements of "folders" and of "folders_base64".
+struct Folders {
+    void add(std::string_view name) {
+        if (fsm::is_valid_utf8(name)) {
+            text += text.empty() ? "" : ",";
+            append_json_string(name, text);
+            return;
+        }
+        base64 += base64.empty() ? "\"" : ",\"";
+        append_base64(name, base64);
+        base64 += '"';
+    }
+    std::size_t bytes() const { return text.size() + base64.size(); }
+
+    std::string text;
+    std::string base64;
+};
 
 }  // namespace
 
@@ -60,8 +84,8 @@ std::int64_t expire_utc_ns(const fsm::Value& value, std::int64_t utc_offset_ns) 
 
 void append_lease_member(const fsm::Bytes& lease, std::string& out) {
     if (lease) {
-        out += ",\"lease\":";
-        append_json_string(*lease, out);
+        out += ',';
+        append_bytes_member("lease", *lease, out);
     }
 }
 
@@ -75,11 +99,11 @@ void append_expire_member(const fsm::Value& value, std::int64_t utc_offset_ns, s
 }
 
 void append_value_json(std::string_view name, const fsm::Value& value, std::int64_t utc_offset_ns,
-                       std::string& out, const fsm::ValueNotes& notes) {
+                       std::string& out, const fsm::ValueNotes* details) {
     begin_object(name, out);
     out += ',';
     append_value_member(*value.bytes, out);
-    end_value(value, notes, utc_offset_ns, out);
+    end_value(value, details, utc_offset_ns, out);
 }
 
 void append_written_json(std::string_view name, fsm::Index index, const fsm::Value* prev_value,
@@ -119,37 +143,40 @@ void append_list_json(const ListPage& page, bool keys_only, std::int64_t utc_off
     const std::size_t begin = out.size();
     std::string_view next = page.next;
     const fsm::ListItem* last = nullptr;
-    std::string folders;
+    Folders folders;
     bool is_first = true;
     out += "{\"values\":[";
     for (const auto& item : page.items) {
-        if (last != nullptr && out.size() - begin >= bytes_max) {
+        if (last != nullptr && out.size() - begin + folders.bytes() >= bytes_max) {
             next = last->name;
             break;
         }
         last = &item;
         if (!item.value.bytes) {
-            folders += folders.empty() ? "" : ",";
-            append_json_string(item.name, folders);
+            folders.add(item.name);
             continue;
         }
         if (!std::exchange(is_first, false)) {
             out += ',';
         }
+        const fsm::ValueNotes* const details = page.has_details ? &item.notes : nullptr;
         if (!keys_only) {
-            append_value_json(item.name, item.value, utc_offset_ns, out, item.notes);
+            append_value_json(item.name, item.value, utc_offset_ns, out, details);
             continue;
         }
         begin_object(item.name, out);
-        end_value(item.value, item.notes, utc_offset_ns, out);
+        end_value(item.value, details, utc_offset_ns, out);
     }
     out += ']';
     if (page.has_folders) {
-        out += ",\"folders\":[" + folders + "]";
+        out += ",\"folders\":[" + folders.text + "]";
+    }
+    if (!folders.base64.empty()) {
+        out += ",\"folders_base64\":[" + folders.base64 + "]";
     }
     if (!next.empty()) {
-        out += ",\"next\":";
-        append_json_string(next, out);
+        out += ',';
+        append_bytes_member("next", next, out);
         if (page.at_index != 0) {
             append_index(page.at_index, out);
         }

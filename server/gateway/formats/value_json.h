@@ -1,7 +1,7 @@
 // Values as JSON, appended to a string that is reused.
 //
-// Pure functions for any thread. Names are valid; bytes may be any. utc_offset_ns converts
-// deadlines, which are in log time, to UTC.
+// Pure functions for any thread. A member whose bytes aren't UTF-8 gets the ending _base64.
+// utc_offset_ns converts deadlines, which are in log time, to UTC.
 #pragma once
 
 #include <cstdint>
@@ -24,9 +24,10 @@ void append_expire_member(const fsm::Value& value, std::int64_t utc_offset_ns, s
 // ,"lease":"name" unless it is null.
 void append_lease_member(const fsm::Bytes& lease, std::string& out);
 
-// {"name","value","index","expire"?,"lease"?} and from the notes "time"? and "by"?
+// {"name","value","index","expire"?,"lease"?}. Unless `details` is null, also "time"?, "by"?,
+// "create_index" and "version".
 void append_value_json(std::string_view name, const fsm::Value& value, std::int64_t utc_offset_ns,
-                       std::string& out, const fsm::ValueNotes& notes = {});
+                       std::string& out, const fsm::ValueNotes* details = nullptr);
 
 // {"name","index"} and, unless `prev_value` is null, "prev_value":{"value","index"}
 void append_written_json(std::string_view name, fsm::Index index, const fsm::Value* prev_value,
@@ -44,10 +45,12 @@ struct ListPage {
     std::string next;         // the next page starts after this name; empty: there is none
     fsm::Index at_index = 0;  // of the listed state; 0: later pages can't have the same one
     bool has_folders = false;
+    bool has_details = false;
 };
 
-// {"values":[…]}, "folders":[…] if it has them, and if there is another page, "next":"name" and
-// "index":at_index. The page ends early when it exceeds `bytes_max`.
+// {"values":[…]}, "folders":[…] if it has them, "folders_base64":[…] if some aren't UTF-8, and if
+// there is another page, "next":"name" and "index":at_index. The page ends early when it exceeds
+// `bytes_max`.
 void append_list_json(const ListPage& page, bool keys_only, std::int64_t utc_offset_ns,
                       std::size_t bytes_max, std::string& out);
 

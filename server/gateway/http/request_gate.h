@@ -18,8 +18,8 @@
 namespace cairn::server {
 
 struct GateLimits {
-    std::size_t target_bytes_max = 8192;
-    std::size_t fields_bytes_max = 8192;  // all header lines together
+    std::size_t target_bytes_max = 32768;  // fits two of the longest names, percent-encoded
+    std::size_t fields_bytes_max = 8192;   // all header lines together
     std::size_t fields_max = 64;
 };
 

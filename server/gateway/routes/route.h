@@ -115,7 +115,7 @@ struct ApiRequest {
     const Route* route = nullptr;   // of the path and the method
     std::size_t route_number = 0;   // the same for all routes of a path; 0: it is unknown
 
-    std::string name;           // what the path has for {name}, {id} or {file}, or the prefix
+    std::string name;           // {name}, {id} or {file} of the path; name or prefix of the query
     bool is_name_valid = true;  // as far as its percent-encoding goes
     bool is_write = false;      // errors then say whether it was applied
     bool is_read = false;       // the response says with which consistency

@@ -5,6 +5,7 @@
 #include <tuple>
 #include <vector>
 
+#include "server/base/name_check.h"
 #include "server/base/percent.h"
 #include "server/gateway/http/request_trace.h"
 #include "server/gateway/http/stream_transport.h"
@@ -105,6 +106,28 @@ std::optional<std::string> read_conditions(ApiRequest& request) {
     return std::nullopt;
 }
 
+// Of a route with {name}. Proxies and URL libraries rewrite paths with some names, so those are
+// only accepted in the query. Returns an error message, or none.
+std::optional<std::string> check_path_name(const ApiRequest& request) {
+    const std::string_view route = request.route->fixed_path;
+    if (!request.is_name_valid) {
+        return "The path contains a '%' without two hexadecimal digits; write % as %25.";
+    }
+    if (request.parameters.name) {
+        if (request.path == route) {
+            return std::nullopt;
+        }
+        return "The request has a name in the path and in the query; use only one of them.";
+    }
+    if (is_path_name(request.name, request.parameters.is_prefix)) {
+        return std::nullopt;
+    }
+    return "Names in the path must be 1 to 512 bytes of UTF-8 without control characters, and "
+           "without empty, \".\" or \"..\" segments. Send any other name percent-encoded in the "
+           "query: " +
+           std::string(route) + "?name=NAME.";
+}
+
 // Reads what the route supports into the request. Returns an error message, or none.
 std::optional<std::string> read_inputs(ApiRequest& request) {
     const Route& route = *request.route;
@@ -117,14 +140,16 @@ std::optional<std::string> read_inputs(ApiRequest& request) {
         parse_parameters(request.query, route.inputs, request.parameters);
     if ((route.inputs & Input::prefix_text) != 0) {
         request.name = request.parameters.prefix;
+    } else if (request.parameters.name) {
+        request.name = *request.parameters.name;
+    }
+    if (!error && (route.inputs & Input::name) != 0) {
+        error = check_path_name(request);
     }
     if (error) {
         return error;
     }
     request.context.timeout_ms = request.parameters.timeout_ms;
-    if (!request.is_name_valid) {
-        return "The path contains a '%' without two hexadecimal digits; write % as %25.";
-    }
     request.is_read = (route.inputs & Input::consistency) != 0;
     return read_conditions(request);
 }

@@ -77,8 +77,8 @@ Awaitable<HttpResponse> open_socket(ApiRequest& request) {
 }  // namespace
 
 std::span<const Route> stream_routes() {
-    constexpr std::uint32_t stream =
-        Input::prefix_flag | Input::cursor | Input::stream_parameters | Input::websocket;
+    constexpr std::uint32_t stream = Input::name | Input::prefix_flag | Input::cursor |
+                                     Input::stream_parameters | Input::websocket;
     static constexpr Route routes[] = {
         {"/v1/watch/{name}", "GET", stream, open_stream<StreamKind::watch>},
         {"/v1/events/{name}", "GET", stream, open_stream<StreamKind::events>},

@@ -7,6 +7,8 @@
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/text.h"
+#include "server/base/base64.h"
 #include "server/base/byte_size.h"
 #include "server/base/clock.h"
 #include "server/base/duration.h"
@@ -23,6 +25,9 @@ namespace {
 using Json = nlohmann::ordered_json;
 using fsm::Access;
 
+// Twice what a token with the most grants needs.
+constexpr std::size_t token_json_values_max = 2 * (5 + 4 * fsm::token_grants_max);
+
 // In the order of Access, from 1.
 constexpr auto access_names = std::to_array<std::string_view>({"read", "write", "admin", "backup"});
 
@@ -30,7 +35,11 @@ Json grants_json(const fsm::Token& token) {
     Json grants = Json::array();
     for (const fsm::Grant& grant : token.grants) {
         Json& json = grants.emplace_back();
-        if (fsm::takes_prefix(grant.access)) {
+        if (!fsm::is_valid_utf8(grant.prefix)) {
+            std::string base64;
+            append_base64(grant.prefix, base64);
+            json["prefix_base64"] = std::move(base64);
+        } else if (fsm::takes_prefix(grant.access)) {
             json["prefix"] = grant.prefix;
         }
         json["access"] = access_names.at(static_cast<std::size_t>(grant.access) - 1);
@@ -65,11 +74,11 @@ std::string take_max_bytes(const nlohmann::json& json, fsm::Grant& grant) {
 }
 
 // Adds the grant; returns an error message, or an empty string.
-std::string take_grant(const nlohmann::json& json, fsm::Token& token) {
+std::string take_grant(nlohmann::json& json, fsm::Token& token) {
     std::string rule =
         "Each grant must be {\"prefix\":\"app/\",\"access\":\"read\"}, with access read or write, "
         "{\"access\":\"backup\"} or {\"access\":\"admin\"}. A write grant can also have "
-        "\"max_bytes\".";
+        "\"max_bytes\". A prefix that isn't UTF-8 is \"prefix_base64\".";
     if (!json.is_object() || !json.contains("access") || !json["access"].is_string()) {
         return rule;
     }
@@ -89,10 +98,11 @@ std::string take_grant(const nlohmann::json& json, fsm::Token& token) {
         }
     }
     if (has_prefix) {
-        if (!json.contains("prefix") || !json["prefix"].is_string()) {
+        std::optional<std::string> prefix = take_bytes_member(json, "prefix");
+        if (!prefix) {
             return rule;
         }
-        grant.prefix = json["prefix"].get<std::string>();
+        grant.prefix = std::move(*prefix);
     }
     token.grants.push_back(std::move(grant));
     return {};
@@ -101,7 +111,7 @@ std::string take_grant(const nlohmann::json& json, fsm::Token& token) {
 // Returns an error message, or an empty string.
 std::string take_body(std::string_view body, fsm::Token& token) {
     std::string fault;
-    const nlohmann::json json = parse_json_body(body, fault);
+    nlohmann::json json = parse_json_body(body, fault, token_json_values_max);
     if (!fault.empty()) {
         return "The body " + fault + ".";
     }
@@ -110,18 +120,28 @@ std::string take_body(std::string_view body, fsm::Token& token) {
     if (!has_both) {
         return "The body must be "
                "{\"name\":\"ci\",\"grants\":[{\"prefix\":\"app/\",\"access\":\"write\"}]}, "
-               "with an optional \"ttl\".";
+               "with an optional \"ttl\" and \"certificate\".";
     }
     for (const auto& [key, value] : json.items()) {
-        if (key != "name" && key != "grants" && key != "ttl") {
+        if (key != "name" && key != "grants" && key != "ttl" && key != "certificate") {
             return "The body has an unknown member " + shown(key) +
-                   "; supported: name, grants, ttl.";
+                   "; supported: name, grants, ttl, certificate.";
         }
     }
     token.name = json["name"].get<std::string>();
-    for (const nlohmann::json& grant : json["grants"]) {
+    for (nlohmann::json& grant : json["grants"]) {
         if (std::string error = take_grant(grant, token); !error.empty()) {
             return error;
+        }
+    }
+    if (json.contains("certificate")) {
+        token.certificate =
+            json["certificate"].is_string() ? json["certificate"].get<std::string>() : "";
+        if (token.certificate.empty() ||
+            token.certificate.size() > fsm::token_certificate_bytes_max) {
+            return fmt::format(
+                "\"certificate\" must be the common name of a client certificate, 1 to {} bytes.",
+                fsm::token_certificate_bytes_max);
         }
     }
     if (json.contains("ttl")) {
@@ -160,6 +180,9 @@ Awaitable<HttpResponse> post_token(ApiRequest& request) {
                  {"token", created->secret},
                  {"name", token.name},
                  {"grants", grants_json(token)}};
+    if (!token.certificate.empty()) {
+        json["certificate"] = token.certificate;
+    }
     if (token.deadline_ns != 0) {
         json["expire"] = rfc3339_text(system_clock().utc_ns() + token.deadline_ns);
     }
@@ -177,6 +200,9 @@ HttpResponse tokens_response(const fsm::TokenTable& tokens, std::int64_t utc_off
                                             {"name", token.name},
                                             {"grants", grants_json(token)},
                                             {"index", token.index}});
+        if (!token.certificate.empty()) {
+            json["certificate"] = token.certificate;
+        }
         if (token.deadline_ns != 0) {
             json["expire"] = rfc3339_text(token.deadline_ns + utc_offset_ns);
         }

@@ -33,32 +33,37 @@ void add_name_header(std::string_view field, const fsm::Bytes& name, HttpRespons
 
 // For bodies that have no place for these.
 void add_attribute_headers(const ApiRequest& request, const fsm::Value& value,
-                           const fsm::ValueNotes& notes, HttpResponse& response) {
+                           const fsm::ValueNotes* details, HttpResponse& response) {
     if (value.deadline_ns != 0) {
         response.add_header("Cairn-Expire",
                             rfc3339_text(expire_utc_ns(value, request.utc_offset_ns())));
     }
     add_name_header("Cairn-Lease", value.lease, response);
-    if (notes.time_ns != 0) {
-        response.add_header("Cairn-Time", rfc3339_text(notes.time_ns));
+    if (details == nullptr) {
+        return;
     }
-    add_name_header("Cairn-By", notes.by, response);
+    if (details->time_ns != 0) {
+        response.add_header("Cairn-Time", rfc3339_text(details->time_ns));
+    }
+    add_name_header("Cairn-By", details->by, response);
+    response.add_header("Cairn-Create-Index", std::to_string(value.create_index()));
+    response.add_header("Cairn-Version", std::to_string(value.version()));
 }
 
-// A value as JSON or, on /v1/raw, as its bytes.
+// A value as JSON or, on /v1/raw, as its bytes. `details` is null unless the client asked.
 HttpResponse value_response(const ApiRequest& request, const fsm::Value& value,
-                            const fsm::ValueNotes& notes) {
+                            const fsm::ValueNotes* details) {
     HttpResponse response;
     response.set_entity_tag(value.index);
     if (!request.path.starts_with("/v1/raw/")) {
-        append_value_json(request.name, value, request.utc_offset_ns(), response.body, notes);
+        append_value_json(request.name, value, request.utc_offset_ns(), response.body, details);
         return response;
     }
     // Browsers must not run a value as a page of this node (CVE-2020-25864).
     response.content_type = "application/octet-stream";
     response.add_header("X-Content-Type-Options", "nosniff");
     response.add_header("Content-Security-Policy", "sandbox; default-src 'none'");
-    add_attribute_headers(request, value, notes, response);
+    add_attribute_headers(request, value, details, response);
     response.body = *value.bytes;
     return response;
 }
@@ -96,7 +101,7 @@ HttpResponse found_response(const ApiRequest& request, const Get::Answer& found)
     if (request.if_none_match.names(value.index) && !may_be_stale) {
         return not_modified(value.index);
     }
-    return value_response(request, value, found.notes);
+    return value_response(request, value, request.parameters.details ? &found.notes : nullptr);
 }
 
 Awaitable<HttpResponse> get_value(ApiRequest& request) {
@@ -203,7 +208,7 @@ Awaitable<HttpResponse> touch_value(ApiRequest& request) {
 // ---- DELETE
 
 HttpResponse deleted_response(const ApiRequest& request, const fsm::Value& value) {
-    return value_response(request, {value.bytes, value.index, 0, value.lease}, {});
+    return value_response(request, {value.bytes, value.index, 0, value.lease}, nullptr);
 }
 
 Awaitable<HttpResponse> delete_value(ApiRequest& request) {
@@ -240,7 +245,7 @@ HttpResponse output_response(const ApiRequest& request, const fsm::Output& outpu
     response.content_type = is_binary ? protobuf_type : json_type;
     response.set_entity_tag(output.index);
     if (output.kind == fsm::Output::Kind::get) {
-        add_attribute_headers(request, *output.value, {}, response);
+        add_attribute_headers(request, *output.value, nullptr, response);
     }
     return response;
 }
@@ -272,7 +277,7 @@ Awaitable<HttpResponse> post_input(ApiRequest& request) {
 
 HttpResponse page_response(const ApiRequest& request, const fsm::Page& found) {
     const Parameters& parameters = request.parameters;
-    ListPage page{found.items, found.next, 0, parameters.delimiter != 0};
+    ListPage page{found.items, found.next, 0, parameters.delimiter != 0, parameters.details};
     if (!page.has_folders && parameters.search.empty()) {
         page.at_index = request.context.receipt.served->index;
     }
@@ -337,26 +342,27 @@ Awaitable<HttpResponse> get_usage(ApiRequest& request) {
 }  // namespace
 
 std::span<const Route> value_routes() {
-    constexpr std::uint32_t get = Input::read | Input::lease | Input::after_index | Input::wait |
-                                  Input::if_match | Input::if_none_match | Input::details;
+    constexpr std::uint32_t get = Input::name | Input::read | Input::lease | Input::after_index |
+                                  Input::wait | Input::if_match | Input::if_none_match |
+                                  Input::details;
     constexpr std::uint32_t list = Input::read | Input::lease | Input::prefix_text | Input::limit |
                                    Input::after_name | Input::keys_only | Input::at_index |
                                    Input::delimiter | Input::search | Input::details;
-    constexpr std::uint32_t put =
-        Input::write | Input::if_match | Input::if_none_match | Input::body;
+    constexpr std::uint32_t write = Input::name | Input::write;
+    constexpr std::uint32_t put = write | Input::if_match | Input::if_none_match | Input::body;
     static constexpr Route routes[] = {
         {"/v1/values/{name}", "GET, HEAD", get, get_value},
         {"/v1/values/{name}", "PUT", put, put_value},
-        {"/v1/values/{name}", "DELETE", Input::write | Input::if_match, delete_value},
-        {"/v1/values/{name}", "PATCH", Input::write | Input::if_match | Input::body, touch_value},
-        {"/v1/values/{name}", "POST", Input::write | Input::body, post_input},
+        {"/v1/values/{name}", "DELETE", write | Input::if_match, delete_value},
+        {"/v1/values/{name}", "PATCH", write | Input::if_match | Input::body, touch_value},
+        {"/v1/values/{name}", "POST", write | Input::body, post_input},
         {"/v1/raw/{name}", "GET, HEAD", get, get_value},
         {"/v1/raw/{name}", "PUT", put | Input::ttl | Input::keep_expiry, put_bytes},
-        {"/v1/raw/{name}", "DELETE", Input::write | Input::if_match, delete_value},
+        {"/v1/raw/{name}", "DELETE", write | Input::if_match, delete_value},
         {"/v1/values", "GET, HEAD", list, list_values},
         {"/v1/values", "DELETE", Input::write | Input::prefix_text, delete_prefix},
-        {"/v1/history/{name}", "GET, HEAD", Input::read | Input::after_index | Input::limit,
-         list_versions},
+        {"/v1/history/{name}", "GET, HEAD",
+         Input::name | Input::read | Input::after_index | Input::limit, list_versions},
         {"/v1/usage", "GET, HEAD", Input::read | Input::lease | Input::prefix_text, get_usage},
     };
     return routes;

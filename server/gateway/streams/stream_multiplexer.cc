@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "fsm/transaction.h"
 #include "server/gateway/formats/atomic_value.h"
 #include "server/gateway/formats/parameters.h"
 #include "server/gateway/formats/socket_message.h"
@@ -32,7 +33,7 @@ Result<StreamRequest> parse_subscribe(const v1::Subscribe& subscribe, StreamEnco
     }
     const bool is_watch = subscribe.kind() == v1::Subscribe::watch;
     return StreamRequest{.kind = is_watch ? StreamKind::watch : StreamKind::events,
-                         .name = subscribe.name(),
+                         .name = fsm::any_name(subscribe),
                          .prefix = subscribe.prefix(),
                          .cursor = parameters.cursor,
                          .format = &stream_format(encoding),
@@ -104,7 +105,8 @@ Task StreamMultiplexer::handle(std::shared_ptr<void> owner, std::uint64_t id,
         Problem problem = command.error();
         problem.outcome = Outcome::not_applied;
         context_.receipt = {};
-        const std::string_view name = message.has_txn() ? std::string_view() : message.name();
+        const std::string_view name =
+            message.has_txn() ? std::string_view() : fsm::any_name(message);
         const std::optional<Problem> unaudited = co_await service_.settle(
             context_, name, status_of(problem.cause), !message.input().has_get());
         answer(error_message(id, unaudited.value_or(problem), encoding_));
@@ -209,7 +211,7 @@ Task StreamMultiplexer::execute(std::shared_ptr<void> /*owner*/, Command command
         co_return;
     }
     const bool is_read = message.input().has_get();
-    WriteInput input{message.name(), std::move(*message.mutable_input()), std::move(guard)};
+    WriteInput input{fsm::any_name(message), std::move(*message.mutable_input()), std::move(guard)};
     Result<fsm::Output> output = co_await call_input(service_, context, std::move(input));
     if (is_read && is_full()) {
         output = Problem{Cause::overloaded,
