@@ -8,6 +8,7 @@
 #include <google/protobuf/io/coded_stream.h>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/etcd/txn.h"
 #include "fsm/state_machine.h"
 #include "fsm/text.h"
 
@@ -124,7 +125,7 @@ void encode_value(const Value& value, server::v1::StoredValue& message) {
 
 std::optional<Value> decode_value(const server::v1::StoredValue& message) {
     if (message.index() == 0 || message.deadline_ns() < 0 ||
-        (!message.lease().empty() && !valid_name(message.lease()))) {
+        (!message.lease().empty() && !is_storable_name(message.lease()))) {
         return std::nullopt;
     }
     return Value{Bytes(message.bytes()), message.index(), message.deadline_ns(),
@@ -272,6 +273,10 @@ void append_sender(TokenId sender, std::string& command) {
     last.AppendToString(&command);
 }
 
+bool is_etcd_command(std::string_view command) {
+    return command.starts_with(static_cast<char>(server::v1::Command::kEtcdFieldNumber << 3 | 2));
+}
+
 bool changes_tokens(std::string_view command) {
     // The encoders write this field first, so that the others need not be parsed.
     constexpr char tag = server::v1::Command::kTokensFieldNumber << 3 | 2;
@@ -287,8 +292,8 @@ TokenId token_revoked_by(std::string_view command) {
 }
 
 bool needs_room(std::string_view command) {
-    // Enough for the largest name and idempotency key, but not for padding.
-    constexpr std::size_t plain_bytes_max = 1024;
+    // Enough to compare, delete and read the longest name, but not for much padding.
+    constexpr std::size_t plain_bytes_max = 3 * any_name_bytes_max + 1024;
     server::v1::Command parsed;
     if (command.size() > plain_bytes_max ||
         !parsed.ParseFromArray(command.data(), static_cast<int>(command.size()))) {
@@ -300,6 +305,9 @@ bool needs_room(std::string_view command) {
                                return token.kind() ==
                                       static_cast<std::uint32_t>(Token::Kind::token);
                            });
+    }
+    if (parsed.has_etcd()) {
+        return parsed.etcd().has_grant_lease() || has_put(parsed.etcd().txn());
     }
     if (parsed.has_transaction()) {
         return std::ranges::any_of(parsed.transaction().transaction().operations(),
@@ -333,13 +341,14 @@ bool is_coherent(const Output& output) {
     using Kind = Output::Kind;
     const bool ok = output.status == Status::ok;
     const bool has_value =
-        (ok && (output.kind == Kind::get || output.kind == Kind::remove)) ||
+        (ok &&
+         (output.kind == Kind::get || output.kind == Kind::remove || output.kind == Kind::etcd)) ||
         (output.kind == Kind::transaction && (ok || output.status == Status::conflict));
     const bool has_prev_value = ok && output.kind == Kind::update;
     const bool has_index = (ok && output.kind != Kind::none) || output.status == Status::conflict ||
                            output.status == Status::already_exists;
     const bool is_kept = output.kind != Kind::none && output.kind != Kind::tokens &&
-                         output.status <= Status::already_exists;
+                         output.kind != Kind::etcd && output.status <= Status::already_exists;
     return output.value.has_value() == has_value &&
            output.prev_value.has_value() == has_prev_value && (output.index != 0) == has_index &&
            (!output.created || (ok && output.kind == Kind::set)) && (!output.replayed || is_kept) &&
@@ -363,7 +372,7 @@ void encode_output(const Output& output, server::v1::CommandOutput& message) {
 
 std::optional<Output> decode_output(const server::v1::CommandOutput& message) {
     if (message.status() > static_cast<std::uint32_t>(Status::grant_full) ||
-        message.kind() > static_cast<std::uint32_t>(Output::Kind::transaction)) {
+        message.kind() > static_cast<std::uint32_t>(Output::Kind::etcd)) {
         return std::nullopt;
     }
     Output output{.status = static_cast<Status>(message.status()),
@@ -394,6 +403,7 @@ bool encode_value_output(const Output& output, seed::AtomicValueOutput& message)
         case Output::Kind::none:
         case Output::Kind::tokens:
         case Output::Kind::transaction:
+        case Output::Kind::etcd:
             return false;
         case Output::Kind::get:
             encode_seed_value(*output.value, *message.mutable_get()->mutable_value());

@@ -52,9 +52,12 @@ void encode_input(std::string_view name, std::string_view input, std::string& ou
                   const Idempotency& idempotency = {});
 void encode_transaction(const server::v1::Transaction& transaction, std::string& out,
                         const Idempotency& idempotency = {});
-// False for reads, deletes, clock commands, revoked tokens and sign-ins of normal size, which are
-// accepted even if the disk is nearly full.
+// False for reads, deletes, renewals, clock commands, revoked tokens and sign-ins of normal size,
+// which are accepted even if the disk is nearly full.
 bool needs_room(std::string_view command);
+
+// Whether it has an EtcdCommand, as protobuf writes it.
+bool is_etcd_command(std::string_view command);
 
 // Whether it creates or revokes access tokens.
 bool changes_tokens(std::string_view command);

@@ -8,6 +8,7 @@
 #include <google/protobuf/io/coded_stream.h>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/name_range.h"
 #include "fsm/transaction.h"
 
 namespace cairn::fsm {
@@ -74,9 +75,16 @@ Field find_field(std::string_view message, int number) {
     return field;
 }
 
-// Every operation, and a ValueCommand, begins with its name.
+// A get, and a ValueCommand, begins with its name.
 std::string_view name_in(std::string_view message) {
     return first_field(message).bytes;
+}
+
+std::string_view name_in_put(std::string_view put) {
+    const Field first = first_field(put);
+    return first.number == Operation::Put::kNameFieldNumber
+               ? first.bytes
+               : find_field(put, Operation::Put::kNameBytesFieldNumber).bytes;
 }
 
 template <class Use>
@@ -85,6 +93,28 @@ void for_each_operation(std::string_view transaction, Use use) {
     for (Field field = take_field(rest); field.number != 0; field = take_field(rest)) {
         use(first_field(field.bytes));
     }
+}
+
+// Of the serialized TxnRequest in an EtcdCommand. Calls `use` with the request of each RequestOp,
+// in both branches and in nested transactions.
+template <class Use>
+void for_each_request(std::string_view txn, const Use& use, int depth = 0) {
+    constexpr int depth_max = 50;  // protobuf parses no more
+    for (Field field = take_field(txn); field.number != 0; field = take_field(txn)) {
+        const Field request = first_field(field.bytes);
+        if (field.number == etcdserverpb::TxnRequest::kCompareFieldNumber) {
+            continue;
+        }
+        if (request.number != etcdserverpb::RequestOp::kRequestTxnFieldNumber) {
+            use(request);
+        } else if (depth < depth_max) {
+            for_each_request(request.bytes, use, depth + 1);
+        }
+    }
+}
+
+std::string_view txn_in(std::string_view etcd_command) {
+    return find_field(etcd_command, server::v1::EtcdCommand::kTxnFieldNumber).bytes;
 }
 
 }  // namespace
@@ -106,6 +136,8 @@ CommandCost CostEstimator::cost_of(std::string_view command) const {
     if (body.number == Command::kTransactionFieldNumber) {
         cost = cost_of_transaction(body.bytes);
         key = find_field(body.bytes, TransactionCommand::kIdempotencyKeyFieldNumber).bytes;
+    } else if (body.number == Command::kEtcdFieldNumber) {
+        add_cost_of_txn(txn_in(body.bytes), cost);
     } else if (body.number == Command::kValueFieldNumber) {
         const Field input = find_field(body.bytes, ValueCommand::kInputFieldNumber);
         if (first_field(input.bytes).number == Input::kSetFieldNumber) {
@@ -134,12 +166,38 @@ CommandCost CostEstimator::cost_of_transaction(std::string_view transaction) con
         } else if (operation.number == Operation::kPutFieldNumber) {
             put_bytes = std::max(put_bytes, operation.bytes.size());
             if (find_field(operation.bytes, Operation::Put::kPrevIndexFieldNumber).number != 0) {
-                cost.returned_bytes += bytes_of(name_in(operation.bytes));
+                cost.returned_bytes += bytes_of(name_in_put(operation.bytes));
             }
         }
     });
     cost.operations = std::max<std::size_t>(cost.operations, 1);
     return cost;
+}
+
+void CostEstimator::add_cost_of_txn(std::string_view txn, CommandCost& cost) const {
+    using etcdserverpb::DeleteRangeRequest;
+    using etcdserverpb::RequestOp;
+    std::size_t operations = 0;
+    std::size_t put_bytes = 0;  // the largest so far; a range may read it
+    for_each_request(txn, [&](const Field& request) {
+        const bool is_put = request.number == RequestOp::kRequestPutFieldNumber;
+        const bool is_range = request.number == RequestOp::kRequestRangeFieldNumber;
+        const int prev_kv = is_put ? int{etcdserverpb::PutRequest::kPrevKvFieldNumber}
+                                   : int{DeleteRangeRequest::kPrevKvFieldNumber};
+        const NameRange names{
+            name_in(request.bytes),
+            is_put ? ""
+                   : find_field(request.bytes, DeleteRangeRequest::kRangeEndFieldNumber).bytes};
+        const Usage usage = names.is_one() ? Usage() : usage_of(machine_.values(), names);
+        operations += std::clamp<std::size_t>(usage.values, 1, transaction_operations_max);
+        if (is_range || find_field(request.bytes, prev_kv).number != 0) {
+            const std::size_t bytes = names.is_one() ? bytes_of(names.first) : usage.bytes;
+            cost.returned_bytes += std::max(bytes, is_range ? put_bytes : 0);
+        }
+        put_bytes = std::max(put_bytes, is_put ? request.bytes.size() : 0);
+    });
+    cost.operations = std::max<std::size_t>(operations, 1);
+    cost.returned_bytes = std::min(cost.returned_bytes, returned_bytes_max);
 }
 
 std::size_t CostEstimator::slot_of(std::string_view name) {
@@ -173,7 +231,13 @@ void CostEstimator::note(std::string_view command, Index index) {
     } else if (body.number == Command::kTransactionFieldNumber) {
         for_each_operation(body.bytes, [&](const Field& operation) {
             if (operation.number == Operation::kPutFieldNumber) {
-                note_value(name_in(operation.bytes), operation.bytes.size(), index);
+                note_value(name_in_put(operation.bytes), operation.bytes.size(), index);
+            }
+        });
+    } else if (body.number == Command::kEtcdFieldNumber) {
+        for_each_request(txn_in(body.bytes), [&](const Field& request) {
+            if (request.number == etcdserverpb::RequestOp::kRequestPutFieldNumber) {
+                note_value(name_in(request.bytes), request.bytes.size(), index);
             }
         });
     }

@@ -43,6 +43,7 @@ class CostEstimator {
     static std::size_t slot_of(std::string_view name);
 
     CommandCost cost_of_transaction(std::string_view transaction) const;
+    void add_cost_of_txn(std::string_view txn, CommandCost& cost) const;
     std::size_t bytes_of(std::string_view name) const;
     std::size_t replayed_bytes(std::string_view key, TokenId sender) const;
     void note_value(std::string_view name, std::size_t bytes, Index index);

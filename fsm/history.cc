@@ -85,15 +85,44 @@ void History::append(std::span<const Event> events) {
     }
 }
 
-void History::drop_excess() {
-    while (!events_.empty() &&
-           (events_.size() > options_.events_max || bytes_ > options_.bytes_max)) {
-        if (events_.size() <= options_.events_max && large_bytes_ > options_.bytes_max / 2) {
-            drop_oldest_large_values();
-        } else {
-            drop_oldest();
+void History::advance(Index index, std::int64_t time_ns) {
+    constexpr std::int64_t interval_ns = 1'000'000'000;
+    constexpr int dropped_max = 1000;
+    if (options_.recent_ns == 0) {
+        return;
+    }
+    if (times_.empty() || time_ns - times_.back().second >= interval_ns) {
+        times_.emplace_back(index, time_ns);
+    }
+    const auto is_old = [&](std::size_t at) {
+        return at < times_.size() && time_ns - times_[at].second > options_.recent_ns;
+    };
+    while (is_old(1)) {
+        times_.pop_front();
+    }
+    for (int count = 0; count < dropped_max && is_old(0); ++count) {
+        if (!drop_one(options_.events_max, options_.bytes_max, times_.front().first)) {
+            return;
         }
     }
+}
+
+void History::drop_excess() {
+    while (drop_one(std::max(options_.events_max, options_.recent_events_max),
+                    std::max(options_.bytes_max, options_.recent_bytes_max), UINT64_MAX)) {
+    }
+}
+
+bool History::drop_one(std::size_t events_max, std::size_t bytes_max, Index last) {
+    if (events_.empty() || (events_.size() <= events_max && bytes_ <= bytes_max)) {
+        return false;
+    }
+    const bool is_for_large = events_.size() <= events_max && large_bytes_ > bytes_max / 2;
+    if ((is_for_large ? large_.front().index : events_.front().at_index) > last) {
+        return false;
+    }
+    is_for_large ? drop_oldest_large_values() : drop_oldest();
+    return true;
 }
 
 void History::drop_oldest() {
@@ -190,14 +219,22 @@ std::deque<Event>::const_iterator History::first_after(Cursor place) const {
                                 [&](const Event& event) { return before(event) < place; });
 }
 
+std::optional<Cursor> History::place_after(const Cursor& place, std::size_t count) const {
+    return size_after(place) <= count
+               ? std::nullopt
+               : std::optional(before(first_after(place)[static_cast<std::ptrdiff_t>(count)]));
+}
+
 bool History::replay(Index after_index, std::uint32_t after_position, std::string_view name,
-                     bool prefix, std::vector<Event>& out, std::size_t events_max) const {
+                     bool prefix, std::vector<Event>& out, std::size_t events_max,
+                     const Cursor& until) const {
     const Cursor after{after_index, after_position};
     if (after < oldest_) {
         return false;
     }
     std::size_t left = events_max;
-    for (auto event = first_after(after); event != events_.end() && left > 0; ++event) {
+    const auto end = first_after(std::max(after, until));
+    for (auto event = first_after(after); event != end && left > 0; ++event) {
         if (prefix ? event->name.starts_with(name) : event->name == name) {
             if (!event->value.bytes) {
                 out.resize(out.size() - (events_max - left));

@@ -15,6 +15,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "fsm/types.h"
@@ -42,6 +43,10 @@ struct HistoryOptions {
     std::size_t events_max = 100'000;
     // Events with their names and values; bytes that two events share count twice.
     std::size_t bytes_max = std::size_t{64} << 20;
+    // Events that are younger than this stay beyond those limits, up to these. 0: none do.
+    std::int64_t recent_ns = 0;
+    std::size_t recent_events_max = 0;
+    std::size_t recent_bytes_max = 0;
 };
 
 class History {
@@ -56,6 +61,8 @@ class History {
 
     // All events of the entries that follow, in order.
     void append(std::span<const Event> events);
+    // After each entry, with its log time: drops some of the events that are no longer recent.
+    void advance(Index index, std::int64_t time_ns);
 
     // The earliest place from which all events are there, with or without their values.
     Cursor oldest() const { return oldest_; }
@@ -63,8 +70,12 @@ class History {
     // Appends the first `events_max` events after a place (see Cursor) to `out`: those of the value
     // `name`, or with `prefix` those of all names that start with it. False, and nothing is
     // appended, when events after that place have been dropped, or the values of those to append.
+    // It looks at no event after `until`.
     bool replay(Index after_index, std::uint32_t after_position, std::string_view name, bool prefix,
-                std::vector<Event>& out, std::size_t events_max = SIZE_MAX) const;
+                std::vector<Event>& out, std::size_t events_max = SIZE_MAX,
+                const Cursor& until = {UINT64_MAX}) const;
+    // The place after so many events that follow `place`. None if there are no more than that.
+    std::optional<Cursor> place_after(const Cursor& place, std::size_t count) const;
 
     // The newest entry, applied at `time_ns`, left overdue values (StateMachine::has_overdue).
     void note_overdue(Index index, std::int64_t time_ns) { overdue_[index] = time_ns; }
@@ -90,6 +101,15 @@ class History {
         return count;
     }
 
+    // Valid until the next change.
+    struct Events {
+        std::deque<Event>::const_iterator first;
+        std::deque<Event>::const_iterator last;
+        auto begin() const { return first; }
+        auto end() const { return last; }
+    };
+    Events events_after(const Cursor& place) const { return {first_after(place), events_.end()}; }
+
     std::size_t size() const { return events_.size(); }
     // The number of events after a place: replay() looks at no more.
     std::size_t size_after(const Cursor& place) const {
@@ -99,6 +119,8 @@ class History {
 
  private:
     void drop_excess();
+    // Drops one event or its values if a limit is exceeded, unless it is after entry `last`.
+    bool drop_one(std::size_t events_max, std::size_t bytes_max, Index last);
     void drop_oldest();
     void drop_oldest_large_values();
     void prefetch(std::size_t near, std::size_t far) const;
@@ -109,6 +131,8 @@ class History {
     std::deque<Event> events_;
     // Fewer than events_: each of these entries has expired several values.
     std::map<Index, std::int64_t> overdue_;
+    // Entries about a second apart, with their times. Only the first isn't recent.
+    std::deque<std::pair<Index, std::int64_t>> times_;
     std::size_t bytes_ = 0;
     std::deque<Cursor> large_;     // the places before the large events that have their values
     std::size_t large_bytes_ = 0;  // of these values

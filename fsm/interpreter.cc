@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "fsm/etcd/commands.h"
 #include "fsm/text.h"
 #include "fsm/token_command.h"
 #include "fsm/transaction.h"
@@ -20,7 +21,7 @@ Write single_write(Output::Kind kind, const Write::Operation& operation) {
 
 // None if the command is invalid.
 std::optional<Write> decode_single_write(const server::v1::ValueCommand& command,
-                                         std::int64_t time_ns) {
+                                         std::int64_t time_ns, Version version) {
     const auto& input = command.input();
     const auto put = [&](Output::Kind kind, const auto& message, Write::Condition condition) {
         const std::int64_t ttl_ns = ttl_ns_of(message.ttl()).value_or(0);
@@ -48,7 +49,7 @@ std::optional<Write> decode_single_write(const server::v1::ValueCommand& command
     write.idempotency = {command.idempotency_key(), command.idempotency_fingerprint()};
     // Only a set can have this condition, and it must not be ignored.
     const bool is_misplaced = command.create_only() && !input.has_set();
-    if (write.operations.empty() || is_misplaced || !valid_name(command.name()) ||
+    if (write.operations.empty() || is_misplaced || !is_storable_name(command.name(), version) ||
         write.idempotency.key.size() > idempotency_key_bytes_max) {
         return std::nullopt;
     }
@@ -85,7 +86,8 @@ Output single_write_output(const Write& write, Write::Outcome outcome,
 Output StateMachine::Interpreter::run(std::string_view bytes) {
     // Protobuf's parser would add two thirds to the time of this most common command.
     const std::optional<PlainSet> set = read_plain_set(bytes);
-    if (set && valid_name(set->name) && set->value.size() <= value_bytes_max) {
+    if (set && is_storable_name(set->name, machine_.version_) &&
+        set->value.size() <= value_bytes_max) {
         set_sender(set->sender);
         return run(
             single_write(Output::Kind::set,
@@ -100,7 +102,8 @@ Output StateMachine::Interpreter::run(std::string_view bytes) {
     set_sender(command.sender());
     switch (command.command_case()) {
         case server::v1::Command::kValue: {
-            const auto write = decode_single_write(command.value(), machine_.time_ns_);
+            const auto write =
+                decode_single_write(command.value(), machine_.time_ns_, machine_.version_);
             return write ? run(*write) : invalid;
         }
         case server::v1::Command::kClock:
@@ -117,6 +120,12 @@ Output StateMachine::Interpreter::run(std::string_view bytes) {
             invalid.kind = Output::Kind::transaction;
             return write ? run(*write) : invalid;
         }
+        case server::v1::Command::kEtcd:
+            invalid.kind = Output::Kind::etcd;
+            return machine_.version_ < etcd_version
+                       ? invalid
+                       : EtcdCommands(machine_, sender_token_, stamp_ns_, events_)
+                             .run(command.etcd());
         case server::v1::Command::COMMAND_NOT_SET:
             if (!command.GetReflection()->GetUnknownFields(command).empty()) {
                 machine_.version_ = std::max(machine_.version_, latest_version + 1);
@@ -143,6 +152,9 @@ void StateMachine::Interpreter::raise_version(const server::v1::VersionCommand& 
     if (machine_.version_ >= limits_version) {
         machine_.set_limits(command.has_limits() ? decode_limits(command.limits())
                                                  : machine_.limits_);
+    }
+    if (before < etcd_version) {
+        machine_.note_change({});
     }
     if (before >= attributes_version || machine_.version_ < attributes_version) {
         return;

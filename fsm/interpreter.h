@@ -8,8 +8,8 @@ namespace cairn::fsm {
 
 class StateMachine::Interpreter {
  public:
-    Interpreter(StateMachine& machine, std::vector<Event>& events)
-        : machine_(machine), events_(events) {}
+    Interpreter(StateMachine& machine, std::int64_t stamp_ns, std::vector<Event>& events)
+        : machine_(machine), stamp_ns_(stamp_ns), events_(events) {}
 
     Output run(std::string_view bytes);
 
@@ -24,6 +24,7 @@ class StateMachine::Interpreter {
     Output carry_out_once(const Write& write);
 
     StateMachine& machine_;
+    std::int64_t stamp_ns_;  // of the entry; not before the machine's time
     std::vector<Event>& events_;
     TokenId sender_ = 0;
     const Token* sender_token_ = nullptr;  // until the tokens change

@@ -179,7 +179,7 @@ Page list_past(const StateMachine& machine, const ListQuery& query) {
     }
     page.work += history.for_each_after(query.at_index, [&](const Event& event) {
         const Value* const ended = ended_by(event);
-        if (ended == nullptr || event.name <= query.after ||
+        if (ended == nullptr || ended->index > query.at_index || event.name <= query.after ||
             !event.name.starts_with(query.prefix) ||
             (!page.next.empty() && event.name > page.next) ||
             !visible.includes(ended->index, ended->deadline_ns, ended->lease)) {

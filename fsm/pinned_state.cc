@@ -22,6 +22,7 @@ StateMachine::PinnedState::PinnedState(const StateMachine& machine)
               machine.utc_offset_ns_,          machine.values_.size(),
               machine.kept_.outcomes().size(), machine.version_},
       limits_{machine.limits_, machine.versions_grace_bytes_},
+      fields_(snapshot::fields_of(machine)),
       tokens_(machine.tokens_),
       event_{machine.applied_index_} {
     outcomes_.last = machine.applied_index_;
@@ -85,6 +86,11 @@ void StateMachine::PinnedState::read_header(const StateMachine& machine, Part& p
         snapshot::append_limits(limits_, part.out);
         digest_.add(std::string_view(part.out).substr(before));
         part.spend(snapshot::limits_bytes);
+    }
+    if (header_.version >= etcd_version) {
+        part.out += fields_;
+        digest_.add(fields_);
+        part.spend(fields_.size());
     }
     phase_ = Phase::values;
 }
@@ -195,9 +201,11 @@ void StateMachine::PinnedState::read_events(const StateMachine& machine, Part& p
         }
         const Event* const next = history.from_newest(age++);
         const bool has_values = next != nullptr && next->value.bytes;
-        const Event* const event = has_values && event_bytes_ < event_bytes_max ? next : nullptr;
+        const bool has_room =
+            event_bytes_ < event_bytes_max && event_count_++ < HistoryOptions().events_max;
+        const Event* const event = has_values && has_room ? next : nullptr;
         if (event != nullptr && header_.version >= attributes_version) {
-            write_leases(*event, part);
+            write_extras(*event, part);
         }
         const std::size_t before = part.out.size();
         if (event != nullptr) {
@@ -223,16 +231,20 @@ void StateMachine::PinnedState::read_events(const StateMachine& machine, Part& p
     }
 }
 
-void StateMachine::PinnedState::write_leases(const Event& event, Part& part) {
-    const std::size_t before = part.out.size();
-    snapshot::append_extras({.lease = event.value.lease,
-                             .prev_lease = event.prev_value ? event.prev_value->lease : nullptr},
-                            part.out);
-    const std::string_view written = std::string_view(part.out).substr(before);
-    if (!written.empty()) {
-        digest_.add(written);
-        part.spend(written.size());
-        event_bytes_ += written.size();
+void StateMachine::PinnedState::write_extras(const Event& event, Part& part) {
+    const Value* const prev_value = event.prev_value ? &*event.prev_value : nullptr;
+    const std::string fields = snapshot::fields_of(event.value, prev_value);
+    std::string leases;
+    snapshot::append_extras(
+        {.lease = event.value.lease, .prev_lease = prev_value ? prev_value->lease : nullptr},
+        leases);
+    for (const std::string_view record : {std::string_view(fields), std::string_view(leases)}) {
+        if (!record.empty()) {
+            part.out += record;
+            digest_.add(record);
+            part.spend(record.size());
+            event_bytes_ += record.size();
+        }
     }
 }
 

@@ -4,7 +4,8 @@
 // Nothing is copied at the beginning. Values written since have a larger index than the snapshot,
 // so they are skipped. Before one of the others is replaced or removed, the state machine calls
 // preserve() (PinnedOutcomes does the same for outcomes), and the value is kept here until it has
-// been read. Only the latest 16 MiB of events are written, back to the first without its values.
+// been read. Only the latest 100,000 events or 16 MiB are written, back to the first without its
+// values.
 #pragma once
 
 #include <algorithm>
@@ -64,13 +65,15 @@ class StateMachine::PinnedState {
     void read_events(const StateMachine& machine, Part& part);
     // The next of records_, or the next bytes of the last one. False if nothing is left.
     bool write_record(Part& part);
-    void write_leases(const Event& event, Part& part);
+    // The records that come before its own.
+    void write_extras(const Event& event, Part& part);
     void write_outcome(Index index, const KeptOutcome& outcome, Part& part);
     // The next bytes of the value whose head is written.
     void write_bytes(Part& part);
 
     snapshot::Header header_;
     snapshot::LimitsRecord limits_;
+    std::string fields_;  // of the state
     Digest digest_;
     Phase phase_ = Phase::header;
     std::string read_name_;  // all names up to this one are read
@@ -82,8 +85,9 @@ class StateMachine::PinnedState {
     SharedTokens tokens_;          // null once they are being written
     Cursor event_;                 // the place before the last event written
     std::size_t event_bytes_ = 0;  // of those written
-    Bytes bytes_;                  // of the value or the tokens being written, or null
-    Bytes next_bytes_;             // what follows them, or null
+    std::size_t event_count_ = 0;
+    Bytes bytes_;       // of the value or the tokens being written, or null
+    Bytes next_bytes_;  // what follows them, or null
     std::size_t bytes_written_ = 0;
 };
 

@@ -44,7 +44,7 @@ std::uint64_t StateMachine::Quota::bytes_after(const Write::Operation& put) cons
 bool StateMachine::Quota::ends_with_its_lease(const Write::Operation& put) const {
     const std::string_view lease = lease_after(put);
     return !lease.empty() && std::ranges::any_of(write_.operations, [lease](const auto& other) {
-        return other.action == Write::Action::remove && other.name == lease;
+        return other.removes(lease);
     });
 }
 
@@ -57,18 +57,25 @@ std::uint64_t StateMachine::Quota::freed_bytes(std::string_view prefix) const {
             bytes += stored->data_bytes();
         }
     };
-    for (const Write::Operation& operation : write_.operations) {
-        const bool removes = operation.action == Write::Action::remove;
-        if (removes || operation.action == Write::Action::put) {
-            count(machine_.values_.find(operation.name));
-        }
-        if (operation.action == Write::Action::put && operation.name.starts_with(prefix) &&
-            ends_with_its_lease(operation)) {
-            bytes += bytes_after(operation);
-        }
-        const auto tied = removes ? machine_.tied_.find(operation.name) : machine_.tied_.end();
-        if (tied != machine_.tied_.end()) {
+    const auto count_removed = [&](std::string_view name) {
+        count(machine_.values_.find(name));
+        if (const auto tied = machine_.tied_.find(name); tied != machine_.tied_.end()) {
             std::ranges::for_each(tied->second, count);
+        }
+    };
+    for (const Write::Operation& operation : write_.operations) {
+        if (operation.action == Write::Action::put) {
+            count(machine_.values_.find(operation.name));
+            if (operation.name.starts_with(prefix) && ends_with_its_lease(operation)) {
+                bytes += bytes_after(operation);
+            }
+        } else if (operation.action == Write::Action::remove) {
+            count_removed(operation.name);
+        } else if (operation.action == Write::Action::remove_range) {
+            for (RangeCursor cursor(machine_.values_, {operation.name, operation.range_end});
+                 cursor.get() != nullptr; cursor.next()) {
+                count_removed(cursor.get()->name());
+            }
         }
     }
     return bytes;

@@ -75,8 +75,10 @@ void SnapshotLoader::on_header() {
     }
     // Each outcome has an entry of its own, and so had each value before there were transactions.
     const int writes_max = header_.version >= transactions_version ? transaction_operations_max : 1;
-    if (header_.values / static_cast<std::uint64_t>(writes_max) > header_.applied_index ||
-        header_.outcomes > header_.applied_index) {
+    const bool has_too_many_values =
+        header_.version < etcd_version &&
+        header_.values / static_cast<std::uint64_t>(writes_max) > header_.applied_index;
+    if (has_too_many_values || header_.outcomes > header_.applied_index) {
         return fail("more values or idempotency results than log entries");
     }
     if (header_.time_ns < 0) {
@@ -129,6 +131,52 @@ void SnapshotLoader::on_limits() {
     machine_.versions_grace_bytes_ = record.versions_grace_bytes;
     digest_.add(record_);
     wait_for_tag();
+    if (header_.version >= etcd_version) {
+        expect(snapshot::fields_head_bytes, &SnapshotLoader::on_fields_head);
+    }
+}
+
+void SnapshotLoader::on_fields_head() {
+    expect(snapshot::decode_fields_head(record_), &SnapshotLoader::on_fields);
+}
+
+// Whoever uses the fields encodes them again, which finds unknown and misplaced ones.
+void SnapshotLoader::on_fields() {
+    const std::string_view message = record_.substr(snapshot::fields_head_bytes);
+    if (!fields_.ParseFromArray(message.data(), static_cast<int>(message.size()))) {
+        return fail("invalid fields");
+    }
+    if (machine_.revision_ != 0) {
+        fields_record_ = record_;
+        if (values_ == header_.values) {  // those of a value are added with its record
+            digest_.add(record_);
+        }
+        return wait_for_tag();
+    }
+    machine_.revision_ = fields_.revision();
+    machine_.compact_index_ = fields_.compact_index();
+    if (!is_index(fields_.revision()) || fields_.compact_index() > fields_.revision() ||
+        snapshot::fields_of(machine_) != record_) {
+        return fail("invalid revision");
+    }
+    fields_.Clear();
+    digest_.add(record_);
+    wait_for_tag();
+}
+
+bool SnapshotLoader::take_fields(Value& value, Value* prev_value) {
+    if (fields_record_.empty()) {
+        return true;
+    }
+    const auto set = [](Value& target, Index first_index, std::uint64_t overwrites) {
+        target.first_index = first_index;
+        target.overwrites = overwrites;
+        return (first_index == 0) == (overwrites == 0) && first_index < target.index;
+    };
+    const bool fit = set(value, fields_.first_index(), fields_.overwrites()) &&
+                     (prev_value == nullptr ||
+                      set(*prev_value, fields_.prev_first_index(), fields_.prev_overwrites()));
+    return fit && snapshot::fields_of(value, prev_value) == std::exchange(fields_record_, {});
 }
 
 void SnapshotLoader::on_tag() {
@@ -139,6 +187,11 @@ void SnapshotLoader::on_tag() {
                           : tokens_left_  ? snapshot::tokens_tag
                           : events_left_  ? snapshot::event_tag
                                           : snapshot::footer_tag;
+    if (header_.version >= etcd_version && record_[0] == snapshot::fields_tag &&
+        fields_record_.empty() && !next_.has_notes && extras_.empty() &&
+        (expected == snapshot::value_tag || expected == snapshot::event_tag)) {
+        return expect(snapshot::fields_head_bytes - 1, &SnapshotLoader::on_fields_head);
+    }
     // Notes come before each value, and after the values before each deletion.
     const bool has_notes = header_.version >= transactions_version;
     const bool may_be_notes = values_left || (outcomes_ == 0 && tokens_left_);
@@ -157,7 +210,8 @@ void SnapshotLoader::on_tag() {
     if (may_have_extras && extras_.empty() && record_[0] == snapshot::extras_tag) {
         return expect(snapshot::extras_head_bytes - 1, &SnapshotLoader::on_extras_head);
     }
-    if (expected == snapshot::event_tag && extras_.empty() && record_[0] == snapshot::oldest_tag) {
+    if (expected == snapshot::event_tag && extras_.empty() && fields_record_.empty() &&
+        record_[0] == snapshot::oldest_tag) {
         return expect(snapshot::oldest_bytes - 1, &SnapshotLoader::on_oldest);
     }
     if (record_[0] != expected) {
@@ -186,7 +240,7 @@ void SnapshotLoader::on_extras() {
     const std::string_view leases = record_.substr(snapshot::extras_head_bytes);
     extras_ = {head.owner, Bytes::or_null(leases.substr(0, head.lease_bytes)),
                Bytes::or_null(leases.substr(head.lease_bytes))};
-    const auto is_lease = [](const Bytes& lease) { return !lease || valid_name(*lease); };
+    const auto is_lease = [this](const Bytes& lease) { return !lease || is_name(*lease); };
     const bool is_of_outcome = outcomes_ < header_.outcomes;
     if (extras_.empty() || !is_lease(extras_.lease) || !is_lease(extras_.prev_lease) ||
         (is_of_outcome ? extras_.prev_lease != nullptr : extras_.owner != 0)) {
@@ -224,7 +278,7 @@ void SnapshotLoader::on_notes() {
     }
     next_.notes.by = last_author_;
     next_.lease = Bytes::or_null(texts.substr(by_bytes_));
-    if ((next_.lease && !valid_name(*next_.lease)) ||
+    if ((next_.lease && !is_name(*next_.lease)) ||
         (next_.notes.by && !valid_name(*next_.notes.by))) {
         return fail("invalid name of a lease or token");
     }
@@ -233,7 +287,7 @@ void SnapshotLoader::on_notes() {
 
 void SnapshotLoader::on_value_head() {
     value_ = snapshot::decode_value_head(record_);
-    if (value_.name_bytes == 0 || value_.name_bytes > name_bytes_max ||
+    if (value_.name_bytes == 0 || value_.name_bytes > any_name_bytes_max ||
         value_.bytes > value_bytes_max) {
         return fail("invalid length of a name or value");
     }
@@ -248,7 +302,7 @@ void SnapshotLoader::on_name() {
     if (!is_name_in_order(name)) {
         return fail("names are not sorted");
     }
-    if (!valid_name(name)) {
+    if (!is_name(name)) {
         return fail("invalid name");
     }
     last_name_ = name;
@@ -318,7 +372,7 @@ void SnapshotLoader::on_tokens() {
 
 void SnapshotLoader::on_event_head() {
     event_ = snapshot::decode_event_head(record_);
-    if (event_.name_bytes == 0 || event_.name_bytes > name_bytes_max ||
+    if (event_.name_bytes == 0 || event_.name_bytes > any_name_bytes_max ||
         event_.value.bytes > value_bytes_max || event_.prev_value.bytes > value_bytes_max) {
         return fail("invalid length of a name or value in an event");
     }
@@ -375,8 +429,10 @@ void SnapshotLoader::on_event() {
         event.prev_value->lease = std::move(extras.prev_lease);
         digest_.add_part(*event.prev_value->bytes);
     }
-    if (!valid_name(event.name) ||
-        !machine_.history_.restore(std::move(event), event_.overdue_ns)) {
+    if (!take_fields(event.value, event.prev_value ? &*event.prev_value : nullptr)) {
+        return fail("invalid fields of an event");
+    }
+    if (!is_name(event.name) || !machine_.history_.restore(std::move(event), event_.overdue_ns)) {
         return fail("an event with an invalid name, out of order, or too many events");
     }
     wait_for_tag();
@@ -422,6 +478,12 @@ void SnapshotLoader::on_value() {
     }
     record.index = value_.index;
     record.deadline_ns = value_.deadline_ns;
+    record.fields = fields_record_;
+    Value value{.index = record.index, .deadline_ns = record.deadline_ns};
+    if ((!record.fields.empty() && (is_deletion || record.is_older)) ||
+        !take_fields(value, nullptr)) {
+        return fail("invalid fields of a value");
+    }
     snapshot::add_record(last_name_, record, digest_);
     digest_.add_part(snapshot::bytes_in(record));
     // The oldest says whether there were older ones.
@@ -444,11 +506,10 @@ void SnapshotLoader::on_value() {
         }
         machine_.add_deleted(std::move(deleted));
     } else {
+        value.bytes = std::move(version.bytes);
+        value.lease = std::move(version.lease);
         machine_.track(machine_.values_.load(
-            last_name_,
-            {{std::move(version.bytes), record.index, record.deadline_ns, std::move(version.lease)},
-             std::move(version.notes),
-             std::exchange(past_, {})}));
+            last_name_, {std::move(value), std::move(version.notes), std::exchange(past_, {})}));
         if (++values_ == header_.values) {
             machine_.values_.finish_loading();
         }

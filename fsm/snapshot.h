@@ -12,8 +12,10 @@
 #include <string>
 #include <string_view>
 
+#include "cairn/server/v1/command.pb.h"
 #include "fsm/snapshot_format.h"
 #include "fsm/state_machine.h"
+#include "fsm/text.h"
 
 namespace cairn::fsm {
 
@@ -46,6 +48,10 @@ class SnapshotLoader {
     void on_periods();
     void on_limits();
     void on_tag();
+    void on_fields_head();
+    void on_fields();
+    // Gives these values the fields that came before their record. False if they don't fit.
+    bool take_fields(Value& value, Value* prev_value);
     void on_extras_head();
     void on_extras();
     void on_notes_head();
@@ -66,6 +72,7 @@ class SnapshotLoader {
     bool is_name_in_order(std::string_view name) const;
     void fail(const char* reason);
 
+    bool is_name(std::string_view name) const { return is_storable_name(name, header_.version); }
     bool is_index(Index index) const { return index != 0 && index <= header_.applied_index; }
     // Of a value: permanent, or no further off than the longest ttl.
     bool is_deadline(std::int64_t deadline_ns) const;
@@ -81,6 +88,8 @@ class SnapshotLoader {
     snapshot::ValueHead value_;
     snapshot::OutcomeHead outcome_;
     snapshot::EventHead event_;
+    std::string fields_record_;  // of the next value or event; empty: it has none
+    server::v1::SnapshotFields fields_;
     snapshot::Extras extras_;   // of the next outcome or event
     snapshot::Record next_;     // of the next value, once there are notes
     std::size_t by_bytes_ = 0;  // of its notes

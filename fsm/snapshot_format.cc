@@ -5,14 +5,16 @@
 #include <cstring>
 #include <utility>
 
+#include "cairn/server/v1/command.pb.h"
 #include "fsm/invariant.h"
+#include "fsm/state_machine.h"
 #include "fsm/text.h"
 
 namespace cairn::fsm::snapshot {
 
 namespace {
 
-static_assert(name_bytes_max <= UINT16_MAX && idempotency_key_bytes_max <= UINT8_MAX);
+static_assert(any_name_bytes_max <= UINT16_MAX && idempotency_key_bytes_max <= UINT8_MAX);
 
 // Appends each number with its size in bytes, little-endian.
 template <std::size_t... sizes>
@@ -66,6 +68,15 @@ void take_older(const Past& past, std::vector<Record>& records) {
     records.back().notes.is_truncated = past.is_truncated;
 }
 
+std::string record_of(const server::v1::SnapshotFields& fields) {
+    std::string record;
+    if (const std::size_t bytes = fields.ByteSizeLong(); bytes > 0) {
+        append<1, 2>(record, fields_tag, bytes);
+        fields.AppendToString(&record);
+    }
+    return record;
+}
+
 // Reads numbers from the front.
 class Fields {
  public:
@@ -107,6 +118,24 @@ void append_limits(const LimitsRecord& record, std::string& out) {
                              record.versions_grace_bytes);
 }
 
+std::string fields_of(const StateMachine& machine) {
+    server::v1::SnapshotFields fields;
+    fields.set_revision(machine.revision());
+    fields.set_compact_index(machine.compact_index());
+    return record_of(fields);
+}
+
+std::string fields_of(const Value& value, const Value* prev_value) {
+    server::v1::SnapshotFields fields;
+    fields.set_first_index(value.first_index);
+    fields.set_overwrites(value.overwrites);
+    if (prev_value != nullptr) {
+        fields.set_prev_first_index(prev_value->first_index);
+        fields.set_prev_overwrites(prev_value->overwrites);
+    }
+    return record_of(fields);
+}
+
 void append_extras(const Extras& extras, std::string& out) {
     if (extras.empty()) {
         return;
@@ -119,12 +148,15 @@ void append_extras(const Extras& extras, std::string& out) {
 }
 
 void take_apart(const Stored& stored, Version version, std::vector<Record>& records) {
-    records.push_back({.bytes = stored.bytes(),
-                       .index = stored.index(),
-                       .deadline_ns = stored.deadline_ns(),
+    Value value = stored.value();
+    std::string fields = fields_of(value);
+    records.push_back({.bytes = std::move(value.bytes),
+                       .index = value.index,
+                       .deadline_ns = value.deadline_ns,
                        .has_notes = version >= transactions_version,
-                       .lease = stored.lease(),
-                       .notes = stored.notes()});
+                       .lease = std::move(value.lease),
+                       .notes = stored.notes(),
+                       .fields = std::move(fields)});
     take_older(stored.past(), records);
 }
 
@@ -135,6 +167,7 @@ void take_apart(const DeletedValue& deleted, std::vector<Record>& records) {
 }
 
 void append_record(std::string_view name, const Record& record, std::string& out) {
+    out += record.fields;
     if (record.has_notes) {
         const std::string_view by = record.notes.by.or_empty();
         const std::string_view lease = record.lease.or_empty();
@@ -223,6 +256,10 @@ LimitsRecord decode_limits(std::string_view bytes) {
                        .outcomes_max = fields.next(8),
                        .outcome_bytes_max = fields.next(8)},
             .versions_grace_bytes = fields.next(8)};
+}
+
+std::size_t decode_fields_head(std::string_view bytes) {
+    return Fields(bytes.substr(1)).next(2);
 }
 
 ExtrasHead decode_extras_head(std::string_view bytes) {
@@ -318,6 +355,9 @@ void add_header(const Header& header, Digest& digest) {
 }
 
 void add_record(std::string_view name, const Record& record, Digest& digest) {
+    if (!record.fields.empty()) {
+        digest.add(record.fields);
+    }
     if (record.has_notes) {
         digest.add(flags_of(record));
         digest.add(static_cast<std::uint64_t>(record.notes.time_ns));

@@ -10,6 +10,8 @@
 //   header   magic[8] version:4 applied_index:8 time_ns:8 utc_offset_ns:8 values:8 outcomes:8
 //   periods  'p' count:4 {first:8 offset_ns:8}[]
 //   limits   'l' data_bytes:8 versions_bytes:8 outcomes:8 outcome_bytes:8 versions_grace_bytes:8
+//   fields   'f' bytes:2 bytes[]   from version 10, after the limits and before each value or event
+//            that has any. A SnapshotFields message of command.proto: new fields go there.
 //   notes    'n' flags:1 time_ns:8 by_bytes:1 lease_bytes:2 by[] lease[]   before each value
 //   value    'v' name_bytes:2 bytes:4 index:8 deadline_ns:8 name[] bytes[]
 //   extras   'x' owner:8 lease_bytes:2 prev_lease_bytes:2 lease[] prev_lease[]   from version 7,
@@ -45,6 +47,8 @@
 #include "fsm/write_times.h"
 
 namespace cairn::fsm {
+
+class StateMachine;
 
 // Hash of a sequence of numbers and strings, the same on every platform and however a string is
 // split. It shows that replicas agree and that a snapshot arrived intact; it is no defense against
@@ -95,6 +99,7 @@ constexpr std::string_view magic = "CairnFSM";
 
 constexpr char periods_tag = 'p';
 constexpr char limits_tag = 'l';
+constexpr char fields_tag = 'f';
 constexpr char extras_tag = 'x';
 constexpr char notes_tag = 'n';
 constexpr char value_tag = 'v';
@@ -109,6 +114,7 @@ constexpr std::size_t header_bytes = 52;
 constexpr std::size_t periods_head_bytes = 5;
 constexpr std::size_t period_bytes = 16;
 constexpr std::size_t limits_bytes = 41;
+constexpr std::size_t fields_head_bytes = 3;
 constexpr std::size_t extras_head_bytes = 13;
 constexpr std::size_t notes_head_bytes = 13;
 constexpr std::size_t value_head_bytes = 23;
@@ -141,6 +147,7 @@ struct Record {
     bool is_older = false;   // a later version of the same name follows
     Bytes lease;
     ValueNotes notes;
+    std::string fields;  // see fields_of()
 };
 
 struct NotesHead {
@@ -207,6 +214,9 @@ struct Footer {
 void append_header(const Header& header, std::string& out);
 void append_periods(std::span<const ClockPeriod> periods, std::string& out);
 void append_limits(const LimitsRecord& record, std::string& out);
+// The whole 'f' record; empty if there is none. `prev_value` is that of an event, or null.
+std::string fields_of(const StateMachine& machine);
+std::string fields_of(const Value& value, const Value* prev_value = nullptr);
 // Nothing if they are empty.
 void append_extras(const Extras& extras, std::string& out);
 // The records of a name, in reverse: the first is the last to write.
@@ -231,6 +241,7 @@ std::size_t decode_periods_head(std::string_view bytes);
 // Of the whole record.
 std::vector<ClockPeriod> decode_periods(std::string_view bytes);
 LimitsRecord decode_limits(std::string_view bytes);
+std::size_t decode_fields_head(std::string_view bytes);
 ExtrasHead decode_extras_head(std::string_view bytes);
 std::optional<NotesHead> decode_notes_head(std::string_view bytes);
 ValueHead decode_value_head(std::string_view bytes);

@@ -9,6 +9,7 @@
 #include "fsm/command.h"
 #include "fsm/interpreter.h"
 #include "fsm/invariant.h"
+#include "fsm/name_range.h"
 #include "fsm/pinned_state.h"
 #include "fsm/snapshot_format.h"
 
@@ -36,16 +37,21 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
     FSM_INVARIANT(index > applied_index_);
     const bool has_backlog = version_ >= short_turns_version && has_overdue();
     applied_index_ = index;
-    time_ns_ = std::max(time_ns_, stamp_ns);
+    stamp_ns = std::max(time_ns_, stamp_ns);
+    const bool expires = version_ < etcd_version || !is_etcd_command(command) || deadlines_.empty();
+    time_ns_ = expires ? stamp_ns : std::clamp(deadlines_.begin()->at_ns - 1, time_ns_, stamp_ns);
 
     const std::size_t first_event = events.size();
     author_ = nullptr;
-    expire_overdue(has_backlog ? backlog_values_per_entry : expiry_limits(version_).values, events);
+    if (expires) {
+        expire_overdue(has_backlog ? backlog_values_per_entry : expiry_limits(version_).values,
+                       events);
+    }
     expire_tokens();
     kept_.expire(time_ns_, pinned_outcomes(), expiry_limits(version_).outcomes);
     Output output;
     if (!command.empty()) {
-        output = Interpreter(*this, events).run(command);
+        output = Interpreter(*this, stamp_ns, events).run(command);
     } else {
         write_times_.note_empty_entry(index, time_ns_);
     }
@@ -58,6 +64,7 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
         events[i].last_of_index = i + 1 == events.size();
     }
     history_.append(std::span(events).subspan(first_event));
+    history_.advance(index, time_ns_);
     if (has_overdue()) {
         history_.note_overdue(index, time_ns_);
     }
@@ -114,6 +121,22 @@ void StateMachine::remove_tokens() {
     tokens_ = std::move(remaining);
 }
 
+void StateMachine::forget_history() {
+    history_.reset(applied_index_);
+    note_change({});
+}
+
+void StateMachine::inherit(std::string_view name, Value value) {
+    FSM_INVARIANT(version_ >= etcd_version && value.index <= applied_index_ && !pinned_);
+    track(values_.insert(name, {std::move(value)}));
+}
+
+void StateMachine::note_change(std::string_view name) {
+    if (version_ >= etcd_version && !is_reserved(name)) {
+        revision_ = applied_index_;
+    }
+}
+
 Stored* StateMachine::find_for_command(std::string_view name, std::vector<Event>& events) {
     Stored* const found = values_.find(name);
     if (found == nullptr || !is_overdue(*found)) {
@@ -149,7 +172,35 @@ void StateMachine::untie(const Stored& stored) {
     }
 }
 
+std::size_t StateMachine::tied_count(std::string_view lease) const {
+    const auto tied = tied_.find(lease);
+    return tied == tied_.end() ? 0 : tied->second.size();
+}
+
+std::vector<std::string> StateMachine::tied_names(std::string_view lease) const {
+    std::vector<std::string> names;
+    if (const auto tied = tied_.find(lease); tied != tied_.end()) {
+        for (const Stored* const stored : tied->second) {
+            names.emplace_back(stored->name());
+        }
+    }
+    return names;
+}
+
+void StateMachine::count_lease(const Stored& stored, int change) {
+    if (!is_reserved(stored.name())) {
+        return;
+    }
+    const auto held =
+        leases_by_author_.try_emplace(std::string(stored.notes().by.or_empty())).first;
+    held->second += static_cast<std::uint64_t>(change);
+    if (held->second == 0) {
+        leases_by_author_.erase(held);
+    }
+}
+
 void StateMachine::track(Stored& stored) {
+    count_lease(stored, 1);
     version_shares_.update(stored, 0);
     tie(stored);
     bytes_ += size_of(stored);
@@ -157,6 +208,7 @@ void StateMachine::track(Stored& stored) {
 }
 
 std::unique_ptr<Stored> StateMachine::extract(const Stored& stored) {
+    count_lease(stored, -1);
     untie(stored);
     bytes_ -= size_of(stored);
     move_deadline(stored, stored.deadline_ns(), 0);
@@ -193,6 +245,7 @@ void StateMachine::create(std::string_view name, StoredValue&& value, std::vecto
     }
     events.push_back(
         {.kind = Event::Kind::created, .name = std::string(name), .value = content_of(value)});
+    note_change(name);
     track(values_.insert(name, std::move(value)));
 }
 
@@ -200,6 +253,12 @@ void StateMachine::replace(Stored& stored, StoredValue&& value, std::vector<Even
     if (pinned_) {
         pinned_->preserve(stored);
     }
+    if (version_ >= etcd_version) {
+        value.first_index = stored.create_index();
+        value.overwrites = stored.overwrites() + 1;
+    }
+    note_change(stored.name());
+    count_lease(stored, -1);
     events.push_back({.kind = Event::Kind::updated,
                       .name = std::string(stored.name()),
                       .value = content_of(value)});
@@ -218,12 +277,14 @@ void StateMachine::replace(Stored& stored, StoredValue&& value, std::vector<Even
     stored.put(std::move(value));
     values_.note_change(stored, old_bytes);
     version_shares_.update(stored, past_grown_bytes);
+    count_lease(stored, 1);
     tie(stored);
     bytes_ += size_of(stored);
 }
 
 Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event>& events) {
     deleted_.prefetch(stored.name());
+    note_change(stored.name());
     if (pinned_) {
         pinned_->preserve(stored);
     }
@@ -310,6 +371,9 @@ std::uint64_t StateMachine::digest() const {
         std::string limits;
         snapshot::append_limits({limits_, versions_grace_bytes_}, limits);
         digest.add(limits);
+    }
+    if (version_ >= etcd_version) {
+        digest.add(snapshot::fields_of(*this));
     }
     std::vector<snapshot::Record> records;
     const auto add_all = [&](std::string_view name) {

@@ -9,7 +9,8 @@
 // deadline has passed expire in the order of deadline and name, but only so many at once
 // (expiry_limits). The rest can't be read any more; it expires at the next entries, or as soon as a
 // command names it. A command that can't be parsed or breaks a limit (fsm/text.h, fsm/types.h) is
-// applied as Status::invalid.
+// applied as Status::invalid. A command of the etcd API expires no value (etcd/commands.h): at its
+// entry, time stops before the next deadline.
 //
 // The output of a command with an idempotency key is kept for a while (fsm/idempotency.h), except
 // Status::invalid. Another command with that key gets the same output, or
@@ -113,6 +114,14 @@ class StateMachine {
 
     Index applied_index() const { return applied_index_; }
     std::int64_t time_ns() const { return time_ns_; }
+    // From version 10 on: the last entry that changed a value in some NameRange, raised the version
+    // to 10, or began a restored cluster. Before: 0.
+    Index revision() const { return revision_; }
+    // The etcd API refuses earlier revisions; 0: none.
+    Index compact_index() const { return compact_index_; }
+    // Of the values that end with this one, including overdue ones.
+    std::size_t tied_count(std::string_view lease) const;
+    std::vector<std::string> tied_names(std::string_view lease) const;
     // UTC minus log time, to show a deadline as a time of day. Deadlines don't depend on it.
     std::int64_t utc_offset_ns() const { return utc_offset_ns_; }
     // More than latest_version: the last entry needs a later program. The state is worthless then.
@@ -144,7 +153,10 @@ class StateMachine {
 
     // For a restored cluster, before its first entry: all nodes must do the same.
     void remove_tokens();
-    void forget_history() { history_.reset(applied_index_); }
+    void forget_history();
+    // Adds a value of another store, without an event. The version is at least 10, the name is new
+    // and storable, the index has been applied, and the lease exists and has none itself.
+    void inherit(std::string_view name, Value value);
 
     // Copies the next `count` values after the name `after` to new memory, so that the allocator
     // can close its holes. Changes nothing else. Returns the next `after`; empty: that was all.
@@ -166,6 +178,7 @@ class StateMachine {
 
  private:
     friend class SnapshotLoader;
+    class EtcdCommands;
     class Interpreter;  // parses commands and carries them out; keeps protobuf out of this header
     class PinnedState;  // the snapshot in progress
     class Quota;        // whether a write may grow the data
@@ -210,6 +223,8 @@ class StateMachine {
     void set_deadline(Stored& stored, std::int64_t deadline_ns);
     void tie(const Stored& stored);
     void untie(const Stored& stored);
+    void count_lease(const Stored& stored, int change);
+    void note_change(std::string_view name);
 
     // ---- earlier versions, from cluster version 5 on
     bool keeps_versions() const { return version_ >= transactions_version; }
@@ -243,6 +258,8 @@ class StateMachine {
     std::set<Deadline, DeadlineOrder> deadlines_;  // those of values_ that aren't permanent
     // By the name of a lease, the values that end with it.
     std::map<std::string, std::set<const Stored*, NameOrder>, std::less<>> tied_;
+    // The number of reserved names by ValueNotes::by; none is 0.
+    std::map<std::string, std::uint64_t, std::less<>> leases_by_author_;
     DeletedValues deleted_;
     std::uint64_t history_bytes_ = 0;  // of all earlier versions and deleted names
     // What they had beyond their limit when it was set. It shrinks with each new version, so that a
@@ -259,6 +276,8 @@ class StateMachine {
     SharedTokens tokens_ = std::make_shared<const TokenTable>();
     std::uint64_t bytes_ = 0;
     Index applied_index_ = 0;
+    Index revision_ = 0;
+    Index compact_index_ = 0;
     std::int64_t time_ns_ = 0;
     std::int64_t utc_offset_ns_ = 0;
     Version version_ = 1;

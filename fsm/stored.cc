@@ -40,6 +40,8 @@ StoredValue Stored::take() {
     if (has_details_) {
         value.lease = std::move(details_->lease);
         value.past = std::move(details_->past);
+        value.first_index = details_->first_index;
+        value.overwrites = details_->overwrites;
     }
     return value;
 }
@@ -48,7 +50,8 @@ void Stored::put(StoredValue&& value) {
     bytes_ = std::move(value.bytes);
     index_ = value.index;
     time_ns_ = value.notes.time_ns;
-    if (!has_details_ && value.deadline_ns == 0 && !value.lease && !value.past.exists()) {
+    if (!has_details_ && value.deadline_ns == 0 && !value.lease && !value.past.exists() &&
+        value.overwrites == 0) {
         by_ = std::move(value.notes.by);
         return;
     }
@@ -58,8 +61,8 @@ void Stored::put(StoredValue&& value) {
         details_ = details;
         has_details_ = true;
     }
-    *details_ = {value.deadline_ns, std::move(value.lease), std::move(value.notes.by),
-                 std::move(value.past)};
+    *details_ = {value.deadline_ns,     std::move(value.lease), std::move(value.notes.by),
+                 std::move(value.past), value.first_index,      value.overwrites};
 }
 
 void Stored::prefetch(int step) const {

@@ -1,7 +1,7 @@
 // A name with its current value, in as little memory as possible: a state can have millions.
 //
-// One allocation holds the name and what every value has. A deadline, a lease and earlier versions
-// are in a second one, which most small values don't need. Owned by StoredValues.
+// One allocation holds the name and what every value has. A deadline, a lease and what is known of
+// earlier versions are in a second one, which most small values don't need. Owned by StoredValues.
 #pragma once
 
 #include <cstdint>
@@ -39,7 +39,13 @@ class Stored {
         return {.time_ns = time_ns_, .by = has_details_ ? details_->by : by_};
     }
     // What readers get.
-    Value value() const { return {bytes_, index_, deadline_ns(), lease()}; }
+    Value value() const {
+        const Details& more = details();
+        return {bytes_, index_, more.deadline_ns, more.lease, more.first_index, more.overwrites};
+    }
+    // See Value.
+    Index create_index() const { return overwrites() == 0 ? index_ : details_->first_index; }
+    std::uint64_t overwrites() const { return details().overwrites; }
     std::unique_ptr<Stored> copy() const;
 
     // Moves the value out. Only the name can be used until put() is called.
@@ -57,6 +63,8 @@ class Stored {
         Bytes lease;
         Bytes by;
         Past past;
+        Index first_index = 0;
+        std::uint64_t overwrites = 0;
     };
     static const Details no_details;
 

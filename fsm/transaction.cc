@@ -168,6 +168,7 @@ void encode_result(const Write::Operation& operation, const Write::Result& resul
             break;
         case Write::Action::remove:
         case Write::Action::remove_prefix:
+        case Write::Action::remove_range:
             message.mutable_delete_()->set_deleted(found ? 1 : result.deleted);
             break;
     }

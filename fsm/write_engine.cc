@@ -54,7 +54,7 @@ Write::Outcome StateMachine::WriteEngine::read(const StateMachine& machine, cons
     return outcome;
 }
 
-Write::Outcome StateMachine::WriteEngine::run(const Token* sender) {
+Write::Outcome StateMachine::WriteEngine::run(const Token* sender, const OnResult& on_result) {
     if (write_.breaks_limits || returns_too_much(machine_, write_)) {
         return {.refusal = Status::invalid};
     }
@@ -69,14 +69,23 @@ Write::Outcome StateMachine::WriteEngine::run(const Token* sender) {
     }
     if (outcome_.failures.empty() && outcome_.refusal == Status::ok) {
         for (const Operation& operation : write_.operations) {
-            outcome_.results.push_back(apply(operation));
+            on_result ? on_result(apply(operation)) : outcome_.results.push_back(apply(operation));
         }
     }
     return std::move(outcome_);
 }
 
+const Stored* StateMachine::WriteEngine::find(std::string_view name) const {
+    return write_.sees_overdue ? machine_.values_.find(name) : machine_.find_readable(name);
+}
+
+Stored* StateMachine::WriteEngine::find_to_change(std::string_view name) {
+    return write_.sees_overdue ? machine_.values_.find(name)
+                               : machine_.find_for_command(name, events_);
+}
+
 Index StateMachine::WriteEngine::index_of(std::string_view name) const {
-    const Stored* const value = machine_.find_readable(name);
+    const Stored* const value = find(name);
     return value == nullptr ? 0 : value->index();
 }
 
@@ -129,11 +138,11 @@ void StateMachine::WriteEngine::check(const Operation& operation) {
 
 // The lease can be created by an operation before.
 void StateMachine::WriteEngine::check_lease(const Operation& put) {
-    const Stored* const lease = machine_.find_readable(put.lease);
+    const Stored* const lease = find(put.lease);
     bool exists = lease != nullptr;
     bool is_tied = exists && lease->lease() != nullptr;
     for (const Operation& earlier : before(put)) {
-        if (earlier.writes() && earlier.name == put.lease) {
+        if (earlier.writes_to(put.lease)) {
             exists = earlier.action == Action::put;
             is_tied = earlier.keeps_expiry ? is_tied : !earlier.lease.empty();
         }
@@ -143,7 +152,7 @@ void StateMachine::WriteEngine::check_lease(const Operation& put) {
     bool is_lease = machine_.tied_.contains(put.name);
     for (const Operation& other : write_.operations) {
         if (other.lease == put.lease) {
-            const Stored* const value = machine_.find_readable(other.name);
+            const Stored* const value = find(other.name);
             count += value != nullptr && value->lease().or_empty() == put.lease ? 0 : 1;
         }
         is_lease = is_lease || other.lease == put.name;
@@ -159,10 +168,9 @@ void StateMachine::WriteEngine::check_lease(const Operation& put) {
 
 // If an operation before deletes the lease, the value is gone and has no expiry to keep.
 void StateMachine::WriteEngine::check_kept_lease(const Operation& put) {
-    const Stored* const value = machine_.find_readable(put.name);
+    const Stored* const value = find(put.name);
     for (const Operation& earlier : before(put)) {
-        if (value != nullptr && earlier.action == Action::remove &&
-            earlier.name == value->lease().or_empty()) {
+        if (value != nullptr && value->lease() && earlier.removes(*value->lease())) {
             fail(put, earlier.name, Reason::no_lease);
         }
     }
@@ -213,6 +221,8 @@ Write::Result StateMachine::WriteEngine::apply(const Operation& operation) {
             return {.found = remove(operation.name)};
         case Action::remove_prefix:
             return {.deleted = remove_prefix(operation.name)};
+        case Action::remove_range:
+            return {.deleted = remove_range({operation.name, operation.range_end})};
         case Action::check:
             break;
     }
@@ -221,9 +231,9 @@ Write::Result StateMachine::WriteEngine::apply(const Operation& operation) {
 
 std::optional<Value> StateMachine::WriteEngine::put(const Operation& operation,
                                                     std::int64_t deadline_ns) {
-    StoredValue value{{Bytes(operation.value), machine_.applied_index_, deadline_ns,
-                       Bytes::or_null(operation.lease)}};
-    Stored* const found = machine_.find_for_command(operation.name, events_);
+    StoredValue value{{operation.shared_value ? operation.shared_value : Bytes(operation.value),
+                       machine_.applied_index_, deadline_ns, Bytes::or_null(operation.lease)}};
+    Stored* const found = find_to_change(operation.name);
     if (found == nullptr) {
         FSM_INVARIANT(!operation.keeps_expiry);
         machine_.create(operation.name, std::move(value), events_);
@@ -239,7 +249,7 @@ std::optional<Value> StateMachine::WriteEngine::put(const Operation& operation,
 }
 
 std::optional<Value> StateMachine::WriteEngine::remove(std::string_view name) {
-    const Stored* const found = machine_.find_for_command(name, events_);
+    const Stored* const found = find_to_change(name);
     return found == nullptr ? std::nullopt : std::optional(machine_.remove(*found, false, events_));
 }
 
@@ -252,6 +262,19 @@ std::size_t StateMachine::WriteEngine::remove_prefix(std::string_view prefix) {
     return std::count_if(events_.begin() + first_event, events_.end(), [&](const Event& event) {
         return !event.expired && event.name.starts_with(prefix);
     });
+}
+
+std::size_t StateMachine::WriteEngine::remove_range(const NameRange& names) {
+    const auto first_event = std::ssize(events_);
+    std::vector<std::string> found;
+    for (RangeCursor cursor(machine_.values_, names); cursor.get() != nullptr; cursor.next()) {
+        found.emplace_back(cursor.get()->name());
+    }
+    for (const std::string& name : found) {
+        remove(name);  // and what is tied to it
+    }
+    return std::count_if(events_.begin() + first_event, events_.end(),
+                         [&](const Event& event) { return names.contains(event.name); });
 }
 
 }  // namespace cairn::fsm

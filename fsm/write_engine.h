@@ -2,6 +2,7 @@
 // transactions are both decoded into a Write. Internal to the state machine, except the limits.
 #pragma once
 
+#include <functional>
 #include <limits>
 #include <optional>
 #include <span>
@@ -9,6 +10,7 @@
 #include <vector>
 
 #include "fsm/command.h"
+#include "fsm/name_range.h"
 #include "fsm/state_machine.h"
 
 namespace cairn::fsm {
@@ -34,10 +36,18 @@ struct Write {
         bool holds(Index index) const { return min <= index && index <= max; }
     };
 
-    enum class Action : std::uint8_t { check, get, put, touch, remove, remove_prefix };
+    enum class Action : std::uint8_t {
+        check,
+        get,
+        put,
+        touch,
+        remove,
+        remove_prefix,
+        remove_range
+    };
     struct Operation {
         Action action = Action::check;
-        std::string_view name = {};  // or the prefix
+        std::string_view name = {};  // or the prefix, or NameRange::first
         Condition condition = {};
         std::int64_t ttl_ns = 0;  // put, touch; 0: permanent
         // Only for a put.
@@ -45,8 +55,18 @@ struct Write {
         std::string_view lease = {};
         bool keeps_expiry = false;
         bool copies_previous = false;  // into the output, where it counts as returned
+        Bytes shared_value = {};  // the bytes that `value` is a view of, if they are stored already
+        std::string_view range_end = {};  // remove_range: NameRange::end
 
         bool writes() const { return action != Action::check && action != Action::get; }
+        // Not for remove_prefix, which is alone in its write.
+        bool writes_to(std::string_view other) const {
+            return action == Action::remove_range ? NameRange{name, range_end}.contains(other)
+                                                  : writes() && name == other;
+        }
+        bool removes(std::string_view other) const {
+            return (action == Action::remove || action == Action::remove_range) && writes_to(other);
+        }
     };
 
     struct Failure {
@@ -60,7 +80,7 @@ struct Write {
 
     struct Result {
         std::optional<Value> found = {};  // what was read, replaced, touched or removed
-        std::size_t deleted = 0;          // remove_prefix
+        std::size_t deleted = 0;          // remove_prefix, remove_range
     };
 
     // Either a refusal, or failures, or a result for each operation.
@@ -72,13 +92,15 @@ struct Write {
 
     Output::Kind kind = Output::Kind::none;
     Idempotency idempotency = {};
-    std::vector<Operation> operations = {};  // no name is written twice
+    std::vector<Operation> operations = {};  // a name that is put has no other write
     // Overdue values that expire first, even if the write then fails: a number of the oldest, and
     // the one with a name.
     std::size_t backlog_values = 0;
     std::string_view expires_first = {};
     // A value or ttl is too large. That is only reported if the token and idempotency key pass.
     bool breaks_limits = false;
+    // Treats overdue values like any other, and expires none: see etcd/commands.h.
+    bool sees_overdue = false;
 };
 
 // A right that a write needs.
@@ -90,6 +112,8 @@ std::vector<NameUse> uses_of(const Write& write, Version version);
 // Status::ok, unauthorized or forbidden.
 Status check_rights(const Write& write, TokenId sender, const TokenTable& tokens, Version version);
 
+// The caller limits what remove_range deletes.
+//
 // First come the conditions and limits, which are about the state before the write. Then come the
 // effects, which can't fail. They apply in order, so that a get sees the writes before it.
 class StateMachine::WriteEngine {
@@ -97,8 +121,11 @@ class StateMachine::WriteEngine {
     WriteEngine(StateMachine& machine, const Write& write, std::vector<Event>& events)
         : machine_(machine), write_(write), events_(events) {}
 
+    // Gets each result instead of the outcome, before the next operation is applied.
+    using OnResult = std::function<void(const Write::Result&)>;
+
     // Call it once. `sender` is null in a cluster without tokens.
-    Write::Outcome run(const Token* sender);
+    Write::Outcome run(const Token* sender, const OnResult& on_result = {});
     // For a write that has only gets and checks.
     static Write::Outcome read(const StateMachine& machine, const Write& write);
 
@@ -112,6 +139,8 @@ class StateMachine::WriteEngine {
     std::span<const Operation> before(const Operation& operation) const {
         return {write_.operations.data(), &operation};
     }
+    const Stored* find(std::string_view name) const;
+    Stored* find_to_change(std::string_view name);
     Index index_of(std::string_view name) const;
     // At most deleted_together_max and one more. Valid until a value is removed.
     std::vector<std::string_view> names_with(std::string_view prefix) const;
@@ -126,6 +155,7 @@ class StateMachine::WriteEngine {
     std::optional<Value> put(const Operation& operation, std::int64_t deadline_ns);
     std::optional<Value> remove(std::string_view name);
     std::size_t remove_prefix(std::string_view prefix);
+    std::size_t remove_range(const NameRange& names);
 
     StateMachine& machine_;
     const Write& write_;

@@ -34,6 +34,7 @@ node_sources = files(
   'node/backend.cc',
   'node/backup_service.cc',
   'node/cluster_status.cc',
+  'node/etcd_reads.cc',
   'node/held_replies.cc',
   'node/lineage.cc',
   'node/link_probe.cc',
@@ -49,6 +50,7 @@ node_sources = files(
   'node/replica_leadership.cc',
   'node/snapshot_service.cc',
   'node/stall_detector.cc',
+  'node/stream_part.cc',
   'node/version_keeper.cc',
   'node/write_pacer.cc',
   'node/write_queue.cc',
@@ -73,6 +75,7 @@ service_sources = files(
   'service/auditor.cc',
   'service/caller.cc',
   'service/cluster_calls.cc',
+  'service/etcd_calls.cc',
   'service/gateway_port.cc',
   'service/problem.cc',
   'service/service.cc',
@@ -82,6 +85,18 @@ service_sources = files(
   'service/topic.cc',
   'service/value_calls.cc',
   'service/write_command.cc',
+)
+
+# the methods of the etcd API
+etcd_method_sources = files(
+  'etcd/cluster_methods.cc',
+  'etcd/keep_alive_stream.cc',
+  'etcd/key_methods.cc',
+  'etcd/lease_methods.cc',
+  'etcd/methods.cc',
+  'etcd/status.cc',
+  'etcd/watch.cc',
+  'etcd/watch_stream.cc',
 )
 
 # HTTP and WebSocket: connections, routes and their formats; the OpenAPI document
@@ -217,6 +232,7 @@ server_library = static_library(
   + settings_sources
   + node_sources
   + observe_sources
+  + etcd_method_sources
   + service_sources
   + gateway_sources
   + tools_sources

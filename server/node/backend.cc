@@ -30,8 +30,40 @@ std::size_t value_bytes(const ListVersions::Answer& answer) {
     return total;
 }
 
+// The numbers of a key take about as much as a short name.
+std::size_t value_bytes(const fsm::TxnReading& reading) {
+    constexpr std::size_t numbers_bytes = 32;
+    std::size_t total = reading.bytes;
+    for (const fsm::RangeResult& range : reading.ranges) {
+        total += numbers_bytes * range.items.size();
+    }
+    return total;
+}
+
+std::size_t value_bytes(const GetLease::Answer& answer) {
+    std::size_t total = 0;
+    for (const std::string& name : answer.names) {
+        total += name.size();
+    }
+    return total;
+}
+
+std::size_t copied_bytes_of(const fsm::TxnReading& reading) {
+    std::size_t total = 0;
+    for (const fsm::RangeResult& range : reading.ranges) {
+        total += sizeof(fsm::RangeItem) * range.items.size() + range.name_bytes;
+    }
+    return total;
+}
+
+std::size_t copied_bytes_of(const GetLease::Answer& answer) {
+    return value_bytes(answer) + sizeof(std::string) * answer.names.size();
+}
+
 std::size_t copied_bytes_of(const Write::Answer& answer) {
-    return answer.output.kind == fsm::Output::Kind::transaction ? answer.output.value_bytes() : 0;
+    const fsm::Output::Kind kind = answer.output.kind;
+    const bool is_copy = kind == fsm::Output::Kind::transaction || kind == fsm::Output::Kind::etcd;
+    return is_copy ? answer.output.value_bytes() : 0;
 }
 
 std::size_t copied_bytes_of(const fsm::Page& page) {

@@ -18,6 +18,7 @@
 
 #include "fsm/history.h"
 #include "fsm/state_machine.h"
+#include "server/node/etcd_queries.h"
 #include "server/node/queries.h"
 
 namespace cairn::server {
@@ -50,6 +51,7 @@ struct Served {
     std::int64_t utc_offset_ns = 0;  // reads: UTC = log time (deadlines of values) + this
     // Reads: what it got, which isn't always what it asked for. Also set after a failure.
     Consistency consistency = Consistency::linearizable;
+    fsm::Index revision = 0;  // reads: fsm::StateMachine::revision()
 };
 
 class ReplyChannel;
@@ -90,6 +92,10 @@ std::size_t value_bytes(const Write::Answer& answer);
 std::size_t value_bytes(const Get::Answer& answer);
 std::size_t value_bytes(const List::Answer& answer);
 std::size_t value_bytes(const ListVersions::Answer& answer);
+std::size_t value_bytes(const fsm::TxnReading& reading);
+std::size_t value_bytes(const GetLease::Answer& answer);
+std::size_t copied_bytes_of(const fsm::TxnReading& reading);
+std::size_t copied_bytes_of(const GetLease::Answer& answer);
 std::size_t copied_bytes_of(const Write::Answer& answer);
 std::size_t copied_bytes_of(const fsm::Page& page);
 
@@ -159,7 +165,9 @@ struct StreamOpen final : Request {
     // The answer.
     bool gap = false;                // events since that place may be missing
     std::vector<fsm::Event> replay;  // if it has items_max events, there may be more
-    fsm::Page present;               // current values, if the replay is complete
+    // The replay has looked no further, because that takes too long. There may be more.
+    std::optional<fsm::Cursor> replayed_to;
+    fsm::Page present;  // current values, if the replay is complete
     // The place is ahead of this node, which can't tell yet whether it only lags. Ask again.
     bool is_undecided = false;
     std::uint64_t founding_id = 0;  // NodeView::founding_id
@@ -179,6 +187,7 @@ using AnyRequest =
                  AskedPointer<GetStatus>, AskedPointer<GetMetrics>,
                  AskedPointer<TransferLeadership>, AskedPointer<ChangeMember>,
                  AskedPointer<TakeSnapshot>, AskedPointer<CreateBackup>, AskedPointer<ReadPiece>,
+                 AskedPointer<ReadRanges>, AskedPointer<GetLease>, AskedPointer<ListLeases>,
                  std::shared_ptr<StreamOpen>, EndWait>;
 
 // The way back from the replica to one gateway. Called on the Raft thread.
@@ -250,7 +259,10 @@ class MemberAddresses {
 // Facts about the node that any thread may read at any time.
 struct NodeView {
     std::uint64_t node = 0;
+    std::uint64_t cluster_id = 0;
     std::atomic<std::uint64_t> leader{0};
+    std::atomic<std::uint64_t> term{0};
+    std::atomic<std::uint64_t> revision{0};  // not before that of any answer to a read, or event
     std::atomic<std::uint64_t> applied_index{0};
     std::atomic<bool> draining{false};
     // Tells this cluster from all others, whose indexes mean something else. 0: not known yet. It

@@ -36,7 +36,8 @@ struct Probe {};
 using ReadRequest =
     std::variant<Probe, AskedPointer<Get>, AskedPointer<List>, AskedPointer<ListVersions>,
                  AskedPointer<GetUsage>, AskedPointer<Write>, AskedPointer<ConfirmTokens>,
-                 AskedPointer<GetStatus>, AskedPointer<CreateBackup>, std::shared_ptr<StreamOpen>>;
+                 AskedPointer<GetStatus>, AskedPointer<CreateBackup>, AskedPointer<ReadRanges>,
+                 AskedPointer<GetLease>, AskedPointer<ListLeases>, std::shared_ptr<StreamOpen>>;
 
 struct Read {
     ReadRequest request;

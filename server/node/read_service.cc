@@ -11,7 +11,7 @@
 #include "fsm/list.h"
 #include "fsm/transaction.h"
 #include "server/base/duration.h"
-#include "server/node/new_cluster.h"
+#include "server/node/stream_part.h"
 
 namespace cairn::server {
 
@@ -64,9 +64,9 @@ bool is_long_poll(const Read& read) {
     return get != nullptr && (*get)->query.wait_ms > 0;
 }
 
-template <class Query>
+template <class... Queries>
 bool asks(const Read& read) {
-    return std::holds_alternative<AskedPointer<Query>>(read.request);
+    return (std::holds_alternative<AskedPointer<Queries>>(read.request) || ...);
 }
 
 }  // namespace
@@ -82,6 +82,7 @@ ReadService::ReadService(raft::Node& node, const fsm::StateMachine& state_machin
       confirmed_(std::move(confirmed)),
       request_turn_(std::move(request_turn)),
       queue_(node, limits),
+      etcd_(state_machine),
       is_catching_up_(node.core().options().joined && node.core().log().last_index() == 0) {
     show_freshness();
 }
@@ -141,6 +142,20 @@ void ReadService::submit(const AskedPointer<GetUsage>& usage) {
 
 void ReadService::submit(const AskedPointer<Write>& transaction) {
     queue(read_of(transaction, {}));
+}
+
+void ReadService::submit(const AskedPointer<ReadRanges>& ranges, fsm::Index answered_index) {
+    ReadOptions options = raised_if_catching_up(ranges->query.read);
+    options.min_index = node_.core().leader_id() == 0 ? 0 : answered_index;
+    queue(read_of(ranges, options));
+}
+
+void ReadService::submit(const AskedPointer<GetLease>& get) {
+    queue(read_of(get, {}));
+}
+
+void ReadService::submit(const AskedPointer<ListLeases>& list) {
+    queue(read_of(list, {}));
 }
 
 void ReadService::submit(const AskedPointer<ConfirmTokens>& confirm) {
@@ -243,6 +258,9 @@ void ReadService::show_freshness() {
 
 void ReadService::serve(std::int64_t now_ns) {
     now_ns_ = now_ns;
+    if (etcd_.turn(now_ns)) {
+        request_turn_();
+    }
     if (queue_.idle()) {
         return;
     }
@@ -259,7 +277,7 @@ void ReadService::serve(std::int64_t now_ns) {
         }
         const StreamOpen* const open = stream_of(read);
         const bool may_be_long =
-            open != nullptr || asks<List>(read) || asks<GetUsage>(read) || asks<Write>(read);
+            open != nullptr || asks<List, GetUsage, Write, ReadRanges, GetLease, ListLeases>(read);
         if (open != nullptr && open->is_cancelled) {
             fail(read, Failure::dropped);
         } else if (may_be_long && looked_at_ >= looked_at_max) {
@@ -344,8 +362,28 @@ void ReadService::serve(AskedPointer<Write>& transaction, Read& /*read*/) {
     answer(transaction);
 }
 
+void ReadService::serve(AskedPointer<ReadRanges>& ranges, Read& /*read*/) {
+    count_served(*ranges);
+    looked_at_ += etcd_.serve(std::move(ranges));
+    if (!etcd_.is_idle()) {
+        request_turn_();
+    }
+}
+
+void ReadService::serve(AskedPointer<GetLease>& get, Read& /*read*/) {
+    count_served(*get);
+    looked_at_ += etcd_.serve(std::move(get), node_.log_time_ns(now_ns_));
+}
+
+void ReadService::serve(AskedPointer<ListLeases>& list, Read& /*read*/) {
+    count_served(*list);
+    looked_at_ += etcd_.serve(std::move(list));
+}
+
 void ReadService::serve(std::shared_ptr<StreamOpen>& open, Read& /*read*/) {
-    fill(*open);
+    open->founding_id = view_.founding_id;
+    looked_at_ +=
+        fill_stream_part(state_machine_, node_.core().configuration().inherited_index, *open);
     if (std::ranges::find(listeners_, open->channel) == listeners_.end()) {
         listeners_.push_back(open->channel);
     }
@@ -360,6 +398,7 @@ void ReadService::serve(AskedPointer<Query>& asked, Read& /*read*/) {
 void ReadService::note_served(Request& request, bool has_lease) const {
     Served& served = request.served;
     served.index = state_machine_.applied_index();
+    served.revision = state_machine_.revision();
     served.utc_offset_ns = state_machine_.utc_offset_ns();
     if (served.consistency == Consistency::lease && !has_lease) {
         served.consistency = Consistency::linearizable;
@@ -428,52 +467,8 @@ void ReadService::end_wait(const EndWait& end) {
     }
 }
 
-void ReadService::fill(StreamOpen& open) {
-    open.applied_index = state_machine_.applied_index();
-    open.utc_offset_ns = state_machine_.utc_offset_ns();
-    open.founding_id = view_.founding_id;
-    const bool is_ahead = open.after_index > open.applied_index;
-    const bool is_foreign =
-        (is_ahead && !open.is_undecided) ||
-        (open.cluster != 0 && open.founding_id != 0 && open.cluster != open.founding_id);
-    open.is_undecided = is_ahead && !is_foreign;
-    if (is_foreign) {
-        open.gap = true;
-        open.after_index.reset();
-    } else if (open.after_index) {
-        open.gap =
-            !state_machine_.history().replay(*open.after_index, open.after_position, open.name,
-                                             open.prefix, open.replay, open.items_max);
-        // Passing over an event takes a tenth of the time for a value.
-        looked_at_ +=
-            open.replay.size() +
-            state_machine_.history().size_after({*open.after_index, open.after_position}) / 10;
-    }
-    if (open.gap) {
-        open.listed = "";
-    }
-    if (!open.listed || open.replay.size() >= open.items_max) {
-        return;
-    }
-    if (open.prefix) {
-        open.present = fsm::list(
-            state_machine_, {.prefix = open.name, .after = *open.listed, .limit = open.items_max});
-        looked_at_ += open.present.work;
-    } else if (const std::optional<fsm::Value> value = state_machine_.get(open.name)) {
-        if (open.gap && open.after_index) {
-            open.gap = value->index <= node_.core().configuration().inherited_index ||
-                       !is_unchanged_since(*value, {*open.after_index, open.after_position},
-                                           open.applied_index);
-        }
-        if (open.gap || !open.after_index) {
-            open.present.items.push_back({open.name, *value});
-        }
-    }
-}
-
 void ReadService::fail(Read& read, Failure failure) {
-    if (asks<Get>(read) || asks<List>(read) || asks<ListVersions>(read) || asks<GetUsage>(read) ||
-        asks<Write>(read)) {
+    if (asks<Get, List, ListVersions, GetUsage, Write, ReadRanges, GetLease, ListLeases>(read)) {
         ++statistics_.failed;
     }
     with_request(read, [&](auto& request) {
@@ -559,6 +554,7 @@ void ReadService::sweep_polls() {
 }
 
 void ReadService::stop() {
+    etcd_.stop();
     std::vector<Read> all;
     queue_.take_expired(INT64_MAX, 0, all);
     for (Read& read : all) {
@@ -575,16 +571,6 @@ GetUsage::Answer usage_of(const fsm::StateMachine& state_machine, std::string_vi
     const std::uint64_t max_bytes = state_machine.limits().data_bytes_max;
     return {state_machine.values().usage_of_prefix(prefix),
             max_bytes == fsm::Limits::none ? std::nullopt : std::optional(max_bytes)};
-}
-
-// A change would have given the value a later index. But a value from before a restore also lives
-// on in the old cluster and in other restored ones, whose cursors can be any later number. The
-// caller rules those out by the inherited index. Before version 7 there was none, but a value that
-// is less than one leap old was written by this cluster, and so was every index since.
-bool is_unchanged_since(const fsm::Value& value, const fsm::Cursor& cursor,
-                        fsm::Index applied_index) {
-    return applied_index - value.index < index_leap && fsm::Cursor{value.index} <= cursor &&
-           cursor.index <= applied_index;
 }
 
 }  // namespace cairn::server

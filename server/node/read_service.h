@@ -24,6 +24,7 @@
 #include "fsm/state_machine.h"
 #include "server/base/clock.h"
 #include "server/node/backend.h"
+#include "server/node/etcd_reads.h"
 #include "server/node/freshness.h"
 #include "server/node/read_queue.h"
 
@@ -48,6 +49,10 @@ class ReadService {
     void submit(const AskedPointer<GetUsage>& usage);
     // One with Write::only_reads.
     void submit(const AskedPointer<Write>& transaction);
+    // `answered_index` is that of the latest write that this node has answered.
+    void submit(const AskedPointer<ReadRanges>& ranges, fsm::Index answered_index);
+    void submit(const AskedPointer<GetLease>& get);
+    void submit(const AskedPointer<ListLeases>& list);
     void submit(const AskedPointer<ConfirmTokens>& confirm);
     void submit(const AskedPointer<GetStatus>& status);
     void submit(const AskedPointer<CreateBackup>& backup);
@@ -110,11 +115,13 @@ class ReadService {
     void serve(AskedPointer<ListVersions>& list, Read& read);
     void serve(AskedPointer<GetUsage>& usage, Read& read);
     void serve(AskedPointer<Write>& transaction, Read& read);
+    void serve(AskedPointer<ReadRanges>& ranges, Read& read);
+    void serve(AskedPointer<GetLease>& get, Read& read);
+    void serve(AskedPointer<ListLeases>& list, Read& read);
     void serve(std::shared_ptr<StreamOpen>& open, Read& read);
     // The other reads only wait for their confirmation.
     template <class Query>
     void serve(AskedPointer<Query>& asked, Read& read);
-    void fill(StreamOpen& open);
     void note_served(Request& request, bool has_lease) const;
     void count_served(const Request& request);
     void fail(Read& read, Failure failure);
@@ -127,7 +134,7 @@ class ReadService {
     void answer_changed(LongPolls::iterator first, LongPolls::iterator last);
     void end_poll(Poll poll, Failure failure);
 
-    const raft::Node& node_;
+    raft::Node& node_;
     const fsm::StateMachine& state_machine_;
     NodeView& view_;
     Clock& clock_;
@@ -135,6 +142,7 @@ class ReadService {
     Confirmed confirmed_;
     std::function<void()> request_turn_;
     ReadQueue queue_;
+    EtcdReads etcd_;
     Freshness freshness_;
     std::int64_t probe_at_ns_ = 0;
     std::int64_t doubts_until_ns_ = 0;  // no read is in doubt after it
@@ -151,10 +159,5 @@ class ReadService {
 };
 
 GetUsage::Answer usage_of(const fsm::StateMachine& state_machine, std::string_view prefix);
-
-// Whether a value certainly didn't change after `cursor`, although the history no longer reaches
-// back to it. False if the cursor may be of another cluster with the same past (new_cluster.h).
-bool is_unchanged_since(const fsm::Value& value, const fsm::Cursor& cursor,
-                        fsm::Index applied_index);
 
 }  // namespace cairn::server

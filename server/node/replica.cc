@@ -42,11 +42,12 @@ constexpr std::string_view no_revocation_yet =
     "create it again. Upgrade all members first, or restart them with a new token in the file.";
 
 std::string_view not_available_before(fsm::Version needed) {
-    return needed >= fsm::backup_access_version ? no_backup_access_yet
-           : needed == fsm::limits_version      ? no_max_bytes_yet
-           : needed == fsm::attributes_version  ? no_keep_expiry_yet
-           : needed == fsm::tokens_version      ? no_tokens_yet
-                                                : no_transactions_yet;
+    return needed >= fsm::etcd_version            ? no_etcd_yet
+           : needed == fsm::backup_access_version ? no_backup_access_yet
+           : needed == fsm::limits_version        ? no_max_bytes_yet
+           : needed == fsm::attributes_version    ? no_keep_expiry_yet
+           : needed == fsm::tokens_version        ? no_tokens_yet
+                                                  : no_transactions_yet;
 }
 
 }  // namespace
@@ -91,6 +92,7 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, raft::Storage& storag
     visible_tokens_ = view_.tokens.get();
     recover_tokens();
     view_.node = node_.core().id();
+    view_.cluster_id = options_.cluster_id;
     view_.founding_id = lineage_.founding_id();
     writes_.on_peers_write = options_.on_peers_write;
     if (options_.request_turn_in) {
@@ -175,6 +177,10 @@ void Replica::start(AskedPointer<ReadPiece> asked) {
     backups_.read(std::move(asked), steady_ns_);
 }
 
+void Replica::start(const AskedPointer<ReadRanges>& asked) {
+    reads_.submit(asked, writes_.answered_index());
+}
+
 void Replica::turn() {
     steady_ns_ = clock_.steady_ns();
     maybe_propose_clock();
@@ -205,6 +211,8 @@ void Replica::turn() {
         reads_.sweep(steady_ns_, leaderless_ns());
     }
     view_.leader.store(node_.core().leader_id(), std::memory_order_relaxed);
+    view_.term.store(node_.core().term(), std::memory_order_relaxed);
+    view_.revision.store(state_machine_.revision(), std::memory_order_relaxed);
     view_.applied_index.store(state_machine_.applied_index(), std::memory_order_relaxed);
     writes_.send_held_replies();
     transport_.flush();
@@ -503,6 +511,7 @@ void Replica::open_backup(AskedPointer<CreateBackup> asked, Failure failure) {
 
 void Replica::answer_status(AskedPointer<GetStatus> asked, Failure failure) {
     asked->served.index = state_machine_.applied_index();
+    asked->served.revision = state_machine_.revision();
     ClusterStatus& status = asked->answer = cluster_status();
     const bool linearizable = asked->served.consistency != Consistency::local;
     // A confirmed read proves that the cluster works; otherwise it's what this node believes.

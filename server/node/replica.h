@@ -181,6 +181,7 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     void start(AskedPointer<ChangeMember> asked);
     void start(const AskedPointer<TakeSnapshot>& asked);
     void start(AskedPointer<ReadPiece> asked);
+    void start(const AskedPointer<ReadRanges>& asked);
     // All other requests are reads.
     template <class SomeRead>
     void start(std::shared_ptr<SomeRead> read);

@@ -471,6 +471,7 @@ void WriteQueue::finish(Pending& write, Failure failure, const fsm::Output* outp
             result.output = *output;
         }
         write.asked->served.index = index;
+        answered_index_ = std::max(answered_index_, index);
         answer(write.asked, failure);
     }
 }

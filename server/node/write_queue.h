@@ -83,6 +83,8 @@ class WriteQueue {
         std::uint64_t for_peers = 0;     // finished, and forwarded to this node
         raft::DurationHistogram commit;  // from proposal to commit
     };
+    // Of the latest write whose client has got its result here. A follower may not have it yet.
+    raft::Index answered_index() const { return answered_index_; }
     const Statistics& statistics() const { return statistics_; }
 
     // A write that another node forwarded and that was answered. The texts are unchecked input.
@@ -177,6 +179,7 @@ class WriteQueue {
     raft::PayloadBlocks payload_blocks_;
     v1::PeerNote note_;
     std::string note_bytes_;
+    raft::Index answered_index_ = 0;
     Statistics statistics_;
 };
 

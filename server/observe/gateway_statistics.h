@@ -28,10 +28,11 @@ enum class StreamTransport : std::uint8_t {
     websocket,
     event_stream,  // server-sent events (WHATWG HTML §9.2)
     lines,         // one JSON object a line
+    etcd,
 };
 
 inline constexpr auto stream_transport_names =
-    std::to_array<std::string_view>({"websocket", "sse", "ndjson"});
+    std::to_array<std::string_view>({"websocket", "sse", "ndjson", "etcd"});
 
 // Counted by the stream hub and its subscriptions.
 struct StreamStatistics {

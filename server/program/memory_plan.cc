@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 
-MemoryPlan plan_memory(std::uint64_t memory_bytes) {
+MemoryPlan plan_memory(std::uint64_t memory_bytes, bool keeps_minutes) {
     // The program, its threads and its fixed buffers, and the parts that can't get smaller.
     constexpr std::uint64_t fixed_bytes = std::uint64_t{64} << 20U;
     constexpr std::uint64_t data_bytes_min = std::uint64_t{4} << 20U;
@@ -23,6 +23,11 @@ MemoryPlan plan_memory(std::uint64_t memory_bytes) {
              .outcomes_max = part_bytes / fsm::outcome_overhead_bytes,
              .outcome_bytes_max = part_bytes});
     plan.history.bytes_max = std::min<std::uint64_t>(plan.history.bytes_max, part_bytes);
+    if (keeps_minutes) {
+        plan.history.recent_ns = std::int64_t{300} * 1'000'000'000;
+        plan.history.recent_events_max = 1'000'000;  // a list in the past looks at all in one turn
+        plan.history.recent_bytes_max = std::min(std::uint64_t{1} << 30U, part_bytes);
+    }
     return plan;
 }
 

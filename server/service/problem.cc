@@ -108,6 +108,7 @@ Problem wrong_index(fsm::Index current_index) {
 
 Problem problem_of(Failure failure, std::string_view error, std::uint64_t leader, bool is_change) {
     Problem problem = failure_problem(failure, error);
+    problem.failure = failure;
     problem.leader = failure < Failure::unsupported ? leader : 0;
     if (is_change && (failure == Failure::interrupted || failure == Failure::unknown)) {
         problem.outcome = Outcome::unknown;

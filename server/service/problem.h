@@ -57,6 +57,9 @@ struct Problem {
     fsm::Index current_index = 0;  // of the value whose condition failed; 0: none
     std::uint64_t leader = 0;      // 0: not known, or of no use
     std::vector<FailedOperation> failed = {};
+    // More exactly than `cause`, if one of these is the reason.
+    Failure failure = Failure::none;
+    fsm::Refusal refusal = fsm::Refusal::none;
 };
 
 // Boost calls this if a program takes the value of a result that has none, which is a bug.

@@ -82,8 +82,8 @@ class Service {
                                           const ServiceOptions& options);
     Service(const Executor& executor, Backend& backend, const ServiceOptions& options);
 
-    // Makes one of the calls of value_calls.h, token_calls.h and cluster_calls.h, and fills in
-    // context.receipt.
+    // Makes one of the calls of value_calls.h, etcd_calls.h, token_calls.h and cluster_calls.h, and
+    // fills in context.receipt.
     template <class Call>
     Awaitable<ResultOf<Call>> call(Context& context, Call call);
 

@@ -73,6 +73,7 @@ void StreamHub::forget(Subscription& subscription) {
         count_open(subscription, -1);
     }
     subscriptions_.erase(&subscription);
+    awaiting_progress_.erase(&subscription);
 }
 
 SharedMessage StreamHub::counted(SharedMessage message) {
@@ -109,6 +110,9 @@ void StreamHub::on_events(const std::shared_ptr<const EventBatch>& batch) {
     }
     if (!batch->events.empty()) {
         newest_ = fsm::Cursor::after(batch->events.front());
+    }
+    if (!awaiting_progress_.empty()) {
+        std::ranges::for_each(std::exchange(awaiting_progress_, {}), &Subscription::signal);
     }
     relieve_if_grown();
 }

@@ -121,7 +121,8 @@ class StreamHub : public EventListener {
     Clock& node_clock_;
     const StreamLimits limits_;
     StreamStatistics& statistics_;
-    std::unordered_set<Subscription*> subscriptions_;  // order-free: each is treated alike
+    std::unordered_set<Subscription*> subscriptions_;      // order-free: each is treated alike
+    std::unordered_set<Subscription*> awaiting_progress_;  // order-free, too
     std::map<Style, Topics> topics_;
     fsm::Index applied_index_ = 0;  // of the newest batch
     fsm::Cursor newest_{0, 0};      // of the first event in the newest batch that had any

@@ -67,6 +67,25 @@ bool Subscription::has_next() const {
     return !owed_.empty() || (topic_ && state() == State::open && topic_->after(*seen_) != nullptr);
 }
 
+fsm::Index Subscription::complete_index() const {
+    const auto last_whole = [](const fsm::Cursor& place) {
+        return place.position == fsm::Cursor::whole_entry ? place.index : place.index - 1;
+    };
+    if (!owed_.empty() || state() != State::open || listed_) {
+        return cursor_ ? last_whole(*cursor_) : 0;
+    }
+    if (!topic_) {
+        return last_whole(*seen_);
+    }
+    const auto* const next = topic_->after(*seen_);
+    return next != nullptr ? next->first.index - 1
+                           : std::max(last_whole(*seen_), hub_->applied_index_);
+}
+
+void Subscription::signal_progress() {
+    hub_->awaiting_progress_.insert(this);
+}
+
 void Subscription::ask() {
     question_ = std::make_shared<StreamOpen>();
     question_->user = user_;
@@ -157,7 +176,7 @@ void Subscription::owe_mark(StreamMark mark, const fsm::Cursor& place) {
 }
 
 bool Subscription::owe_events(StreamOpen& part) {
-    const bool has_all = part.replay.size() < part.items_max;
+    const bool has_all = part.replay.size() < part.items_max && !part.replayed_to;
     const StreamKind kind = listed_ ? StreamKind::watch : request_.kind;
     if (kind == StreamKind::watch) {
         keep_newest_per_name(part.replay);
@@ -178,7 +197,9 @@ bool Subscription::owe_events(StreamOpen& part) {
         }
         seen_ = place;
     }
-    if (has_all) {
+    if (part.replayed_to) {
+        seen_ = part.replayed_to;
+    } else if (has_all) {
         seen_ = std::max(seen_.value_or(before_everything), fsm::Cursor{part.applied_index});
     }
     return has_all;

@@ -83,6 +83,12 @@ class Subscription : public AutoUnlinkHook {
     // stream that began without a cursor.
     const std::optional<fsm::Cursor>& cursor() const { return cursor_; }
 
+    // Of a stream of events: all messages about the entries up to this one have been taken. An
+    // entry's events can arrive in several steps.
+    fsm::Index complete_index() const;
+    // Calls on_ready once more when that may have grown without a message.
+    void signal_progress();
+
     // Called when there is a message or the state has changed. It must not take messages, nor
     // create or destroy subscriptions.
     std::function<void()> on_ready;

@@ -8,6 +8,7 @@
 #include <doctest/doctest.h>
 
 #include "server/node/new_cluster.h"
+#include "server/node/stream_part.h"
 #include "tests/unit/server/replica_rig.h"
 
 namespace {

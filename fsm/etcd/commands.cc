@@ -1,0 +1,205 @@
+#include "fsm/etcd/commands.h"
+
+#include <algorithm>
+#include <span>
+#include <string>
+#include <utility>
+
+#include "fsm/etcd/range_scan.h"
+#include "fsm/etcd/txn_plan.h"
+#include "fsm/invariant.h"
+
+namespace cairn::fsm {
+
+namespace {
+
+Refusal refusal_for(Write::Failure::Reason reason) {
+    using Reason = Write::Failure::Reason;
+    switch (reason) {
+        case Reason::lease_full:
+            return Refusal::lease_full;
+        case Reason::lease_tied:
+            return Refusal::lease_tied;
+        case Reason::too_many:
+            return Refusal::too_many_keys;
+        case Reason::no_lease:  // an earlier operation deletes the lease that a put keeps
+        case Reason::condition:
+            break;
+    }
+    return Refusal::key_not_found;
+}
+
+}  // namespace
+
+Output StateMachine::EtcdCommands::run(const server::v1::EtcdCommand& command) {
+    Status status = Status::invalid;
+    if (sender_ == nullptr && !machine_.tokens_->empty()) {
+        status = Status::unauthorized;
+    } else if (command.has_txn()) {
+        status = run_txn(command.txn());
+    } else if (command.has_grant_lease() && command.grant_lease().id() != 0) {
+        status = grant_lease(command.grant_lease().id(), command.grant_lease().ttl_s());
+    } else if (command.has_renew_lease()) {
+        status = renew_lease(command.renew_lease());
+    } else if (command.has_revoke_lease()) {
+        status = revoke_lease(command.revoke_lease());
+    } else if (command.has_compact()) {
+        status = compact(command.compact());
+    }
+    if (status != Status::ok) {
+        return {.status = status, .kind = Output::Kind::etcd};
+    }
+    return {.kind = Output::Kind::etcd,
+            .index = machine_.revision_,
+            .value = Value{Bytes(output_.SerializeAsString()), machine_.applied_index_}};
+}
+
+Status StateMachine::EtcdCommands::refuse(Refusal refusal) {
+    output_.Clear();
+    output_.set_refusal(static_cast<std::uint32_t>(refusal));
+    return Status::ok;
+}
+
+Status StateMachine::EtcdCommands::carry_out(const Write& write,
+                                             const WriteEngine::OnResult& on_result) {
+    const Write::Outcome outcome = WriteEngine(machine_, write, events_).run(sender_, on_result);
+    return outcome.failures.empty() ? outcome.refusal
+                                    : refuse(refusal_for(outcome.failures.front().reason));
+}
+
+Status StateMachine::EtcdCommands::carry_out(const Write::Operation& operation) {
+    return carry_out({.kind = Output::Kind::etcd, .operations = {operation}, .sees_overdue = true});
+}
+
+Status StateMachine::EtcdCommands::run_txn(const etcdserverpb::TxnRequest& txn) {
+    if (const Refusal fault = txn_fault(txn); fault != Refusal::none) {
+        return refuse(fault);
+    }
+    const auto is_allowed = [this](NameUse use) { return sender_->allows(use.access, use.name); };
+    if (sender_ != nullptr && !std::ranges::all_of(uses_of(txn), is_allowed)) {
+        return Status::forbidden;
+    }
+    const TxnPlan plan(txn, machine_, sender_);
+    if (plan.is_forbidden()) {
+        return Status::forbidden;
+    }
+    if (plan.refusal() != Refusal::none) {
+        return refuse(plan.refusal());
+    }
+    const std::vector<etcdserverpb::ResponseOp*> places =
+        lay_out(txn, plan.path().successes, *output_.mutable_txn());
+    std::size_t number = 0;
+    std::size_t first_event = events_.size();
+    const auto on_result = [&](const Write::Result& result) {
+        respond(*plan.path().operations[number], result, first_event, *places[number]);
+        ++number;
+        first_event = events_.size();
+    };
+    return carry_out(plan.write(), std::cref(on_result));
+}
+
+// Right after the operation, whose events begin at `first_event`.
+void StateMachine::EtcdCommands::respond(const etcdserverpb::RequestOp& operation,
+                                         const Write::Result& result, std::size_t first_event,
+                                         etcdserverpb::ResponseOp& response) const {
+    etcdserverpb::ResponseHeader* header = nullptr;
+    if (operation.has_request_put()) {
+        etcdserverpb::PutResponse& put = *response.mutable_response_put();
+        if (result.found && operation.request_put().prev_kv()) {
+            encode_key_value(operation.request_put().key(), *result.found, *put.mutable_prev_kv());
+        }
+        header = put.mutable_header();
+    } else if (operation.has_request_range()) {
+        RangeScan scan(operation.request_range(), machine_.applied_index_);
+        std::size_t work_left = SIZE_MAX;  // the plan has limited it
+        const RangeScan::Progress progress = scan.step(machine_, work_left);
+        FSM_INVARIANT(progress == RangeScan::Progress::done);
+        encode_range(operation.request_range(), std::move(scan.result()),
+                     *response.mutable_response_range());
+        header = response.mutable_response_range()->mutable_header();
+    } else {
+        const etcdserverpb::DeleteRangeRequest& request = operation.request_delete_range();
+        etcdserverpb::DeleteRangeResponse& remove = *response.mutable_response_delete_range();
+        for (const Event& event : std::span(events_).subspan(first_event)) {
+            if (request.prev_kv() && range_of(request).contains(event.name)) {
+                encode_key_value(event.name, event.value, *remove.add_prev_kvs());
+            }
+        }
+        remove.set_deleted(static_cast<std::int64_t>(result.deleted));
+        header = remove.mutable_header();
+    }
+    header->set_revision(static_cast<std::int64_t>(machine_.revision_));
+}
+
+std::int64_t StateMachine::EtcdCommands::from_stamp_ns(std::int64_t ttl_s) const {
+    constexpr std::int64_t ns_per_s = 1'000'000'000;
+    const std::int64_t held_ns = std::min(stamp_ns_ - machine_.time_ns_, ttl_ns_max);
+    return std::min(std::min(ttl_s, ttl_ns_max / ns_per_s) * ns_per_s + held_ns, ttl_ns_max);
+}
+
+Status StateMachine::EtcdCommands::grant_lease(LeaseId id, std::int64_t ttl_s) {
+    if (!may_grant_leases(sender_)) {
+        return Status::forbidden;
+    }
+    const std::string name = lease_name(id);
+    if (ttl_s > lease_ttl_s_max || machine_.values_.find(name) != nullptr) {
+        return refuse(ttl_s > lease_ttl_s_max ? Refusal::ttl_too_large : Refusal::lease_exists);
+    }
+    if (sender_ != nullptr) {
+        const auto held = machine_.leases_by_author_.find(sender_->name);
+        if ((held == machine_.leases_by_author_.end() ? 0 : held->second) >= leases_max(*sender_)) {
+            return Status::grant_full;
+        }
+    }
+    output_.set_ttl_s(std::max(ttl_s, lease_ttl_s_min));
+    const std::string text = std::to_string(output_.ttl_s());
+    return carry_out(Write::Operation{.action = Write::Action::put,
+                                      .name = name,
+                                      .ttl_ns = from_stamp_ns(output_.ttl_s()),
+                                      .value = text});
+}
+
+Status StateMachine::EtcdCommands::renew_lease(LeaseId id) {
+    const std::string name = lease_name(id);
+    const Stored* const lease = machine_.values_.find(name);
+    if (lease != nullptr && !may_use_lease(sender_, *lease)) {
+        return Status::forbidden;
+    }
+    if (lease == nullptr || (lease->deadline_ns() != 0 && lease->deadline_ns() <= stamp_ns_)) {
+        return refuse(Refusal::lease_not_found);
+    }
+    output_.set_ttl_s(granted_ttl_s(*lease));
+    return carry_out(Write::Operation{
+        .action = Write::Action::touch, .name = name, .ttl_ns = from_stamp_ns(output_.ttl_s())});
+}
+
+Status StateMachine::EtcdCommands::revoke_lease(LeaseId id) {
+    const std::string name = lease_name(id);
+    const Stored* const lease = machine_.values_.find(name);
+    if (lease == nullptr) {
+        return refuse(Refusal::lease_not_found);
+    }
+    return may_use_lease(sender_, *lease)
+               ? carry_out(Write::Operation{.action = Write::Action::remove, .name = name})
+               : Status::forbidden;
+}
+
+// It ends the reads and watches of every user, but frees nothing: the history has its own limits.
+Status StateMachine::EtcdCommands::compact(std::int64_t revision) {
+    if (sender_ != nullptr && !sender_->allows(Access::write, {})) {
+        return Status::forbidden;
+    }
+    if (revision == 0 && machine_.compact_index_ == 0) {
+        return Status::ok;
+    }
+    if (std::cmp_less_equal(revision, machine_.compact_index_)) {
+        return refuse(Refusal::compacted);
+    }
+    if (std::cmp_greater(revision, machine_.revision_)) {
+        return refuse(Refusal::future_revision);
+    }
+    machine_.compact_index_ = static_cast<Index>(revision);
+    return Status::ok;
+}
+
+}  // namespace cairn::fsm

@@ -1,0 +1,52 @@
+// Carries out the writes of the etcd API, with the write engine. Internal to the state machine.
+//
+// Clients of etcd expect that a revision has either their write or the end of leases, and that a
+// key exists until an event deletes it. So the entry of such a command expires nothing, and it
+// treats overdue values like any other.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <vector>
+
+#include "cairn/server/v1/command.pb.h"
+#include "fsm/etcd/leases.h"
+#include "fsm/write_engine.h"
+
+namespace cairn::fsm {
+
+class StateMachine::EtcdCommands {
+ public:
+    // `sender` is null if the command has no valid token. `stamp_ns` is that of the entry, which
+    // can be ahead of the machine's time.
+    EtcdCommands(StateMachine& machine, const Token* sender, std::int64_t stamp_ns,
+                 std::vector<Event>& events)
+        : machine_(machine), sender_(sender), stamp_ns_(stamp_ns), events_(events) {}
+
+    // Call it once.
+    Output run(const server::v1::EtcdCommand& command);
+
+ private:
+    // These fill in output_, unless they return another status than ok.
+    Status run_txn(const etcdserverpb::TxnRequest& txn);
+    Status grant_lease(LeaseId id, std::int64_t ttl_s);
+    Status renew_lease(LeaseId id);
+    Status revoke_lease(LeaseId id);
+    Status compact(std::int64_t revision);
+    Status refuse(Refusal refusal);
+    Status carry_out(const Write& write, const WriteEngine::OnResult& on_result = {});
+    Status carry_out(const Write::Operation& operation);
+
+    void respond(const etcdserverpb::RequestOp& operation, const Write::Result& result,
+                 std::size_t first_event, etcdserverpb::ResponseOp& response) const;
+    // For Write::Operation::ttl_ns.
+    std::int64_t from_stamp_ns(std::int64_t ttl_s) const;
+
+    StateMachine& machine_;
+    const Token* sender_;
+    std::int64_t stamp_ns_;
+    std::vector<Event>& events_;
+    server::v1::EtcdOutput output_;
+};
+
+}  // namespace cairn::fsm

@@ -1,0 +1,227 @@
+#include "fsm/etcd/range_scan.h"
+
+#include <algorithm>
+#include <compare>
+#include <iterator>
+#include <utility>
+
+#include "fsm/etcd/leases.h"
+
+namespace cairn::fsm {
+
+namespace {
+
+using etcdserverpb::RangeRequest;
+
+constexpr std::size_t events_per_work_unit = 4;
+// Up to this limit, a sorted range keeps only the best items while it is read.
+constexpr std::size_t trimmed_limit_max = 1000;
+
+std::size_t limit_of(const RangeRequest& request) {
+    return request.limit() > 0 ? static_cast<std::size_t>(request.limit()) : SIZE_MAX - 1;
+}
+
+void count_bytes(const RangeItem& item, RangeResult& result) {
+    result.name_bytes += item.name.size();
+    result.bytes += item.name.size() + item.value.bytes.or_empty().size();
+}
+
+// A bound of 0 is none.
+bool is_within(Index index, std::int64_t min, std::int64_t max) {
+    const auto revision = static_cast<std::int64_t>(index);
+    return revision >= min && (max == 0 || revision <= max);
+}
+
+// Equal items are in the order of their names.
+auto order_of(const RangeRequest& request) {
+    return
+        [target = request.sort_target(), descends = request.sort_order() == RangeRequest::DESCEND](
+            const RangeItem& a, const RangeItem& b) {
+            const std::strong_ordering order =
+                target == RangeRequest::VERSION  ? a.value.version() <=> b.value.version()
+                : target == RangeRequest::CREATE ? a.value.create_index() <=> b.value.create_index()
+                : target == RangeRequest::MOD    ? a.value.index <=> b.value.index
+                : target == RangeRequest::VALUE  ? *a.value.bytes <=> *b.value.bytes
+                                                 : a.name <=> b.name;
+            return std::is_eq(order) ? a.name < b.name : std::is_gt(order) == descends;
+        };
+}
+
+// Keeps the first `count` in the order of the request, unsorted.
+void keep_first(const RangeRequest& request, std::size_t count, std::vector<RangeItem>& items) {
+    if (items.size() > count && is_sorted(request)) {
+        std::ranges::nth_element(items, items.begin() + static_cast<std::ptrdiff_t>(count),
+                                 order_of(request));
+    }
+    items.resize(std::min(items.size(), count));
+}
+
+}  // namespace
+
+bool is_sorted(const RangeRequest& request) {
+    return request.sort_target() != RangeRequest::KEY ||
+           request.sort_order() == RangeRequest::DESCEND;
+}
+
+bool is_filtered(const RangeRequest& request) {
+    return request.min_mod_revision() != 0 || request.max_mod_revision() != 0 ||
+           request.min_create_revision() != 0 || request.max_create_revision() != 0;
+}
+
+// One item beyond the limit shows that there are more.
+RangeScan::RangeScan(const RangeRequest& request, Index at_index)
+    : request_(request),
+      names_(range_of(request)),
+      at_index_(at_index),
+      items_max_(request.count_only() ? 0
+                 : is_sorted(request) ? SIZE_MAX
+                                      : limit_of(request) + 1),
+      followed_{at_index} {}
+
+RangeScan::Progress RangeScan::step(const StateMachine& machine, std::size_t& work_left) {
+    const Stored* const one =
+        names_.is_one() ? RangeCursor(machine.values(), names_).get() : nullptr;
+    if (one != nullptr && one->index() <= at_index_) {
+        work_left -= std::min<std::size_t>(work_left, 1);
+        result_.count = 1;
+        if (items_max_ > 0) {
+            add(one->name(), one->value());
+        }
+        return Progress::done;
+    }
+    if (const Progress progress = follow_history(machine, work_left); progress != Progress::done) {
+        return progress;
+    }
+    if (!std::exchange(is_counted_, true)) {
+        constexpr std::size_t counting_work = 100;
+        work_left -= std::min(work_left, names_.is_one() ? 1 : counting_work);
+        result_.count = usage_of(machine.values(), names_).values +
+                        static_cast<std::uint64_t>(more_names_then_);
+        // Growing would move all items in one step.
+        const bool is_trimmed = is_sorted(request_) && limit_of(request_) <= trimmed_limit_max;
+        result_.items.reserve(is_trimmed ? 0 : std::min(result_.count, items_max_));
+    }
+    return merge(machine.values(), work_left);
+}
+
+RangeScan::Progress RangeScan::follow_history(const StateMachine& machine, std::size_t& work_left) {
+    if (Cursor{machine.revision()} <= followed_) {
+        return Progress::done;
+    }
+    if (followed_ < machine.history().oldest()) {
+        return Progress::compacted;
+    }
+    std::size_t passed = 0;
+    for (const Event& event : machine.history().events_after(followed_)) {
+        if (work_left == 0) {
+            return Progress::more;
+        }
+        const bool is_in_range = names_.contains(event.name);
+        if (is_in_range) {
+            undo(event);
+        }
+        work_left -= is_in_range || ++passed % events_per_work_unit == 0 ? 1 : 0;
+        followed_ = Cursor::after(event);
+    }
+    return Progress::done;
+}
+
+void RangeScan::undo(const Event& event) {
+    if (event.kind == Event::Kind::created) {
+        --more_names_then_;
+        return;
+    }
+    const bool is_deletion = event.kind == Event::Kind::deleted;
+    more_names_then_ += is_deletion ? 1 : 0;
+    const Value& ended = is_deletion ? event.value : *event.prev_value;
+    if (ended.index > at_index_ || (last_name_ && event.name <= *last_name_)) {
+        return;
+    }
+    ended_.emplace(event.name, ended);
+    if (ended_.size() > items_max_ && !is_filtered(request_)) {
+        ended_.erase(std::prev(ended_.end()));
+    }
+}
+
+RangeScan::Progress RangeScan::merge(const StoredValues& values, std::size_t& work_left) {
+    RangeCursor live(values, names_, last_name_);
+    while (result_.items.size() < items_max_ && (live.get() != nullptr || !ended_.empty())) {
+        if (work_left == 0) {
+            return Progress::more;
+        }
+        --work_left;
+        const Stored* const stored = live.get();
+        if (stored == nullptr || (!ended_.empty() && ended_.begin()->first < stored->name())) {
+            auto ended = ended_.extract(ended_.begin());
+            last_name_ = std::move(ended.key());
+            if (!add(*last_name_, std::move(ended.mapped()))) {
+                return Progress::compacted;
+            }
+            continue;
+        }
+        // If its name is in ended_ too, this one is too new, and that one comes next.
+        last_name_ = stored->name();
+        if (stored->index() <= at_index_) {
+            add(stored->name(), stored->value());
+        }
+        live.next();
+    }
+    return Progress::done;
+}
+
+bool RangeScan::add(std::string_view name, Value value) {
+    if (!is_within(value.index, request_.min_mod_revision(), request_.max_mod_revision()) ||
+        !is_within(value.create_index(), request_.min_create_revision(),
+                   request_.max_create_revision())) {
+        return true;
+    }
+    if (request_.keys_only() && request_.sort_target() != RangeRequest::VALUE) {
+        value.bytes = nullptr;
+    } else if (!value.bytes) {
+        return false;
+    }
+    std::vector<RangeItem>& items = result_.items;
+    items.push_back({std::string(name), std::move(value)});
+    count_bytes(items.back(), result_);
+    const std::size_t limit = limit_of(request_);
+    if (limit <= trimmed_limit_max && items.size() > 2 * (limit + 1)) {
+        keep_first(request_, limit + 1, items);
+        result_.bytes = result_.name_bytes = 0;
+        for (const RangeItem& item : items) {
+            count_bytes(item, result_);
+        }
+    }
+    return true;
+}
+
+bool arrange(const RangeRequest& request, std::vector<RangeItem>& items) {
+    const bool has_more = items.size() > limit_of(request);
+    keep_first(request, limit_of(request), items);
+    if (is_sorted(request)) {
+        std::ranges::sort(items, order_of(request));
+    }
+    if (request.keys_only()) {
+        std::ranges::for_each(items, [](RangeItem& item) { item.value.bytes = nullptr; });
+    }
+    return has_more;
+}
+
+void encode_key_value(std::string_view name, const Value& value, mvccpb::KeyValue& message) {
+    message.mutable_key()->assign(name);
+    message.mutable_value()->assign(value.bytes.or_empty());
+    message.set_create_revision(static_cast<std::int64_t>(value.create_index()));
+    message.set_mod_revision(static_cast<std::int64_t>(value.index));
+    message.set_version(static_cast<std::int64_t>(value.version()));
+    message.set_lease(lease_id_of(value.lease.or_empty()));
+}
+
+void encode_range(const RangeRequest& request, RangeResult result,
+                  etcdserverpb::RangeResponse& response) {
+    response.set_more(arrange(request, result.items));
+    response.set_count(static_cast<std::int64_t>(result.count));
+    for (const RangeItem& item : result.items) {
+        encode_key_value(item.name, item.value, *response.add_kvs());
+    }
+}
+
+}  // namespace cairn::fsm

@@ -1,0 +1,81 @@
+#include "fsm/etcd/txn_reader.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace cairn::fsm {
+
+namespace {
+
+// Several ranges can repeat the store only by this much. No message can have 2 GiB.
+constexpr std::uint64_t repeated_bytes_max = std::uint64_t{64} << 20;
+constexpr std::uint64_t message_bytes_max = std::uint64_t{2000} << 20;
+constexpr std::uint64_t item_overhead_bytes = 100;
+
+}  // namespace
+
+Refusal revision_fault(const etcdserverpb::RangeRequest& range, const StateMachine& machine) {
+    const auto revision = static_cast<Index>(range.revision());
+    return range.revision() <= 0                ? Refusal::none
+           : revision > machine.revision()      ? Refusal::future_revision
+           : revision < machine.compact_index() ? Refusal::compacted
+                                                : Refusal::none;
+}
+
+TxnReader::TxnReader(const etcdserverpb::TxnRequest& txn, const StateMachine& machine)
+    : path_(choose_path(txn, machine.values())),
+      applied_index_(machine.applied_index()),
+      bytes_left_(
+          std::min(machine.values().usage().bytes + repeated_bytes_max, message_bytes_max)) {
+    // Nothing has changed since the revision, whether or not the history still knows.
+    const Index oldest = std::min(machine.history().oldest().index, machine.revision());
+    reading_.revision = machine.revision();
+    reading_.first_watchable = std::max(machine.compact_index(), oldest + 1);
+    reading_.successes = std::move(path_.successes);
+    if (path_.looked_at > txn_looked_at_max) {
+        refuse(Refusal::too_many_keys);
+    }
+    for (const etcdserverpb::RequestOp* const operation : path_.operations) {
+        const etcdserverpb::RangeRequest& range = operation->request_range();
+        const bool is_forgotten = range.revision() > 0 && std::cmp_less(range.revision(), oldest);
+        if (reading_.refusal == Refusal::none) {
+            reading_.refusal = is_forgotten ? Refusal::compacted : revision_fault(range, machine);
+        }
+    }
+}
+
+bool TxnReader::step(const StateMachine& machine, std::size_t& work_left) {
+    work_left -= std::min(work_left, std::exchange(path_.looked_at, 0));
+    while (reading_.refusal == Refusal::none && reading_.ranges.size() < path_.operations.size()) {
+        if (work_left == 0) {
+            return false;
+        }
+        if (!scan_) {
+            const auto& range = path_.operations[reading_.ranges.size()]->request_range();
+            const auto revision = static_cast<Index>(range.revision());
+            const bool is_past = range.revision() > 0 && revision < reading_.revision;
+            scan_.emplace(range, is_past ? revision : applied_index_);
+        }
+        const RangeScan::Progress progress = scan_->step(machine, work_left);
+        RangeResult& result = scan_->result();
+        const std::uint64_t bytes = result.bytes + item_overhead_bytes * result.items.size();
+        if (progress == RangeScan::Progress::compacted || bytes > bytes_left_) {
+            return refuse(bytes > bytes_left_ ? Refusal::result_too_large : Refusal::compacted);
+        }
+        if (progress == RangeScan::Progress::more) {
+            return false;
+        }
+        bytes_left_ -= bytes;
+        reading_.bytes += result.bytes;
+        reading_.ranges.push_back(std::move(result));
+        scan_.reset();
+    }
+    return true;
+}
+
+bool TxnReader::refuse(Refusal refusal) {
+    reading_ = {.refusal = refusal, .revision = reading_.revision};
+    return true;
+}
+
+}  // namespace cairn::fsm

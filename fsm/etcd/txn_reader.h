@@ -1,0 +1,47 @@
+// Answers a transaction that only reads, without an entry, in as many steps as that takes. All its
+// parts see the state of the first step, or the revision that they ask for.
+//
+// On the thread of the state machine, whose cluster version is at least 10.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <vector>
+
+#include "fsm/etcd/range_scan.h"
+#include "fsm/etcd/txn.h"
+
+namespace cairn::fsm {
+
+struct TxnReading {
+    Refusal refusal = Refusal::none;
+    Index revision = 0;
+    Index first_watchable = 0;        // a watch can start at this revision or later
+    std::vector<bool> successes;      // see TxnPath
+    std::vector<RangeResult> ranges;  // for each operation on the way
+    std::size_t bytes = 0;            // of the names and values in them
+};
+
+class TxnReader {
+ public:
+    // `txn` has no fault, and outlives it.
+    TxnReader(const etcdserverpb::TxnRequest& txn, const StateMachine& machine);
+
+    // Returns whether it is finished. See RangeScan::step().
+    bool step(const StateMachine& machine, std::size_t& work_left);
+    TxnReading& reading() { return reading_; }
+
+ private:
+    bool refuse(Refusal refusal);
+
+    TxnPath path_;
+    Index applied_index_;
+    std::uint64_t bytes_left_;  // for the results, with their overhead
+    std::optional<RangeScan> scan_;
+    TxnReading reading_;
+};
+
+// Refusal::future_revision, compacted or none, by the replicated state alone.
+Refusal revision_fault(const etcdserverpb::RangeRequest& range, const StateMachine& machine);
+
+}  // namespace cairn::fsm

@@ -1,0 +1,73 @@
+#include "fsm/name_range.h"
+
+#include <algorithm>
+#include <cstddef>
+
+namespace cairn::fsm {
+
+namespace {
+
+constexpr std::string_view after_reserved = ".etcd-leases0";
+static_assert(after_reserved.back() == reserved_prefix.back() + 1 &&
+              after_reserved.starts_with(reserved_prefix.substr(0, reserved_prefix.size() - 1)));
+
+}  // namespace
+
+std::string_view NameRange::prefix() const {
+    if (is_one() || (!is_open() && end <= first)) {
+        return first;
+    }
+    std::size_t length = 0;
+    if (!is_open()) {
+        length = static_cast<std::size_t>(std::ranges::mismatch(first, end).in1 - first.begin());
+        // As in the range from "a/" to "a0".
+        const bool ends_at_next_byte =
+            length < first.size() && end.size() == length + 1 &&
+            static_cast<unsigned char>(end.back()) == static_cast<unsigned char>(first[length]) + 1;
+        if (!ends_at_next_byte) {
+            return first.substr(0, length);
+        }
+        ++length;
+    }
+    return first.substr(0, first.find_first_not_of('\xff', length));  // no byte is after that one
+}
+
+Usage usage_of(const StoredValues& values, const NameRange& range) {
+    if (range.is_one()) {
+        const Stored* const stored = RangeCursor(values, range).get();
+        return stored == nullptr ? Usage() : Usage{1, stored->data_bytes()};
+    }
+    const Usage all =
+        values.usage(range.first, range.is_open() ? std::nullopt : std::optional(range.end));
+    const Usage reserved =
+        values.usage(std::max(range.first, reserved_prefix),
+                     range.is_open() ? after_reserved : std::min(range.end, after_reserved));
+    return {all.values - reserved.values, all.bytes - reserved.bytes};
+}
+
+RangeCursor::RangeCursor(const StoredValues& values, const NameRange& range,
+                         std::optional<std::string_view> after)
+    : values_(values), range_(range), place_(values.end()) {
+    if (range.is_one()) {
+        current_ = after || is_reserved(range.first) ? nullptr : values.find(range.first);
+    } else {
+        place_ = after ? values.upper_bound(*after) : values.lower_bound(range.first);
+        settle();
+    }
+}
+
+void RangeCursor::next() {
+    if (place_ != values_.end()) {
+        ++place_;
+    }
+    settle();
+}
+
+void RangeCursor::settle() {
+    if (place_ != values_.end() && is_reserved(place_->name())) {
+        place_ = values_.lower_bound(after_reserved);
+    }
+    current_ = place_ != values_.end() && range_.ends_after(place_->name()) ? &*place_ : nullptr;
+}
+
+}  // namespace cairn::fsm

@@ -1,0 +1,66 @@
+// An interval of names, as the etcd API has them. Plain values and functions, for any thread that
+// may use their arguments.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+#include "fsm/stored_values.h"
+
+namespace cairn::fsm {
+
+// The values that are numbered leases (etcd/leases.h) are in no range.
+inline constexpr std::string_view reserved_prefix = ".etcd-leases/";
+inline bool is_reserved(std::string_view name) {
+    return name.starts_with(reserved_prefix);
+}
+
+// Views. From `first` up to `end`, which isn't included. An empty `end`: only `first`. One zero
+// byte: up to the last name.
+struct NameRange {
+    std::string_view first;
+    std::string_view end = {};
+
+    bool is_one() const { return end.empty(); }
+    bool is_open() const { return end.size() == 1 && end.front() == '\0'; }
+    bool ends_after(std::string_view name) const {
+        return is_one() ? name <= first : is_open() || name < end;
+    }
+    bool contains(std::string_view name) const {
+        return name >= first && ends_after(name) && !is_reserved(name);
+    }
+    // The longest that all names in it start with. A part of `first`.
+    std::string_view prefix() const;
+};
+
+// Of a protobuf message with a key and a range_end.
+NameRange range_of(const auto& message) {
+    return {message.key(), message.range_end()};
+}
+
+// Including overdue values. The time hardly depends on their number.
+Usage usage_of(const StoredValues& values, const NameRange& range);
+
+// The stored values in a range, in order, including overdue ones. Valid until a value is added or
+// removed.
+class RangeCursor {
+ public:
+    // With `after`, a name in the range: only later ones.
+    RangeCursor(const StoredValues& values, const NameRange& range,
+                std::optional<std::string_view> after = std::nullopt);
+
+    // Null at the end.
+    const Stored* get() const { return current_; }
+    void next();
+
+ private:
+    void settle();
+
+    const StoredValues& values_;
+    NameRange range_;
+    StoredValues::Iterator place_;
+    const Stored* current_ = nullptr;
+};
+
+}  // namespace cairn::fsm

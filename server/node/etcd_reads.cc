@@ -1,0 +1,143 @@
+#include "server/node/etcd_reads.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/base/duration.h"
+
+namespace cairn::server {
+
+namespace {
+
+// Enough for the usual pages; about a millisecond.
+constexpr std::size_t first_step_work = 2'500;
+constexpr std::size_t later_step_work = 10'000;
+constexpr std::size_t ranges_reading_max = 4;
+constexpr std::size_t ranges_waiting_max = 10'000;
+constexpr std::size_t leases_per_page = 2'500;
+
+}  // namespace
+
+template <class Query>
+bool EtcdReads::is_refused(AskedPointer<Query>& asked) const {
+    if (state_machine_.version() >= fsm::etcd_version) {
+        return false;
+    }
+    asked->error = no_etcd_yet;
+    answer(asked, Failure::unsupported);
+    return true;
+}
+
+std::size_t EtcdReads::serve(AskedPointer<ReadRanges> asked) {
+    if (is_refused(asked)) {
+        return 1;
+    }
+    auto reader = std::make_unique<fsm::TxnReader>(*asked->query.txn, state_machine_);
+    std::size_t work_left = first_step_work;
+    if (reader->step(state_machine_, work_left)) {
+        asked->answer = std::move(reader->reading());
+        answer(asked);
+    } else if (reading_.size() < ranges_reading_max && waiting_.empty()) {
+        reading_.push_back({std::move(asked), std::move(reader)});
+    } else if (waiting_.size() < ranges_waiting_max) {
+        waiting_.push_back(std::move(asked));
+    } else {
+        answer(asked, Failure::overloaded);
+    }
+    return first_step_work - work_left;
+}
+
+bool EtcdReads::turn(std::int64_t now_ns) {
+    while (!waiting_.empty() && waiting_.front()->deadline_ns <= now_ns) {
+        answer(waiting_.front(), Failure::timeout);
+        waiting_.pop_front();
+    }
+    if (!waiting_.empty() && reading_.size() < ranges_reading_max) {
+        auto reader =
+            std::make_unique<fsm::TxnReader>(*waiting_.front()->query.txn, state_machine_);
+        reading_.push_back({std::move(waiting_.front()), std::move(reader)});
+        waiting_.pop_front();
+    }
+    if (reading_.empty()) {
+        return false;
+    }
+    Unfinished next = std::move(reading_.front());
+    reading_.pop_front();
+    std::size_t work_left = later_step_work;
+    if (next.asked->deadline_ns <= now_ns) {
+        answer(next.asked, Failure::timeout);
+    } else if (next.reader->step(state_machine_, work_left)) {
+        next.asked->answer = std::move(next.reader->reading());
+        answer(next.asked);
+    } else {
+        reading_.push_back(std::move(next));
+    }
+    return !is_idle();
+}
+
+void EtcdReads::stop() {
+    for (Unfinished& unfinished : std::exchange(reading_, {})) {
+        answer(unfinished.asked, Failure::draining);
+    }
+    for (AskedPointer<ReadRanges>& asked : std::exchange(waiting_, {})) {
+        answer(asked, Failure::draining);
+    }
+}
+
+std::size_t EtcdReads::serve(AskedPointer<GetLease> asked, std::int64_t log_time_ns) {
+    if (is_refused(asked)) {
+        return 1;
+    }
+    const fsm::TokenTable& tokens = *state_machine_.tokens();
+    const fsm::Token* const sender = tokens.find(asked->query.sender);
+    const fsm::Stored* const lease = state_machine_.values().find(fsm::lease_name(asked->query.id));
+    GetLease::Answer& found = asked->answer;
+    found.is_forbidden = (sender == nullptr && !tokens.empty()) ||
+                         (lease != nullptr && !fsm::may_use_lease(sender, *lease));
+    found.exists = lease != nullptr && !found.is_forbidden;
+    if (found.exists) {
+        found.granted_ttl_s = fsm::granted_ttl_s(*lease);
+        // Like etcd's, whose clock always has moved on, it is rounded down.
+        const std::int64_t now_ns = std::max(log_time_ns, state_machine_.time_ns()) + 1;
+        found.left_s = lease->deadline_ns() == 0
+                           ? found.granted_ttl_s
+                           : std::clamp<std::int64_t>((lease->deadline_ns() - now_ns) / ns_per_s, 0,
+                                                      found.granted_ttl_s);
+    }
+    if (found.exists && asked->query.with_names) {
+        found.names = state_machine_.tied_names(lease->name());
+    }
+    const std::size_t work = 1 + found.names.size();
+    std::erase_if(found.names, [sender](const std::string& name) {
+        return sender != nullptr && !sender->allows(fsm::Access::read, name);
+    });
+    answer(asked);
+    return work;
+}
+
+std::size_t EtcdReads::serve(AskedPointer<ListLeases> asked) {
+    if (is_refused(asked)) {
+        return 1;
+    }
+    const fsm::TokenTable& tokens = *state_machine_.tokens();
+    const fsm::Token* const sender = tokens.find(asked->query.sender);
+    const fsm::StoredValues& values = state_machine_.values();
+    std::size_t work = 0;
+    for (auto lease = values.upper_bound(
+             std::max<std::string_view>(asked->query.after, fsm::reserved_prefix));
+         lease != values.end() && fsm::is_reserved(lease->name()); ++lease) {
+        const fsm::LeaseId id = fsm::lease_id_of(lease->name());
+        if (id != 0 && (sender != nullptr || tokens.empty()) &&
+            fsm::may_use_lease(sender, *lease)) {
+            asked->answer.ids.push_back(id);
+        }
+        if (++work == leases_per_page) {
+            asked->answer.next = lease->name();
+            break;
+        }
+    }
+    answer(asked);
+    return work + 1;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,47 @@
+// Answers the queries of etcd_queries.h, once they are confirmed.
+//
+// Owned by the read service, on the Raft thread. A long range is read in many turns. A few of them
+// take turns, so that a very long one doesn't hold up the others. The rest wait without memory, and
+// then start over at a later revision.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <memory>
+
+#include "fsm/state_machine.h"
+#include "server/node/backend.h"
+
+namespace cairn::server {
+
+class EtcdReads {
+ public:
+    explicit EtcdReads(const fsm::StateMachine& state_machine) : state_machine_(state_machine) {}
+
+    // These return their work, in units of the time for one value.
+    std::size_t serve(AskedPointer<ReadRanges> asked);
+    std::size_t serve(AskedPointer<GetLease> asked, std::int64_t log_time_ns);
+    std::size_t serve(AskedPointer<ListLeases> asked);
+
+    // Goes on with a long range. Returns whether it needs another turn. The time is steady.
+    bool turn(std::int64_t now_ns);
+    bool is_idle() const { return reading_.empty() && waiting_.empty(); }
+    void stop();
+
+ private:
+    struct Unfinished {
+        AskedPointer<ReadRanges> asked;
+        std::unique_ptr<fsm::TxnReader> reader;
+    };
+
+    // Answers it if the cluster's version is too old.
+    template <class Query>
+    bool is_refused(AskedPointer<Query>& asked) const;
+
+    const fsm::StateMachine& state_machine_;
+    std::deque<Unfinished> reading_;
+    std::deque<AskedPointer<ReadRanges>> waiting_;
+};
+
+}  // namespace cairn::server

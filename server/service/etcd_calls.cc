@@ -1,0 +1,153 @@
+#include "server/service/etcd_calls.h"
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "fsm/etcd/txn.h"
+#include "server/service/write_command.h"
+
+namespace cairn::server {
+namespace {
+
+// The front end has the texts.
+Problem refused(fsm::Refusal refusal) {
+    using fsm::Refusal;
+    const bool is_missing =
+        refusal == Refusal::key_not_found || refusal == Refusal::lease_not_found;
+    const Cause cause = refusal <= Refusal::writes_and_reads_past ? Cause::invalid
+                        : is_missing                              ? Cause::not_found
+                        : refusal == Refusal::compacted           ? Cause::too_old
+                        : refusal == Refusal::result_too_large    ? Cause::too_large
+                                                                  : Cause::conflict;
+    return {.cause = cause, .detail = "The request was refused.", .refusal = refusal};
+}
+
+void add_txn(const etcdserverpb::TxnRequest& txn, Claim& claim) {
+    for (const fsm::NameUse& use : fsm::uses_of(txn)) {
+        claim.uses.push_back({use.access, use.name});
+    }
+    if (!claim.uses.empty()) {
+        // The first name that it writes, if there is one.
+        claim.name = std::ranges::max_element(claim.uses, {}, &Claim::Use::access)->name;
+    }
+}
+
+void add_operations(const etcdserverpb::TxnRequest& txn, Claim& claim) {
+    fsm::for_each_request_op(txn, [&claim](const etcdserverpb::RequestOp& operation) {
+        if (operation.has_request_put()) {
+            claim.operations.push_back({"put", operation.request_put().key()});
+        } else if (operation.has_request_range()) {
+            claim.operations.push_back({"get", operation.request_range().key()});
+        } else {
+            const fsm::NameRange names = fsm::range_of(operation.request_delete_range());
+            claim.operations.push_back({names.is_one() ? "delete" : "delete_range", names.first});
+            if (!names.is_one()) {
+                claim.operations.push_back({"range_end", names.end});
+            }
+        }
+    });
+}
+
+}  // namespace
+
+std::size_t bytes_of(const WriteEtcd& call) {
+    return call.bytes;
+}
+
+Result<Write> query_of(WriteEtcd& call, const Terms& terms) {
+    const etcdserverpb::TxnRequest& txn = call.command.etcd().txn();
+    std::size_t largest_bytes = 0;
+    fsm::for_each_request_op(txn, [&](const etcdserverpb::RequestOp& operation) {
+        largest_bytes = std::max(largest_bytes, operation.request_put().value().size());
+    });
+    if (const fsm::Refusal fault = fsm::txn_fault(txn); fault != fsm::Refusal::none) {
+        call.command.clear_etcd();  // it can have any size, too much for a claim
+        return refused(fault);
+    }
+    if (std::optional<Problem> problem = check_value_size(largest_bytes, terms)) {
+        return std::move(*problem);
+    }
+    return Write{.command = call.command.SerializeAsString(), .needed_version = fsm::etcd_version};
+}
+
+Claim claim_of(const WriteEtcd& call) {
+    const v1::EtcdCommand& command = call.command.etcd();
+    Claim claim{.is_change = true};
+    if (command.has_txn()) {
+        add_txn(command.txn(), claim);
+        add_operations(command.txn(), claim);
+    } else if (command.has_compact()) {
+        claim.uses.push_back({fsm::Access::write, {}, true});
+        claim.name = std::to_string(command.compact());
+    } else if (command.command_case() != v1::EtcdCommand::COMMAND_NOT_SET) {
+        // The state machine knows whose lease it is.
+        claim.name = fsm::lease_name(command.has_grant_lease()   ? command.grant_lease().id()
+                                     : command.has_renew_lease() ? command.renew_lease()
+                                                                 : command.revoke_lease());
+    }
+    return claim;
+}
+
+Result<EtcdWritten> result_of(const WriteEtcd& /*call*/, Write::Answer& answer,
+                              const Context& /*context*/) {
+    const fsm::Output& output = answer.output;
+    EtcdWritten written{.revision = output.index};
+    if (output.kind != fsm::Output::Kind::etcd || !output.value ||
+        !written.output.ParseFromArray(output.value->bytes.data(),
+                                       static_cast<int>(output.value->bytes.size())) ||
+        written.output.refusal() > static_cast<std::uint32_t>(fsm::Refusal::result_too_large)) {
+        return problem_of(output, {});
+    }
+    if (written.output.refusal() != 0) {
+        return refused(static_cast<fsm::Refusal>(written.output.refusal()));
+    }
+    return written;
+}
+
+std::size_t bytes_of(const ReadEtcd& call) {
+    return call.bytes;
+}
+
+Result<ReadRanges> query_of(ReadEtcd& call, const Terms& /*terms*/) {
+    if (const fsm::Refusal fault = fsm::txn_fault(*call.txn); fault != fsm::Refusal::none) {
+        call.txn = nullptr;
+        return refused(fault);
+    }
+    return ReadRanges{call.txn, {call.consistency}};
+}
+
+Claim claim_of(const ReadEtcd& call) {
+    Claim claim;
+    if (call.txn) {
+        add_txn(*call.txn, claim);
+    }
+    return claim;
+}
+
+Result<fsm::TxnReading> result_of(const ReadEtcd& /*call*/, fsm::TxnReading& reading,
+                                  const Context& /*context*/) {
+    if (reading.refusal != fsm::Refusal::none) {
+        return refused(reading.refusal);
+    }
+    return std::move(reading);
+}
+
+Claim claim_of(const GetLease& call) {
+    return {.name = fsm::lease_name(call.id)};
+}
+
+Result<GetLease::Answer> result_of(const GetLease& /*call*/, GetLease::Answer& answer,
+                                   const Context& /*context*/) {
+    if (answer.is_forbidden) {
+        return Problem{Cause::forbidden, "The lease belongs to another token."};
+    }
+    return std::move(answer);
+}
+
+Claim claim_of(const ListLeases& /*call*/) {
+    return {};
+}
+
+}  // namespace cairn::server

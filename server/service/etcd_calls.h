@@ -1,0 +1,50 @@
+// The calls of the etcd API; see call.h. GetLease and ListLeases are in
+// server/node/etcd_queries.h. A problem that etcd has a name for has a Problem::refusal.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+
+#include "cairn/server/v1/command.pb.h"
+#include "server/service/call.h"
+
+namespace cairn::server {
+
+// Its message can be anything, but has no unknown fields: they would get into the log.
+struct WriteEtcd {
+    v1::Command command;    // has an EtcdCommand
+    std::size_t bytes = 0;  // about its size
+};
+
+struct EtcdWritten {
+    fsm::Index revision = 0;
+    v1::EtcdOutput output;
+};
+
+std::size_t bytes_of(const WriteEtcd& call);
+Result<Write> query_of(WriteEtcd& call, const Terms& terms);
+Claim claim_of(const WriteEtcd& call);
+Result<EtcdWritten> result_of(const WriteEtcd& call, Write::Answer& answer, const Context& context);
+
+// A transaction without puts and deletes, which can be anything else. One without operations reads
+// just the revisions.
+struct ReadEtcd {
+    std::shared_ptr<const etcdserverpb::TxnRequest> txn;  // null once it was found invalid
+    Consistency consistency = Consistency::linearizable;
+    std::size_t bytes = 0;  // about its size
+};
+
+std::size_t bytes_of(const ReadEtcd& call);
+Result<ReadRanges> query_of(ReadEtcd& call, const Terms& terms);
+Claim claim_of(const ReadEtcd& call);
+Result<fsm::TxnReading> result_of(const ReadEtcd& call, fsm::TxnReading& reading,
+                                  const Context& context);
+
+// The service sets the `sender` of these two.
+Claim claim_of(const GetLease& call);
+Result<GetLease::Answer> result_of(const GetLease& call, GetLease::Answer& answer,
+                                   const Context& context);
+Claim claim_of(const ListLeases& call);
+
+}  // namespace cairn::server
