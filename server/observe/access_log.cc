@@ -40,11 +40,11 @@ void append_access_line(LogFormat format, const AccessLine& line, std::string& o
                        printable_json(line.route), printable_json(line.target), line.status,
                        line.bytes, ms, line.node, line.index);
     } else {
-        fmt::format_to(end,
-                       "{} {} {} {} {} bytes={} ms={} route={} node={} index={} request_id={}{}{}",
-                       time, line.remote, in_quotes(line.method, 32), in_quotes(line.target, 8192),
-                       line.status, line.bytes, ms, line.route, line.node, line.index,
-                       line.request_id, line.trace_id.empty() ? "" : " trace_id=", line.trace_id);
+        fmt::format_to(
+            end, "{} {} {} {} {} bytes={} ms={} route={} node={} index={} request_id={}{}{}", time,
+            line.remote, in_quotes(line.method, 32), in_quotes(line.target, line.target.size()),
+            line.status, line.bytes, ms, line.route, line.node, line.index, line.request_id,
+            line.trace_id.empty() ? "" : " trace_id=", line.trace_id);
     }
     out += '\n';
 }

@@ -174,9 +174,12 @@ void add_certs(CLI::App& app, CommandLineResult& result) {
     certs.add_flag("--renew", result.certs.renews,
                    "Replace the certificates and keys of these servers, or of all. They\n"
                    "keep their names, and get those in HOST");
+    add_option(certs, "--client", "COMMON_NAME", result.certs.client, parse_path,
+               "Create or renew a certificate for a client instead, as\n"
+               "DIR/clients/COMMON_NAME.crt");
     certs.callback([&result] {
         result.action = Action::certs;
-        if (result.certs.hosts.empty() && !result.certs.renews) {
+        if (result.certs.hosts.empty() && result.certs.client.empty() && !result.certs.renews) {
             throw CLI::RequiredError("HOST");
         }
     });
@@ -257,7 +260,8 @@ std::string suggestion(const CLI::App& app, const std::string& word) {
 // Options of the client can also stand before the command: they are moved to its end.
 std::vector<std::string> in_order(std::vector<std::string> arguments) {
     constexpr std::string_view flags[] = {"--json", "--curl"};
-    constexpr std::string_view options[] = {"--endpoint", "--ca", "--token-file", "--timeout"};
+    constexpr std::string_view options[] = {"--endpoint", "--ca",         "--cert",
+                                            "--key",      "--token-file", "--timeout"};
     std::size_t count = 0;
     while (count < arguments.size()) {
         const std::string& word = arguments[count];
@@ -336,6 +340,12 @@ void complete(const CLI::App& app, const std::vector<std::string>& words,
     }
     if (completions.ca.empty()) {
         completions.ca = variable_text(environment, "CAIRN_CA");
+    }
+    if (completions.certificate.empty()) {
+        completions.certificate = variable_text(environment, "CAIRN_CERT");
+    }
+    if (completions.key.empty()) {
+        completions.key = variable_text(environment, "CAIRN_KEY");
     }
     client::set_names_question(completions, result.client);
     read_token(environment, result.client);

@@ -65,8 +65,8 @@ void append_problem_json(const HttpProblem& problem, std::string& out) {
     }
     std::string_view before = ",\"failed\":[";
     for (const FailedOperation& failed : facts.failed) {
-        append_all(out, std::exchange(before, ","), "{\"operation\":", failed.number);
-        append_member("name", failed.name, out);
+        append_all(out, std::exchange(before, ","), "{\"operation\":", failed.number, ",");
+        append_bytes_member("name", failed.name, out);
         append_member("current_index", failed.current_index, out);
         out += '}';
     }

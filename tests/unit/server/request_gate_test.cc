@@ -336,7 +336,7 @@ TEST_CASE("gate: refuses at once what can't become a head") {
 }
 
 TEST_CASE("gate: bounds what is read before the head ends") {
-    CHECK(status_of("GET /" + std::string(9000, 'a')) == 414);
+    CHECK(status_of("GET /" + std::string(33000, 'a')) == 414);
     const std::string line = "GET / HTTP/1.1\r\n";
     CHECK(status_of(line + "X: " + std::string(8000, 'a')) == incomplete);
     CHECK(status_of(line + "X: " + std::string(9000, 'a')) == 431);
