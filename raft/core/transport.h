@@ -18,6 +18,7 @@ struct PeerStatus {
     NodeId id = 0;
     std::string raft_address;
     std::string http_address;              // empty: unknown
+    std::string etcd_url = {};             // empty: unknown, or it has none
     std::uint64_t disk_id = 0;             // its data directory; 0: unknown
     ClusterVersion supported_version = 0;  // the highest that it supports; 0: unknown
     bool connected = false;                // this node's connection to it

@@ -56,6 +56,7 @@ std::string encode_hello(const Hello& hello) {
     wire.set_from(hello.from);
     wire.set_to(hello.to);
     wire.set_http_address(hello.http_address);
+    wire.set_etcd_url(hello.etcd_url);
     wire.set_raft_address(hello.raft_address);
     wire.set_disk_id(hello.disk_id);
     wire.set_replaced_disk_id(hello.replaced_disk_id);
@@ -70,6 +71,7 @@ std::string encode_hello_reply(const HelloReply& reply) {
     wire.set_reason(static_cast<v1::HelloReply::Reason>(reply.reason));
     wire.set_text(reply.text.substr(0, text_bytes_max));
     wire.set_http_address(reply.http_address);
+    wire.set_etcd_url(reply.etcd_url);
     wire.set_supported_version(reply.supported_version);
     return with_prefix(HandshakeKind::hello_reply, wire.SerializeAsString());
 }
@@ -77,13 +79,15 @@ std::string encode_hello_reply(const HelloReply& reply) {
 bool decode_hello(std::string_view body, Hello& hello) {
     v1::Hello wire;
     if (!wire.ParseFromArray(body.data(), static_cast<int>(body.size())) || wire.from() == 0 ||
-        !is_handshake_address(wire.http_address()) || !is_handshake_address(wire.raft_address())) {
+        !is_handshake_address(wire.http_address()) || !is_handshake_address(wire.raft_address()) ||
+        !is_handshake_address(wire.etcd_url())) {
         return false;
     }
     hello.cluster_id = wire.cluster_id();
     hello.from = wire.from();
     hello.to = wire.to();
     hello.http_address = wire.http_address();
+    hello.etcd_url = wire.etcd_url();
     hello.raft_address = wire.raft_address();
     hello.disk_id = wire.disk_id();
     hello.replaced_disk_id = wire.replaced_disk_id();
@@ -97,12 +101,14 @@ bool decode_hello_reply(std::string_view body, HelloReply& reply) {
     v1::HelloReply wire;
     if (!wire.ParseFromArray(body.data(), static_cast<int>(body.size())) || wire.reason() < 1 ||
         wire.reason() > 255 || wire.text().size() > text_bytes_max ||
-        !is_printable(wire.text(), ' ') || !is_handshake_address(wire.http_address())) {
+        !is_printable(wire.text(), ' ') || !is_handshake_address(wire.http_address()) ||
+        !is_handshake_address(wire.etcd_url())) {
         return false;
     }
     reply.reason = static_cast<HandshakeReason>(wire.reason());
     reply.text = wire.text();
     reply.http_address = wire.http_address();
+    reply.etcd_url = wire.etcd_url();
     reply.supported_version = std::max(wire.supported_version(), 1U);
     return true;
 }

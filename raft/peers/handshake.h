@@ -36,6 +36,7 @@ struct Hello {
     ClusterVersion supported_version = 1;  // the highest that the speaker knows
     std::uint64_t founding_id = 0;         // committed in the speaker's cluster; 0: it knows none
     std::uint64_t expected_disk_id = 0;    // of the other side, if the speaker leads; 0: not said
+    std::string etcd_url = {};             // empty: the speaker has none
     friend bool operator==(const Hello&, const Hello&) = default;
 };
 
@@ -57,6 +58,7 @@ struct HelloReply {
     std::string text;  // for people; empty when accepted
     std::string http_address;
     ClusterVersion supported_version = 1;
+    std::string etcd_url = {};
     friend bool operator==(const HelloReply&, const HelloReply&) = default;
 };
 

@@ -415,6 +415,7 @@ net::awaitable<bool> PeerAcceptor::shake_hands(ConnectionPointer connection) {
     const bool welcome = reply.reason == HandshakeReason::accepted;
     if (welcome) {
         reply.http_address = options_.http_address;
+        reply.etcd_url = options_.etcd_url;
     } else {
         refuse(*connection, reply.text);
     }

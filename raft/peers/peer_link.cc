@@ -314,7 +314,8 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
                       .replaced_disk_id = options_.replaced_disk_id,
                       .supported_version = options_.supported_version,
                       .founding_id = transport_.founding_id(),
-                      .expected_disk_id = transport_.expected_disk_id(peer_.id)});
+                      .expected_disk_id = transport_.expected_disk_id(peer_.id),
+                      .etcd_url = options_.etcd_url});
     error_code error;  // reading shows why writing failed
     co_await write_peer(socket_, tls_.get(), bytes, error);
     reply_ = HandshakeBuffer(HandshakeKind::hello_reply);
@@ -356,6 +357,7 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
         co_return DialOutcome::failed;
     }
     peer_http_address_ = reply.http_address;
+    peer_etcd_url_ = reply.etcd_url;
     co_return DialOutcome::connected;
 }
 
@@ -368,7 +370,7 @@ void PeerLink::begin_connection() {
     up_since_ = steady_clock::now();
     spdlog::info("connected to node {} at {}{}", peer_.id, address_,
                  options_.tls != nullptr && tls_ == nullptr ? " without TLS" : "");
-    transport_.on_link_up(peer_.id, peer_http_address_);
+    transport_.on_link_up(peer_.id, peer_http_address_, peer_etcd_url_);
 }
 
 // The peer never sends anything here. Reading notices the end of the connection.

@@ -105,6 +105,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     std::string failure_;
     std::string rejection_;
     std::string peer_http_address_;
+    std::string peer_etcd_url_;
     HandshakeBuffer reply_{HandshakeKind::hello_reply};
     FrameEncoder encoder_;
     Outbox outbox_;

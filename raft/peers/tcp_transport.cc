@@ -33,7 +33,7 @@ void TcpTransport::set_http_address(const std::string& address) {
 }
 
 std::string TcpTransport::start() {
-    if (!is_handshake_address(options_.http_address) ||
+    if (!is_handshake_address(options_.http_address) || !is_handshake_address(options_.etcd_url) ||
         !is_handshake_address(options_.raft_address)) {
         return "invalid advertised address: use at most 512 printable ASCII characters without "
                "spaces";
@@ -185,6 +185,7 @@ std::vector<PeerStatus> TcpTransport::peers() const {
         statuses.push_back({.id = link.peer(),
                             .raft_address = link.peer_address(),
                             .http_address = peer.http_address,
+                            .etcd_url = peer.etcd_url,
                             .disk_id = peer.disk_id,
                             .supported_version = peer.supported_version,
                             .connected = link.is_up(),
@@ -201,9 +202,11 @@ std::vector<PeerStatus> TcpTransport::peers() const {
     return statuses;
 }
 
-void TcpTransport::on_link_up(NodeId node, const std::string& http_address) {
+void TcpTransport::on_link_up(NodeId node, const std::string& http_address,
+                              const std::string& etcd_url) {
     if (Peer* peer = find(node); peer != nullptr && !http_address.empty()) {
         peer->http_address = http_address;
+        peer->etcd_url = etcd_url;
     }
     receiver_.on_peer_connected(node);
 }
@@ -233,6 +236,7 @@ void TcpTransport::on_peer_heard(const Hello& hello) {
         if (!hello.http_address.empty()) {
             peer->http_address = hello.http_address;
         }
+        peer->etcd_url = hello.etcd_url;
         peer->disk_id = hello.disk_id;
         peer->supported_version = hello.supported_version;
         peer->founding_id = hello.founding_id;
@@ -274,6 +278,7 @@ void TcpTransport::add(const PeerAddress& address, bool is_guest) {
     peer.is_guest = is_guest;
     if (const Hello* hello = acceptor_->hello_of(address.id)) {  // connected to this node earlier
         peer.http_address = hello->http_address;
+        peer.etcd_url = hello->etcd_url;
         peer.disk_id = hello->disk_id;
         peer.founding_id = hello->founding_id;
         peer.supported_version = hello->supported_version;

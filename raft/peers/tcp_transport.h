@@ -58,6 +58,7 @@ struct TcpTransportOptions {
     std::uint16_t listen_port = 0;  // 0: any free port (tests)
     // This node's, announced to peers in the handshake.
     std::string http_address;
+    std::string etcd_url;      // empty: none
     std::string raft_address;  // empty: the listening address
     std::uint64_t disk_id = 0;
     std::uint64_t replaced_disk_id = 0;
@@ -86,8 +87,9 @@ class TcpTransport final : public Transport {
                  TransportReceiver& receiver);
     ~TcpTransport() override;
 
-    // Replaces the one in the options; before start().
+    // These replace the ones in the options; before start().
     void set_http_address(const std::string& address);
+    void set_etcd_url(const std::string& url) { options_.etcd_url = url; }
     // Listens and connects; at most once. Returns an empty string, or why it can't.
     std::string start();
     // Closes every socket; the receiver isn't called afterwards. The io_context must still run, or
@@ -112,6 +114,7 @@ class TcpTransport final : public Transport {
     struct Peer {
         std::shared_ptr<PeerLink> link;
         std::string http_address;
+        std::string etcd_url;
         std::uint64_t disk_id = 0;
         ClusterVersion supported_version = 0;
         std::uint64_t received_bytes = 0;
@@ -129,7 +132,7 @@ class TcpTransport final : public Transport {
                                   const std::string& address) const;
     // Whether a connection from there may be a peer's; it may be one in any case.
     bool has_peer_at(const boost::asio::ip::address& address) const;
-    void on_link_up(NodeId node, const std::string& http_address);
+    void on_link_up(NodeId node, const std::string& http_address, const std::string& etcd_url);
     void on_link_down(NodeId node);
     void on_link_refused_as_removed(NodeId node);
     void on_peer_heard(const Hello& hello);

@@ -147,14 +147,10 @@ std::string fault_of_certificate(X509_STORE_CTX* chain) {
     }
 }
 
-// The session's application data is its failure text.
-int note_fault(int is_valid, X509_STORE_CTX* chain) {
-    if (is_valid == 0) {
-        const auto* session = static_cast<const SSL*>(
-            X509_STORE_CTX_get_ex_data(chain, SSL_get_ex_data_X509_STORE_CTX_idx()));
-        *static_cast<std::string*>(SSL_get_app_data(session)) = fault_of_certificate(chain);
-    }
-    return is_valid;
+// A resumed session would outlive a certificate, or the trust in its CA.
+void check_each_connection(SSL_CTX* context) {
+    SSL_CTX_set_num_tickets(context, 0);
+    SSL_CTX_set_options(context, SSL_OP_NO_TICKET);
 }
 
 // Without it OpenSSL asks for the passphrase on the terminal, and waits.
@@ -179,6 +175,7 @@ TlsContext::TlsContext() : context_(SSL_CTX_new(TLS_method())) {
                                    SSL_MODE_RELEASE_BUFFERS);
     SSL_CTX_set_read_ahead(context_, 1);
     SSL_CTX_set_session_cache_mode(context_, SSL_SESS_CACHE_OFF);  // clients keep tickets
+    SSL_CTX_set_alpn_select_cb(context_, TlsSession::choose_protocol, nullptr);
 }
 
 TlsContext::~TlsContext() {
@@ -227,19 +224,39 @@ std::string TlsContext::use(const TlsFiles& files) {
     if (used != 1 || SSL_CTX_check_private_key(context_) != 1) {
         return files.key + ": this isn't the key of the certificate in " + files.certificate;
     }
+    ERR_clear_error();
+    if (!files.client_ca.empty() && !accept_clients_of(files.client_ca)) {
+        return fault_of(files.client_ca, "valid certificate");
+    }
     if (files.ca.empty()) {
         return {};
     }
-    ERR_clear_error();
     if (SSL_CTX_load_verify_file(context_, files.ca.c_str()) != 1) {
         return fault_of(files.ca, "valid certificate");
     }
     // Everything in the file is trusted, also an intermediate CA without the root above it.
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context_), X509_V_FLAG_PARTIAL_CHAIN);
-    SSL_CTX_set_verify(context_, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, note_fault);
-    SSL_CTX_set_num_tickets(context_, 0);  // each connection checks the certificate again
-    SSL_CTX_set_options(context_, SSL_OP_NO_TICKET);
+    SSL_CTX_set_verify(context_, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
+                       TlsSession::note_fault);
+    check_each_connection(context_);
     return {};
+}
+
+// With a store of its own, so that this CA has no part in the chain of the server's certificate.
+bool TlsContext::accept_clients_of(const std::string& ca_file) {
+    const std::unique_ptr<X509_STORE, decltype(&X509_STORE_free)> store(X509_STORE_new(),
+                                                                        X509_STORE_free);
+    if (!store || X509_STORE_load_file(store.get(), ca_file.c_str()) != 1 ||
+        SSL_CTX_set1_verify_cert_store(context_, store.get()) != 1) {
+        return false;
+    }
+    // With the names, browsers offer only certificates of these CAs.
+    STACK_OF(X509_NAME)* const names = SSL_load_client_CA_file(ca_file.c_str());
+    SSL_CTX_set_client_CA_list(context_, names);
+    X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context_), X509_V_FLAG_PARTIAL_CHAIN);
+    SSL_CTX_set_verify(context_, SSL_VERIFY_PEER, TlsSession::note_fault);
+    check_each_connection(context_);
+    return names != nullptr;
 }
 
 bool TlsContext::covers(const std::string& host) const {
@@ -264,7 +281,8 @@ std::int64_t TlsContext::expires_s() const {
 // read again.
 std::string TlsIdentity::files_stamp() const {
     std::string stamp;
-    for (const std::string* path : {&files_.certificate, &files_.key, &files_.ca}) {
+    for (const std::string* path :
+         {&files_.certificate, &files_.key, &files_.ca, &files_.client_ca}) {
         struct stat status{};
         if (::stat(path->c_str(), &status) == 0 && S_ISREG(status.st_mode)) {
             stamp += std::to_string(status.st_ino) + " " + std::to_string(status.st_size) + " " +
@@ -318,7 +336,7 @@ TlsSession::TlsSession(std::shared_ptr<TlsContext> context, int socket, Side sid
                        const std::string& host)
     : context_(std::move(context)), session_(SSL_new(context_->handle())) {
     bool is_ready = session_ != nullptr && SSL_set_fd(session_, socket) == 1 &&
-                    SSL_set_app_data(session_, &failure_) == 1;
+                    SSL_set_app_data(session_, this) == 1;
     if (is_ready && side == Side::server) {
         SSL_set_accept_state(session_);
     } else if (is_ready) {
@@ -343,6 +361,30 @@ TlsSession::TlsSession(std::shared_ptr<TlsContext> context, int socket, Side sid
 
 TlsSession::~TlsSession() {
     SSL_free(session_);
+}
+
+int TlsSession::note_fault(int is_valid, X509_STORE_CTX* chain) {
+    if (is_valid == 0) {
+        const auto* session = static_cast<const SSL*>(
+            X509_STORE_CTX_get_ex_data(chain, SSL_get_ex_data_X509_STORE_CTX_idx()));
+        static_cast<TlsSession*>(SSL_get_app_data(session))->failure_ = fault_of_certificate(chain);
+    }
+    return is_valid;
+}
+
+int TlsSession::choose_protocol(SSL* session, const unsigned char** chosen,
+                                unsigned char* chosen_bytes, const unsigned char* offered,
+                                unsigned offered_bytes, void* /*unused*/) {
+    const std::string_view own = static_cast<TlsSession*>(SSL_get_app_data(session))->protocols_;
+    unsigned char* common = nullptr;
+    if (own.empty() || offered_bytes == 0 ||
+        SSL_select_next_proto(
+            &common, chosen_bytes, reinterpret_cast<const unsigned char*>(own.data()),
+            static_cast<unsigned>(own.size()), offered, offered_bytes) != OPENSSL_NPN_NEGOTIATED) {
+        return SSL_TLSEXT_ERR_NOACK;
+    }
+    *chosen = common;
+    return SSL_TLSEXT_ERR_OK;
 }
 
 void TlsSession::set_error(int result, error_code& error) {
@@ -472,6 +514,25 @@ bool TlsSession::peer_covers(const std::string& host) const {
 
 std::string TlsSession::peer_hosts() const {
     return hosts_in(SSL_get0_peer_certificate(session_));
+}
+
+std::string TlsSession::peer_common_name() const {
+    const X509* const certificate = SSL_get0_peer_certificate(session_);
+    if (certificate == nullptr || SSL_get_verify_result(session_) != X509_V_OK ||
+        (SSL_get_verify_mode(session_) & SSL_VERIFY_PEER) == 0) {
+        return {};
+    }
+    const X509_NAME* const subject = X509_get_subject_name(certificate);
+    const int index = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+    if (index < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, index) >= 0) {
+        return {};
+    }
+    unsigned char* text = nullptr;
+    const int bytes =
+        ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, index)));
+    const auto free_text = [](unsigned char* owned) { OPENSSL_free(owned); };
+    const std::unique_ptr<unsigned char, decltype(free_text)> owner(text, free_text);
+    return {text, text + std::max(bytes, 0)};
 }
 
 }  // namespace cairn::raft

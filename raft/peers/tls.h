@@ -11,6 +11,7 @@
 #include <mutex>
 #include <span>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include <boost/system/error_code.hpp>
@@ -26,6 +27,8 @@ struct TlsFiles {
     std::string certificate;  // with the intermediate ones after it
     std::string key;          // without a passphrase
     std::string ca;           // empty: the other side needs no certificate
+    // For a server without `ca`: clients may have a certificate, which must be from this CA.
+    std::string client_ca = {};
 };
 
 // Certificate, key and trusted certificates, ready for use. Immutable, for any thread.
@@ -51,6 +54,8 @@ class TlsContext {
  private:
     TlsContext();
     std::string use(const TlsFiles& files);
+    // False if the file can't be used.
+    bool accept_clients_of(const std::string& ca_file);
 
     SSL_CTX* context_;
     TlsChain chain_;
@@ -100,6 +105,9 @@ class TlsSession {
     TlsSession(const TlsSession&) = delete;
     TlsSession& operator=(const TlsSession&) = delete;
 
+    // For a server, before the handshake: it chooses the first of these that the client offers, if
+    // any. They are in the wire format of ALPN (RFC 7301), and have static storage.
+    void set_protocols(std::string_view protocols) { protocols_ = protocols; }
     // Goes on with the handshake. After `failed`, failure() says why. With TLS 1.3 a client is done
     // before the server has checked its certificate; a rejection is an error of read().
     Status handshake();
@@ -126,12 +134,23 @@ class TlsSession {
     // Like TlsContext's, for the other side's certificate.
     bool peer_covers(const std::string& host) const;
     std::string peer_hosts() const;
+    // Of the other side's verified certificate, in UTF-8. Empty unless it has exactly one.
+    std::string peer_common_name() const;
 
  private:
+    friend class TlsContext;
+
+    // Callbacks of OpenSSL. The application data of its session is the TlsSession.
+    static int note_fault(int is_valid, X509_STORE_CTX* chain);
+    static int choose_protocol(SSL* session, const unsigned char** chosen,
+                               unsigned char* chosen_bytes, const unsigned char* offered,
+                               unsigned offered_bytes, void* unused);
+
     void set_error(int result, boost::system::error_code& error);
 
     std::shared_ptr<TlsContext> context_;
     SSL* session_;
+    std::string_view protocols_;
     std::string failure_;
     bool wants_write_ = false;
     bool met_http_ = false;

@@ -121,6 +121,15 @@ TlsChain read_tls_chain(SSL_CTX* context, const TlsFiles& files) {
             chain.other_cas.push_back(describe_certificate(ca, "CA", files.ca));
         }
     }
+    X509_STORE* client_store = nullptr;
+    SSL_CTX_get0_verify_cert_store(context, static_cast<void*>(&client_store));
+    const Certificates client_cas(client_store ? X509_STORE_get1_all_certs(client_store) : nullptr);
+    for (int i = 0; i < sk_X509_num(client_cas.get()); ++i) {
+        X509* const ca = sk_X509_value(client_cas.get(), i);
+        if (X509_cmp_current_time(X509_get0_notAfter(ca)) > 0) {
+            chain.other_cas.push_back(describe_certificate(ca, "CA", files.client_ca));
+        }
+    }
     if (!has_use) {
         chain.objection = chain.own.front().name +
                           " or its CA has a key usage that doesn't allow " +

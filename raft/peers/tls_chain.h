@@ -25,7 +25,7 @@ struct TlsCertificate {
 struct TlsChain {
     // The context's own certificate and its issuers, as far as the files have them.
     std::vector<TlsCertificate> own;
-    // CAs that only other members may depend on. Those that had expired are left out.
+    // CAs that only other members, or clients, may depend on. Those that had expired are left out.
     std::vector<TlsCertificate> other_cas;
     // Why the certificate isn't fit for its use, or isn't from a CA of the context. Empty: it is.
     std::string objection;

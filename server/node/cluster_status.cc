@@ -84,6 +84,7 @@ MemberStatus Replica::member_status(raft::NodeId id, const std::vector<raft::Pee
     if (id == core.id()) {
         member.raft_address = options_.raft_address;
         member.http_address = options_.http_address;
+        member.etcd_url = options_.etcd_url;
         member.state = role_text(core.role());
         member.match_index = core.log().stable_index();
         heard_ns = steady_ns_;
@@ -92,6 +93,7 @@ MemberStatus Replica::member_status(raft::NodeId id, const std::vector<raft::Pee
         peer != peers.end()) {
         member.raft_address = peer->raft_address;
         member.http_address = peer->http_address;
+        member.etcd_url = peer->etcd_url;
         member.state = !peer->connected && !peer->heard ? "unreachable"
                        : id == core.leader_id()         ? "leader"
                                                         : "follower";

@@ -40,6 +40,7 @@ namespace cairn::server {
 struct ReplicaOptions {
     std::uint64_t cluster_id = 0;
     std::string http_address;
+    std::string etcd_url;  // empty: this node doesn't serve the etcd API
     std::string raft_address;
     WriteLimits writes;
     ReadLimits reads;
@@ -95,6 +96,7 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     // Before the first turn: every gateway's channel, and the address if it wasn't known earlier.
     void add_channel(ReplyChannel& channel) { channels_.push_back(&channel); }
     void set_http_address(const std::string& address) { options_.http_address = address; }
+    void set_etcd_url(const std::string& url) { options_.etcd_url = url; }
 
     void turn();
     void tick();
