@@ -7,6 +7,7 @@ DEBIAN_PACKAGES = {
     "fmt": "libfmt-dev",
     "jemalloc": "libjemalloc-dev",
     "JSON for Modern C++": "nlohmann-json3-dev",
+    "nghttp2": "libnghttp2-dev",
     "Protocol Buffers": "libprotobuf-dev",
     "spdlog": "libspdlog-dev",
     "toml++": "libtomlplusplus-dev",

@@ -156,6 +156,17 @@ openapi_source = custom_target(
   depend_files: 'gateway/routes/embed_openapi',
 )
 
+# the etcd API's port: gRPC and JSON
+etcd_transport_sources = files(
+  'etcd/front_end.cc',
+  'etcd/grpc_call.cc',
+  'etcd/grpc_format.cc',
+  'etcd/grpc_session.cc',
+  'etcd/json_format.cc',
+  'etcd/json_session.cc',
+  'etcd/transport.cc',
+)
+
 # what works on the data directory of a node that does not run
 tools_sources = files(
   'tools/certs.cc',
@@ -235,13 +246,14 @@ server_library = static_library(
   + etcd_method_sources
   + service_sources
   + gateway_sources
+  + etcd_transport_sources
   + tools_sources
   + client_sources
   + program_sources
   + [dashboard_source, openapi_source],
   include_directories: root_include,
   implicit_include_directories: false,
-  dependencies: [boost_asio, openssl, proto, nlohmann_json, cli11, spdlog],
+  dependencies: [boost_asio, openssl, nghttp2, proto, nlohmann_json, cli11, spdlog],
   cpp_pch: 'base/precompiled.h',
   cpp_args: compiler.get_supported_arguments('-fpch-instantiate-templates'),
   # -O3 only makes it larger and slower to compile.

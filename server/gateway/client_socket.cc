@@ -1,7 +1,11 @@
 #include "server/gateway/client_socket.h"
 
+#include <algorithm>
+#include <cerrno>
 #include <span>
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 
 namespace cairn::server {
@@ -30,6 +34,18 @@ void ClientSocket::peek(error_code& error) {
 Socket::wait_type ClientSocket::wait_for(Socket::wait_type type) const {
     const bool is_blocked_reader = type == Socket::wait_read && tls_ && is_drained_;
     return is_blocked_reader && tls_->wants_write() ? Socket::wait_write : type;
+}
+
+void ClientSocket::keep_alive(int timeout_ms) {
+    const auto set = [this](int level, int option, int value) {
+        return ::setsockopt(socket_.native_handle(), level, option, &value, sizeof value) == 0;
+    };
+    if (!set(SOL_SOCKET, SO_KEEPALIVE, 1) ||
+        !set(IPPROTO_TCP, TCP_KEEPIDLE, std::max(timeout_ms / 2000, 1)) ||
+        !set(IPPROTO_TCP, TCP_KEEPINTVL, std::max(timeout_ms / 6000, 1)) ||
+        !set(IPPROTO_TCP, TCP_USER_TIMEOUT, timeout_ms)) {
+        spdlog::debug("can't set TCP keepalive for a client: errno {}", errno);
+    }
 }
 
 void ClientSocket::shutdown_send() {

@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <memory>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -40,6 +41,11 @@ class ClientSocket {
     // Also after the client has disconnected, and after a move.
     const net::ip::tcp::endpoint& remote() const { return remote_; }
     bool is_secure() const { return tls_ != nullptr; }
+    // Of the client's verified certificate; empty: none.
+    std::string common_name() const { return tls_ ? tls_->peer_common_name() : std::string(); }
+    // For a connection that may be silent for ever: the kernel ends it when the client's machine
+    // hasn't answered for this long.
+    void keep_alive(int timeout_ms);
 
     // What is possible now; otherwise would_block.
     std::size_t read_some(const net::mutable_buffer& into, error_code& error);

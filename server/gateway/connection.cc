@@ -22,6 +22,12 @@ std::uint64_t address_key(const net::ip::address& address) {
     return network;
 }
 
+Problem too_many_connections(std::string_view reason) {
+    Problem problem = passing(Cause::overloaded, reason);
+    problem.outcome = Outcome::not_applied;
+    return problem;
+}
+
 Connection::Connection(std::shared_ptr<GatewayState> gateway, ClientSocket socket)
     : gateway_(std::move(gateway)),
       socket_(std::move(socket)),

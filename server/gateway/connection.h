@@ -11,6 +11,8 @@
 #include <functional>
 #include <list>
 #include <memory>
+#include <optional>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -36,6 +38,8 @@ class Connection;
 // IPv6 address, since a client usually has all of those. An IPv4-mapped IPv6 address counts as
 // IPv4.
 std::uint64_t address_key(const net::ip::address& address);
+
+Problem too_many_connections(std::string_view reason);
 
 struct GatewayState : std::enable_shared_from_this<GatewayState> {
     GatewayState(std::shared_ptr<Service> of_thread, const GatewayOptions& gateway_options)
@@ -67,6 +71,13 @@ struct GatewayState : std::enable_shared_from_this<GatewayState> {
     std::vector<net::const_buffer> outgoing_buffers;
     bool draining = false;
     std::function<void()> on_empty;  // called at the end of the last connection
+};
+
+// What a port speaks. For any thread.
+struct FrontEnd {
+    std::string_view protocols;  // see TlsSession::set_protocols()
+    // Serves a new connection on its gateway's thread, after the TLS handshake if there is one.
+    std::function<void(std::shared_ptr<GatewayState> gateway, ClientSocket socket)> start;
 };
 
 class Connection {
@@ -108,6 +119,26 @@ class Connection {
     void clear_deadline() { deadline_ = TimePoint::max(); }
 
  protected:
+    // Counts the connection for the user of a request. If that is one too many, it loses its seat
+    // and must end after the response, and this returns why unless the reserve serves the purpose.
+    template <class GetPurpose>
+    std::optional<Problem> take_seat(const Context& context, GetPurpose purpose) {
+        const bool was_taken = socket_.seat().is_taken();
+        const std::optional<std::string_view> refusal =
+            socket_.seat().take(gateway_->options, context.caller, context.address_key);
+        if (refusal && !gateway_->reserve.admit(*this, purpose())) {
+            gateway_->statistics->connections_refused.add();
+            return too_many_connections(*refusal);
+        }
+        if (!was_taken) {
+            gateway_->statistics->connections_accepted.add();
+            if (!refusal) {
+                gateway_->reserve.leave(*this);
+            }
+        }
+        return std::nullopt;
+    }
+
     std::shared_ptr<GatewayState> gateway_;
     ClientSocket socket_;
 

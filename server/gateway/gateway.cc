@@ -33,8 +33,13 @@ bool prepare(Socket& socket, const GatewayOptions& options) {
 
 }  // namespace
 
+FrontEnd http_front_end() {
+    return {.start = HttpSession::start};
+}
+
 struct Gateway::Listener {
-    explicit Listener(const Executor& executor) : acceptor(executor), pause(executor) {}
+    Listener(const Executor& executor, FrontEnd of_port)
+        : front_end(std::move(of_port)), acceptor(executor), pause(executor) {}
 
     void stop() {
         boost::system::error_code ignored;  // it is closed in any case
@@ -42,6 +47,7 @@ struct Gateway::Listener {
         pause.cancel();
     }
 
+    const FrontEnd front_end;
     Acceptor acceptor;
     Timer pause;
     std::vector<Gateway*> gateways;  // they take turns
@@ -75,7 +81,8 @@ void Gateway::Sweeper::sweep() {
             connection->close();
         } else if (connection->deadline() <= state->now) {
             connection->expire();
-        } else if (has_new_tokens) {
+        }
+        if (has_new_tokens && !connection->is_closed()) {
             connection->review_access();
         }
     }
@@ -89,11 +96,12 @@ void Gateway::Sweeper::sweep() {
 
 Gateway::Gateway(std::shared_ptr<Service> service, const GatewayOptions& options)
     : state_(std::make_shared<GatewayState>(std::move(service), options)),
-      listener_(std::make_shared<Listener>(state_->executor)),
       sweeper_(std::make_shared<Sweeper>(state_)) {}
 
 Gateway::~Gateway() {
-    listener_->stop();
+    for (const std::shared_ptr<Listener>& listener : listeners_) {
+        listener->stop();
+    }
     sweeper_->stop();
     state_->draining = true;
     state_->on_empty = nullptr;
@@ -103,20 +111,22 @@ Gateway::~Gateway() {
     state_->service->stop();
 }
 
-std::string Gateway::listen(const std::string& host, std::uint16_t port) {
-    const boost::system::error_code error = raft::listen_on(host, port, listener_->acceptor);
+std::string Gateway::listen(const std::string& host, std::uint16_t port, FrontEnd front_end) {
+    auto listener = std::make_shared<Listener>(state_->executor, std::move(front_end));
+    const boost::system::error_code error = raft::listen_on(host, port, listener->acceptor);
     if (error) {
         return "can't listen on " + Address{host, port}.text() + ": " + error.message();
     }
-    port_ = listener_->acceptor.local_endpoint().port();
+    port_ = listener->acceptor.local_endpoint().port();
+    listeners_.push_back(std::move(listener));
     return {};
 }
 
 void Gateway::start(const std::vector<Gateway*>& others) {
-    if (listener_->acceptor.is_open()) {
-        listener_->gateways = {this};
-        listener_->gateways.insert(listener_->gateways.end(), others.begin(), others.end());
-        spawn(state_->executor, accept_loop(listener_), "HTTP listener");
+    for (const std::shared_ptr<Listener>& listener : listeners_) {
+        listener->gateways = {this};
+        listener->gateways.insert(listener->gateways.end(), others.begin(), others.end());
+        spawn(state_->executor, accept_loop(listener), "HTTP listener");
     }
     spawn(state_->executor, sweep_loop(sweeper_), "gateway sweeper");
 }
@@ -136,7 +146,7 @@ Task Gateway::accept_loop(std::shared_ptr<Listener> listener) {
         if (!error) {
             is_failing = false;
             remote.address(raft::unmapped(remote.address()));
-            gateway->adopt(ClientSocket(std::move(socket), remote));
+            gateway->adopt(ClientSocket(std::move(socket), remote), listener->front_end);
             turn = (turn + 1) % listener->gateways.size();
         } else if (error != net::error::connection_aborted &&
                    error != net::error::connection_reset && error != net::error::interrupted) {
@@ -149,13 +159,15 @@ Task Gateway::accept_loop(std::shared_ptr<Listener> listener) {
     }
 }
 
-void Gateway::adopt(ClientSocket socket) {
-    net::dispatch(state_->executor, [state = state_, socket = std::move(socket)]() mutable {
-        take(state, std::move(socket));
-    });
+void Gateway::adopt(ClientSocket socket, const FrontEnd& front_end) {
+    net::dispatch(state_->executor,
+                  [state = state_, socket = std::move(socket), front_end]() mutable {
+                      take(state, std::move(socket), front_end);
+                  });
 }
 
-void Gateway::take(const std::shared_ptr<GatewayState>& state, ClientSocket socket) {
+void Gateway::take(const std::shared_ptr<GatewayState>& state, ClientSocket socket,
+                   const FrontEnd& front_end) {
     if (state->draining) {
         return;  // closed by its destructor
     }
@@ -169,14 +181,16 @@ void Gateway::take(const std::shared_ptr<GatewayState>& state, ClientSocket sock
         state->statistics->connections_accepted.add();
     }
     if (state->options.tls) {
-        TlsHandshake::start(state, std::move(socket));
+        TlsHandshake::start(state, std::move(socket), front_end);
     } else {
-        HttpSession::start(state, std::move(socket));
+        front_end.start(state, std::move(socket));
     }
 }
 
 void Gateway::drain(std::function<void()> done) {
-    listener_->stop();
+    for (const std::shared_ptr<Listener>& listener : listeners_) {
+        listener->stop();
+    }
     state_->draining = true;
     state_->service->drain();
     sweeper_->drain_deadline = std::chrono::steady_clock::now() +

@@ -17,15 +17,6 @@
 #include "server/service/cluster_calls.h"
 
 namespace cairn::server {
-namespace {
-
-Problem too_many_connections(std::string_view reason) {
-    Problem problem = passing(Cause::overloaded, reason);
-    problem.outcome = Outcome::not_applied;
-    return problem;
-}
-
-}  // namespace
 
 void HttpSession::start(std::shared_ptr<GatewayState> gateway, ClientSocket socket) {
     const Executor executor = gateway->executor;
@@ -34,7 +25,10 @@ void HttpSession::start(std::shared_ptr<GatewayState> gateway, ClientSocket sock
 }
 
 HttpSession::HttpSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket)
-    : Connection(std::move(gateway), std::move(socket)), reader_(*this), memory_(*this, 0) {
+    : Connection(std::move(gateway), std::move(socket)),
+      reader_(*this),
+      certificate_(socket_.common_name()),
+      memory_(*this, 0) {
     context_.address = remote().address().to_string();
     context_.address_key = address_key(remote().address());
     context_.room = &memory_;
@@ -123,6 +117,7 @@ Task HttpSession::run(std::shared_ptr<HttpSession> self) {
 Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
     Service& service = *gateway_->service;
     const HttpRequest& http = reader_.head().request;
+    certificate_.apply(http, context_.caller);
     context_.caller.identify(credentials_of(http), service.view().tokens);
     ApiRequest request(http, gateway_->options.api, service, context_, socket_.is_secure());
     std::optional<Problem> surplus = take_seat(request);
@@ -166,22 +161,10 @@ std::optional<Problem> HttpSession::take_seat(const ApiRequest& request) {
     reader_.set_user(user);
     // What a client leaves unread must not hide its metrics.
     memory_.set_user(context_.route == "/metrics" ? ~user : user);
-    Seat& seat = socket_.seat();
-    const bool was_taken = seat.is_taken();
-    const std::optional<std::string_view> refusal =
-        seat.take(gateway_->options, context_.caller, context_.address_key);
-    is_surplus_ = refusal.has_value();
-    if (is_surplus_ && !gateway_->reserve.admit(*this, request)) {
-        gateway_->statistics->connections_refused.add();
-        return too_many_connections(*refusal);
-    }
-    if (!was_taken) {
-        gateway_->statistics->connections_accepted.add();
-        if (!is_surplus_) {
-            gateway_->reserve.leave(*this);
-        }
-    }
-    return std::nullopt;
+    std::optional<Problem> refusal =
+        Connection::take_seat(context_, [&request] { return Reserve::purpose_of(request); });
+    is_surplus_ = !socket_.seat().is_taken();
+    return refusal;
 }
 
 Awaitable<HttpResponse> HttpSession::handle(ApiRequest& request) {
@@ -193,7 +176,10 @@ Awaitable<HttpResponse> HttpSession::handle(ApiRequest& request) {
     }
     memory_.set_request_bytes(reader_.counted_bytes());
     context_.waited_ms = static_cast<int>(reader_.waited().count());
-    if (context_.caller.state() == Caller::State::unknown) {
+    // A health check or a page must not fail because its client happens to have a certificate.
+    const bool is_public = request.route != nullptr && request.route->is_public &&
+                           !request.is_write && !credentials_of(request.http);
+    if (context_.caller.state() == Caller::State::unknown && !is_public) {
         std::optional<Problem> problem = co_await request.service.confirm(context_);
         if (problem) {
             co_return std::move(*problem);

@@ -12,6 +12,7 @@
 #include <string_view>
 
 #include "server/gateway/connection.h"
+#include "server/gateway/http/credentials.h"
 #include "server/gateway/message_memory.h"
 #include "server/gateway/request_reader.h"
 #include "server/gateway/routes/router.h"
@@ -52,6 +53,7 @@ class HttpSession : public Connection, public std::enable_shared_from_this<HttpS
     Awaitable<bool> write_download(std::shared_ptr<const Download> download);
 
     RequestReader reader_;
+    ClientCertificate certificate_;
     Context context_;
     std::string head_;         // of the response; keeps its memory
     MessageMemory memory_;     // of a large response

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <memory>
+#include <utility>
 
 #include "fsm/write_engine.h"
 #include "server/gateway/connection.h"
@@ -10,16 +11,18 @@
 namespace cairn::server {
 
 MessageMemory::MessageMemory(Connection& connection, User user)
-    : AnswerRoom(connection.gateway().options.uncounted_bytes_max),
-      connection_(connection),
-      share_(
-          connection.gateway().memory, [this] { cancel(); },
-          [this] { return connection_.evict(); }) {
+    : MessageMemory(connection, connection.gateway().memory,
+                    [&connection] { return connection.evict(); }) {
     share_.set_user(user);
 }
 
-Awaitable<bool> MessageMemory::grow_to(std::size_t bytes) {
-    if (connection_.is_closed() || !share_.ask(bytes)) {
+MessageMemory::MessageMemory(Connection& connection, Budget& budget, std::function<bool()> evict)
+    : AnswerRoom(connection.gateway().options.uncounted_bytes_max),
+      connection_(connection),
+      share_(budget, [this] { cancel(); }, std::move(evict)) {}
+
+Awaitable<bool> MessageMemory::grow_to(std::size_t bytes, std::size_t total_max) {
+    if (connection_.is_closed() || !share_.ask(bytes, total_max)) {
         co_return false;
     }
     if (share_.is_waiting()) {

@@ -5,6 +5,8 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
+#include <functional>
 
 #include "server/gateway/budget.h"
 #include "server/service/call.h"
@@ -16,6 +18,9 @@ class Connection;
 class MessageMemory final : public AnswerRoom {
  public:
     MessageMemory(Connection& connection, User user);
+    // For one of many messages of a connection. `evict` is called instead of the connection's; see
+    // Budget::Share.
+    MessageMemory(Connection& connection, Budget& budget, std::function<bool()> evict);
 
     // Only while it has nothing.
     void set_user(User user) { share_.set_user(user); }
@@ -24,8 +29,9 @@ class MessageMemory final : public AnswerRoom {
     std::size_t bytes() const { return share_.bytes(); }
     // Whether its user has to wait for more.
     bool is_short() const { return !share_.fits(share_.bytes() + 1); }
-    // Waits until it has this much. False if there was no room in time.
-    Awaitable<bool> grow_to(std::size_t bytes);
+    // Waits until it has this much. False if there was no room in time. For `total_max`, see
+    // Budget::Share::ask().
+    Awaitable<bool> grow_to(std::size_t bytes, std::size_t total_max = SIZE_MAX);
     // Makes grow_to() fail now.
     void cancel();
 

@@ -7,7 +7,6 @@
 
 #include "server/base/address.h"
 #include "server/base/printable.h"
-#include "server/observe/access_log.h"
 
 namespace cairn::server {
 namespace {
@@ -23,7 +22,8 @@ void count_problem(GatewayState& gateway, const HttpResponse& response) {
     }
 }
 
-// `line` has what only the request knows.
+}  // namespace
+
 void write_access_line(Connection& connection, AccessLine line, int status) {
     const GatewayState& gateway = connection.gateway();
     const NodeView& view = gateway.service->view();
@@ -35,8 +35,6 @@ void write_access_line(Connection& connection, AccessLine line, int status) {
     line.index = line.index != 0 ? line.index : view.applied_index.load(std::memory_order_relaxed);
     gateway.options.access_log->write(line);
 }
-
-}  // namespace
 
 void log_request(Connection& connection, const ApiRequest& request, std::int64_t duration_ns,
                  HttpResponse& response) {

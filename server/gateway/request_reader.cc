@@ -19,10 +19,11 @@ std::size_t body_bytes_max(const GatewayState& gateway) {
     return gateway.service->options().max_value_bytes * 6 + (std::size_t{64} << 10);
 }
 
-HttpProblem body_too_large(const HttpRequest& request, const GatewayState& gateway) {
+HttpProblem body_too_large(const HttpRequest& request, const GatewayState& gateway,
+                           std::size_t bytes_max) {
     HttpProblem problem = refusal(
-        413, "The body is too large. The limit is " + std::to_string(body_bytes_max(gateway)) +
-                 " bytes, and " + std::to_string(gateway.service->options().max_value_bytes) +
+        413, "The body is too large. The limit is " + std::to_string(bytes_max) + " bytes, and " +
+                 std::to_string(gateway.service->options().max_value_bytes) +
                  " bytes for a value (--max-value-bytes).");
     problem.problem.outcome = request.is_write() ? Outcome::not_applied : Outcome::none;
     return problem;
@@ -39,6 +40,7 @@ HttpProblem no_room(std::string_view detail) {
 RequestReader::RequestReader(Connection& connection)
     : connection_(connection),
       gateway_(connection.gateway()),
+      body_bytes_max_(body_bytes_max(gateway_)),
       kept_bytes_max_(gateway_.options.uncounted_bytes_max),
       room_(gateway_.executor),
       memory_(
@@ -102,8 +104,8 @@ bool RequestReader::take_head() {
 }
 
 Awaitable<bool> RequestReader::read_body() {
-    if (head_.content_length.value_or(0) > body_bytes_max(gateway_)) {
-        co_return refuse(body_too_large(head_.request, gateway_));
+    if (head_.content_length.value_or(0) > body_bytes_max_) {
+        co_return refuse(body_too_large(head_.request, gateway_, body_bytes_max_));
     }
     if (!head_.chunked && take_body()) {
         co_return true;
@@ -112,7 +114,7 @@ Awaitable<bool> RequestReader::read_body() {
     head_input_ = std::move(input_);
     input_.commit(net::buffer_copy(input_.prepare(rest.size()), net::buffer(rest)));
     if (head_.chunked) {
-        chunks_.emplace(body_bytes_max(gateway_));
+        chunks_.emplace(body_bytes_max_);
     }
     bool is_open = true;
     if (head_.expect_continue && rest.empty()) {
@@ -152,7 +154,7 @@ bool RequestReader::take_body() {
     const ChunkedBody::Status status = chunks_->put(received(), used);
     input_.consume(used);
     if (status == ChunkedBody::Status::too_large) {
-        refuse(body_too_large(head_.request, gateway_));
+        refuse(body_too_large(head_.request, gateway_, body_bytes_max_));
     } else if (status == ChunkedBody::Status::malformed) {
         refuse(server::refusal(400, "The chunked body is invalid."));
     }
@@ -170,7 +172,7 @@ std::size_t RequestReader::memory_wanted() const {
     if (arrived < std::max(kept_bytes_max_, memory_.bytes())) {
         return 0;
     }
-    return std::min<std::size_t>(chunks_ ? body_bytes_max(gateway_) : *head_.content_length,
+    return std::min<std::size_t>(chunks_ ? body_bytes_max_ : *head_.content_length,
                                  std::max(growth * arrived, first_step_bytes));
 }
 

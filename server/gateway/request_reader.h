@@ -23,6 +23,8 @@ class RequestReader {
 
     // Whose memory the next body is.
     void set_user(User user);
+    // By default, a body can have any value of the allowed size.
+    void set_body_bytes_max(std::size_t bytes) { body_bytes_max_ = bytes; }
     Awaitable<bool> read_head();
     // Sets the body of head().request. Sends 100 Continue if the client waits for it.
     Awaitable<bool> read_body();
@@ -44,6 +46,9 @@ class RequestReader {
     bool is_reading_head() const { return stage_ == Stage::idle || stage_ == Stage::head; }
     // What the request has of GatewayState::memory.
     std::size_t counted_bytes() const { return memory_.bytes(); }
+    // What has arrived and wasn't consumed. After read_head() it begins with the head, valid or
+    // not.
+    std::string_view received() const;
     // Whether the client has sent more than this request.
     bool has_more() const { return input_.size() > used_bytes_; }
 
@@ -61,7 +66,6 @@ class RequestReader {
         body,
     };
 
-    std::string_view received() const;
     // Parses what has arrived; false if it needs more.
     bool take_head();
     bool take_body();
@@ -77,6 +81,7 @@ class RequestReader {
 
     Connection& connection_;
     GatewayState& gateway_;
+    std::size_t body_bytes_max_;
     // More is counted in GatewayState::memory, and freed before the next request.
     const std::size_t kept_bytes_max_;
     boost::beast::flat_buffer input_;

@@ -26,10 +26,9 @@ Reserve::Purpose Reserve::purpose_of(const ApiRequest& request) {
     return is_administration && is_single ? Purpose::administration : Purpose::refused;
 }
 
-bool Reserve::admit(Connection& connection, const ApiRequest& request) {
+bool Reserve::admit(Connection& connection, Purpose purpose) {
     // A closed connection keeps its memory until its call ends, which can take a minute.
     constexpr std::size_t calls_per_place = 4;
-    const Purpose purpose = purpose_of(request);
     const bool is_served =
         purpose != Purpose::refused && guests(purpose).size() < calls_per_place * places_;
     move(connection, is_served ? purpose : Purpose::refused);

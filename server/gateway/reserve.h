@@ -18,27 +18,30 @@ struct ApiRequest;
 
 class Reserve {
  public:
-    // For each purpose but `unknown`, which has `unknown_factor` times as many.
-    explicit Reserve(std::size_t places) : places_(places) {}
-    static constexpr std::size_t connections_max(std::size_t places) {
-        return places * (unknown_factor + purpose_count - 1);
-    }
-
-    // These two may turn another connection away.
-    void enter(Connection& connection) { move(connection, Purpose::unknown); }
-    // Whether the request is served. Either way, the connection must end after the response.
-    bool admit(Connection& connection, const ApiRequest& request);
-    void leave(Connection& connection);
-    // Turns away those that entered before this time and have sent no request.
-    void expire(std::chrono::steady_clock::time_point entered_before);
-
- private:
     enum class Purpose : std::uint8_t {
         unknown,  // it has sent no request yet
         refused,  // it gets its 503
         monitoring,
         administration,
     };
+
+    // For each purpose but `unknown`, which has `unknown_factor` times as many.
+    explicit Reserve(std::size_t places) : places_(places) {}
+    static constexpr std::size_t connections_max(std::size_t places) {
+        return places * (unknown_factor + purpose_count - 1);
+    }
+
+    static Purpose purpose_of(const ApiRequest& request);
+
+    // These two may turn another connection away.
+    void enter(Connection& connection) { move(connection, Purpose::unknown); }
+    // Whether the request is served. Either way, the connection must end after the response.
+    bool admit(Connection& connection, Purpose purpose);
+    void leave(Connection& connection);
+    // Turns away those that entered before this time and have sent no request.
+    void expire(std::chrono::steady_clock::time_point entered_before);
+
+ private:
     static constexpr std::size_t purpose_count = 4;
     static constexpr std::size_t unknown_factor = 4;
 
@@ -47,7 +50,6 @@ class Reserve {
         std::chrono::steady_clock::time_point entered_at;
     };
 
-    static Purpose purpose_of(const ApiRequest& request);
     std::vector<Guest>& guests(Purpose purpose) {
         return guests_.at(static_cast<std::size_t>(purpose));
     }

@@ -3,27 +3,32 @@
 #include <string>
 #include <utility>
 
-#include "server/gateway/http_session.h"
+#include "server/gateway/http/http_response.h"
 
 namespace cairn::server {
 
 using Status = raft::TlsSession::Status;
 
-void TlsHandshake::start(std::shared_ptr<GatewayState> gateway, ClientSocket socket) {
+void TlsHandshake::start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
+                         const FrontEnd& front_end) {
     if (gateway->handshakes.size() >= unfinished_max) {
         gateway->handshakes.front()->close();
     }
     const Executor executor = gateway->executor;
-    auto handshake = std::make_shared<TlsHandshake>(std::move(gateway), std::move(socket));
+    auto handshake =
+        std::make_shared<TlsHandshake>(std::move(gateway), std::move(socket), front_end);
     spawn(executor, run(std::move(handshake)), "TLS handshake");
 }
 
-TlsHandshake::TlsHandshake(std::shared_ptr<GatewayState> gateway, ClientSocket socket)
+TlsHandshake::TlsHandshake(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
+                           FrontEnd front_end)
     : Connection(std::move(gateway), std::move(socket)),
+      front_end_(std::move(front_end)),
       tls_(std::make_unique<raft::TlsSession>(gateway_->options.tls->get(),
                                               socket_.plain().native_handle(),
                                               raft::TlsSession::Side::server)),
       place_(gateway_->handshakes.insert(gateway_->handshakes.end(), this)) {
+    tls_->set_protocols(front_end_.protocols);
     set_deadline(std::chrono::milliseconds(gateway_->options.head_timeout_ms));
     if (!socket_.seat().is_taken()) {
         gateway_->reserve.enter(*this);
@@ -48,7 +53,7 @@ Task TlsHandshake::run(std::shared_ptr<TlsHandshake> self) {
         if (status == Status::done) {
             handshake.gateway_->reserve.leave(handshake);
             handshake.socket_.secure(std::move(handshake.tls_));
-            HttpSession::start(handshake.gateway_, std::move(handshake.socket_));
+            handshake.front_end_.start(handshake.gateway_, std::move(handshake.socket_));
             co_return;
         }
         if (status == Status::failed) {

@@ -16,10 +16,11 @@ class TlsHandshake : public Connection {
  public:
     static constexpr std::size_t unfinished_max = 1000;  // of one gateway
 
-    // Starts an HTTP session once the client has finished the handshake.
-    static void start(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
+    // Starts a session of the front end once the client has finished the handshake.
+    static void start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
+                      const FrontEnd& front_end);
 
-    TlsHandshake(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
+    TlsHandshake(std::shared_ptr<GatewayState> gateway, ClientSocket socket, FrontEnd front_end);
     ~TlsHandshake() override;
 
     void close() override;
@@ -30,6 +31,7 @@ class TlsHandshake : public Connection {
     static Task run(std::shared_ptr<TlsHandshake> self);
     void fail();
 
+    const FrontEnd front_end_;
     std::unique_ptr<raft::TlsSession> tls_;  // null after close()
     std::list<Connection*>::iterator place_;
 };

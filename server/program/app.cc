@@ -22,6 +22,7 @@
 #include "server/base/duration.h"
 #include "server/base/machine.h"
 #include "server/base/random_number.h"
+#include "server/etcd/front_end.h"
 #include "server/gateway/gateway.h"
 #include "server/observe/access_log.h"
 #include "server/observe/logging.h"
@@ -103,6 +104,7 @@ class App {
     ServiceOptions service_options() const;
     GatewayOptions gateway_options() const;
     void build_gateways();
+    std::optional<StartRefusal> listen();
     void wait_for_signal();
     void feed_watchdog();
     void end_as_removed();
@@ -111,11 +113,12 @@ class App {
     void gateway_drained();
 
     const ServeOptions& options_;
-    const MemoryPlan plan_ = plan_memory(usable_memory_bytes());
+    const MemoryPlan plan_ = plan_memory(usable_memory_bytes(), options_.etcd.has_value());
     ClientLimits limits_ = plan_client_limits(options_, plan_);
     NodeSecurity security_;
     NodeData node_data_;
     std::string http_ip_;  // to listen on
+    std::string etcd_ip_;
     std::string raft_ip_;
     NodeView view_;
     std::shared_ptr<AccessLog> access_log_;
@@ -129,15 +132,21 @@ class App {
     std::size_t draining_gateways_ = 0;
 };
 
-// Listens on both for a moment, so that a node that can't finds out before it writes anything.
+// Listens on all of them for a moment, so that a node that can't finds out before it writes
+// anything.
 std::optional<StartRefusal> App::find_addresses(const Address& raft) {
     OwnAddress for_clients;
+    OwnAddress for_etcd;
     OwnAddress for_members;
     std::optional<StartRefusal> refusal = for_clients.find("http", options_.http);
+    if (!refusal && options_.etcd) {
+        refusal = for_etcd.find("etcd", *options_.etcd);
+    }
     if (!refusal) {
         refusal = for_members.find("raft", raft);
     }
     http_ip_ = for_clients.ip();
+    etcd_ip_ = for_etcd.ip();
     raft_ip_ = for_members.ip();
     return refusal;
 }
@@ -195,7 +204,7 @@ RaftThreadOptions App::raft_options() {
     raft.replica.raft_address = address.text();
     raft.replica.operator_token = security_.operator_token();
     raft.replica.needs_tokens =
-        !options_.insecure && (!options_.http.is_loopback() || security_.operator_token());
+        !options_.insecure && (options_.is_exposed() || security_.operator_token());
     raft.replica.random_seed = random_number();
     raft.replica.disk_stall_ns =
         std::max(raft.replica.disk_stall_ns, 2 * options_.election_timeout_ms * ns_per_ms);
@@ -221,8 +230,10 @@ GatewayOptions App::gateway_options() const {
     gateway.api.allowed_hosts = options_.allowed_hosts;
     gateway.api.allowed_hosts.push_back(options_.http.host);
     gateway.api.allowed_hosts.push_back(node_data_.advertised_address(options_).host);
-    if (options_.advertise_http) {
-        gateway.api.allowed_hosts.push_back(options_.advertise_http->host);
+    for (const auto& address : {options_.advertise_http, options_.etcd, options_.advertise_etcd}) {
+        if (address) {
+            gateway.api.allowed_hosts.push_back(address->host);
+        }
     }
     gateway.api.origins = {options_.allowed_origins, &view_.http_addresses};
     set_client_limits(options_, limits_, gateway);
@@ -297,16 +308,27 @@ std::optional<StartRefusal> App::start() {
     raft_ = std::make_unique<RaftThread>(raft_options(), node_data_.take_data(),
                                          node_data_.directory(), view_);
     build_gateways();
-    std::string error = gateways_.front()->listen(http_ip_, options_.http.port);
-    const std::uint16_t port = gateways_.front()->port();
+    return listen();
+}
+
+std::optional<StartRefusal> App::listen() {
+    Gateway& first = *gateways_.front();
+    const Address own = node_data_.advertised_address(options_);
+    std::string error = first.listen(http_ip_, options_.http.port);
+    const std::uint16_t port = first.port();
+    std::string etcd_url;
+    std::string etcd_text;  // for the log
+    if (error.empty() && options_.etcd) {
+        error = first.listen(etcd_ip_, options_.etcd->port, etcd::front_end());
+        etcd_url = options_.advertised_etcd(own, first.port()).url();
+        etcd_text = ", etcd API on " + Address{options_.etcd->host, first.port()}.text();
+    }
     if (error.empty()) {
-        const Address raft_address = node_data_.advertised_address(options_);
-        error = raft_->start(options_.advertised_http(raft_address, port).text());
+        error = raft_->start(options_.advertised_http(own, port).text(), etcd_url);
     }
     if (!error.empty()) {
         return StartRefusal{1, error};
     }
-    const Address own = node_data_.advertised_address(options_);
     security_.start(options_.advertised_http(own, port).address.host, own.host);
     log_deprecated_options(options_);
     std::vector<Gateway*> others;
@@ -314,11 +336,11 @@ std::optional<StartRefusal> App::start() {
         gateways_[i]->start();
         others.push_back(gateways_[i].get());
     }
-    gateways_.front()->start(others);
-    spdlog::info("started node {} of cluster {:016x}: HTTP on {}, Raft on {}, data in {}",
+    first.start(others);
+    spdlog::info("started node {} of cluster {:016x}: HTTP on {}, Raft on {}{}, data in {}",
                  options_.id, node_data_.identity().cluster_id,
                  Address{options_.http.host, port}.text(),
-                 node_data_.listen_address(options_).text(), options_.data_dir);
+                 node_data_.listen_address(options_).text(), etcd_text, options_.data_dir);
     return std::nullopt;
 }
 

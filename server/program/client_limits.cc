@@ -35,8 +35,8 @@ std::size_t reserved_places(const ClientLimits& limits) {
     return std::max<std::size_t>(GatewayOptions().reserved_places / limits.gateways(), 2);
 }
 
-MemoryPlan large_plan() {
-    return plan_memory(std::uint64_t{1} << 40U);
+MemoryPlan large_plan(const ServeOptions& options) {
+    return plan_memory(std::uint64_t{1} << 40U, options.etcd.has_value());
 }
 
 }  // namespace
@@ -132,7 +132,7 @@ void set_client_limits(const ServeOptions& options, const ClientLimits& limits,
 }
 
 std::string memory_summary(const ServeOptions& options, const MemoryPlan& plan) {
-    const MemoryPlan large = large_plan();
+    const MemoryPlan large = large_plan(options);
     const ClientLimits now = plan_client_limits(options, plan);
     const ClientLimits usual = plan_client_limits(options, large);
     std::string reduced;

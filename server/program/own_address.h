@@ -20,7 +20,7 @@ namespace cairn::server {
 class OwnAddress {
  public:
     // Exit status 2 is only for what can't pass, because systemd doesn't restart after it. `option`
-    // is "http" or "raft".
+    // is "http", "etcd" or "raft".
     std::optional<StartRefusal> find(const std::string& option, const Address& given,
                                      std::chrono::milliseconds patience = std::chrono::minutes(1));
 

@@ -139,9 +139,11 @@ void RaftThread::save_committed(const raft::CommittedEntry& committed) {
     }
 }
 
-std::string RaftThread::start(const std::string& http_address) {
+std::string RaftThread::start(const std::string& http_address, const std::string& etcd_url) {
     transport_->set_http_address(http_address);
+    transport_->set_etcd_url(etcd_url);
     replica_->set_http_address(http_address);
+    replica_->set_etcd_url(etcd_url);
     std::string error = transport_->start();
     if (error.empty()) {
         schedule_tick();

@@ -49,9 +49,9 @@ class RaftThread {
     RaftThread(const RaftThread&) = delete;
     RaftThread& operator=(const RaftThread&) = delete;
 
-    // Starts to listen and to tick. Other nodes are told `http_address`. Returns an error or an
-    // empty string.
-    std::string start(const std::string& http_address);
+    // Starts to listen and to tick. Other nodes are told the two addresses; `etcd_url` may be
+    // empty. Returns an error or an empty string.
+    std::string start(const std::string& http_address, const std::string& etcd_url);
     // Hands over leadership if this node leads, then calls `done`, also if nobody takes it.
     void hand_over(std::function<void()> done);
     // Fails all pending requests, closes the connections to other nodes and ends the tick.

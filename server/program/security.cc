@@ -36,7 +36,9 @@ fsm::Token administrator(const std::string& text) {
 
 std::optional<StartRefusal> NodeSecurity::load(const ServeOptions& options) {
     std::optional<StartRefusal> refusal;
-    clients_ = load_identity("--tls-cert", {options.tls_cert, options.tls_key, ""}, refusal);
+    clients_ =
+        load_identity(options.client_ca.empty() ? "--tls-cert" : "--tls-cert and --client-ca",
+                      {options.tls_cert, options.tls_key, "", options.client_ca}, refusal);
     members_ = load_identity("--peer-cert", {options.peer_cert, options.peer_key, options.peer_ca},
                              refusal);
     if (!refusal && !options.admin_token_file.empty()) {
@@ -85,12 +87,15 @@ std::optional<StartRefusal> check_exposure(const ServeOptions& options, const Ad
         return StartRefusal{2, address + " is open to other machines: protect it with " +
                                    protection + ", or allow everybody with --insecure"};
     };
-    if (!options.http.is_loopback() && options.tls_cert.empty()) {
-        return refuse("--http " + options.http.text(), "--tls-cert and --tls-key");
-    }
-    if (!options.http.is_loopback() && options.admin_token_file.empty() && !has_tokens) {
-        return refuse("--http " + options.http.text(),
-                      "an administrator's token in --admin-token-file");
+    if (options.is_exposed()) {
+        const std::string address = options.http.is_loopback() ? "--etcd " + options.etcd->text()
+                                                               : "--http " + options.http.text();
+        if (options.tls_cert.empty()) {
+            return refuse(address, "--tls-cert and --tls-key");
+        }
+        if (options.admin_token_file.empty() && !has_tokens) {
+            return refuse(address, "an administrator's token in --admin-token-file");
+        }
     }
     if (!raft.is_loopback() && options.peer_cert.empty()) {
         return refuse("--raft " + raft.text(), "--peer-cert, --peer-key and --peer-ca");

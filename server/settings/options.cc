@@ -12,6 +12,9 @@
 namespace cairn::server {
 namespace {
 
+constexpr std::uint64_t etcd_value_bytes = std::uint64_t{1536}
+                                           << 10U;  // etcd's --max-request-bytes
+
 // A host as it stands in a Host header, without the port and a name's last dot.
 ParseResult<std::string> parse_allowed_host(std::string_view text) {
     const bool bracketed = text.size() > 2 && text.starts_with('[') && text.ends_with(']');
@@ -94,6 +97,16 @@ void add_cluster_options(CLI::App& app, ServeOptions& options) {
         "HTTP address that the other members and the dashboard use for\n"
         "this node. The default is --http, or if that is a wildcard such\n"
         "as 0.0.0.0, the host of --raft with the port of --http");
+    add(
+        app, "etcd", "HOST:PORT", options.etcd,
+        [](std::string_view text) { return parse_address(text, PortZero::allowed); },
+        "Address for clients of the etcd v3 API, gRPC and JSON, such as\n"
+        "127.0.0.1:2379. TLS, tokens and limits are those of --http. Off\n"
+        "by default");
+    add(app, "advertise-etcd", "HOST:PORT", options.advertise_etcd, parse_peer_address,
+        "Address of this node in the member list of the etcd API. The\n"
+        "default is --etcd, or if that is a wildcard, the host of --raft\n"
+        "with the port of --etcd");
     add(app, "advertise-raft", "HOST:PORT", options.advertise_raft, parse_peer_address,
         "Address at which the other nodes reach --raft, if that is a\n"
         "wildcard or behind NAT. The default is this node's address in\n"
@@ -112,9 +125,13 @@ void add_security_options(CLI::App& app, ServeOptions& options) {
     app.option_defaults()->group("Security");
     add(app, "tls-cert", "FILE", options.tls_cert, parse_path,
         "Certificate for clients (PEM, followed by intermediate ones).\n"
-        "--http then accepts only HTTPS. Certificates and keys are\n"
+        "--http and --etcd then require TLS. Certificates and keys are\n"
         "reloaded when their files change");
     add(app, "tls-key", "FILE", options.tls_key, parse_path, "Private key of --tls-cert");
+    add(app, "client-ca", "FILE", options.client_ca, parse_path,
+        "Certificate of a CA that signs the certificates of clients. One\n"
+        "that sends no token gets the rights of the token for its common\n"
+        "name; see cairn token create --certificate");
     add(app, "peer-cert", "FILE", options.peer_cert, parse_path,
         "Certificate for connections between members, with the host of\n"
         "--raft. --raft then accepts only members with a certificate of\n"
@@ -145,9 +162,14 @@ void add_node_options(CLI::App& app, ServeOptions& options) {
     add(app, "snapshot-entries", "N", options.snapshot_entries,
         whole_number<std::uint64_t>(1, 1'000'000'000),
         "Log entries between two snapshots, 1 to 1000000000");
-    add(app, "max-value-bytes", "BYTES", options.max_value_bytes,
-        whole_number<std::uint64_t>(1, std::uint64_t{64} << 20U),
-        "Largest value, 1 to 67108864; must be the same on every node");
+    add(
+        app, "max-value-bytes", "BYTES", options.max_value_bytes,
+        [&options](const std::string& text) {
+            options.max_value_bytes_given = true;
+            return whole_number<std::uint64_t>(1, std::uint64_t{64} << 20U)(text);
+        },
+        "Largest value, 1 to 67108864; must be the same on every node.\n"
+        "With --etcd, the default is 1572864");
     add(app, "max-data-bytes", "BYTES", options.max_data_bytes, parse_byte_size,
         "Limit for all names and values, such as 500MB or 2GiB. The\n"
         "smallest of all voters counts. The default is about a fifth of\n"
@@ -219,9 +241,29 @@ std::string security_objection(const ServeOptions& options) {
     if (options.tls_cert.empty() != options.tls_key.empty()) {
         return "--tls-cert and --tls-key: set both or neither";
     }
+    if (!options.client_ca.empty() && options.tls_cert.empty()) {
+        return "--client-ca: set --tls-cert and --tls-key, too";
+    }
     if (options.peer_cert.empty() != options.peer_key.empty() ||
         options.peer_cert.empty() != options.peer_ca.empty()) {
         return "--peer-cert, --peer-key and --peer-ca: set all three or none";
+    }
+    return {};
+}
+
+// What is wrong with the addresses of the etcd API, or an empty string.
+std::string etcd_objection(const ServeOptions& options) {
+    if (options.advertise_etcd && !options.etcd) {
+        return "--advertise-etcd: set --etcd, too, to the address to listen on";
+    }
+    if (options.advertise_etcd && options.advertise_etcd->is_wildcard()) {
+        return "--advertise-etcd: clients can't connect to " + options.advertise_etcd->text() +
+               "; use a host name or IP address of this node";
+    }
+    if (options.etcd && options.etcd->port != 0 &&
+        (options.etcd == options.http || options.etcd == options.raft)) {
+        return std::string("--etcd and ") + (options.etcd == options.http ? "--http" : "--raft") +
+               ": both are " + options.etcd->text() + "; use two different ports";
     }
     return {};
 }
@@ -250,6 +292,9 @@ std::string complete_options(ServeOptions& options) {
             options.raft = self->raft;
         }
     }
+    if (options.etcd && !options.max_value_bytes_given) {
+        options.max_value_bytes = etcd_value_bytes;
+    }
     const auto number = [](auto value) { return std::to_string(value); };
     if (options.election_timeout_ms < 2 * options.heartbeat_ms) {
         return "--election-timeout-ms (" + number(options.election_timeout_ms) +
@@ -277,13 +322,20 @@ std::string complete_options(ServeOptions& options) {
     if (options.http == options.raft) {
         return "--http and --raft: both are " + options.http.text() + "; use two different ports";
     }
-    return security_objection(options);
+    const std::string objection = etcd_objection(options);
+    return objection.empty() ? security_objection(options) : objection;
 }
 
 Endpoint ServeOptions::advertised_http(const Address& advertised_raft,
                                        std::uint16_t bound_port) const {
     const Address own{http.is_wildcard() ? advertised_raft.host : http.host, bound_port};
     return {advertise_http.value_or(own), !tls_cert.empty()};
+}
+
+Endpoint ServeOptions::advertised_etcd(const Address& advertised_raft,
+                                       std::uint16_t bound_port) const {
+    const Address own{etcd->is_wildcard() ? advertised_raft.host : etcd->host, bound_port};
+    return {advertise_etcd.value_or(own), !tls_cert.empty()};
 }
 
 std::string environment_name(std::string_view setting) {

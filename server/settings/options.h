@@ -32,6 +32,8 @@ struct ServeOptions {
     std::optional<Address> advertise_raft;          // none: the list of members, or `raft`
     std::optional<InitialCluster> initial_cluster;  // contains id; none: this node alone
     std::optional<Endpoint> join;                   // HTTP address of a member
+    std::optional<Address> etcd;                    // none: no etcd API; port 0: any free one
+    std::optional<Address> advertise_etcd;          // none: see advertised_etcd()
 
     // PEM files. Either all of a group are set or none.
     std::string tls_cert;
@@ -39,6 +41,7 @@ struct ServeOptions {
     std::string peer_cert;
     std::string peer_key;
     std::string peer_ca;
+    std::string client_ca;         // a PEM file, only with tls_cert; empty: none
     std::string admin_token_file;  // see read_token_file(); empty: none
     std::string audit_log;         // a file; empty: none
     bool insecure = false;
@@ -47,6 +50,7 @@ struct ServeOptions {
     int election_timeout_ms = 300;  // at least 2 * heartbeat_ms
     std::uint64_t snapshot_entries = 200000;
     std::uint64_t max_value_bytes = std::uint64_t{1} << 20U;
+    bool max_value_bytes_given = false;           // otherwise --etcd raises it
     std::optional<std::uint64_t> max_data_bytes;  // none: what fits into the memory
     bool lease_reads = false;
     bool unsafe_no_fsync = false;
@@ -82,6 +86,10 @@ struct ServeOptions {
     // The HTTP address that members are told. On a wildcard address it is the host of the Raft
     // address; `bound_port` is the port that `http` got.
     Endpoint advertised_http(const Address& advertised_raft, std::uint16_t bound_port) const;
+    // The same for `etcd`, which is set.
+    Endpoint advertised_etcd(const Address& advertised_raft, std::uint16_t bound_port) const;
+    // Whether other machines can reach an address for clients.
+    bool is_exposed() const { return !http.is_loopback() || (etcd && !etcd->is_loopback()); }
 
     friend bool operator==(const ServeOptions&, const ServeOptions&) = default;
 };

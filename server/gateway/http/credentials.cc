@@ -1,5 +1,7 @@
 #include "server/gateway/http/credentials.h"
 
+#include "server/gateway/http/allowed_origins.h"
+
 namespace cairn::server {
 
 std::optional<std::string_view> credentials_of(const HttpRequest& request) {
@@ -27,6 +29,13 @@ std::string_view login_of(const HttpRequest& request, const Caller& caller) {
         }
     }
     return {};
+}
+
+void ClientCertificate::apply(const HttpRequest& request, Caller& caller) {
+    const bool counts = !common_name_.empty() && origin_allowed(request, {});
+    if (std::exchange(is_applied_, counts) != counts) {
+        caller.set_certificate(counts ? common_name_ : std::string());
+    }
 }
 
 }  // namespace cairn::server

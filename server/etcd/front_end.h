@@ -1,0 +1,11 @@
+// The port of the etcd API: gRPC and JSON, told apart by a connection's first bytes.
+#pragma once
+
+#include "server/gateway/connection.h"
+
+namespace cairn::server::etcd {
+
+// One for all gateways of a node.
+FrontEnd front_end();
+
+}  // namespace cairn::server::etcd

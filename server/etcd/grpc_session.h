@@ -1,0 +1,104 @@
+// One HTTP/2 connection of a gRPC client: moves bytes between the socket and libnghttp2, and owns
+// the calls.
+//
+// Used on the gateway thread and owned by its coroutines and those of its calls. Calls never run
+// within a callback of libnghttp2, and never make it read or write: they ask for a turn. All that
+// is ready in a turn goes out in one write.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <list>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include <nghttp2/nghttp2.h>
+
+#include "server/etcd/grpc_call.h"
+#include "server/gateway/connection.h"
+
+namespace cairn::server::etcd {
+
+class GrpcSession final : public Connection,
+                          public Sender,
+                          public std::enable_shared_from_this<GrpcSession> {
+ public:
+    // Unfinished calls of one connection, without streams. One that its client has cancelled counts
+    // until the node is done with it.
+    static constexpr std::size_t calls_max = 4096;
+
+    // `received` is what has been read from the socket. `streams` counts those of all connections.
+    static void start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
+                      SharedCount streams, std::string_view received);
+
+    GrpcSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket, SharedCount streams);
+
+    ~GrpcSession() override;
+
+    void close() override;
+    void expire() override;
+    void drain() override;
+    void review_access() override;
+    void take_turn() override;
+
+ private:
+    friend class GrpcCall;
+    struct Callbacks;
+
+    static Task read_all(std::shared_ptr<GrpcSession> self, std::string input);
+    static Task wait_until_writable(std::shared_ptr<GrpcSession> self);
+
+    void take_input(std::string_view bytes);
+    void note_frame(const nghttp2_frame_hd& frame);
+    // Lets the calls go on that can, and moves frames to the output.
+    void serve();
+    void write_output();
+    bool is_output_full() const { return output_.size() >= gateway_->options.uncounted_bytes_max; }
+    // Accepts no more calls. The connection ends with the last one.
+    void go_away();
+    void begin_idling();
+
+    // For the calls.
+    // Prepares the context of a call, and counts it. Not ok if it is one too many.
+    Status admit(const GrpcHead& head, Context& context, SharedCount::Hold& hold);
+    // For the result of a function of libnghttp2: an error ends the connection.
+    void check(int result);
+    void wake();
+    // The call gets proceed() in the next turn.
+    void touch(GrpcCall& call);
+    // Destroys the call.
+    void remove(GrpcCall& call);
+    // expire() is called soon after this time, if not before.
+    void check_at(TimePoint time);
+
+    const SharedCount streams_;
+    Context context_;        // what all calls have in common; with the token of the last one
+    bool has_user_ = false;  // the connection counts for an admitted caller
+
+    std::size_t call_count_ = 0;       // for calls_max
+    std::size_t uncounted_bytes_ = 0;  // that calls have buffered outside the gateway's memory
+    std::size_t counted_streams_ = 0;  // whose unsent messages count in the gateway's memory
+    AutoUnlinkList<GrpcCall> touched_;
+    AutoUnlinkList<GrpcCall>
+        starved_;  // streams that wait until one of those has sent its messages
+    std::list<GrpcCall> calls_;
+    std::unique_ptr<nghttp2_session, void (*)(nghttp2_session*)> http2_;
+
+    // For frames that do no work: pings, settings, priorities and the like.
+    std::int64_t frame_credit_;
+    TimePoint credited_at_;
+    std::size_t header_block_bytes_ = 0;
+    bool is_flooded_ = false;
+
+    std::string output_;
+    Event output_taken_;                           // the reader waits while too much is left
+    TimePoint write_deadline_ = TimePoint::max();  // while the socket takes nothing
+    TimePoint idle_deadline_;                      // counts while there are no calls
+    bool has_preface_ = false;
+    bool is_blocked_ = false;  // it waits for the socket
+    bool is_going_away_ = false;
+    bool is_finished_ = false;  // it sends no more, and waits for the client to disconnect
+};
+
+}  // namespace cairn::server::etcd

@@ -1,0 +1,212 @@
+#include "server/etcd/transport.h"
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <string>
+#include <utility>
+
+#include "server/base/clock.h"
+#include "server/etcd/method_support.h"
+#include "server/gateway/request_log.h"
+#include "server/gateway/routes/router.h"
+
+namespace cairn::server::etcd {
+namespace {
+
+const Method* find_method_by(std::string_view Method::* member, std::string_view path) {
+    const std::span<const Method> all = methods();
+    const auto found = std::ranges::find(all, path, member);
+    return found == all.end() || path.empty() ? nullptr : &*found;
+}
+
+// Its failures get a line in the audit log.
+bool is_changing_method(const Method& method) {
+    constexpr auto names = std::to_array<std::string_view>(
+        {"/Put", "/DeleteRange", "/Txn", "/Compact", "/LeaseGrant", "/LeaseRevoke"});
+    return std::ranges::any_of(
+        names, [&](std::string_view name) { return method.grpc_path.ends_with(name); });
+}
+
+// After the routes of the HTTP API.
+std::size_t route_number_of(std::string_view route) {
+    const std::size_t first = all_routes().size() + 1;
+    if (const Method* const method = find_grpc_method(route)) {
+        return first + 2 + static_cast<std::size_t>(method - methods().data());
+    }
+    return route == version_path ? first : route == health_path ? first + 1 : 0;
+}
+
+Code problem_code_of(GrpcCode code) {
+    switch (code) {
+        case GrpcCode::invalid_argument:
+        case GrpcCode::out_of_range:
+        case GrpcCode::cancelled:
+            return Code::invalid;
+        case GrpcCode::deadline_exceeded:
+            return Code::timeout;
+        case GrpcCode::not_found:
+            return Code::not_found;
+        case GrpcCode::permission_denied:
+            return Code::forbidden;
+        case GrpcCode::resource_exhausted:
+            return Code::overloaded;
+        case GrpcCode::failed_precondition:
+            return Code::conflict;
+        case GrpcCode::unimplemented:
+            return Code::method_not_allowed;
+        case GrpcCode::unavailable:
+            return Code::unavailable;
+        case GrpcCode::unauthenticated:
+            return Code::unauthorized;
+        default:
+            return Code::internal;
+    }
+}
+
+}  // namespace
+
+const Method* find_grpc_method(std::string_view path) {
+    return find_method_by(&Method::grpc_path, path);
+}
+
+const Method* find_json_method(std::string_view path) {
+    for (const std::string_view version : {"/v3/", "/v3beta/"}) {
+        if (path.starts_with(version)) {
+            return find_method_by(&Method::json_path, path.substr(version.size() - 1));
+        }
+    }
+    return nullptr;
+}
+
+std::optional<std::string_view> token_in(std::string_view value) {
+    constexpr std::string_view bearer = "Bearer ";
+    if (equal_ignoring_case(value.substr(0, bearer.size()), bearer)) {
+        value.remove_prefix(bearer.size());
+    }
+    return value.empty() ? std::nullopt : std::optional(value);
+}
+
+// At most 8 digits and a unit.
+std::optional<std::int64_t> parse_timeout_ms(std::string_view value) {
+    if (value.size() < 2 || value.size() > 9) {
+        return std::nullopt;
+    }
+    std::uint32_t digits = 0;
+    const auto [end, error] = std::from_chars(value.data(), &value.back(), digits);
+    if (error != std::errc() || end != &value.back()) {
+        return std::nullopt;
+    }
+    const std::int64_t number = digits;
+    switch (value.back()) {
+        case 'H':
+            return number * 3'600'000;
+        case 'M':
+            return number * 60'000;
+        case 'S':
+            return number * 1000;
+        case 'm':
+            return number;
+        case 'u':
+            return (number + 999) / 1000;
+        case 'n':
+            return (number + 999'999) / 1'000'000;
+        default:
+            return std::nullopt;
+    }
+}
+
+void set_timeout(std::int64_t timeout_ms, const Service& service, Context& context) {
+    context.timeout_ms = static_cast<int>(
+        std::clamp<std::int64_t>(timeout_ms, 1, service.options().default_timeout_ms));
+}
+
+Awaitable<Status> require_token(Service& service, Context& context) {
+    std::optional<Problem> problem;
+    if (context.caller.state() == Caller::State::unknown) {
+        problem = co_await confirm_caller(service, context);
+    }
+    if (!problem && !context.caller.is_admitted()) {
+        problem = context.caller.refusal();
+        std::optional<Problem> unaudited =
+            co_await service.settle(context, {}, status_of(problem->cause), false);
+        problem = unaudited ? std::move(unaudited) : std::move(problem);
+    }
+    co_return problem ? status_for(*problem, context.caller) : Status();
+}
+
+Status review_token(const Service& service, Caller& caller) {
+    caller.refresh(service.view().tokens);
+    const std::optional<Problem> refusal = caller.refusal();
+    return refusal ? status_for(*refusal, caller) : Status();
+}
+
+Awaitable<Status> settle_failure(Service& service, Context& context, const Method& method,
+                                 Status status) {
+    // In the audit log, 429 means too many wrong tokens.
+    const int audited =
+        status.code == GrpcCode::resource_exhausted ? 503 : http_status_of(status.code);
+    const std::optional<Problem> unaudited =
+        co_await service.settle(context, {}, audited, is_changing_method(method));
+    co_return unaudited ? status_for(*unaudited) : std::move(status);
+}
+
+bool may_overdraw(const GatewayState& gateway) {
+    return gateway.memory.bytes() <= 2 * gateway.memory.bytes_max();
+}
+
+int http_status_of(GrpcCode code) {
+    switch (code) {
+        case GrpcCode::ok:
+            return 200;
+        case GrpcCode::invalid_argument:
+        case GrpcCode::failed_precondition:
+        case GrpcCode::out_of_range:
+            return 400;
+        case GrpcCode::unauthenticated:
+            return 401;
+        case GrpcCode::permission_denied:
+            return 403;
+        case GrpcCode::not_found:
+            return 404;
+        case GrpcCode::cancelled:
+            return 408;
+        case GrpcCode::resource_exhausted:
+            return 429;
+        case GrpcCode::unimplemented:
+            return 501;
+        case GrpcCode::unavailable:
+            return 503;
+        case GrpcCode::deadline_exceeded:
+            return 504;
+        default:
+            return 500;
+    }
+}
+
+void log_call(Connection& connection, const Context& context, const CallRecord& record) {
+    GatewayState& gateway = connection.gateway();
+    const std::int64_t duration_ns =
+        record.received_ns == 0 ? 0 : system_clock().steady_ns() - record.received_ns;
+    gateway.statistics->count_request(route_number_of(context.route), context.route,
+                                      method_number(context.method), record.status, duration_ns);
+    if (record.code != GrpcCode::ok) {
+        gateway.statistics->count_problem(problem_code_of(record.code));
+    }
+    if (gateway.options.access_log) {
+        const std::string id =
+            context.request_id.empty() ? gateway.request_ids.next() : context.request_id;
+        write_access_line(connection,
+                          {.method = context.method,
+                           .target = record.target,
+                           .route = context.route,
+                           .bytes = record.bytes,
+                           .duration_ns = duration_ns,
+                           .index = context.receipt.served ? context.receipt.served->index : 0,
+                           .request_id = id,
+                           .trace_id = context.trace_id},
+                          record.status);
+    }
+}
+
+}  // namespace cairn::server::etcd
