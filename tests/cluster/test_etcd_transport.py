@@ -1,0 +1,297 @@
+"""The port of the etcd API: bad input, flow control and limits of gRPC and JSON, with clients on bare sockets."""
+import json
+import os
+import signal
+import socket
+import struct
+
+import cluster as harness
+import etcd
+import metrics
+from client import raw_exchange, wait_until
+from raw_grpc import (CANCEL, CONTINUATION, DATA, DEADLINE_EXCEEDED, END_STREAM, ENHANCE_YOUR_CALM, INTERNAL_ERROR, NO_ERROR,
+                      PING, PRIORITY, RST_STREAM, SETTINGS, RawGrpc, frame, framed)
+
+OK = (0, "")
+TOO_LARGE = (etcd.INVALID_ARGUMENT, "etcdserver: request is too large")
+TOO_MANY = (etcd.RESOURCE_EXHAUSTED, "etcdserver: too many requests")
+MIB = 1 << 20
+
+
+def gauge(node, name):
+    return metrics.of(node)[f"cairn_http_{name}"].value()
+
+
+def wait_for_gauge(node, name, is_right):
+    wait_until(lambda: is_right(gauge(node, name)), 15 * harness.slowness, f"{name} is as expected")
+
+
+def request_bytes(path, body="", headers="", verb="POST", host="localhost"):
+    return f"{verb} {path} HTTP/1.1\r\nHost: {host}\r\n{headers}Content-Length: {len(body)}\r\n\r\n{body}".encode()
+
+
+def exchange(node, path, body="", headers="", **options):
+    """The status and the body as it was sent."""
+    data = request_bytes(path, body, headers + "Connection: close\r\n", **options)
+    with socket.create_connection((node.host, node.etcd_port), 15 * harness.slowness) as connection:
+        connection.sendall(data)
+        head, _, rest = connection.makefile("rb").read().partition(b"\r\n\r\n")
+    return int(head.split()[1]), rest
+
+
+def test_bad_calls_get_a_status_and_leave_the_connection_usable(etcd_cluster, name):
+    put = framed("Put", key=name, value="bad")
+    with RawGrpc(etcd_cluster.nodes[1]) as client:
+        for data, headers, code, http_status in [
+                (put, {":method": "GET"}, etcd.INVALID_ARGUMENT, "405"),
+                (put, {"content-type": "application/json"}, etcd.INVALID_ARGUMENT, "415"),
+                (put, {":path": None}, etcd.INVALID_ARGUMENT, "200"),
+                (put, {":late": "x"}, etcd.INVALID_ARGUMENT, "200"),
+                (put, {":path": "/etcdserverpb.KV/\xe4%"}, etcd.UNIMPLEMENTED, "200"),
+                (put, {"grpc-timeout": "-1S"}, etcd.INVALID_ARGUMENT, "200"),
+                (put, {"grpc-timeout": "123456789m"}, etcd.INVALID_ARGUMENT, "200"),
+                (put, {"large": "x" * 20000}, etcd.RESOURCE_EXHAUSTED, "200"),
+                (b"\1" + put[1:], {"grpc-encoding": "gzip"}, etcd.UNIMPLEMENTED, "200"),
+                (b"\2" + put[1:], {}, etcd.INVALID_ARGUMENT, "200"),
+                (b"", {}, etcd.INVALID_ARGUMENT, "200"),
+                (put[:3], {}, etcd.INVALID_ARGUMENT, "200"),
+                (put[:-1], {}, etcd.INVALID_ARGUMENT, "200"),
+                (put + put, {}, etcd.INVALID_ARGUMENT, "200")]:
+            call = client.finish(client.begin("Put", data, headers=headers))
+            assert (call.status[0], call.headers[":status"]) == (code, http_status), (data, str(headers)[:80], call.headers)
+        announced = client.finish(client.begin("Put", b"\0\xff\xff\xff\xff", ends=False))
+        assert announced.status == TOO_LARGE
+        client.wait(lambda: announced.reset == NO_ERROR)
+        odd = {":authority": "#initially=[http://127.0.0.1:2379]", "grpc-timeout": "99999999H"}
+        assert "kvs" not in client.call("Range", odd, key=name).messages("Range")[0]
+
+
+def test_large_messages_pass_both_windows(etcd_cluster, name):
+    value = os.urandom(MIB + MIB // 2)
+    with RawGrpc(etcd_cluster.nodes[0], window=100) as client:
+        assert client.call("Put", key=name, value=value).status == OK
+        stream = client.begin("Range", framed("Range", key=name))
+        client.wait(lambda: len(client.calls[stream].data) == 100)
+        assert client.call("Range", key=name, count_only=True).status == OK, "an unread response stalls no other call"
+        client.open_window(stream, 2 * MIB)
+        assert client.finish(stream).messages("Range")[0]["kvs"][0]["value"] == value
+
+        # Far more than one window, in messages of both sides of half a window.
+        watch = client.begin("Watch", ends=False)
+        client.open_window(watch, MIB)
+        sizes = [30000, 33000, 10, 65000, 32000, 50000] * 2
+        for size in sizes:
+            client.send_data(watch, framed("Watch", create_request={"key": name, "filters": [0] * size}), False)
+        client.wait(lambda: len(client.calls[watch].messages("Watch")) == len(sizes))
+
+
+def test_streams_take_turns_and_can_all_be_cancelled(etcd_cluster, name):
+    with RawGrpc(etcd_cluster.nodes[0]) as client:
+        streams = [client.watch(key=name) for _ in range(1100)]
+        for stream in streams:
+            client.wait(lambda stream=stream: client.calls[stream].data)
+        assert client.call("Put", key=name, value="x").status == OK
+        for stream in streams:
+            client.wait(lambda stream=stream: len(client.calls[stream].messages("Watch")) == 2)
+        client.send(b"".join(frame(RST_STREAM, 0, stream, struct.pack(">I", CANCEL)) for stream in streams))
+        assert client.call("Put", key=name, value="x" * MIB).status == OK
+
+    with RawGrpc(etcd_cluster.nodes[0], window=0) as client:
+        calls = [client.calls[client.begin("Range", framed("Range", key=name))] for _ in range(2)]
+        client.wait(lambda: all(call.headers for call in calls))
+        client.send(frame(SETTINGS, payload=struct.pack(">HI", 4, 2 * MIB)))
+        client.wait(lambda: any(call.is_over for call in calls))
+        assert all(len(call.data) > MIB // 2 for call in calls)
+
+
+def test_floods_of_frames_end_the_connection(etcd_cluster):
+    node = etcd_cluster.nodes[1]
+    for one in (frame(PING, payload=bytes(8)), frame(SETTINGS), frame(PRIORITY, 0, 9, bytes(5)), frame(DATA, 0, 1),
+                frame(RST_STREAM, 0, 1, bytes(4))):
+        with RawGrpc(node) as client:
+            client.begin("Watch", ends=False)
+            for _ in range(3):
+                client.send(one * 300)
+                client.ping()
+            client.send(one * 900)
+            client.wait_closed()
+            assert client.goaway[1] == ENHANCE_YOUR_CALM, one
+    with RawGrpc(node) as client:
+        client.begin("Range", headers={"large": "x" * 40000}, ends=False)
+        client.wait_closed()
+        assert client.goaway[1] == ENHANCE_YOUR_CALM
+    with RawGrpc(node) as client:
+        stream, frames = client.head("Range", flags=0)
+        client.send(frames + frame(CONTINUATION, 0, stream) * 2000)
+        client.wait_closed()
+    assert raw_exchange(node.etcd_port, b"PRI * HTTP/2.0\r\n\r\nnot the preface")[0] == b""
+
+
+def test_json_requests(etcd_cluster):
+    node = etcd_cluster.nodes[1]
+    assert json.loads(exchange(node, "/version", verb="GET")[1]) == {"etcdserver": "3.5.16", "etcdcluster": "3.5.0"}
+    assert json.loads(exchange(node, "/health?serializable=true", verb="GET")[1])["health"] == "true"
+    for path, body, status, code in [
+            ("/v3beta/kv/put", '{"key":"anNvbg==","value":"fQ","prevKv":true,"new":{"a":"}\\""},"lease":null} rest', 200, None),
+            ("/v3/kv/range", '{"key":"anNvbg==","sort_order":1,"sort_target":"MOD","limit":"3"}', 200, None),
+            ("/v3/maintenance/status", "", 200, None),
+            ("/v3/kv/range", "", 400, 3), ("/v3/kv/range", "{", 400, 3), ("/v3/kv/range", "[]", 400, 3),
+            ("/v3/kv/range", '{"key":"%"}', 400, 3), ("/v3/kv/txn", '{"success":[{"request_txn":' * 5000, 400, 3),
+            ("/v3/watch", "{} x", 400, 3), ("/v3/watch", "{}" * 1001, 400, 3),
+            ("/v3/kv/put", '{"key":"anNvbg==","value":"%s"}' % ("A" * 2200000), 400, 3),
+            ("/v3/lease/revoke", '{"ID":4}', 404, 5), ("/v3/auth/enable", "{}", 501, 12), ("/v1/values", "", 404, 5)]:
+        got, text = exchange(node, path, body)
+        answer = json.loads(text)
+        assert (got, answer.get("code"), answer.get("error")) == (status, code, answer.get("message")), (path, body[:80], text)
+    assert exchange(node, "/v3/kv/range", verb="GET")[0] == 405
+    assert json.loads(exchange(node, "/v3/lease/grant", '{"TTL":30,"ID":9007199254740993}')[1])["ID"] == "9007199254740993"
+
+    status, text = exchange(node, "/v3/lease/keepalive", '{"ID":9007199254740993}\n{"ID":"5"}')
+    *parts, last, _, _ = text.split(b"\r\n")
+    assert (status, last) == (200, b"0") and [int(size, 16) for size in parts[::2]] == [len(part) for part in parts[1::2]]
+    assert [json.loads(part)["result"].get("TTL") for part in parts[1::2]] == ["30", None]
+    with etcd.client(node) as client:
+        for _ in range(2):
+            assert client.request("POST", "/v3/lease/keepalive", b'{"ID":5}')[0] == 200
+            assert client.connection.sock, "the connection outlives a stream"
+
+
+def test_web_pages_cannot_use_json(etcd_cluster):
+    node, put = etcd_cluster.nodes[0], '{"key":"cGFnZQ=="}'
+    assert exchange(node, "/v3/kv/put", put, "Origin: https://other.example\r\n")[0] == 403
+    assert exchange(node, "/v3/kv/put", put, "Sec-Fetch-Site: cross-site\r\n")[0] == 403
+    status, text = exchange(node, "/v3/kv/put", put, "Origin: http://other.example\r\n", host="other.example")
+    assert status == 403 and b"--allowed-host" in text
+    with etcd.client(node) as client:
+        assert client.get("page") is None
+
+
+def test_members_know_each_others_urls(etcd_cluster):
+    expected = [[f"http://{node.etcd_address}"] for node in etcd_cluster.nodes]
+    with etcd.client(etcd_cluster.nodes[2]) as client:
+        wait_until(lambda: [member.get("clientURLs") for member in client.call("MemberList")["members"]] == expected,
+                   15 * harness.slowness, "the member list is complete")
+
+
+def test_logs_strangers_and_shutdown(make_cluster, directory):
+    access, audit = (os.path.join(directory, name) for name in ("access", "audit"))
+    cluster = make_cluster(1, ["--log-format=json", f"--access-log={access}", f"--audit-log={audit}"], etcd=True)
+    node = cluster.require_tokens().nodes[0]
+    with RawGrpc(node) as stranger:
+        put = framed("Put", key="a", value="x" * MIB)
+        for token, code in ((None, etcd.INVALID_ARGUMENT), ("wrong", etcd.UNAUTHENTICATED)):
+            stream = stranger.begin("Put", ends=False, headers={"token": token})
+            assert stranger.send_data(stream, put, True) <= 65535 and stranger.finish(stream).status[0] == code
+            assert stranger.finish(stranger.begin("Watch", ends=False, headers={"token": token})).status[0] == code
+        assert stranger.call("MemberList").status == OK
+        assert stranger.call("Put", {"authorization": f"Bearer {cluster.token}", "x-request-id": "mine"}, key="a").status == OK
+    for headers in ("Content-Length: 1000000\r\n\r\n", "Transfer-Encoding: chunked\r\n\r\nfffff\r\n" + "x" * 5000):
+        answer = raw_exchange(node.etcd_port, f"POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\n{headers}".encode())[0]
+        assert answer.startswith(b"HTTP/1.1 400 "), answer
+    for scheme in ("", "Bearer "):
+        assert exchange(node, "/v3/kv/put", '{"key":"YQ=="}', f"Authorization: {scheme}{cluster.token}\r\n")[0] == 200
+    durations = metrics.of(node)["cairn_http_request_duration_seconds"]
+    assert durations.value("_count", route="/etcdserverpb.KV/Put", method="POST", status="2xx") == 3
+
+    token, token_id = cluster.create_token("read a")
+    with RawGrpc(node, token=cluster.token) as client, etcd.client(node) as gateway, gateway.watch(key="a") as watch:
+        kept, revoked = client.watch(key="a"), client.begin("Watch", ends=False, headers={"token": token})
+        client.wait(lambda: client.calls[kept].data and client.calls[revoked].headers)
+        assert node.client().request("DELETE", f"/v1/tokens/{token_id}").status == 200
+        assert client.finish(revoked).status[0] == etcd.UNAUTHENTICATED
+
+        put = framed("Put", key="b")
+        unfinished = client.begin("Put", put[:6], ends=False)
+        client.ping()
+        node.process.send_signal(signal.SIGTERM)
+        assert client.finish(kept).status == (etcd.UNAVAILABLE, "etcdserver: server stopped")
+        assert client.goaway == (unfinished, NO_ERROR)
+        assert etcd.error_of(watch.receive).code == etcd.UNAVAILABLE
+        client.begin("Put", framed("Put", key="too late"))
+        client.send_data(unfinished, put[6:], True)
+        assert client.finish(unfinished).status == OK
+        client.wait_closed()
+    node.wait_end()
+    with open(access, encoding="utf-8") as file:
+        mine, = [line for line in map(json.loads, file) if line["request_id"] == "mine"]
+    assert (mine["route"], mine["target"], mine["status"]) == ("/etcdserverpb.KV/Put", "/etcdserverpb.KV/Put", 200)
+    with open(audit, encoding="utf-8") as file:
+        puts = [(line["status"], line.get("name")) for line in map(json.loads, file) if line["route"] == mine["route"]]
+    assert [status for status, _ in puts[:2]] == [401, 401] and puts[-1] == (200, "b"), puts
+
+
+def test_slow_and_idle_clients(make_cluster):
+    node = make_cluster(1, [f"--client-timeout-ms={int(100 * harness.slowness)}"], etcd=True).nodes[0]
+    with RawGrpc(node, window=1000) as client, RawGrpc(node) as idle:
+        watch = client.watch(key="a")
+        short = client.begin("Watch", ends=False, headers={"grpc-timeout": "1m"})
+        unsent = client.begin("Put", framed("Put", key="a")[:-1], ends=False)
+        client.wait(lambda: client.calls[watch].data)
+        with etcd.client(node) as gateway:
+            gateway.put("a", "x" * 100000)
+        unread = client.begin("Range", framed("Range", key="a"))
+        assert client.finish(short).status[0] == client.finish(unsent).status[0] == DEADLINE_EXCEEDED
+        assert client.finish(unread).reset == INTERNAL_ERROR
+        idle.wait_closed()
+        assert idle.goaway == (0, NO_ERROR)
+        client.open_window(watch, MIB)
+        client.wait(lambda: len(client.calls[watch].messages("Watch")) == 2)
+    with etcd.client(node) as gateway:
+        gateway.watch(key="a").close()
+    wait_for_gauge(node, "connections", lambda count: count == 1)
+    wait_for_gauge(node, "buffered_bytes", lambda size: size == 0)
+
+
+def test_both_ports_share_the_limit_of_connections(make_cluster):
+    node = make_cluster(1, ["--max-connections=2"], etcd=True).nodes[0]
+    wait_for_gauge(node, "connections", lambda count: count == 1)
+    with RawGrpc(node) as first, socket.create_connection((node.host, node.http_port)):
+        assert first.call("Status").status == OK
+        wait_for_gauge(node, "connections", lambda count: count == 3)
+        with RawGrpc(node) as surplus:
+            code, message = surplus.call("Status").status
+            assert code == etcd.UNAVAILABLE and "--max-connections" in message
+            surplus.wait_closed()
+        assert exchange(node, "/v3/maintenance/status")[0] == 503
+        assert exchange(node, "/health", verb="GET")[0] == 200
+
+
+@harness.long
+def test_cancelled_calls_count_until_they_end(make_cluster):
+    cluster = make_cluster(3, ["--default-timeout-ms=60000", "--election-timeout-ms=2000"], etcd=True)
+    leader, followers = cluster.leader(), cluster.followers()
+    with RawGrpc(followers[0]) as client:
+        batches = []
+        for _ in range(4096):
+            stream, frames = client.head("Put")
+            batches.append((stream, frames + frame(DATA, END_STREAM, stream, framed("Put", key="a"))))
+        leader.pause()
+        try:
+            client.send(b"".join(frames for _, frames in batches))
+            client.ping()
+            client.send(b"".join(frame(RST_STREAM, 0, stream, struct.pack(">I", CANCEL)) for stream, _ in batches))
+            assert client.call("Status").status == TOO_MANY
+        finally:
+            leader.resume()
+        wait_until(lambda: client.call("Range", key="a").status == OK, 30 * harness.slowness, "the calls have ended")
+
+
+@harness.long
+def test_memory_of_unread_responses_is_bounded(make_cluster):
+    node = make_cluster(1, [f"--max-buffered-bytes={32 * MIB}"], etcd=True).nodes[0]
+    with RawGrpc(node) as reader, RawGrpc(node, window=100) as stuck:
+        read = [reader.watch(key="a") for _ in range(100)]
+        unread = [stuck.watch(key="b") for _ in range(300)]
+        reader.wait(lambda: all(reader.calls[stream].data for stream in read))
+        stuck.wait(lambda: all(stuck.calls[stream].data for stream in unread))
+        assert reader.call("Put", key="a", value="x" * MIB).status == OK
+        for stream in read:
+            reader.wait(lambda stream=stream: len(reader.calls[stream].data) > MIB)
+
+        assert reader.call("Put", key="b", value="x" * MIB).status == OK
+        for _ in range(300):
+            stuck.begin("Range", framed("Range", key="a"))
+        stuck.wait(lambda: any(call.is_over and call.status == TOO_MANY for call in stuck.calls.values()))
+        assert 16 * MIB < gauge(node, "buffered_bytes") < 64 * MIB
+        assert reader.call("Put", key="small").status == OK
+    wait_for_gauge(node, "buffered_bytes", lambda size: size == 0)
