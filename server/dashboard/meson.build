@@ -88,6 +88,7 @@ dashboard_inputs = files(
   '../client/javascript/src/error.ts',
   '../client/javascript/src/index.ts',
   '../client/javascript/src/lock.ts',
+  '../client/javascript/src/names.ts',
   '../client/javascript/src/nodes.ts',
   '../client/javascript/src/opening.ts',
   '../client/javascript/src/options.ts',

@@ -28,6 +28,7 @@ import "./scenarios_editor.mjs";
 import "./scenarios_expiry.mjs";
 import "./scenarios_failover.mjs";
 import "./scenarios_lists.mjs";
+import "./scenarios_names.mjs";
 import "./scenarios_quota.mjs";
 import "./scenarios_security.mjs";
 import "./scenarios_streams.mjs";

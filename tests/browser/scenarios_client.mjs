@@ -96,7 +96,7 @@ inEachPlace("every kind of request", async (start) => {
       taken: await failure(cairn.set(name, "x", { create: true })),
       changed: await failure(cairn.set(name, "x", { index: binary.index })),
       missing: [await cairn.get("missing"), await cairn.delete("missing"), await failure(cairn.update("missing", "x"))],
-      refused: await failure(cairn.get("a/../b")),
+      refused: await failure(cairn.get("a".repeat(4097))),
       aborted: await cairn.set("aborted", "x", { signal: controller.signal }).catch((error) => error.message),
       all,
       names,

@@ -61,16 +61,6 @@ scenario("unit: where two texts differ", async () => {
   equal([lineCount(""), lineCount("a"), lineCount("a\n"), lineCount("a\nb")].join(), "0,1,1,2", "lines");
 });
 
-scenario("unit: names that a browser can't ask for", async () => {
-  const { namePath, nameProblem, streamPath } = await load("api.ts", "../client/requests.ts");
-  for (const bad of ["a/../b", ".", "a/.", "", "a//b", "/a", "a/"]) good(nameProblem(bad) !== null, bad);
-  for (const fine of ["a", "a/b", "a/.b", "a/...", "a b"]) equal(nameProblem(fine), null, fine);
-  for (const fine of ["", "a", "a/", "a/b/"]) equal(nameProblem(fine, true), null, `prefix ${fine}`);
-  for (const bad of ["a/../", "../", "a//", "/"]) good(nameProblem(bad, true) !== null, `prefix ${bad}`);
-  equal(namePath("a/../b"), "a/%01/b", "the server refuses it");
-  equal(new URL(streamPath("watch", "a/../", true), "http://n").pathname, "/v1/watch/a/%01/", "a prefix");
-});
-
 scenario("unit: what is said before members are added and removed", async () => {
   const { memberProblem, startLine, votersLeftText } = await load("cluster_actions.tsx", "commands.ts");
   const line = startLine("4", "127.0.0.1:7084", "", "127.0.0.1:8081");
@@ -152,25 +142,18 @@ scenario("editor: a conflict marks what differs", async (browser) => {
   await close();
 });
 
-scenario("editor: names that a browser would turn into others are refused", async (browser) => {
+scenario("editor: names that a browser would turn into others stay as they are", async (browser) => {
   const cluster = await startCluster(1);
-  const { page, close } = await open(browser, cluster, "#/values");
+  const { page, close } = await open(browser, cluster, "#/values?prefix=zz/");
   await button(page, "Create value").click();
-  await panel(page, "Create value").getByLabel("Name", { exact: true }).fill("zz/../qq");
   await field(page).fill("x");
   await button(page, "Create").click();
-  await page.getByText('empty, "." or ".." segment').waitFor();
-  equal((await fetch(`${cluster.base}/v1/values/qq`)).status, 404, "nothing was written");
-  await panel(page, "Create value").getByLabel("Name", { exact: true }).fill("zz/qq");
+  await page.getByText("Enter a name.").waitFor();
+  await panel(page, "Create value").getByLabel("Name", { exact: true }).fill("zz/../qq");
   await button(page, "Create").click();
-  await panel(page, "zz/qq").waitFor();
-  await page.evaluate(() => (location.hash = "#/values?name=zz/../zz/qq"));
-  await panel(page).getByText('empty, "." or ".." segment').waitFor();
-  for (const view of ["values", "events"]) {
-    await page.evaluate((hash) => (location.hash = hash), `#/${view}?prefix=zz/../`);
-    await page.getByLabel(view === "values" ? "Values" : "Events", { exact: true }).getByText('".." segment').waitFor();
-  }
-  equal(await row(page, "zz/qq").count(), 0, "values below another prefix");
+  await panel(page, "zz/../qq").waitFor();
+  const { values } = await (await fetch(`${cluster.base}/v1/values`)).json();
+  equal(values.map(({ name }) => name).join(), "zz/../qq", "what was written");
   await close();
 });
 

@@ -104,10 +104,10 @@ scenario("unit: bytes, text and JSON", async () => {
 scenario("unit: requests and their curl lines", async () => {
   const { curlFileLine, curlLine, session } = await load("curl.ts", "session.ts");
   const { deleteRequest, namePath, setRequest, streamPath } = await load("../client/requests.ts");
-  equal(namePath("a b/c?d"), "a%20b/c%3Fd", "a name in a path");
+  equal(namePath("/", "a b/c?d"), "/a%20b/c%3Fd", "a name in a path");
   equal(
     curlLine("http://n:1", setRequest("it's", "it's", { ttl: "5s", index: 7 })),
-    `curl -X PUT -H 'Content-Type: application/json' -H 'If-Match: "7"' --data-raw '{"value":"it'\\''s","ttl":"5s"}' 'http://n:1/v1/values/it'\\''s'`,
+    `curl -X PUT -H 'Content-Type: application/json' -H 'If-Match: "7"' --data-raw '{"value":"it'\\''s","ttl":"5s"}' 'http://n:1/v1/values/it%27s'`,
     "a write",
   );
   same(setRequest("a", new Uint8Array(1), { create: true }).headers["If-None-Match"], "*", "a new value");

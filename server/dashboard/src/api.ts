@@ -51,6 +51,8 @@ export interface Token {
   id: string;
   name: string;
   grants: Grant[];
+  /** Client certificates with this common name have its rights. */
+  certificate?: string;
   expire?: string;
 }
 
@@ -70,18 +72,6 @@ export function problemText(error: unknown): string {
   if (error instanceof CairnError && error.outcome === "unknown")
     return `${error.message} Check whether the change was applied.`;
   return error instanceof Error ? error.message : String(error);
-}
-
-const dot_segment = /^\.{1,2}$/;
-const name_rule =
-  'Names must be 1 to 512 bytes of UTF-8 without control characters, and without empty, "." or ".." segments.';
-
-/** What the server would say of a name (or of the beginning of names), where a browser can't even ask it; else null. */
-export function nameProblem(name: string, is_prefix = false): string | null {
-  const segments = name.split("/");
-  // The last segment of a prefix isn't complete.
-  if (is_prefix && segments[segments.length - 1] === "") segments.pop();
-  return segments.some((segment) => segment === "" || dot_segment.test(segment)) ? name_rule : null;
 }
 
 /** The URL of a member that gives this HTTP address. */

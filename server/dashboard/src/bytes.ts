@@ -61,3 +61,10 @@ export function visibleText(text: string): string {
     c.charCodeAt(0) < 0x20 ? String.fromCharCode(0x2400 + c.charCodeAt(0)) : "\ufffd",
   );
 }
+
+/** The same for a name, in which line ends, tabs and bytes that aren't UTF-8 count, too. */
+export function visibleName(name: string): string {
+  return visibleText(name)
+    .replace(/[\t\n\r]/g, (c) => String.fromCharCode(0x2400 + c.charCodeAt(0)))
+    .replace(/[\udc80-\udcff]/gu, (c) => `\\x${(c.charCodeAt(0) & 0xff).toString(16)}`);
+}

@@ -1,7 +1,7 @@
 // Somebody else was faster: both versions side by side, what differs marked, and the person chooses.
 import { useEffect, useMemo, useRef } from "preact/hooks";
 import { toBytes, type Bytes, type Value } from "cairn-client/values";
-import { prettyJson, sizeText, toHex, visibleText } from "./bytes";
+import { prettyJson, sizeText, toHex, visibleName, visibleText } from "./bytes";
 import { Dialog } from "./dialog";
 import { Countdown } from "./countdown";
 import { expiryOptions, type ExpiryInput } from "./expiry";
@@ -99,7 +99,7 @@ function Ending({ theirs, input }: { theirs: Value; input: ExpiryInput | null })
       )}
       {theirs.lease && (
         <p class="warn">
-          The current version is tied to the lease {visibleText(theirs.lease)}.
+          The current version is tied to the lease {visibleName(theirs.lease)}.
           {after && ` If you overwrite it, it ${after.keepExpiry || after.lease ? "stays tied" : "loses its lease"}.`}
         </p>
       )}
@@ -116,7 +116,7 @@ export function Conflict(props: Props) {
   useEffect(look, [stretches]);
   const nothing_done = wanted === "delete" ? "The value was not deleted." : "Your changes were not saved.";
   return (
-    <Dialog title={`Conflict: ${visibleText(name)} has changed`} wide onClose={props.onEditOn} onShown={look}>
+    <Dialog title={`Conflict: ${visibleName(name)} has changed`} wide onClose={props.onEditOn} onShown={look}>
       {unread !== null ? (
         <p class="bad" role="status">
           {nothing_done} The current version could not be read. {unread}

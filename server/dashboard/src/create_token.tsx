@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { connect } from "cairn-client/client";
 import { CairnError } from "cairn-client/error";
-import { namePath, type Request } from "cairn-client/requests";
+import { withQuery, type Request } from "cairn-client/requests";
 import { createTokenRequest, type NewToken } from "./api";
 import { cairn, connection } from "./connection";
 import { CopyButton } from "./copy";
@@ -75,8 +75,8 @@ function GrantFields({ grants, onChange }: { grants: Grant[]; onChange(grants: G
 
 function Created({ made, onCopied }: { made: NewToken; onCopied(): void }) {
   const { base } = useStore(connection);
-  const prefix = made.grants.find((grant) => grant.prefix)?.prefix ?? "";
-  const path = `/v1/values${prefix ? `?prefix=${namePath(prefix)}` : ""}`;
+  const prefix = made.grants.find((grant) => grant.prefix)?.prefix;
+  const path = withQuery("/v1/values", { prefix });
   const example = () => curlLine(base, { method: "GET", path });
   return (
     <>

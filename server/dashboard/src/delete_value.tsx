@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { hasStatus } from "cairn-client/error";
 import { deleteRequest } from "cairn-client/requests";
 import type { Value } from "cairn-client/values";
-import { visibleText } from "./bytes";
+import { visibleName } from "./bytes";
 import { cairn } from "./connection";
 import { CopyButton } from "./copy";
 import { curlLine } from "./curl";
@@ -38,7 +38,7 @@ export function DeleteValue({ value, base, onClose, onGone, onConflict }: Props)
   };
   return (
     <Confirm
-      title={`Delete ${visibleText(value.name)}?`}
+      title={`Delete ${visibleName(value.name)}?`}
       action="Delete"
       dangerous
       onClose={was_gone ? onGone : onClose}

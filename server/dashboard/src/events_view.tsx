@@ -132,7 +132,7 @@ export function EventsView({ place }: { place: Place }) {
       <PlaceBar
         place={place}
         note={
-          <FeedNote prefix={prefix} state={state}>
+          <FeedNote state={state}>
             {counted(model.total, "event")}
             {held ? ` · paused, ${counted(model.total - held.total, "new event")}` : ""}
             {model.gaps > 0 ? ` · ${counted(model.gaps, "gap")}` : ""}

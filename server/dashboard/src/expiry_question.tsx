@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import type { SetOptions } from "cairn-client/requests";
 import type { Expiry } from "cairn-client/values";
-import { visibleText } from "./bytes";
+import { visibleName } from "./bytes";
 import { Dialog } from "./dialog";
 
 export interface AskedExpiry {
@@ -24,7 +24,7 @@ function reasonText({ reason, had, lease }: AskedExpiry): string {
   }
   if (!had) return "This value may have had a TTL or a lease before it was deleted.";
   if (!had.lease) return "This value had a TTL, which ended with it.";
-  const tied = `This value ${had.expire ? "had a TTL and " : ""}was tied to the lease ${visibleText(had.lease)}`;
+  const tied = `This value ${had.expire ? "had a TTL and " : ""}was tied to the lease ${visibleName(had.lease)}`;
   return lease ? `${tied}.` : `${tied}, which no longer exists.`;
 }
 
@@ -49,7 +49,7 @@ export function ExpiryQuestion(asked: AskedExpiry) {
           </label>
           {lease !== undefined && (
             <label class="check">
-              <input type="checkbox" checked={is_tied} onChange={() => setTied(!is_tied)} /> Tie it to {visibleText(lease)}
+              <input type="checkbox" checked={is_tied} onChange={() => setTied(!is_tied)} /> Tie it to {visibleName(lease)}
             </label>
           )}
         </div>

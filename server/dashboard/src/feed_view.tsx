@@ -1,8 +1,7 @@
 // What the views of a folder have in common: where they are, and what has become of their stream.
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { nameProblem } from "./api";
-import { visibleText } from "./bytes";
+import { visibleName } from "./bytes";
 import { connection } from "./connection";
 import type { FeedState } from "./feed";
 import { useKey } from "./keys";
@@ -17,7 +16,7 @@ export function crumbsOf(prefix: string): { prefix: string; text: string }[] {
   const parts = prefix.match(/[^/]*\/|[^/]+$/g) ?? [];
   return parts.map((part, i) => ({
     prefix: parts.slice(0, i + 1).join(""),
-    text: part.endsWith("/") ? part.slice(0, -1) : `${part}…`,
+    text: part.endsWith("/") ? part.slice(0, -1) || "/" : `${part}…`,
   }));
 }
 
@@ -32,7 +31,7 @@ function Crumbs({ place }: { place: Place }) {
           href={formatPlace({ ...place, prefix, search: "" })}
           aria-current={i === crumbs.length - 1 ? "location" : undefined}
         >
-          {visibleText(text)}
+          {visibleName(text)}
         </a>
       ))}
     </nav>
@@ -105,19 +104,18 @@ const status_texts = {
 };
 
 interface NoteProps {
-  prefix: string;
   state: FeedState;
   children: ComponentChildren;
 }
 
-export function FeedNote({ prefix, state: { status }, children }: NoteProps) {
+export function FeedNote({ state: { status }, children }: NoteProps) {
   const { cluster, status: connected } = useStore(connection);
   // Then lists are what this node has itself.
   const cut_off = connected === "connected" && cluster?.ready === false;
   const text = cut_off ? `No quorum · as node ${cluster.node} has it, maybe out of date` : status_texts[status];
   return (
     <p class="note" role="status">
-      <span class={`dot ${cut_off ? "connecting" : status}`} aria-hidden="true" /> {nameProblem(prefix, true) ?? text}
+      <span class={`dot ${cut_off ? "connecting" : status}`} aria-hidden="true" /> {text}
       {status !== "forbidden" && <> · {children}</>}
     </p>
   );
@@ -129,12 +127,12 @@ export function ReadablePrefixes({ place }: { place: Place }) {
   return (
     <div class="empty">
       <p>
-        {place.prefix ? `Your token can't read names that start with ${visibleText(place.prefix)}. ` : ""}
+        {place.prefix ? `Your token can't read names that start with ${visibleName(place.prefix)}. ` : ""}
         {prefixes.length === 0 ? "Your token can't read any values." : "Choose a prefix that your token can read:"}
       </p>
       {prefixes.map((prefix) => (
         <p key={prefix}>
-          <a href={formatPlace({ ...place, prefix, name: null })}>{visibleText(prefix)}</a>
+          <a href={formatPlace({ ...place, prefix, name: null })}>{visibleName(prefix)}</a>
         </p>
       ))}
     </div>

@@ -1,8 +1,9 @@
 // Several values of a list, marked to delete, export or copy them together.
 import { useMemo, useRef, useState } from "preact/hooks";
+import { toJson } from "cairn-client/names";
 import { getRequest, transactionRequest, type Operation } from "cairn-client/requests";
 import { encodeValue, type Value } from "cairn-client/values";
-import { visibleText } from "./bytes";
+import { visibleName } from "./bytes";
 import { cairn, connection } from "./connection";
 import { copyAndTell } from "./copy";
 import { curlLine } from "./curl";
@@ -54,7 +55,7 @@ export function partsOf<Item>(items: readonly Item[], size: number): Item[][] {
 
 /** As `cairn export` writes it. Pure. */
 export function exportLine({ value, index, expire, lease, name }: Value): string {
-  return `${JSON.stringify({ name, ...encodeValue(value), index, expire, lease })}\n`;
+  return `${toJson({ name, ...encodeValue(value), index, expire, lease })}\n`;
 }
 
 /** As a file for `cairn import`. */
@@ -92,7 +93,7 @@ function DeleteAll({ names, onClose }: { names: readonly string[]; onClose(): vo
       <ul class="names">
         {names.slice(0, shown_max).map((name) => (
           <li key={name} class="mono cut">
-            {visibleText(name)}
+            {visibleName(name)}
           </li>
         ))}
         {names.length > shown_max && <li>and {names.length - shown_max} more</li>}

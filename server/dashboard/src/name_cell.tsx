@@ -1,5 +1,5 @@
 // A value's name in a list. Where it is too long its middle is cut: names under one prefix differ at their end.
-import { visibleText } from "./bytes";
+import { visibleName } from "./bytes";
 import { Sign, type SignName } from "./sign";
 
 const tail_characters = 12;
@@ -13,12 +13,12 @@ interface Props {
 }
 
 export function NameCell({ name, folder_length = 0, sign }: Props) {
-  const text = visibleText(name.slice(folder_length));
+  const text = visibleName(name.slice(folder_length));
   const cut = Math.max(0, text.length - tail_characters);
   return (
-    <span class="cell-name" role="gridcell" title={name}>
+    <span class="cell-name" role="gridcell" title={visibleName(name)}>
       {sign && <Sign name={sign} />}
-      {folder_length > 0 && <span class="sr">{visibleText(name.slice(0, folder_length))}</span>}
+      {folder_length > 0 && <span class="sr">{visibleName(name.slice(0, folder_length))}</span>}
       <span class="head">{text.slice(0, cut)}</span>
       <span class="tail">{text.slice(cut)}</span>
     </span>

@@ -2,7 +2,7 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { withQuery } from "cairn-client/requests";
 import { BackupDialog } from "./backup_dialog";
-import { visibleText } from "./bytes";
+import { visibleName } from "./bytes";
 import { AddDialog, SnapshotDialog } from "./cluster_actions";
 import { cairn, connection } from "./connection";
 import { useKey } from "./keys";
@@ -129,7 +129,7 @@ function Option({ item, position, chosen, onChoose, onRun }: OptionProps) {
   return (
     <div id={`palette-${position}`} role="option" aria-selected={chosen} onPointerMove={onChoose} onClick={onRun}>
       <Sign name={item.sign} />
-      <span class={item.kind === "value" ? "cut mono" : "cut"}>{visibleText(item.label)}</span>
+      <span class={item.kind === "value" ? "cut mono" : "cut"}>{visibleName(item.label)}</span>
       <small>{item.detail || item.kind}</small>
     </div>
   );

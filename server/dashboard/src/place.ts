@@ -1,5 +1,6 @@
 // Where in the page we are, kept in the address behind '#', so that it can be linked and survives a reload.
 import { useLayoutEffect } from "preact/hooks";
+import { percentDecode, percentEncode } from "cairn-client/names";
 import { Store } from "./store";
 
 export type View = "cluster" | "values" | "events" | "tokens";
@@ -22,28 +23,32 @@ const nowhere: Place = { view: "cluster", prefix: "", search: "", hidden: "", na
 
 export function parsePlace(hash: string): Place {
   const [path = "", query = ""] = hash.replace(/^#\/?/, "").split("?");
-  const parameters = new URLSearchParams(query);
+  // URLSearchParams would replace bytes that aren't UTF-8.
+  const pairs = [...query.matchAll(/([^&=]+)=?([^&]*)/g)];
+  const parameters = new Map(pairs.map(([, key, text = ""]) => [key, percentDecode(text)]));
   const view = path === "values" || path === "events" || path === "tokens" ? path : "cluster";
   return {
     view,
     prefix: parameters.get("prefix") ?? "",
     search: parameters.get("search") ?? "",
     hidden: parameters.get("hidden") ?? "",
-    name: parameters.get("name"),
+    name: parameters.get("name") ?? null,
     version: Number(parameters.get("version")) || null,
   };
 }
 
 export function formatPlace(place: Partial<Place>): string {
   const { view, prefix, search, hidden, name, version } = { ...nowhere, ...place };
-  const parameters = new URLSearchParams();
+  const parameters = new Map<string, string>();
   if (prefix) parameters.set("prefix", prefix);
   if (search) parameters.set("search", search);
   if (hidden) parameters.set("hidden", hidden);
   if (name !== null) parameters.set("name", name);
   if (version !== null) parameters.set("version", String(version));
-  // Names are easier to read with their slashes.
-  const query = parameters.toString().replace(/%2F/g, "/").replace(/%2C/g, ",");
+  const query = Array.from(parameters, ([key, text]) => `${key}=${percentEncode(text)}`)
+    .join("&")
+    .replace(/%20/g, "+")
+    .replace(/%2C/g, ",");
   return `#/${view}${query ? `?${query}` : ""}`;
 }
 

@@ -3,6 +3,7 @@
 // It is only in memory. A cookie that scripts can't read gets a new one from the node that this page is from. All tabs of
 // that node share the token.
 import { errorOf, hasStatus } from "cairn-client/error";
+import { parseJson } from "cairn-client/names";
 import type { NewToken } from "./api";
 import { isBusy } from "./place";
 import { fetchThere } from "./reach";
@@ -97,7 +98,7 @@ export async function signIn(token?: string): Promise<void> {
     return begin({ token, name: "", grants: [{ access: "admin" }], since_ms: Date.now(), provisional: true });
   }
   if (!response.ok) throw await errorOf(response);
-  const next = { ...((await response.json()) as Session), since_ms: Date.now() };
+  const next = { ...(parseJson(await response.text()) as Session), since_ms: Date.now() };
   begin(next);
   channel?.postMessage(next);
 }

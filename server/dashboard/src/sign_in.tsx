@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { CairnError } from "cairn-client/error";
 import { memberBase, problemText } from "./api";
-import { visibleText } from "./bytes";
+import { visibleName } from "./bytes";
 import { connection } from "./connection";
 import { Confirm, Dialog } from "./dialog";
 import { clock, counted } from "./format";
@@ -126,13 +126,13 @@ export function Account() {
   if (status === "ended" && cluster) return <SignInAgain />;
   if (status !== "active" || !last) return null;
   if (last.provisional) return null;
-  const name = visibleText(last.name);
+  const name = visibleName(last.name);
   return (
     <>
       <button type="button" class="quiet account" title={`Signed in as ${name}`} onClick={() => setShown(true)}>
         {name}
       </button>
-      {shown && <SessionDialog name={name} rights={visibleText(grantsText(last.grants))} onClose={() => setShown(false)} />}
+      {shown && <SessionDialog name={name} rights={visibleName(grantsText(last.grants))} onClose={() => setShown(false)} />}
     </>
   );
 }

@@ -2,7 +2,7 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { hasStatus } from "cairn-client/error";
 import { createTokenRequest, problemText, revokeTokenRequest, tokensRequest, type Token } from "./api";
-import { visibleText } from "./bytes";
+import { visibleName } from "./bytes";
 import { cairn, connection } from "./connection";
 import { CopyButton } from "./copy";
 import { Countdown } from "./countdown";
@@ -25,7 +25,7 @@ const columns: Column[] = [
 ];
 
 function Row({ token }: { token: Token }) {
-  const access = visibleText(grantsText(token.grants));
+  const access = visibleName(grantsText(token.grants) + (token.certificate ? ` · certificate ${token.certificate}` : ""));
   return (
     <>
       <NameCell name={token.name} />
@@ -49,7 +49,7 @@ function TokenDialog({ token, onClose }: { token: Token; onClose(): void }) {
   const request = revokeTokenRequest(token.id);
   return (
     <Confirm
-      title={`Token ${visibleText(token.name)}`}
+      title={`Token ${visibleName(token.name)}`}
       action="Revoke"
       dangerous
       onClose={onClose}
@@ -65,7 +65,13 @@ function TokenDialog({ token, onClose }: { token: Token; onClose(): void }) {
     >
       <dl class="details">
         <dt>Access</dt>
-        <dd>{visibleText(grantsText(token.grants))}</dd>
+        <dd>{visibleName(grantsText(token.grants))}</dd>
+        {token.certificate && (
+          <>
+            <dt>Client certificate</dt>
+            <dd>{visibleName(token.certificate)}</dd>
+          </>
+        )}
         <dt>Expires</dt>
         <dd>{token.expire ? new Date(token.expire).toLocaleString("en-GB") : "never"}</dd>
         <dt>Id</dt>

@@ -5,7 +5,7 @@
 import { hasStatus } from "cairn-client/error";
 import { setRequest, type Request, type SetOptions } from "cairn-client/requests";
 import { expiryOf, type Bytes, type Expiry, type Value } from "cairn-client/values";
-import { nameProblem, problemText } from "./api";
+import { problemText } from "./api";
 import type { Clash } from "./conflict";
 import { cairn } from "./connection";
 import { expiryOptions, isPermanent, lastExpiry, no_input, type ExpiryInput } from "./expiry";
@@ -181,9 +181,10 @@ export class ValueEdit {
   /** `plan` gives the options of the write; null: there is none. */
   private async write(value: Bytes | null, plan: () => Promise<SetOptions | null>): Promise<boolean> {
     const { name, busy } = this.state.get();
-    const wrong = nameProblem(name);
-    if (wrong) this.state.update({ note: { text: wrong, bad: true } });
-    if (wrong || busy || value === null) return false;
+    // The field begins with the folder, which is a valid name but rarely the intended one.
+    const is_unnamed = name === "" || name === this.prefix;
+    if (is_unnamed) this.state.update({ note: { text: "Enter a name.", bad: true } });
+    if (is_unnamed || busy || value === null) return false;
     this.state.update({ busy: true, note: null });
     try {
       const options = await plan();

@@ -1,7 +1,7 @@
 // The form of an edit: the text of the value, how long it lasts, and what is wrong with it.
 import { useMemo, useState } from "preact/hooks";
 import { toBytes, type Value } from "cairn-client/values";
-import { prettyJson, sizeText, visibleText } from "./bytes";
+import { prettyJson, sizeText, visibleName } from "./bytes";
 import { Question } from "./dialog";
 import { jsonProblem, looksLikeJson } from "./json_text";
 import { mayWrite, writablePrefixes } from "./rights";
@@ -140,7 +140,7 @@ function NameField({ edit }: { edit: ValueEdit }) {
 
 /** Why nothing can be saved. */
 function Refusal({ is_new }: { is_new: boolean }) {
-  const prefixes = writablePrefixes(useGrants()).map(visibleText).join(" or ");
+  const prefixes = writablePrefixes(useGrants()).map(visibleName).join(" or ");
   return (
     <p class="note" role="status">
       {is_new ? `Your token can create names that start with ${prefixes}.` : "Your token can't change this value."}

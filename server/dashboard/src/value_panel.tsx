@@ -3,8 +3,7 @@ import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { Version } from "cairn-client/client";
 import { getRequest } from "cairn-client/requests";
 import { toBytes, type Value } from "cairn-client/values";
-import { nameProblem } from "./api";
-import { sizeText, visibleText } from "./bytes";
+import { sizeText, visibleName } from "./bytes";
 import { Conflict } from "./conflict";
 import { connection } from "./connection";
 import { copyAndTell } from "./copy";
@@ -181,7 +180,7 @@ function Facts({ value }: { value: Value }) {
           expires in <Countdown expire={value.expire} />
         </span>
       )}
-      {value.lease && <span class="lease">lease {visibleText(value.lease)}</span>}
+      {value.lease && <span class="lease">lease {visibleName(value.lease)}</span>}
     </p>
   );
 }
@@ -190,8 +189,8 @@ function Name({ name }: { name: string }) {
   const folder = name.slice(0, name.lastIndexOf("/") + 1);
   return (
     <>
-      <span class="folder">{visibleText(folder)}</span>
-      {visibleText(name.slice(folder.length))}
+      <span class="folder">{visibleName(folder)}</span>
+      {visibleName(name.slice(folder.length))}
     </>
   );
 }
@@ -236,7 +235,7 @@ function OpenValue({ name, version: wanted, takes_focus, live }: OpenProps & { l
   ];
   return (
     <SidePanel
-      title={visibleText(name)}
+      title={visibleName(name)}
       heading={<Name name={name} />}
       actions={<Menu label="Actions for this value" items={actions} />}
       onClose={close}
@@ -286,7 +285,7 @@ function LoadValue(props: OpenProps) {
 
 function NoValue({ name, problem }: { name: string; problem: string }) {
   return (
-    <SidePanel title={visibleText(name)} onClose={closeValue}>
+    <SidePanel title={visibleName(name)} onClose={closeValue}>
       <p class={problem ? "panel-body bad" : "panel-body note"} role="status">
         {problem || "Loading…"}
       </p>
@@ -299,7 +298,5 @@ export function ValuePanel({ place, takes_focus }: { place: Place; takes_focus: 
   const { prefix, name, version } = place;
   if (name === null) return null;
   if (name === "") return <NewValue prefix={prefix} />;
-  const problem = nameProblem(name);
-  if (problem) return <NoValue name={name} problem={problem} />;
   return <LoadValue key={name} name={name} version={version} takes_focus={takes_focus} />;
 }

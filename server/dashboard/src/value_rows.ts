@@ -3,7 +3,7 @@ import type { Bytes, Expiry, Value } from "cairn-client/values";
 import { previewOf } from "./preview";
 
 export interface Row extends Expiry {
-  /** Of a folder: with the slash at its end, which no value has. */
+  /** Of a folder: with the slash at its end. A value with the same name is listed inside the folder. */
   name: string;
   /** Of its last write; 0: it is a folder. */
   index: number;

@@ -3,6 +3,7 @@
 // Nodes do the searching and the sorting. The list reads a page when somebody scrolls there, and follows the stream of
 // events from before the first page on: so what was read stays right, however long it takes to read the rest.
 import { pause } from "cairn-client/attempt";
+import { binaryOf } from "cairn-client/names";
 import { withQuery } from "cairn-client/requests";
 import type { Change, StreamOptions } from "cairn-client/stream";
 import { decodeValue, type Expiry, type JsonBytes } from "cairn-client/values";
@@ -149,9 +150,9 @@ export class ValuesModel {
 
   private apply({ type, name, value, index, expire, lease }: Change): void {
     const row = this.search ? name : levelName(this.prefix, name);
-    const is_read = this.next === null || row <= this.next;
+    const is_read = this.next === null || binaryOf(row) <= binaryOf(this.next);
     if (!is_read || value === null) return;
-    if (row !== name) {
+    if (!this.search && name.includes("/", this.prefix.length)) {
       if (type === "deleted") this.doubt(row);
       else {
         this.asked_about.delete(row);

@@ -1,6 +1,7 @@
 // The values of a folder, or what a search finds, live; the one that is open stands beside them.
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { setRequest, streamPath, withQuery } from "cairn-client/requests";
+import { visibleName } from "./bytes";
 import { connection } from "./connection";
 import { copyAndTell } from "./copy";
 import { Countdown } from "./countdown";
@@ -38,21 +39,28 @@ interface CellsProps {
 
 function Cells({ row, folder_length, marked, onMark }: CellsProps) {
   const is_folder = row.index === 0;
+  const name = visibleName(row.name);
+  // A value can have the name of the folder itself.
+  const hidden_length = row.name.length > folder_length ? folder_length : 0;
   // The same elements as before aren't looked at again.
   return useMemo(
     () => (
       <>
         <span class="cell-mark" role="gridcell">
           {!is_folder && (
-            <input type="checkbox" tabIndex={-1} aria-label={`Select ${row.name}`} checked={marked} onChange={onMark} />
+            <input type="checkbox" tabIndex={-1} aria-label={`Select ${name}`} checked={marked} onChange={onMark} />
           )}
         </span>
-        <NameCell name={row.name} folder_length={folder_length} sign={is_folder ? "folder" : "file"} />
+        <NameCell name={row.name} folder_length={hidden_length} sign={is_folder ? "folder" : "file"} />
         <span class={row.is_binary ? "cell-value bytes" : "cell-value"} role="gridcell">
           {row.text}
         </span>
         <span class="cell-expire" role="gridcell">
-          {row.expire ? <Countdown expire={row.expire} /> : row.lease && <span title={`Tied to ${row.lease}`}>with lease</span>}
+          {row.expire ? (
+            <Countdown expire={row.expire} />
+          ) : (
+            row.lease && <span title={`Tied to ${visibleName(row.lease)}`}>with lease</span>
+          )}
         </span>
         <span class="cell-index" role="gridcell">
           {row.index || ""}
@@ -127,7 +135,7 @@ function useOpening(place: Place, model: ValuesModel) {
   const onKey = (key: string) => {
     const { prefix } = place;
     if ((key !== "ArrowLeft" && key !== "Backspace") || !prefix) return false;
-    enter(prefix.slice(0, prefix.lastIndexOf("/", prefix.length - 2) + 1), prefix);
+    enter(prefix.slice(0, prefix.slice(0, -1).lastIndexOf("/") + 1), prefix);
     return true;
   };
   // The first, until one was chosen.
@@ -199,7 +207,7 @@ export function ValuesView({ place }: { place: Place }) {
       <PlaceBar
         place={place}
         note={
-          <FeedNote prefix={prefix} state={state}>
+          <FeedNote state={state}>
             {countText(model)}
           </FeedNote>
         }

@@ -1,4 +1,5 @@
 // Checks arguments at run time, because most callers have no compiler that does. Every check throws an ArgumentError.
+import { isName, isText } from "./names.js";
 
 /** A mistake in the calling program. No retry can help. */
 export class ArgumentError extends TypeError {}
@@ -36,15 +37,25 @@ export const an_array: Rule = { expected: "an array", accepts: Array.isArray };
 export const an_object: Rule = { expected: "a plain object", accepts: (given) => classOf(given) === "Object" };
 export const a_duration: Rule = { ...a_string, expected: 'a string such as "30s"' };
 
-/** In a URL, half a surrogate pair would become another character, and so another name. */
-export const a_name: Rule = {
+/** Half a surrogate pair would become another character. */
+export const a_text: Rule = {
   expected: "a string of valid Unicode",
-  accepts: (given) => typeof given === "string" && !/\p{Surrogate}/u.test(given),
+  accepts: (given) => typeof given === "string" && isText(given),
+};
+
+export const a_name: Rule = {
+  expected: "a string of valid Unicode or from nameFromBytes()",
+  accepts: (given) => typeof given === "string" && isName(given),
+};
+
+export const a_byte_array: Rule = {
+  expected: "a Uint8Array",
+  accepts: (given) => ArrayBuffer.isView(given) && classOf(given) === "Uint8Array",
 };
 
 export const a_value: Rule = {
   expected: "a string of valid Unicode or a Uint8Array",
-  accepts: (given) => a_name.accepts(given) || (ArrayBuffer.isView(given) && classOf(given) === "Uint8Array"),
+  accepts: (given) => a_text.accepts(given) || a_byte_array.accepts(given),
 };
 
 /** Not 0: in a transaction, nodes take that for "any index". */

@@ -278,7 +278,7 @@ export class Client {
     const versions: Version[] = [];
     let after: number | undefined;
     while (true) {
-      const path = withQuery(`/v1/history/${namePath(name)}`, { consistency, after });
+      const path = withQuery(namePath("/v1/history/", name), { consistency, after });
       const page = (await this.nodes.ask({ method: "GET", path }, "harmless", options)) as {
         versions: (Omit<Version, "value"> & JsonBytes & { deleted?: boolean })[];
         next?: number;

@@ -1,3 +1,5 @@
+import { parseJson } from "./names.js";
+
 /** What a node answered, or why no node did. */
 export class CairnError extends Error {
   override readonly name = "CairnError";
@@ -57,7 +59,7 @@ export async function errorOf(response: Response): Promise<CairnError> {
   const { status } = response;
   let problem: Problem = {};
   try {
-    problem = (JSON.parse(await response.text()) as Problem | null) ?? {};
+    problem = (parseJson(await response.text()) as Problem | null) ?? {};
   } catch {
     // A proxy sent something else. The status has to do.
   }

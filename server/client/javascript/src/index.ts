@@ -1,6 +1,6 @@
 export { connect } from "./client.js";
 export { CairnError } from "./error.js";
-export { toBytes } from "./values.js";
+export { nameFromBytes, nameToBytes, toBytes } from "./values.js";
 export type { TokenSource } from "./attempt.js";
 export type {
   Client,

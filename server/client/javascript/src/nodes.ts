@@ -2,6 +2,7 @@
 import { a_string, an_array, ArgumentError, check } from "./arguments.js";
 import { Attempt, pause, withToken, type TokenSource } from "./attempt.js";
 import { CairnError, errorOf, isTemporary } from "./error.js";
+import { parseJson } from "./names.js";
 import { withQuery, type Request } from "./requests.js";
 import { isTlsFault, moreTelling, unreachable } from "./unreachable.js";
 import { parseDuration } from "./values.js";
@@ -214,7 +215,7 @@ export class Nodes {
       const { status } = response;
       if (!response.ok) return { status, error: await errorOf(response) };
       const text = await response.text();
-      return { status, json: text ? JSON.parse(text) : undefined };
+      return { status, json: text ? parseJson(text) : undefined };
     };
     try {
       return await withToken(this.token, (token) => attempt.within(patience_ms, send(token)));

@@ -1,4 +1,5 @@
 // The requests that a client sends (server/docs/http.md). Pure functions.
+import { binaryOf, isText, percentEncode, toJson } from "./names.js";
 import { encodeValue, type Bytes, type Expiry, type JsonBytes } from "./values.js";
 
 export interface Request {
@@ -32,27 +33,34 @@ export type Operation =
   | { check: { name: string; index: number } }
   | { get: { name: string } };
 
-/**
- * A name in a URL: slashes stay, everything else is escaped. fetch() resolves "." and "..", even escaped ones, and would
- * ask for another name; they are replaced by a character that nodes reject.
- */
-export function namePath(name: string): string {
-  return name
-    .split("/")
-    .map((segment) => (/^\.{1,2}$/.test(segment) ? "%01" : encodeURIComponent(segment)))
-    .join("/");
+const path_name_bytes_max = 512;
+
+/** By the rules of the HTTP API. A prefix must not end with "." or ".." either, because fetch() resolves those. */
+function fitsPath(name: string, is_prefix: boolean): boolean {
+  const whole = is_prefix ? `${name}x` : name;
+  return (
+    isText(name) &&
+    binaryOf(whole).length <= path_name_bytes_max &&
+    !/\p{Cc}|(^|\/)\.{1,2}(\/|$)/u.test(name) &&
+    !whole.split("/").includes("")
+  );
+}
+
+/** `route` ends with a slash. The name is in the path if it can be, because older nodes know only that. */
+export function namePath(route: string, name: string, is_prefix = false): string {
+  return `${route}${fitsPath(name, is_prefix) ? "" : "?name="}${percentEncode(name)}`;
 }
 
 /** `path` with those parameters that are set. */
 export function withQuery(path: string, parameters: Record<string, string | number | undefined>): string {
-  const query = new URLSearchParams();
-  for (const [name, value] of Object.entries(parameters)) if (value !== undefined) query.set(name, String(value));
-  const text = query.toString();
+  const text = Object.entries(parameters)
+    .flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${percentEncode(String(value))}`]))
+    .join("&");
   return text ? `${path}${path.includes("?") ? "&" : "?"}${text}` : path;
 }
 
 export function jsonRequest(method: "PUT" | "POST" | "PATCH", path: string, body: unknown): Request {
-  return { method, path, headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) };
+  return { method, path, headers: { "Content-Type": "application/json" }, body: toJson(body) };
 }
 
 function withCondition(request: Request, index: number | "*" | undefined): Request {
@@ -61,7 +69,7 @@ function withCondition(request: Request, index: number | "*" | undefined): Reque
 }
 
 export function getRequest(name: string, consistency?: Consistency): Request {
-  return { method: "GET", path: withQuery(`/v1/values/${namePath(name)}`, { consistency }) };
+  return { method: "GET", path: withQuery(namePath("/v1/values/", name), { consistency }) };
 }
 
 /** Older nodes reject `keep_expiry`, also when it is false. */
@@ -72,17 +80,17 @@ function expiryMembers({ ttl, lease, keepExpiry }: SetOptions): object {
 export function setRequest(name: string, value: Bytes, options: SetOptions = {}): Request {
   const { index, create } = options;
   const body = { ...encodeValue(value), ...expiryMembers(options) };
-  const request = jsonRequest("PUT", `/v1/values/${namePath(name)}`, body);
+  const request = jsonRequest("PUT", namePath("/v1/values/", name), body);
   if (create) request.headers = { ...request.headers, "If-None-Match": "*" };
   return withCondition(request, index);
 }
 
 export function renewRequest(name: string, ttl: string, index: number): Request {
-  return withCondition(jsonRequest("PATCH", `/v1/values/${namePath(name)}`, { ttl }), index);
+  return withCondition(jsonRequest("PATCH", namePath("/v1/values/", name), { ttl }), index);
 }
 
 export function deleteRequest(name: string, index?: number): Request {
-  return withCondition({ method: "DELETE", path: `/v1/values/${namePath(name)}` }, index);
+  return withCondition({ method: "DELETE", path: namePath("/v1/values/", name) }, index);
 }
 
 export function transactionRequest(operations: readonly Operation[]): Request {
@@ -100,7 +108,7 @@ export function transactionRequest(operations: readonly Operation[]): Request {
 export type StreamKind = "watch" | "events";
 
 export function streamPath(kind: StreamKind, name: string, prefix: boolean, cursor?: string): string {
-  return withQuery(`/v1/${kind}/${namePath(name)}`, { prefix: prefix ? "true" : undefined, cursor });
+  return withQuery(namePath(`/v1/${kind}/`, name, prefix), { prefix: prefix ? "true" : undefined, cursor });
 }
 
 /** A message of a stream. */

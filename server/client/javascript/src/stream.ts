@@ -1,4 +1,5 @@
 // Streams that continue on another node, after the last cursor, when theirs fails.
+import { parseJson } from "./names.js";
 import { attemptTime, type CallOptions, type Nodes } from "./nodes.js";
 import { endedByNode, openStream, type OpenStream } from "./opening.js";
 import { streamPath, type StreamKind, type StreamMessage } from "./requests.js";
@@ -58,7 +59,7 @@ export async function* follow(
       void onConnection?.(null);
       let is_first = true;
       for await (const text of textsOf(stream)) {
-        const message = JSON.parse(text) as StreamMessage;
+        const message = parseJson(text) as StreamMessage;
         const has_place = message.cursor !== before_everything;
         if (has_place && !is_first && message.type !== "subscribed") fruitless = 0;
         is_first = false;

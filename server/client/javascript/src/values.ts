@@ -1,5 +1,6 @@
 // Values, and how the HTTP API writes them.
-import { a_value, check } from "./arguments.js";
+import { a_byte_array, a_name, a_value, check } from "./arguments.js";
+import { binaryOf, bytesOf, nameOf } from "./names.js";
 
 /** Text, or bytes that aren't valid UTF-8. */
 export type Bytes = string | Uint8Array;
@@ -32,12 +33,13 @@ export interface JsonBytes {
 
 const chunk_bytes = 0x8000; // so many arguments are allowed everywhere
 
-function toBase64(bytes: Uint8Array): string {
+/** One character for each byte. */
+function toBinary(bytes: Uint8Array): string {
   let text = "";
   for (let i = 0; i < bytes.length; i += chunk_bytes) {
     text += String.fromCharCode(...bytes.subarray(i, i + chunk_bytes));
   }
-  return btoa(text);
+  return text;
 }
 
 /** Always as bytes: some binary values happen to be valid text. */
@@ -46,13 +48,24 @@ export function toBytes(value: Bytes): Uint8Array {
   return typeof value === "string" ? new TextEncoder().encode(value) : value;
 }
 
+/** The name with these bytes. Each byte that isn't part of valid UTF-8 becomes a character from U+DC80 to U+DCFF. */
+export function nameFromBytes(bytes: Uint8Array): string {
+  check("nameFromBytes()", "the argument", bytes, a_byte_array);
+  return nameOf(toBinary(bytes));
+}
+
+export function nameToBytes(name: string): Uint8Array {
+  check("nameToBytes()", "the name", name, a_name);
+  return bytesOf(binaryOf(name));
+}
+
 export function encodeValue(value: Bytes): JsonBytes {
-  return typeof value === "string" ? { value } : { value_base64: toBase64(value) };
+  return typeof value === "string" ? { value } : { value_base64: btoa(toBinary(value)) };
 }
 
 /** Null where the API has no value. */
 export function decodeValue({ value, value_base64 }: JsonBytes): Bytes | null {
-  return value_base64 === undefined ? (value ?? null) : Uint8Array.from(atob(value_base64), (c) => c.charCodeAt(0));
+  return value_base64 === undefined ? (value ?? null) : bytesOf(atob(value_base64));
 }
 
 const units_ms: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
