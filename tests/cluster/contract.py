@@ -367,7 +367,7 @@ class Document:
 
     def check_request(self, operation, query, headers, body, what):
         seen = set()
-        for name, text in urllib.parse.parse_qsl(query, keep_blank_values=True, errors="strict"):
+        for name, text in urllib.parse.parse_qsl(query, keep_blank_values=True, errors="surrogateescape"):
             if name not in operation.parameters["query"] or name in seen:
                 raise Contradiction(f"{what}: the parameter {name} is not described, or came twice")
             seen.add(name)

@@ -167,7 +167,7 @@ def test_nothing_behind_an_error_is_served(cluster, name):
     node = cluster.followers()[0]
     too_large = str(1 << 40)
     for attack, status in ((b"GET / HTTP/1.1\r\n\r\n", 400),
-                           (request("GET /" + "x" * 9000), 414),
+                           (request("GET /" + "x" * 33000), 414),
                            (request("GET /", "X: " + "y" * 9000), 431),
                            (request(f"PUT /v1/raw/{name}/open", f"Content-Length: {too_large}"), 413),
                            (request(f"PUT /v1/raw/{name}/open", "Expect: the-unexpected", "Content-Length: 0"), 417),

@@ -86,7 +86,7 @@ def test_bad_queries(cluster, name):
     for query in ("consistency=strong", "timeout=0s", "timeout=-1s", "timeout=x", "timeout=61s", "min_index=x",
                   "min_index=-1", "after=x", "wait=x"):
         refused(client.get(name, f"?{query}"), 400, "INVALID")
-    for query in ("limit=0", "limit=-1", "limit=x", "prefix=%FF", "prefix=%"):
+    for query in ("limit=0", "limit=-1", "limit=x", "prefix=" + "%FF" * 4097, "prefix=%"):
         refused(client.request("GET", f"/v1/values?{query}"), 400, "INVALID")
 
 

@@ -15,7 +15,7 @@ from transports import ENDED, READERS, TRANSACTIONS, WRITERS, Caller, patience
 VALUE_BYTES_MAX = 1024
 DATA_BYTES_MAX = 400_000
 WRONG_TOKEN = "cairn_" + "0" * 64
-LONG_NAME = "app/" + "n" * 509
+LONG_NAME = "app/" + "n" * 4093
 
 
 class Rig:
@@ -143,9 +143,8 @@ def an_open_connection_cannot_write_with_a_revoked_token(case):
 
 
 def a_write_needs_a_valid_name(case):
-    for name, logged in ((LONG_NAME, LONG_NAME[:512] + "…"), ("app/a\nb", "app/a\nb")):
-        case.check_refused(case.write(name=name), 400, "INVALID")
-        case.check_line(400, logged)
+    case.check_refused(case.write(name=LONG_NAME), 400, "INVALID")
+    assert case.check_any_line(400)["name"] == LONG_NAME[:4096] + "…"
 
 
 def a_value_has_a_limit(case):
@@ -284,9 +283,8 @@ def a_read_needs_the_right(case):
 
 
 def a_read_needs_a_valid_name(case):
-    for name in (LONG_NAME, "app/a\nb"):
-        answer = case.follow(name=name).answer()
-        assert answer.status == 400, answer
+    answer = case.follow(name=LONG_NAME).answer()
+    assert answer.status == 400, answer
     assert not case.new_lines()
 
 

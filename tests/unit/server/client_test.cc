@@ -151,7 +151,7 @@ TEST_CASE("client: values are taken as they are") {
 }
 
 TEST_CASE("client: what makes no sense is refused before anybody is asked") {
-    for (const std::string name : {"", ".", "a/../b", "a//b", "/a", "a\n", "\xff", "a\x7f"}) {
+    for (const std::string& name : {std::string(), std::string(4097, 'n')}) {
         check_refused({"get", name}, "is not a valid name");
         check_refused({"watch", name}, "is not a valid name");
     }

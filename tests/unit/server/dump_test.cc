@@ -7,6 +7,7 @@
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
+#include "cairn/server/v1/command.pb.h"
 #include "tests/support/sample_data.h"
 
 namespace cairn::server {
@@ -252,6 +253,26 @@ TEST_CASE("dump: what commands do") {
         CHECK(plain_text(describe_record(record, true)) ==
               "entry, index 7, term 3, stamp_ns 12, configuration, bytes 3, group 1, offset 4096");
     }
+}
+
+TEST_CASE("dump: commands of the etcd API") {
+    v1::Command command;
+    etcdserverpb::TxnRequest& txn = *command.mutable_etcd()->mutable_txn();
+    etcdserverpb::PutRequest& put = *txn.add_success()->mutable_request_put();
+    put.set_key("\xff");
+    put.set_lease(0xab);
+    txn.add_failure()
+        ->mutable_request_txn()
+        ->add_success()
+        ->mutable_request_delete_range()
+        ->set_key("/a");
+    const json shown = described(command.SerializeAsString());
+    CHECK(shown["does"] == "etcd_txn");
+    CHECK(shown["puts"][0] ==
+          json{{"name_base64", "/w=="}, {"value_bytes", 0}, {"lease_id", "00000000000000ab"}});
+    CHECK(shown["deletes"][0] == json{{"name", "/a"}});
+    command.mutable_etcd()->set_revoke_lease(-1);
+    CHECK(described(command.SerializeAsString())["lease_id"] == "ffffffffffffffff");
 }
 
 TEST_CASE("dump: a long value is cut between characters, and bytes are base64") {

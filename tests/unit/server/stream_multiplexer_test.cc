@@ -196,7 +196,7 @@ TEST_CASE("multiplexer: a bad message answers a problem under its id, and nothin
         {R"({"id":4,"name":"a","input":{"watch":{}}})", 4},
         {R"({"id":4,"name":"a","input":{"events":{}}})", 4},
         {R"({"id":4,"input":{"get":{}}})", 4},
-        {R"({"id":4,"name":"a/","input":{"get":{}}})", 4},
+        {R"({"id":4,"name":"a","name_base64":"/w==","input":{"get":{}}})", 4},
         {R"({"id":4,"name":"a","input":{"get":{}},"timeout":"soon"})", 4},
         {R"({"id":4,"name":"a","input":{"get":{}},"timeout":"2h"})", 4},
         {R"({"id":4,"name":"a","input":{"set":{}},"idempotency_key":"a b"})", 4},
@@ -209,7 +209,7 @@ TEST_CASE("multiplexer: a bad message answers a problem under its id, and nothin
         {R"({"id":4,"subscribe":{"name":"a"}})", 4},
         {R"({"id":4,"subscribe":{"name":"a","kind":"wtch"}})", 4},
         {R"({"id":4,"subscribe":{"name":"","kind":"watch"}})", 4},
-        {R"({"id":4,"subscribe":{"name":"../","kind":"watch","prefix":true}})", 4},
+        {R"({"id":4,"subscribe":{"name":"a","name_base64":"/w==","kind":"watch"}})", 4},
         {R"({"id":4,"subscribe":{"name":"a","kind":"watch","cursor":"x"}})", 4},
     };
     for (const auto& one : cases) {

@@ -365,9 +365,9 @@ TEST_CASE("list") {
     CHECK(api.json()["values"][0] == Json{{"name", "a"}, {"index", 2}});
     api.send("GET", "/v1/values?keys_only=false&limit=1");
     CHECK(api.json()["values"][0] == Json{{"name", "a"}, {"index", 2}, {"value", "a"}});
-    for (const char* query : {"limit=0", "limit=1001", "limit=-1", "limit=x", "limit=", "limit=1.5",
-                              "keys_only=yes", "keys_only", "prefix=%ff", "after=%C0%80", "foo=1",
-                              "limit=1&limit=2", "ttl=1s", "cursor=1"}) {
+    for (const char* query :
+         {"limit=0", "limit=1001", "limit=-1", "limit=x", "limit=", "limit=1.5", "keys_only=yes",
+          "keys_only", "search=%ff", "name=a", "foo=1", "limit=1&limit=2", "ttl=1s", "cursor=1"}) {
         CAPTURE(query);
         CHECK(api.status("GET", "/v1/values?"s + query) == 400);
     }
