@@ -67,7 +67,8 @@ def to_json(part, field=""):
         return {name: to_json(member, name) for name, member in part.items()}
     if isinstance(part, list):
         return [to_json(item, field) for item in part]
-    return base64.b64encode(as_bytes(part)).decode() if field in BYTES_FIELDS else part
+    is_bytes = field in BYTES_FIELDS and not isinstance(part, bool)  # a request has `keys` as a flag
+    return base64.b64encode(as_bytes(part)).decode() if is_bytes else part
 
 
 def from_json(part, field=""):
