@@ -38,11 +38,18 @@ class Connection:
         self.input += received
 
 
+def varint(number):
+    low = b""
+    while number > 127:
+        number, low = number >> 7, low + bytes([number & 127 | 128])
+    return low + bytes([number])
+
+
 def protobuf_field(number, content):
-    length, size = len(content), b""
-    while length > 127:
-        length, size = length >> 7, size + bytes([length & 127 | 128])
-    return bytes([number << 3 | 2]) + size + bytes([length]) + content
+    """An int is a varint; anything else is bytes."""
+    if isinstance(content, int):
+        return bytes([number << 3]) + varint(content)
+    return bytes([number << 3 | 2]) + varint(len(content)) + content
 
 
 class Grpc(Connection):
@@ -51,12 +58,14 @@ class Grpc(Connection):
     DATA, HEADERS, RESET, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8
     END_STREAM, ACK, END_HEADERS = 1, 1, 4
     FRAME_BYTES_MAX = 16384
+    WINDOW_BYTES = (1 << 31) - 1
     HEAD = struct.Struct(">IBI")  # length and type, flags, stream
+    METHODS = {"put": b"KV/Put", "get": b"KV/Range", "txn": b"KV/Txn", "watch": b"Watch/Watch"}
 
     def __init__(self, port, kind):
         super().__init__(port)
         fields = [(b":method", b"POST"), (b":scheme", b"http"), (b":authority", b"127.0.0.1"),
-                  (b":path", b"/etcdserverpb.KV/" + (b"Put" if kind == "put" else b"Range")),
+                  (b":path", b"/etcdserverpb." + self.METHODS[kind]),
                   (b"content-type", b"application/grpc"), (b"te", b"trailers")]
         # Like any gRPC client, it adds the fields to the server's table once, and then sends their positions.
         self.fields = b"".join(b"\x40%c%s%c%s" % (len(name), name, len(value), value) for name, value in fields)
@@ -64,12 +73,16 @@ class Grpc(Connection):
         self.streams = itertools.count(1, 2)
         self.began, self.answered, self.waiting = {}, set(), collections.deque()
         self.window_bytes = 65535
-        self.output = [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", self._frame(self.SETTINGS, 0, 0, b""),
-                       self._frame(self.WINDOW_UPDATE, 0, 0, struct.pack(">I", (1 << 31) - 1 - 65535))]
+        self.output = [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
+                       self._frame(self.SETTINGS, 0, 0, struct.pack(">HI", 4, self.WINDOW_BYTES)),  # for each stream
+                       self._frame(self.WINDOW_UPDATE, 0, 0, struct.pack(">I", self.WINDOW_BYTES - 65535))]
 
     @classmethod
     def encode(cls, kind, name, value):
-        message = protobuf_field(1, name) + (protobuf_field(2, value) if kind == "put" else b"")
+        return cls.framed(protobuf_field(1, name) + (protobuf_field(2, value) if kind == "put" else b""))
+
+    @classmethod
+    def framed(cls, message):
         assert len(message) + 5 <= cls.FRAME_BYTES_MAX, "a gRPC request must fit into one frame; use smaller values"
         return struct.pack(">BI", 0, len(message)) + message
 
@@ -111,7 +124,7 @@ class Grpc(Connection):
         return ended
 
     def _control(self, kind, flags, stream, payload):
-        assert kind not in (self.RESET, self.GOAWAY), f"etcd ended a stream or the connection: {payload}"
+        assert kind not in (self.RESET, self.GOAWAY), f"the server ended a stream or the connection: {payload}"
         if kind == self.WINDOW_UPDATE and stream == 0:
             self.window_bytes += int.from_bytes(payload, "big")
         elif kind in (self.SETTINGS, self.PING) and not flags & self.ACK:
