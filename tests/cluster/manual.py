@@ -1,10 +1,11 @@
 """Reads the pages of the manual, and follows them in a shell as a reader does. The rules for a page:
 
-- Commands are in blocks of `sh` or `js`. `<!-- not run: REASON -->` in the line before a block exempts it.
+- Commands are in blocks of `sh`, `js`, `python` or `go`. `<!-- not run: REASON -->` in the line before a block exempts it.
 - A block runs on the reader's machine, unless its first line is `# On ADDRESS, as root`. Every command must succeed.
 - Lines that begin with `#> ` must occur in the output of the commands before them, in their order. `…` matches any text.
   JSON must have the same members and values, but indexes and ids only need to be consistent within a page.
 - JavaScript prints what the comments after console.log() say. A block without `import` continues the one before it.
+- So do Python and Go, after print() and Println(). They are in sections of their own, and need etcd-libraries.md.
 - A command that never ends, such as `curl -N`, is ended when it has printed its lines.
 - A command that shows progress, such as `cairn status`, is repeated until it succeeds and prints its lines.
 """
@@ -29,8 +30,9 @@ README, NPM_README = "../../README.md", "../client/javascript/README.md"
 PAGES = [README, NPM_README, *sorted(glob.glob("**/*.md", root_dir=MANUAL, recursive=True))]
 PIECE = re.compile(r"^#+ (?P<heading>[^\n]+)$|^(?: *<!-- not run: (?P<reason>[^\n]+) -->\n)?"
                    r"(?P<indent> *)```(?P<language>\w*)\n(?P<text>.*?)^(?P=indent)```$", re.MULTILINE | re.DOTALL)
-ENDLESS = re.compile(r"^(curl -N|cairn watch|cairn serve|exec node) ", re.MULTILINE)
+ENDLESS = re.compile(r"^(curl -N|cairn watch|cairn serve|exec) ", re.MULTILINE)
 REPEATED = re.compile(r"^.*(cairn status|promtool query)", re.MULTILINE)
+LANGUAGES = ("sh", "js", "python", "go")
 NUMBERED = {"index", "cursor", "current_index", "id"}
 
 followed = set()  # the blocks that this process has run
@@ -56,8 +58,21 @@ class Block:
             start = "exec node" if "cairn.watch(" in self.text and "break;" not in self.text else "node"
             printed = re.findall(r"console\.log\(.*\); +// (.*)", self.text)
             return [(f"printf %s {shlex.quote(self.text)} > example.mjs\n{start} example.mjs\n", printed)]
+        if self.language in ("python", "go"):
+            return [self._library_step()]
         found = re.findall(r"((?:^(?!#> ).*\n)+)((?:^#> .*\n)*)", self.text, re.MULTILINE)
         return [(script, [line[3:] for line in printed.splitlines()]) for script, printed in found]
+
+    def _library_step(self):
+        is_python = self.language == "python"
+        shared, own = ("connection.py", "example.py") if is_python else ("main.go", "run.go")
+        if self.page == "etcd-libraries.md":
+            return f"printf %s {shlex.quote(self.text)} > {shared}\n", []
+        build = "" if is_python else f"go build -o example {shared} {own}\n"
+        start = "exec " if re.search(r"for event in|range client\.Watch", self.text) else ""
+        start += f"/usr/bin/python3 -Bu {own}" if is_python else "./example"
+        printed = re.findall(r"(?:print|Println)\(.*\) +(?:#|//) (.*)", self.text)
+        return f"printf %s {shlex.quote(self.text)} > {own}\n{build}{start}\n", printed
 
 
 def read(page):
@@ -81,10 +96,11 @@ def blocks(page):
 
 
 def runnable(place):
-    """The blocks to run in "PAGE" or "PAGE#HEADING"."""
+    """The blocks to run in "PAGE" or "PAGE#HEADING". Python and Go need the heading."""
     page, _, heading = place.partition("#")
+    languages = LANGUAGES if heading else ("sh", "js")
     found = [block for block in blocks(page)
-             if block.language in ("sh", "js") and not block.reason and heading in ("", block.heading)]
+             if block.language in languages and not block.reason and heading in ("", block.heading)]
     assert found or not heading, f"{place} has no commands"
     return found
 

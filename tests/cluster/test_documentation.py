@@ -1,6 +1,7 @@
 """Every command of the manual is run by a test; manual.py has the rules. Here: the pages for developers, on a local cluster.
 
-test_manual.py follows the pages for operators, and test_manual_containers.py those for containers.
+test_manual.py follows the pages for operators, test_manual_containers.py those for containers, and test_manual_etcd.py
+those for the etcd API.
 """
 import glob
 import importlib
@@ -28,10 +29,10 @@ def test_every_command_is_run_by_a_test():
         assert not re.search(r"```|~~~|\n\n(    |\t)", prose), f"{page} has code outside of a fenced block"
         for block in manual.blocks(page):
             where = f"{page}:{block.line}"
-            if block.language in ("sh", "js"):
+            if block.language in manual.LANGUAGES:
                 assert block.reason or block in covered, f"{where}: no test runs this block, and it doesn't say why"
             else:
-                assert block.language in ("text", "json"), f"{where}: write commands as sh or js"
+                assert block.language in ("text", "json"), f"{where}: write commands in one of {manual.LANGUAGES}"
                 assert not re.search(r"^(cairn|curl|ssh|systemctl) ", block.text, re.MULTILINE), f"{where} has commands"
 
 
