@@ -186,6 +186,7 @@ client_sources = files(
   'client/descendants.cc',
   'client/edit.cc',
   'client/endpoints.cc',
+  'client/etcd_source.cc',
   'client/exec.cc',
   'client/expiry.cc',
   'client/failure.cc',

@@ -2,6 +2,7 @@
 
 #include <cerrno>
 #include <cstdio>
+#include <cstdlib>
 #include <filesystem>
 #include <optional>
 #include <string>
@@ -19,11 +20,14 @@
 #include "raft/base/crc32c.h"
 #include "server/base/digest_field.h"
 #include "server/base/printable.h"
+#include "server/base/random_number.h"
 #include "server/client/descriptor.h"
+#include "server/client/etcd_source.h"
 #include "server/client/failure.h"
 #include "server/client/output.h"
 #include "server/client/request.h"
 #include "server/client/text.h"
+#include "server/node/new_cluster.h"
 
 namespace cairn::client {
 namespace {
@@ -197,6 +201,74 @@ int report_backup(const Options& options, std::uint64_t bytes, bool is_stream) {
     return printed(text);
 }
 
+// Returns an empty string, or what failed.
+std::string copy_only_file(const std::string& directory, BackupTarget& target,
+                           std::uint64_t& bytes) {
+    std::error_code error;
+    const std::filesystem::directory_iterator entry(directory, error);
+    const Descriptor file(entry == end(entry) ? -1 : ::open(entry->path().c_str(), O_RDONLY));
+    std::string piece(std::size_t{1} << 20U, '\0');
+    for (ssize_t count = 1; count > 0; bytes += static_cast<std::uint64_t>(count)) {
+        count = ::read(file.get(), piece.data(), piece.size());
+        if (count < 0) {
+            return system_error(directory);
+        }
+        if (!write_whole(target.descriptor(), {piece.data(), static_cast<std::size_t>(count)})) {
+            return system_error(target.path());
+        }
+    }
+    return target.finish() ? "" : system_error(target.path());
+}
+
+// A backup is a snapshot, and those are written into a directory.
+std::string write_backup(EtcdState& state, BackupTarget& target, std::uint64_t& bytes) {
+    std::error_code ignored;
+    std::string directory =
+        (target.is_stream() ? (std::filesystem::temp_directory_path(ignored) / "cairn").string()
+                            : target.path()) +
+        ".XXXXXX";
+    if (::mkdtemp(directory.data()) == nullptr) {
+        return system_error(directory);
+    }
+    server::ClusterBeginning beginning{
+        .cluster_id = state.cluster_id,
+        .last = {state.machine.applied_index(), 1, state.machine.time_ns()},
+        .snapshot_salt = server::random_number()};
+    beginning.configuration.voters = {1};
+    std::string error = server::write_first_snapshot(raft::posix_file_system(), directory,
+                                                     beginning, state.machine);
+    if (error.empty()) {
+        error = copy_only_file(directory, target, bytes);
+    }
+    std::filesystem::remove_all(directory, ignored);
+    return error;
+}
+
+int save_etcd_backup(const Options& options, BackupTarget& target) {
+    server::ParseResult<EtcdState> state = read_etcd(options);
+    if (!state) {
+        complain(state.error().text);
+        return exit_refused;
+    }
+    std::uint64_t bytes = 0;
+    if (const std::string error = write_backup(*state, target, bytes); !error.empty()) {
+        complain(server::printable(error));
+        return exit_refused;
+    }
+    const fsm::Index revision = state->machine.applied_index();
+    std::fputs(fmt::format("read {} keys and {} leases at revision {}\n", state->keys,
+                           state->leases, revision)
+                   .c_str(),
+               stderr);
+    if (state->later_revision != revision) {
+        complain(
+            fmt::format("warning: etcd has gone on to revision {}; the backup lacks those "
+                        "changes. Stop its clients first if they matter",
+                        state->later_revision));
+    }
+    return report_backup(options, bytes, target.is_stream());
+}
+
 }  // namespace
 
 int save_backup(const Options& options, Endpoints& endpoints) {
@@ -211,6 +283,9 @@ int save_backup(const Options& options, Endpoints& endpoints) {
     if (::isatty(target.descriptor()) != 0) {
         complain("a backup is binary and can't go to a terminal; name a file or use a pipe");
         return exit_usage;
+    }
+    if (options.from_etcd) {
+        return save_etcd_backup(options, target);
     }
     endpoints.begin();
     while (true) {

@@ -157,7 +157,7 @@ void check_curl(const Options& options) {
     const Verb verb = options.verb;
     if (verb == Verb::lock || verb == Verb::elect || verb == Verb::edit ||
         verb == Verb::import_values || verb == Verb::usage || options.in_batches ||
-        !options.on_update.empty() || options.restored_index != 0) {
+        !options.on_update.empty() || options.restored_index != 0 || options.from_etcd) {
         throw CLI::ValidationError("--curl", "can't show a command that sends several requests");
     }
     if ((verb == Verb::watch || verb == Verb::events) && options.limit != 0) {
@@ -475,6 +475,9 @@ void add_transfers(CLI::App& app, Options& options) {
                "a device, or - for standard output")
         .required();
     add_read(backup, options);
+    add_option(backup, "--from-etcd", "URL", options.from_etcd, server::parse_endpoint,
+               "Make the backup from the keys and leases of this etcd, to move to\n"
+               "Cairn. Uses --ca, --cert, --key and ETCDCTL_USER=NAME:PASSWORD");
 }
 
 void add_cluster(CLI::App& app, Options& options) {

@@ -6,6 +6,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -104,6 +105,8 @@ struct Options {
     bool backup = false;
     bool admin = false;
     std::string token_id;
+
+    std::optional<server::Endpoint> from_etcd;  // backup
 
     std::string shell;
     std::vector<std::string> words;  // complete: after the program's name, the last unfinished

@@ -13,46 +13,6 @@ namespace {
 
 constexpr std::size_t slice_bytes = 256U << 10;
 
-std::string write_snapshot(raft::FileSystem& files, const std::string& directory,
-                           const ClusterBeginning& beginning, fsm::StateMachine& state) {
-    raft::SnapshotOptions options;
-    options.cluster_id = beginning.cluster_id;
-    options.group = value_group;
-    options.salt = beginning.snapshot_salt;
-    raft::SnapshotFailure failure;
-    const std::unique_ptr<raft::SnapshotStore> store =
-        raft::SnapshotStore::open(files, directory, options, failure);
-    if (!store) {
-        return failure.detail;
-    }
-    if (store->latest() != nullptr || !store->damaged().empty()) {
-        return directory + ": the directory is not empty";
-    }
-    const raft::CommittedEntry position = inherited_entry(beginning.last);
-    raft::SnapshotMeta meta;
-    meta.cluster_id = beginning.cluster_id;
-    meta.group = value_group;
-    meta.last_included_index = position.index;
-    meta.last_included_term = position.term;
-    meta.last_included_stamp_ns = beginning.last.stamp_ns;
-    meta.configuration = beginning.configuration;
-    meta.configuration.inherited_index = position.index;
-    raft::SnapshotWriter& writer = store->writer();
-    raft::IoResult<void> written = writer.create(meta);
-    std::string slice;
-    state.begin_snapshot();
-    for (bool more = true; more && written;) {
-        slice.clear();
-        more = state.read_snapshot(slice_bytes, slice);
-        written = writer.append(slice);
-    }
-    state.end_snapshot();
-    if (written) {
-        written = writer.commit();
-    }
-    return written ? "" : directory + ": " + written.error().message();
-}
-
 std::string write_log(raft::FileSystem& files, const std::string& directory,
                       const ClusterBeginning& beginning, const raft::WalOptions& sizes) {
     raft::WalOptions options = sizes;
@@ -91,6 +51,46 @@ raft::CommittedEntry inherited_entry(const raft::LogPosition& last) {
     return {std::max<raft::Index>(last.index, 1), std::max<raft::Term>(last.term, 1)};
 }
 
+std::string write_first_snapshot(raft::FileSystem& files, const std::string& directory,
+                                 const ClusterBeginning& beginning, fsm::StateMachine& state) {
+    raft::SnapshotOptions options;
+    options.cluster_id = beginning.cluster_id;
+    options.group = value_group;
+    options.salt = beginning.snapshot_salt;
+    raft::SnapshotFailure failure;
+    const std::unique_ptr<raft::SnapshotStore> store =
+        raft::SnapshotStore::open(files, directory, options, failure);
+    if (!store) {
+        return failure.detail;
+    }
+    if (store->latest() != nullptr || !store->damaged().empty()) {
+        return directory + ": the directory is not empty";
+    }
+    const raft::CommittedEntry position = inherited_entry(beginning.last);
+    raft::SnapshotMeta meta;
+    meta.cluster_id = beginning.cluster_id;
+    meta.group = value_group;
+    meta.last_included_index = position.index;
+    meta.last_included_term = position.term;
+    meta.last_included_stamp_ns = beginning.last.stamp_ns;
+    meta.configuration = beginning.configuration;
+    meta.configuration.inherited_index = position.index;
+    raft::SnapshotWriter& writer = store->writer();
+    raft::IoResult<void> written = writer.create(meta);
+    std::string slice;
+    state.begin_snapshot();
+    for (bool more = true; more && written;) {
+        slice.clear();
+        more = state.read_snapshot(slice_bytes, slice);
+        written = writer.append(slice);
+    }
+    state.end_snapshot();
+    if (written) {
+        written = writer.commit();
+    }
+    return written ? "" : directory + ": " + written.error().message();
+}
+
 std::string write_cluster_beginning(raft::FileSystem& files, const std::string& snapshot_directory,
                                     const std::string& log_directory,
                                     const ClusterBeginning& beginning, fsm::StateMachine state,
@@ -101,7 +101,7 @@ std::string write_cluster_beginning(raft::FileSystem& files, const std::string& 
     }
     // The old cluster may have gone on after this state, so its cursors can't be continued.
     state.forget_history();
-    std::string error = write_snapshot(files, snapshot_directory, beginning, state);
+    std::string error = write_first_snapshot(files, snapshot_directory, beginning, state);
     return error.empty() ? write_log(files, log_directory, beginning, sizes) : error;
 }
 

@@ -49,6 +49,10 @@ std::string write_cluster_beginning(raft::FileSystem& files, const std::string& 
                                     const ClusterBeginning& beginning, fsm::StateMachine state,
                                     const raft::WalOptions& sizes = {});
 
+// Only the snapshot, which is then the one file in `directory`. Errors are as above.
+std::string write_first_snapshot(raft::FileSystem& files, const std::string& directory,
+                                 const ClusterBeginning& beginning, fsm::StateMachine& state);
+
 // The position of the new cluster's first snapshot, for Identity::committed.
 raft::CommittedEntry inherited_entry(const raft::LogPosition& last);
 

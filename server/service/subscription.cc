@@ -142,9 +142,9 @@ void Subscription::take_part(StreamOpen& part) {
             topic_ = hub_->topic_of(request_);
             message_number_ = topic_->message_count();
         }
-        if (is_first && owed_.empty() && !request_.is_continued) {
-            owe_mark(StreamMark::progress, *seen_);
-        }
+    }
+    if (is_first && owed_.empty() && !request_.is_continued && !listed_) {
+        owe_mark(StreamMark::progress, *seen_);
     }
     check_access();
     signal();
