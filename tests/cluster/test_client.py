@@ -137,7 +137,7 @@ def test_exit_statuses(cluster, name):
     rows = [
         (0, "get", name), (0, "list", "no such prefix"), (0, "status"), (0, "members"),
         (1, "watch", name, "--cursor", "nonsense"), (1, "set", name + "/keyed", "other", "--idempotency-key", name),
-        (2, "get", ".."), (2, "set", name), (2, "set", name, "--file", "/no/such"), (2, "get", name, "--no-such"),
+        (2, "get", ""), (2, "set", name), (2, "set", name, "--file", "/no/such"), (2, "get", name, "--no-such"),
         (3, "get", name + "/none"), (3, "delete", name + "/none"), (3, "update", name + "/none", "x"),
         (3, "update", name + "/none", "x", "--index", "1"), (3, "members", "remove", "9"),
         (4, "set", name, "x", "--create"), (4, "update", name, "x", "--index", str(index + 1)),
