@@ -58,32 +58,34 @@ class Channel(Grpc):
 
 class Calls(Channel):
     """Keeps calls in flight. `requests` yields pairs of a framed message and a function that checks the response: it gets
-    the response's size, and the response itself or, if that is large, its end."""
+    the response's size, its first 64 bytes and its last 16."""
 
     def __init__(self, port, kind, requests, in_flight):
         super().__init__(port, kind)
         self.requests = requests
         self.in_flight = in_flight
         self.numbers = itertools.count(1, 2)  # send() gives the streams the same ones
-        self.calls = {}  # stream: [check, size, end of the response]
+        self.calls = {}  # stream: [check, size, start, end]
         self.latencies = []
 
     def refill(self, goes_on):
         messages = []
         for message, check in itertools.islice(self.requests, self.in_flight - len(self.calls) if goes_on else 0):
-            self.calls[next(self.numbers)] = [check, 0, b""]
+            self.calls[next(self.numbers)] = [check, 0, b"", b""]
             messages.append(message)
         self.send(messages)
 
     def on_data(self, stream, payload):
         call = self.calls[stream]
+        if call[1] < 64:
+            call[2] += payload[:64 - call[1]]
         call[1] += len(payload)
-        call[2] = call[2][-256:] + payload[-256:]
+        call[3] = (call[3] + payload[-16:])[-16:]
 
     def on_end(self, stream):
-        check, size, end = self.calls.pop(stream)
+        check, size, start, end = self.calls.pop(stream)
         assert size, "a gRPC call failed: its response has no message"
-        assert check is None or check(size, end), f"unexpected response of {size} bytes, which ends with {end}"
+        assert check is None or check(size, start, end), f"unexpected response of {size} bytes: {start} … {end}"
         self.latencies.append(time.monotonic() - self.began.pop(stream))
 
 
@@ -135,7 +137,7 @@ class Updates:
         comparison, branches, revision = self.ready.popleft()
         size = len(comparison) + len(revision)
 
-        def check(_size, response):
+        def check(_size, response, _end):
             # After 5 bytes of gRPC comes the header, whose third field is the revision, and then `succeeded`.
             after_header = 7 + response[6]
             at = 7
@@ -154,7 +156,13 @@ def puts(keys, value):
 def counted(message, count, size_min=0):
     """A Range whose response must have that count and that size."""
     ending = b"\x20" + varint(count)
-    return Grpc.framed(message), lambda size, end: size >= size_min and end.endswith(ending)
+
+    def check(size, start, end):
+        # etcd sends the count after the keys. Cairn can send it before them, after the header and `more`.
+        is_first = start[7 + start[6]:].removeprefix(b"\x18\x01").startswith(ending)
+        return size >= size_min and (is_first or end.endswith(ending))
+
+    return Grpc.framed(message), check
 
 
 def run(calls, seconds=float("inf"), watches=None):
