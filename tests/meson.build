@@ -230,6 +230,9 @@ test('node_tests', node_tests, timeout: 300)
 # The watchers of tests/bench/streams.
 executable('stream_load', 'bench/stream_load.cc', build_by_default: false)
 
+# The load of tests/bench/etcd_api.
+executable('small_calls', 'bench/small_calls.cc', build_by_default: false)
+
 # The upper bound in tests/bench/compare.
 executable('skeleton', 'bench/skeleton.cc', dependencies: threads, build_by_default: false)
 

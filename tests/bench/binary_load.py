@@ -60,7 +60,7 @@ class Grpc(Connection):
     FRAME_BYTES_MAX = 16384
     WINDOW_BYTES = (1 << 31) - 1
     HEAD = struct.Struct(">IBI")  # length and type, flags, stream
-    METHODS = {"put": b"KV/Put", "get": b"KV/Range", "txn": b"KV/Txn", "watch": b"Watch/Watch"}
+    METHODS = {"put": b"KV/Put", "get": b"KV/Range", "txn": b"KV/Txn"}
 
     def __init__(self, port, kind):
         super().__init__(port)
