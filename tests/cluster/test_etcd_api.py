@@ -176,6 +176,20 @@ def test_a_sort_target_without_an_order_sorts_before_the_limit(etcd_cluster, nam
         assert client.values(name, sort_target="VALUE", limit=1) == {f"{name}/d".encode(): b"1"}
 
 
+def test_requests_that_only_etcd_accepts(etcd_cluster, name):
+    with etcd.client(etcd_cluster.nodes[0], Grpc) as client:
+        to_the_end = {"request_delete_range": {"key": name, "range_end": "\0"}}
+        branches = puts([name]), [{"request_delete_range": {"key": name}}]
+        nested = [{"request_txn": {"success": branch}} for branch in branches]
+        for operations in ([to_the_end, *puts([name])], nested):
+            check_refused(client, "duplicate key", "Txn", success=operations)
+        check_refused(client, "invalid sort option", "Range", key=name, sort_order=7)
+        with client.watch(key=name, start_revision=-1) as watch:
+            assert watch.receive()["compact_revision"]
+            watch.send({"create_request": {"key": name, "watch_id": -1}})
+            assert watch.receive()["canceled"]
+
+
 def test_members_and_status(etcd_cluster):
     leader = etcd_cluster.leader()
     for node in etcd_cluster.nodes:
