@@ -278,6 +278,7 @@ class Load {
             watch(connections.emplace_back(port, "Watch/Watch"));
         }
         std::vector<pollfd> sockets;
+        sockets.reserve(connections.size());
         for (const Connection& connection : connections) {
             sockets.push_back({connection.socket(), POLLIN, 0});
         }
@@ -379,6 +380,6 @@ int main(int count, char** arguments) {
     Load load(arguments[1], std::stoul(arguments[2]), count == 4 ? std::stoul(arguments[3]) : 1);
     std::uint16_t port = 0;
     for (double seconds = 0; std::cin >> port >> seconds;) {
-        std::cout << load.run(port, seconds) << std::endl;
+        std::cout << load.run(port, seconds) << '\n' << std::flush;
     }
 }
