@@ -40,11 +40,25 @@ def test_try_it(etcd_cluster, directory):
     follow_locally(etcd_cluster, directory, ["etcd.md#Try it"], PATH=path)
 
 
-@manual.covers(*PYTHON)
-def test_python(etcd_cluster, directory):
+def needs_python_library():
     if importlib.util.find_spec("etcd3") is None:
         raise unittest.SkipTest("python3-etcd3 is not installed")
+
+
+@manual.covers(*PYTHON)
+def test_python(etcd_cluster, directory):
+    needs_python_library()
     follow_locally(etcd_cluster, directory, PYTHON)
+
+
+@harness.long
+def test_python_waits_for_the_holder(etcd_cluster, directory):
+    needs_python_library()
+    client = etcd_cluster.nodes[0].client()
+    for place, name in ((PYTHON[3], "locks/report"), (PYTHON[4], "scheduler")):
+        client.put(name, "another holder", ttl="4s")
+        follow_locally(etcd_cluster, directory, [PYTHON[0], place])
+        assert client.get(name).status == 404, "it had the value, and has given it up"
 
 
 @harness.long
