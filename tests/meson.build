@@ -46,6 +46,7 @@ test_files = {
     'unit/fsm/state_machine_test.cc',
     'unit/fsm/stored_values_test.cc',
     'unit/fsm/tokens_test.cc',
+    'unit/fsm/transaction_names_test.cc',
     'unit/fsm/transaction_test.cc',
     'unit/fsm/write_engine_test.cc',
     'unit/raft/cluster_clock_test.cc',

@@ -205,27 +205,6 @@ TEST_CASE("transaction: what is refused") {
     CHECK(old.apply(1, 1, command, events).status == Status::invalid);
 }
 
-TEST_CASE("transaction: any name needs cluster version 10") {
-    Operations all;
-    all.put("lease", "");
-    TransactionOperation::Put& put = all.put("a", "1");
-    SUBCASE("a name that a path can't have") {
-        put.set_name("/a");
-    }
-    SUBCASE("a name that isn't UTF-8") {
-        put.clear_name();
-        set_any_name("\xff", put);
-    }
-    SUBCASE("a plain lease in the field that earlier programs ignore") {
-        put.set_lease_bytes("lease");
-    }
-    CHECK(version_needed(all.transaction) == etcd_version);
-    CHECK(Machine(etcd_version - 1).run(all).status == Status::invalid);
-    Machine m;
-    CHECK(m.run(all).status == Status::ok);
-    CHECK(m.changes() == "+lease +" + any_name(put) + " ");
-}
-
 TEST_CASE("transaction: an idempotency key gives the same results again") {
     Machine m;
     Operations all;
