@@ -446,9 +446,12 @@ ssize_t GrpcCall::prepare_data(std::size_t bytes_max, std::uint32_t& flags) {
 
 void GrpcCall::take_responses(std::size_t bytes_wanted) {
     // One change can be for thousands of streams. While memory is short, they go one at a time.
-    if (session_.counted_streams_ > 0 && output_.memory.is_short()) {
+    // Renewals of leases are small, and can't wait.
+    if (session_.counted_streams_ > 0 && output_.memory.is_short() &&
+        !head_.path().ends_with("/LeaseKeepAlive")) {
         if (!is_linked()) {
             session_.starved_.push_back(*this);
+            session_.check_at(gateway_.now);
         }
         return;
     }
@@ -466,9 +469,12 @@ void GrpcCall::take_responses(std::size_t bytes_wanted) {
                           &bytes[before]);
     }
     if (bytes.size() > bytes_wanted) {
-        if (!count(output_, bytes.capacity()) && !may_overdraw(gateway_)) {
-            clear(output_);
-            status = {GrpcCode::unavailable, std::string(too_much_buffered)};
+        if (!count(output_, bytes.capacity())) {
+            overdraft_ = session_.streams_.overdraw(gateway_, context_.user(), bytes.capacity());
+            if (!overdraft_) {
+                clear(output_);
+                status = {GrpcCode::unavailable, std::string(too_much_buffered)};
+            }
         }
         is_counted_stream_ = output_.memory.bytes() > 0;
         session_.counted_streams_ += is_counted_stream_ ? 1 : 0;
@@ -522,9 +528,9 @@ void GrpcCall::clear(Buffer& buffer) {
     buffer.deadline = TimePoint::max();
     count(buffer, 0);
     if (&buffer == &output_ && std::exchange(is_counted_stream_, false)) {
+        overdraft_ = nullptr;
         --session_.counted_streams_;
-        session_.touched_.splice(session_.touched_.end(), session_.starved_);
-        session_.wake();
+        session_.retry_starved();
     }
 }
 

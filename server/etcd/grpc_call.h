@@ -123,7 +123,8 @@ class GrpcCall : public AutoUnlinkHook {
 
     Buffer output_;
     std::size_t prefix_bytes_left_ = 0;  // of a single response, which isn't moved to make room
-    bool is_counted_stream_ = false;     // in the session
+    SharedCount::Hold overdraft_;
+    bool is_counted_stream_ = false;  // in the session
     std::optional<Status> status_;
     TimePoint deadline_ = TimePoint::max();  // grpc-timeout
 

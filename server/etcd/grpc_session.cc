@@ -7,14 +7,14 @@
 #include <new>
 #include <utility>
 
-#include "server/etcd/transport.h"
-
 namespace cairn::server::etcd {
 namespace {
 
 using std::chrono::milliseconds;
 
 constexpr std::size_t frame_header_bytes = 9;
+constexpr std::size_t data_frame_bytes_max = 16 * 1024;  // as libnghttp2 makes them
+constexpr std::size_t write_bytes_max = 128 * 1024;
 constexpr std::size_t kept_output_bytes_max = 8 * 1024;  // between turns
 // The calls' own windows bound what is buffered. If this one closed, one call would stall the rest.
 constexpr std::int32_t connection_window_bytes = 16 << 20;
@@ -186,7 +186,7 @@ struct GrpcSession::Callbacks {
 };
 
 void GrpcSession::start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
-                        SharedCount streams, std::string_view received) {
+                        StreamCounts streams, std::string_view received) {
     const Executor executor = gateway->executor;
     auto session =
         std::make_shared<GrpcSession>(std::move(gateway), std::move(socket), std::move(streams));
@@ -194,12 +194,13 @@ void GrpcSession::start(std::shared_ptr<GatewayState> gateway, ClientSocket sock
 }
 
 GrpcSession::GrpcSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
-                         SharedCount streams)
+                         StreamCounts streams)
     : Connection(std::move(gateway), std::move(socket)),
       streams_(std::move(streams)),
       http2_(Callbacks::new_session(*this), nghttp2_session_del),
       frame_credit_(idle_frames_burst),
       credited_at_(gateway_->now),
+      output_memory_(*this, 0),
       output_taken_(gateway_->executor),
       idle_deadline_(gateway_->now + milliseconds(gateway_->options.head_timeout_ms)) {
     context_.address = remote().address().to_string();
@@ -245,6 +246,7 @@ void GrpcSession::expire() {
         return;
     }
     check_at(write_deadline_);
+    retry_starved();
     if (calls_.empty() && idle_deadline_ <= now) {
         go_away();
     } else if (calls_.empty()) {
@@ -253,6 +255,13 @@ void GrpcSession::expire() {
     for (GrpcCall& call : calls_) {
         call.check_deadlines();
     }
+}
+
+bool GrpcSession::evict() {
+    if (is_blocked_) {
+        close();
+    }
+    return is_closed();
 }
 
 void GrpcSession::drain() {
@@ -279,7 +288,7 @@ void GrpcSession::go_away() {
 }
 
 Task GrpcSession::read_all(std::shared_ptr<GrpcSession> self, std::string input) {
-    constexpr std::size_t input_bytes_first = 4096;
+    constexpr std::size_t input_bytes = 4096;
     GrpcSession& session = *self;
     // Also after an exception.
     const auto end = [](GrpcSession* ended) {
@@ -289,12 +298,10 @@ Task GrpcSession::read_all(std::shared_ptr<GrpcSession> self, std::string input)
         }
     };
     const std::unique_ptr<GrpcSession, decltype(end)> ender(&session, end);
-    const std::size_t buffer_bytes_max = session.gateway_->options.uncounted_bytes_max;
     session.take_input(input);
-    input.resize(input_bytes_first);
+    input = std::string(input_bytes, '\0');
     while (!session.is_closed()) {
-        // Data frames stop at a full output. More than that are answers to what the client sends.
-        if (session.output_.size() > 2 * buffer_bytes_max + grpc_header_bytes_max) {
+        if (session.is_backed_up()) {
             co_await session.output_taken_.wait();
             continue;
         }
@@ -305,10 +312,26 @@ Task GrpcSession::read_all(std::shared_ptr<GrpcSession> self, std::string input)
         }
         session.gateway_->statistics->received_bytes.add(bytes);
         session.take_input({input.data(), bytes});
-        if (bytes == input.size() && 2 * bytes <= buffer_bytes_max) {
-            input.resize(2 * bytes);
+        if (bytes == input.size() && !session.is_closed()) {
+            session.read_more();
         }
     }
+}
+
+// Data frames stop at a full output. What goes beyond it answers what the client sends.
+bool GrpcSession::is_backed_up() const {
+    const std::size_t full_bytes =
+        output_memory_.is_short() ? gateway_->options.uncounted_bytes_max : write_bytes_max;
+    return output_.size() > 2 * full_bytes + data_frame_bytes_max;
+}
+
+// On the stack, so that connections need only a small buffer.
+void GrpcSession::read_more() {
+    std::array<char, 64 * 1024> buffer;
+    boost::system::error_code error;  // the next read gets it again
+    const std::size_t bytes = socket_.read_some(net::buffer(buffer), error);
+    gateway_->statistics->received_bytes.add(bytes);
+    take_input({buffer.data(), bytes});
 }
 
 void GrpcSession::take_input(std::string_view bytes) {
@@ -358,6 +381,9 @@ void GrpcSession::serve() {
         due.pop_front();
         call.proceed();
     }
+    const std::size_t uncounted_bytes_max = gateway_->options.uncounted_bytes_max;
+    full_output_bytes_ =
+        is_blocked_ || output_memory_.is_short() ? uncounted_bytes_max : write_bytes_max;
     while (!is_closed()) {
         const std::uint8_t* frame = nullptr;
         const ssize_t bytes = nghttp2_session_mem_send(http2_.get(), &frame);
@@ -369,10 +395,21 @@ void GrpcSession::serve() {
             output_ += text_of_bytes(frame, static_cast<std::size_t>(bytes));
         }
     }
+    if (is_blocked_) {
+        count_output();
+    }
+}
+
+void GrpcSession::count_output() {
+    if (output_memory_.bytes() == 0) {
+        output_memory_.set_user(context_.user());
+    }
+    const std::size_t bytes = output_.empty() ? 0 : output_.capacity();
+    output_memory_.hold(bytes - std::min(bytes, gateway_->options.uncounted_bytes_max));
 }
 
 void GrpcSession::take_turn() {
-    constexpr int writes_max = 4;
+    constexpr int writes_max = 2;
     for (int i = 0; i < writes_max; ++i) {
         serve();
         const bool has_more = is_output_full();
@@ -412,6 +449,7 @@ void GrpcSession::write_output() {
         return;
     }
     output_.erase(0, written);
+    count_output();
     output_taken_.notify();
     if (output_.empty()) {
         write_deadline_ = TimePoint::max();
@@ -446,7 +484,7 @@ Status GrpcSession::admit(const GrpcHead& head, Context& context, SharedCount::H
     // Streams are counted apart, so that they leave room for other calls.
     const ServiceOptions& options = service.options();
     if (head.method->open != nullptr) {
-        hold = streams_.take(context.user(), 1, options.streams.subscriptions_max);
+        hold = streams_.open.take(context.user(), 1, options.streams.subscriptions_max);
     } else if (call_count_ < calls_max) {
         hold = options.commands.take(context.user(), 1, options.commands_max);
         call_count_ += hold ? 1 : 0;
@@ -471,6 +509,13 @@ void GrpcSession::touch(GrpcCall& call) {
     call.unlink();
     touched_.push_back(call);
     wake();
+}
+
+void GrpcSession::retry_starved() {
+    if (!starved_.empty()) {
+        touched_.splice(touched_.end(), starved_);
+        wake();
+    }
 }
 
 void GrpcSession::remove(GrpcCall& call) {

@@ -16,7 +16,9 @@
 #include <nghttp2/nghttp2.h>
 
 #include "server/etcd/grpc_call.h"
+#include "server/etcd/transport.h"
 #include "server/gateway/connection.h"
+#include "server/gateway/message_memory.h"
 
 namespace cairn::server::etcd {
 
@@ -28,16 +30,17 @@ class GrpcSession final : public Connection,
     // until the node is done with it.
     static constexpr std::size_t calls_max = 4096;
 
-    // `received` is what has been read from the socket. `streams` counts those of all connections.
+    // `received` is what has been read from the socket.
     static void start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
-                      SharedCount streams, std::string_view received);
+                      StreamCounts streams, std::string_view received);
 
-    GrpcSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket, SharedCount streams);
+    GrpcSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket, StreamCounts streams);
 
     ~GrpcSession() override;
 
     void close() override;
     void expire() override;
+    bool evict() override;
     void drain() override;
     void review_access() override;
     void take_turn() override;
@@ -49,12 +52,17 @@ class GrpcSession final : public Connection,
     static Task read_all(std::shared_ptr<GrpcSession> self, std::string input);
     static Task wait_until_writable(std::shared_ptr<GrpcSession> self);
 
+    // Whether so much waits for the client that nothing more is read from it.
+    bool is_backed_up() const;
+    // Takes what the socket has now, without waiting.
+    void read_more();
     void take_input(std::string_view bytes);
     void note_frame(const nghttp2_frame_hd& frame);
     // Lets the calls go on that can, and moves frames to the output.
     void serve();
     void write_output();
-    bool is_output_full() const { return output_.size() >= gateway_->options.uncounted_bytes_max; }
+    void count_output();
+    bool is_output_full() const { return output_.size() >= full_output_bytes_; }
     // Accepts no more calls. The connection ends with the last one.
     void go_away();
     void begin_idling();
@@ -67,12 +75,13 @@ class GrpcSession final : public Connection,
     void wake();
     // The call gets proceed() in the next turn.
     void touch(GrpcCall& call);
+    void retry_starved();
     // Destroys the call.
     void remove(GrpcCall& call);
     // expire() is called soon after this time, if not before.
     void check_at(TimePoint time);
 
-    const SharedCount streams_;
+    const StreamCounts streams_;
     Context context_;        // what all calls have in common; with the token of the last one
     bool has_user_ = false;  // the connection counts for an admitted caller
 
@@ -80,8 +89,7 @@ class GrpcSession final : public Connection,
     std::size_t uncounted_bytes_ = 0;  // that calls have buffered outside the gateway's memory
     std::size_t counted_streams_ = 0;  // whose unsent messages count in the gateway's memory
     AutoUnlinkList<GrpcCall> touched_;
-    AutoUnlinkList<GrpcCall>
-        starved_;  // streams that wait until one of those has sent its messages
+    AutoUnlinkList<GrpcCall> starved_;  // streams that wait for those, or for memory
     std::list<GrpcCall> calls_;
     std::unique_ptr<nghttp2_session, void (*)(nghttp2_session*)> http2_;
 
@@ -92,6 +100,8 @@ class GrpcSession final : public Connection,
     bool is_flooded_ = false;
 
     std::string output_;
+    std::size_t full_output_bytes_ = 0;            // no data frames are added beyond it
+    MessageMemory output_memory_;                  // of what the socket hasn't taken
     Event output_taken_;                           // the reader waits while too much is left
     TimePoint write_deadline_ = TimePoint::max();  // while the socket takes nothing
     TimePoint idle_deadline_;                      // counts while there are no calls

@@ -12,7 +12,6 @@
 #include "server/base/json_text.h"
 #include "server/base/percent.h"
 #include "server/etcd/grpc_session.h"
-#include "server/etcd/transport.h"
 
 namespace cairn::server::etcd {
 namespace {
@@ -37,14 +36,17 @@ Status status_of_refusal(const HttpProblem& refusal) {
 }  // namespace
 
 void JsonSession::start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
-                        SharedCount streams) {
+                        StreamCounts streams) {
     const Executor executor = gateway->executor;
-    auto session = std::make_shared<JsonSession>(std::move(gateway), std::move(socket));
-    spawn(executor, run(std::move(session), std::move(streams)), "etcd JSON session");
+    auto session =
+        std::make_shared<JsonSession>(std::move(gateway), std::move(socket), std::move(streams));
+    spawn(executor, run(std::move(session)), "etcd JSON session");
 }
 
-JsonSession::JsonSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket)
+JsonSession::JsonSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
+                         StreamCounts streams)
     : Connection(std::move(gateway), std::move(socket)),
+      streams_(std::move(streams)),
       reader_(*this),
       certificate_(socket_.common_name()),
       memory_(*this, 0),
@@ -96,7 +98,7 @@ void JsonSession::review_access() {
     stream_ready_.notify();
 }
 
-Task JsonSession::run(std::shared_ptr<JsonSession> self, SharedCount streams) {
+Task JsonSession::run(std::shared_ptr<JsonSession> self) {
     JsonSession& session = *self;
     RequestReader& reader = session.reader_;
     for (bool is_first = true; !session.exchange_.response.close; is_first = false) {
@@ -106,7 +108,7 @@ Task JsonSession::run(std::shared_ptr<JsonSession> self, SharedCount streams) {
         }
         if (is_first && reader.received().starts_with("PRI ")) {
             session.gateway_->reserve.leave(session);
-            GrpcSession::start(session.gateway_, std::move(session.socket_), std::move(streams),
+            GrpcSession::start(session.gateway_, std::move(session.socket_), session.streams_,
                                reader.received());
             co_return;
         }
@@ -122,6 +124,7 @@ Task JsonSession::run(std::shared_ptr<JsonSession> self, SharedCount streams) {
             co_await session.send_response();
         }
         session.memory_.hold(0);
+        session.overdraft_ = nullptr;
         if (session.is_closed()) {
             co_return;
         }
@@ -338,6 +341,7 @@ Task JsonSession::serve_stream(std::vector<std::string> requests) {
         if (!status && !chunks.empty()) {
             co_await send_chunks(std::exchange(chunks, {}));
             memory_.hold(0);
+            overdraft_ = nullptr;
         } else if (!status && !(taken < requests.size() && stream->wants_request())) {
             co_await stream_ready_.wait();
         }
@@ -372,8 +376,11 @@ Awaitable<std::optional<Status>> JsonSession::gather(Stream& stream, std::string
         if (!stream.next(message)) {
             co_return stream.end();
         }
-        if (!hold(chunks.size() + json_factor * message.size()) && !may_overdraw(*gateway_)) {
-            co_return Status{GrpcCode::unavailable, std::string(too_much_buffered)};
+        if (const std::size_t bytes = chunks.size() + json_factor * message.size(); !hold(bytes)) {
+            overdraft_ = streams_.overdraw(*gateway_, context_.user(), bytes);
+            if (!overdraft_) {
+                co_return Status{GrpcCode::unavailable, std::string(too_much_buffered)};
+            }
         }
         const Reply json = co_await service.worker().run(
             message.size() > small_conversion_bytes_max,

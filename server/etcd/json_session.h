@@ -14,6 +14,7 @@
 
 #include "server/etcd/json_format.h"
 #include "server/etcd/methods.h"
+#include "server/etcd/transport.h"
 #include "server/gateway/connection.h"
 #include "server/gateway/http/credentials.h"
 #include "server/gateway/http/http_response.h"
@@ -24,11 +25,10 @@ namespace cairn::server::etcd {
 
 class JsonSession : public Connection, public std::enable_shared_from_this<JsonSession> {
  public:
-    // `streams` is for the GrpcSession.
     static void start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
-                      SharedCount streams);
+                      StreamCounts streams);
 
-    JsonSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
+    JsonSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket, StreamCounts streams);
 
     void close() override;
     void expire() override;
@@ -51,7 +51,7 @@ class JsonSession : public Connection, public std::enable_shared_from_this<JsonS
         HttpResponse response;
     };
 
-    static Task run(std::shared_ptr<JsonSession> self, SharedCount streams);
+    static Task run(std::shared_ptr<JsonSession> self);
     static Task watch_client(std::shared_ptr<JsonSession> self, std::uint64_t stream_number);
 
     // Prepares the exchange and the context for a request whose head has come.
@@ -77,6 +77,7 @@ class JsonSession : public Connection, public std::enable_shared_from_this<JsonS
     // Closes the connection if it fails.
     Task write(std::string_view head, std::string_view body);
 
+    const StreamCounts streams_;
     RequestReader reader_;
     ClientCertificate certificate_;
     Context context_;
@@ -84,6 +85,7 @@ class JsonSession : public Connection, public std::enable_shared_from_this<JsonS
     Exchange exchange_;
     bool is_writing_ = false;
 
+    SharedCount::Hold overdraft_;  // of the chunks that a stream has gathered
     Event stream_ready_;
     std::uint64_t stream_number_ = 0;  // changes when a stream begins or ends
 };

@@ -151,10 +151,6 @@ Awaitable<Status> settle_failure(Service& service, Context& context, const Metho
     co_return unaudited ? status_for(*unaudited) : std::move(status);
 }
 
-bool may_overdraw(const GatewayState& gateway) {
-    return gateway.memory.bytes() <= 2 * gateway.memory.bytes_max();
-}
-
 int http_status_of(GrpcCode code) {
     switch (code) {
         case GrpcCode::ok:

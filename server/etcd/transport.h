@@ -29,6 +29,19 @@ inline Status stopped_status() {
     return {GrpcCode::unavailable, "etcdserver: server stopped"};
 }
 
+// What the streams of all connections of a node hold. Copies count together.
+struct StreamCounts {
+    SharedCount open;  // over gRPC; a stream of JSON counts as its connection
+    // Bytes of messages that found no room in their gateway's memory. A stream doesn't know the
+    // size of its next message, and ending it costs more than a burst does.
+    SharedCount overdrawn;
+
+    // Null if the stream has to end.
+    SharedCount::Hold overdraw(const GatewayState& gateway, User user, std::size_t bytes) const {
+        return overdrawn.take(user, bytes, gateway.options.buffered_bytes_max);
+    }
+};
+
 // Null if there is none. A JSON path begins with /v3/ or /v3beta/.
 const Method* find_grpc_method(std::string_view path);
 const Method* find_json_method(std::string_view path);
@@ -54,9 +67,6 @@ Awaitable<Status> settle_failure(Service& service, Context& context, const Metho
 inline bool is_result_of_write(const Context& context) {
     return context.receipt.timing.has_value();
 }
-// Whether the messages of streams may still exceed the gateway's memory. A stream doesn't know the
-// size of its next message, and ending it costs more than a burst does.
-bool may_overdraw(const GatewayState& gateway);
 
 // As etcd's JSON gateway has it; also for metrics and logs.
 int http_status_of(GrpcCode code);
