@@ -85,6 +85,7 @@ def test_large_messages_pass_both_windows(etcd_cluster, name):
         client.wait(lambda: len(client.calls[watch].messages("Watch")) == len(sizes))
 
 
+@harness.long
 def test_streams_take_turns_and_can_all_be_cancelled(etcd_cluster, name):
     with RawGrpc(etcd_cluster.nodes[0]) as client:
         streams = [client.watch(key=name) for _ in range(1100)]
@@ -220,6 +221,7 @@ def test_logs_strangers_and_shutdown(make_cluster, directory):
     assert [status for status, _ in puts[:2]] == [401, 401] and puts[-1] == (200, "b"), puts
 
 
+@harness.long
 def test_slow_and_idle_clients(make_cluster):
     node = make_cluster(1, [f"--client-timeout-ms={int(100 * harness.slowness)}"], etcd=True).nodes[0]
     with RawGrpc(node, window=1000) as client, RawGrpc(node) as idle:

@@ -3,6 +3,7 @@ import http.client
 import json
 import os
 import pathlib
+import signal
 import socket
 import ssl
 import subprocess
@@ -88,6 +89,8 @@ def test_client_certificates(make_cluster, directory):
             assert connection.selected_alpn_protocol() == chosen
 
     client_ca.write_text(later.text)
+    if not harness.is_long_run:  # the node takes two seconds to notice
+        node.process.send_signal(signal.SIGHUP)
     wait_until(lambda: both(foreign) == (200, 200), 15 * harness.slowness, "the new CA counts")
     assert both(kube) == (None, None)
 
@@ -105,6 +108,7 @@ def test_options_that_are_refused(directory):
         assert ended.returncode == 2 and text in ended.stderr, ended
 
 
+@harness.long
 def test_up_prints_lines_for_etcdctl(directory):
     path = os.path.dirname(etcd.program("etcdctl")) + os.pathsep + os.environ["PATH"]
     scripts = Scripts(directory)

@@ -16,7 +16,9 @@ using namespace cairn::raft;
 namespace {
 
 Hello make_hello() {
-    return {0xfeedfacecafebeefU, 1, 2, "10.0.0.1:8080", "[::1]:7001"};
+    Hello hello{0xfeedfacecafebeefU, 1, 2, "10.0.0.1:8080", "[::1]:7001"};
+    hello.etcd_url = "http://10.0.0.1:2379";
+    return hello;
 }
 
 struct Received {
@@ -55,7 +57,8 @@ TEST_CASE("handshake: hello and reply come back as they were, and nothing behind
         REQUIRE(decode_hello(received.body, hello));
         CHECK(hello == make_hello());
 
-        for (const HelloReply& sent : {HelloReply{HandshakeReason::accepted, "", "10.0.0.2:8080"},
+        for (const HelloReply& sent : {HelloReply{HandshakeReason::accepted, "", "10.0.0.2:8080", 1,
+                                                  "https://10.0.0.2:2379"},
                                        HelloReply{HandshakeReason::removed, "who are you?", ""}}) {
             const Received answer =
                 receive(HandshakeKind::hello_reply, encode_hello_reply(sent), piece);
@@ -71,6 +74,7 @@ TEST_CASE("handshake: the longest addresses fit") {
     Hello hello = make_hello();
     hello.http_address = std::string(address_bytes_max, 'h');
     hello.raft_address = std::string(address_bytes_max, 'r');
+    hello.etcd_url = std::string(address_bytes_max, 'e');
     const std::string bytes = encode_hello(hello);
     CHECK(bytes.size() <= handshake_bytes_max);
     const Received received = receive(HandshakeKind::hello, bytes, 1000);

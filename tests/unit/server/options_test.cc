@@ -89,10 +89,13 @@ std::vector<Example> examples() {
             {"http", "[::1]:0", "\"[::1]:0\""},
             {"advertise-http", "node-3:8", "\"node-3:8\""},
             {"advertise-raft", "node-3:10", "\"node-3:10\""},
+            {"etcd", "node-3:11", "\"node-3:11\""},
+            {"advertise-etcd", "node-3:12", "\"node-3:12\""},
             {"raft", "node-3:9", "\"node-3:9\""},
             {"initial-cluster", "1=a:1,3=b:2", "\"1=a:1,3=b:2\""},
             {"tls-cert", "a.crt", "'a.crt'"},
             {"tls-key", "a.key", "'a.key'"},
+            {"client-ca", "c.crt", "'c.crt'"},
             {"peer-cert", "b.crt", "'b.crt'"},
             {"peer-key", "b.key", "'b.key'"},
             {"peer-ca", "ca.crt", "'ca.crt'"},
@@ -126,11 +129,14 @@ ServeOptions expected_of_examples() {
     options.http = {"::1", 0};
     options.advertise_http = {"node-3", 8};
     options.advertise_raft = {"node-3", 10};
+    options.etcd = {"node-3", 11};
+    options.advertise_etcd = {"node-3", 12};
     options.raft = {"node-3", 9};
     options.raft_given = true;
     options.initial_cluster = {{1, {"a", 1}}, {3, {"b", 2}}};
     options.tls_cert = "a.crt";
     options.tls_key = "a.key";
+    options.client_ca = "c.crt";
     options.peer_cert = "b.crt";
     options.peer_key = "b.key";
     options.peer_ca = "ca.crt";
@@ -141,6 +147,7 @@ ServeOptions expected_of_examples() {
     options.election_timeout_ms = 999;
     options.snapshot_entries = 10;
     options.max_value_bytes = 2048;
+    options.max_value_bytes_given = true;
     options.max_data_bytes = 50'000'000;
     options.gateway_threads = 5;
     options.gateway_threads_given = true;
@@ -175,6 +182,17 @@ TEST_CASE("options: what the members are told to reach this node's HTTP by") {
     CHECK(refusal({"--advertise-http", "0.0.0.0:80"}).find("clients can't connect") !=
           std::string::npos);
     CHECK(refusal({"--advertise-http", "gate.example:0"}).find("port") != std::string::npos);
+}
+
+TEST_CASE("options: --etcd raises the largest value, and has an address for the member list") {
+    ServeOptions options = serve({"--etcd", "0.0.0.0:0"});
+    CHECK(options.max_value_bytes == 1536 * 1024);
+    CHECK(options.is_exposed());
+    const Address raft{"node-1.example", 7080};
+    CHECK(options.advertised_etcd(raft, 2379).url() == "http://node-1.example:2379");
+    options.advertise_etcd = Address{"gate.example", 80};
+    options.tls_cert = "a.crt";
+    CHECK(options.advertised_etcd(raft, 2379).url() == "https://gate.example:80");
 }
 
 }  // namespace

@@ -9,6 +9,7 @@
 #include <doctest/doctest.h>
 
 #include "server/base/version.h"
+#include "server/etcd/methods.h"
 #include "tests/unit/server/api_harness.h"
 
 namespace {
@@ -464,7 +465,8 @@ TEST_CASE("router: metrics, and the names of routes and methods") {
     }
     CHECK(counted == std::set<std::string>{"GET /metrics", "DELETE /v1/values/{name}",
                                            "other /v1/cluster/members/{id}", "GET none"});
-    CHECK(all_routes().size() < route_count_max);
+    // The etcd API adds its methods, /version and /health.
+    CHECK(all_routes().size() + etcd::methods().size() + 2 < route_count_max);
 }
 
 TEST_CASE("router: body limit") {
