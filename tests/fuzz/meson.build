@@ -7,7 +7,7 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
     '-fno-omit-frame-pointer',
     '-D_GLIBCXX_ASSERTIONS',
   ]
-  fuzz_dependencies = [boost_asio, openssl, proto, nlohmann_json, spdlog]
+  fuzz_dependencies = [boost_asio, openssl, nghttp2, proto, nlohmann_json, spdlog]
   fuzz_override = ['optimization=1', 'debug=false']
 
   fuzz_raft_sources = files(
@@ -88,7 +88,19 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
     build_by_default: false,
   )
 
+  fuzz_etcd = static_library(
+    'fuzz_etcd',
+    etcd_method_sources + etcd_transport_sources,
+    include_directories: root_include,
+    implicit_include_directories: false,
+    cpp_args: fuzz_compile_arguments,
+    dependencies: fuzz_dependencies,
+    override_options: fuzz_override,
+    build_by_default: false,
+  )
+
   fuzz_targets = {
+    'etcd_fuzz': [fuzz_etcd, fuzz_server, fuzz_fsm],
     'http_fuzz': [fuzz_server, fuzz_fsm],
     'peer_fuzz': [fuzz_raft],
     'snapshot_fuzz': [fuzz_raft, fuzz_fsm],
