@@ -14,6 +14,7 @@ END_STREAM, ACK, END_HEADERS = 1, 1, 4
 NO_ERROR, INTERNAL_ERROR, CANCEL, ENHANCE_YOUR_CALM = 0, 2, 8, 11
 DEADLINE_EXCEEDED = 4
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+OWN_PING = b"own ping"
 FRAME_BYTES = 16384
 WINDOW_MAX = 2**31 - 1
 
@@ -127,7 +128,7 @@ class RawGrpc:
     def ping(self):
         """Returns when the node has read everything before."""
         before = self.pongs
-        self.send(frame(PING, payload=bytes(8)))
+        self.send(frame(PING, payload=OWN_PING))
         self.wait(lambda: self.pongs > before)
 
     def wait(self, is_done):
@@ -158,5 +159,5 @@ class RawGrpc:
             self.calls[stream].window += int.from_bytes(payload, "big")
         elif kind == GOAWAY:
             self.goaway = struct.unpack(">II", payload[:8])
-        elif kind == PING and flags & ACK:
+        elif kind == PING and flags & ACK and payload == OWN_PING:
             self.pongs += 1
