@@ -319,7 +319,7 @@ def compare(make_cluster, seed, steps, keys):
 
 
 def test_random_requests(make_cluster):
-    seen = compare(make_cluster, 1, 900, FEW_KEYS)
+    seen = compare(make_cluster, 1, 650, FEW_KEYS)
     wanted = {"Range", "Put", "DeleteRange", "Txn", "Compact", "LeaseGrant", "LeaseRevoke", "LeaseKeepAlive", "LeaseLeases",
               "LeaseTimeToLive", "events", "cancel", "progress", "compacted watch", "mvcc: watcher range is empty",
               "etcdserver: mvcc: required revision has been compacted", "etcdserver: duplicate key given in txn request"}

@@ -57,6 +57,7 @@ def test_restarts_and_snapshots_keep_keys_leases_and_history(make_cluster):
     written.check(restarted)
 
 
+@harness.long
 def test_a_new_member_gets_the_history_with_its_snapshot(make_cluster):
     cluster = make_cluster(etcd=True, options=["--snapshot-entries", "20"])
     leader = cluster.leader()
