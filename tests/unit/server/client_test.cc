@@ -177,7 +177,7 @@ TEST_CASE("client: what makes no sense is refused before anybody is asked") {
     check_refused({"completion", "csh"}, "csh");
     check_refused({"token"}, "cairn token --help");
     check_refused({"token", "create", "ci"}, "would allow nothing");
-    check_refused({"token", "create", "ci", "--read", "/a"}, "--read");
+    check_refused({"token", "create", "ci", "--admin", "--certificate", ""}, "--certificate");
     check_refused({"token", "create", "a\n", "--admin"}, "TOKEN-NAME");
     check_refused({"token", "revoke", "ab"}, "16 hexadecimal digits");
 }
