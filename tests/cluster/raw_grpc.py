@@ -46,7 +46,7 @@ class Call:
     def messages(self, method):
         """Those that are complete."""
         found, at = [], 0
-        while at + 5 <= len(self.data) and (end := at + 5 + int.from_bytes(self.data[at + 1:at + 5], "big")) <= len(self.data):
+        while (end := at + 5 + int.from_bytes(self.data[at + 1:at + 5], "big")) <= len(self.data):
             found.append(etcd_grpc.decode(method, bytes(self.data[at + 5:end])))
             at = end
         return found

@@ -133,7 +133,7 @@ def test_json_requests(etcd_cluster):
     assert json.loads(exchange(node, "/version", verb="GET")[1]) == {"etcdserver": "3.5.16", "etcdcluster": "3.5.0"}
     assert json.loads(exchange(node, "/health?serializable=true", verb="GET")[1])["health"] == "true"
     for path, body, status, code in [
-            ("/v3beta/kv/put", '{"key":"anNvbg==","value":"fQ","prevKv":true,"new":{"a":"}\\""},"lease":null} rest', 200, None),
+            ("/v3beta/kv/put", '{"key":"anNvbg==","value":"fQ","prevKv":true,"new":{"a":"}\\""},"lease":null} x', 200, None),
             ("/v3/kv/range", '{"key":"anNvbg==","sort_order":1,"sort_target":"MOD","limit":"3"}', 200, None),
             ("/v3/maintenance/status", "", 200, None),
             ("/v3/kv/range", "", 400, 3), ("/v3/kv/range", "{", 400, 3), ("/v3/kv/range", "[]", 400, 3),
@@ -143,7 +143,8 @@ def test_json_requests(etcd_cluster):
             ("/v3/lease/revoke", '{"ID":4}', 404, 5), ("/v3/auth/enable", "{}", 501, 12), ("/v1/values", "", 404, 5)]:
         got, text = exchange(node, path, body)
         answer = json.loads(text)
-        assert (got, answer.get("code"), answer.get("error")) == (status, code, answer.get("message")), (path, body[:80], text)
+        assert (got, answer.get("code")) == (status, code), (path, body[:80], text)
+        assert answer.get("error") == answer.get("message")
     assert exchange(node, "/v3/kv/range", verb="GET")[0] == 405
     assert json.loads(exchange(node, "/v3/lease/grant", '{"TTL":30,"ID":9007199254740993}')[1])["ID"] == "9007199254740993"
 
@@ -185,7 +186,8 @@ def test_logs_strangers_and_shutdown(make_cluster, directory):
             assert stranger.send_data(stream, put, True) <= 65535 and stranger.finish(stream).status[0] == code
             assert stranger.finish(stranger.begin("Watch", ends=False, headers={"token": token})).status[0] == code
         assert stranger.call("MemberList").status == OK
-        assert stranger.call("Put", {"authorization": f"Bearer {cluster.token}", "x-request-id": "mine"}, key="a").status == OK
+        metadata = {"authorization": f"Bearer {cluster.token}", "x-request-id": "mine"}
+        assert stranger.call("Put", metadata, key="a").status == OK
     for headers in ("Content-Length: 1000000\r\n\r\n", "Transfer-Encoding: chunked\r\n\r\nfffff\r\n" + "x" * 5000):
         answer = raw_exchange(node.etcd_port, f"POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\n{headers}".encode())[0]
         assert answer.startswith(b"HTTP/1.1 400 "), answer
@@ -260,21 +262,28 @@ def test_both_ports_share_the_limit_of_connections(make_cluster):
 
 @harness.long
 def test_cancelled_calls_count_until_they_end(make_cluster):
-    cluster = make_cluster(3, ["--default-timeout-ms=60000", "--election-timeout-ms=2000"], etcd=True)
-    leader, followers = cluster.leader(), cluster.followers()
-    with RawGrpc(followers[0]) as client:
+    cluster = make_cluster(3, ["--default-timeout-ms=60000"], start=False, etcd=True)
+    *others, patient = cluster.nodes
+    for node in others:
+        node.start()
+    patient.start("--election-timeout-ms=600000")
+    cluster.wait_ready()
+    cluster.wait_for_etcd()
+    with RawGrpc(patient) as client:
         batches = []
         for _ in range(4096):
             stream, frames = client.head("Put")
             batches.append((stream, frames + frame(DATA, END_STREAM, stream, framed("Put", key="a"))))
-        leader.pause()
+        for node in others:
+            node.pause()
         try:
             client.send(b"".join(frames for _, frames in batches))
             client.ping()
             client.send(b"".join(frame(RST_STREAM, 0, stream, struct.pack(">I", CANCEL)) for stream, _ in batches))
             assert client.call("Status").status == TOO_MANY
         finally:
-            leader.resume()
+            for node in others:
+                node.resume()
         wait_until(lambda: client.call("Range", key="a").status == OK, 30 * harness.slowness, "the calls have ended")
 
 

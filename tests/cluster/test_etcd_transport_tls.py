@@ -72,7 +72,8 @@ def test_client_certificates(make_cluster, directory):
     assert status_of(node.http_port, own, "GET", "/v1/raw/other") == 403
     assert status_of(node.http_port, own, "GET", "/v1/raw/k", Sec_Fetch_Site="same-origin") == 200
     assert status_of(node.http_port, own, "GET", "/v1/raw/k", Sec_Fetch_Site="cross-site") == 401
-    upgrade = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec_WebSocket_Version": "13", "Sec_WebSocket_Key": "A" * 22 + "=="}
+    upgrade = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec_WebSocket_Version": "13",
+               "Sec_WebSocket_Key": "A" * 22 + "=="}
     assert status_of(node.http_port, own, "GET", "/v1/watch/k", **upgrade) == 101
     assert status_of(node.http_port, own, "GET", "/v1/watch/k", Origin="https://app.example", **upgrade) == 401
     assert {status_of(node.http_port, context_for(ca, nobody), "GET", "/livez") for _ in range(25)} == {200}
@@ -103,8 +104,8 @@ def test_options_that_are_refused(directory):
             ([f"--etcd=127.0.0.1:{port}", "--advertise-etcd=0.0.0.0:1"], "clients can't connect"),
             ([f"--etcd=127.0.0.1:{port}", f"--raft=127.0.0.1:{port}"], "use two different ports"),
             (["--client-ca=ca.crt"], "set --tls-cert and --tls-key, too")]:
-        ended = subprocess.run([harness.binary, "serve", f"--data-dir={directory}", "--http=127.0.0.1:0", *options], text=True,
-                               capture_output=True, env=harness.clean_environment(), timeout=60, check=False)
+        ended = subprocess.run([harness.binary, "serve", f"--data-dir={directory}", "--http=127.0.0.1:0", *options],
+                               text=True, capture_output=True, env=harness.clean_environment(), timeout=60, check=False)
         assert ended.returncode == 2 and text in ended.stderr, ended
 
 
