@@ -3,6 +3,7 @@
 #include <memory>
 #include <utility>
 
+#include <google/protobuf/stubs/common.h>
 #include <spdlog/details/null_mutex.h>
 #include <spdlog/sinks/base_sink.h>
 #include <spdlog/spdlog.h>
@@ -71,6 +72,15 @@ void setup_logging(const std::string& level, LogFormat format) {
     auto logger = std::make_shared<spdlog::logger>("cairn", std::make_shared<StderrSink>(format));
     logger->set_level(spdlog::level::from_str(level));
     spdlog::set_default_logger(std::move(logger));
+#if GOOGLE_PROTOBUF_VERSION < 4022000  // later versions log through Abseil
+    // Otherwise any client could write lines to stderr, with a string that isn't UTF-8.
+    google::protobuf::SetLogHandler([](google::protobuf::LogLevel severity, const char* /*file*/,
+                                       int /*line*/, const std::string& message) {
+        const bool is_fatal = severity == google::protobuf::LOGLEVEL_FATAL;
+        spdlog::log(is_fatal ? spdlog::level::critical : spdlog::level::debug, "protobuf: {}",
+                    message);
+    });
+#endif
 }
 
 std::uint64_t dropped_log_lines() {

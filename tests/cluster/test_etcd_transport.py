@@ -66,6 +66,13 @@ def test_bad_calls_get_a_status_and_leave_the_connection_usable(etcd_cluster, na
         assert "kvs" not in client.call("Range", odd, key=name).messages("Range")[0]
 
 
+def test_text_that_is_not_utf8_stays_out_of_the_log(etcd_cluster):
+    node = etcd_cluster.nodes[0]
+    with RawGrpc(node) as client:
+        assert "unmarshalling" in client.finish(client.begin("Authenticate", b"\0\0\0\0\3\x0a\1\xff")).status[1]
+    assert "UTF-8" not in node.log_tail()
+
+
 def test_large_messages_pass_both_windows(etcd_cluster, name):
     value = os.urandom(MIB + MIB // 2)
     with RawGrpc(etcd_cluster.nodes[0], window=100) as client:
