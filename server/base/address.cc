@@ -109,6 +109,10 @@ ParseResult<Address> parse_address(std::string_view text, PortZero port_zero) {
     std::string_view host;
     std::string_view rest;  // from the colon before the port on
     const bool bracketed = text.starts_with('[');
+    if (text.find("://") != std::string_view::npos) {
+        return parse_error(in_quotes(text) +
+                           " is not HOST:PORT; give one address, without a scheme");
+    }
     if (bracketed) {
         const std::size_t end = text.find(']');
         if (end == std::string_view::npos) {

@@ -29,6 +29,12 @@ bool may_succeed_later(unsigned status, const Json& problem) {
            (status == 507 && string_of(problem, "code") != "QUOTA_EXCEEDED");
 }
 
+// From the port of the etcd API, or from etcd itself. It says nothing about a value.
+bool is_from_etcd(const server::HttpReply& reply, const Json& problem) {
+    return reply.status == 404 &&
+           (member_of(problem, "code").is_number() || reply.body == "404 page not found\n");
+}
+
 int exit_status_of(unsigned status, const Json& problem) {
     if (status == 404 || (status == 412 && string_of(problem, "code") == "NOT_FOUND")) {
         return exit_not_found;
@@ -45,6 +51,10 @@ std::string reason_of(const server::HttpReply& reply, const Json& problem) {
     }
     if (reply.status == 304) {
         return "the value did not change in time";
+    }
+    if (is_from_etcd(reply, problem)) {
+        return "this looks like a port of the etcd API; use the address of --http, or for an etcd "
+               "cairn backup --from-etcd";
     }
     const std::string detail = string_of(problem, "detail");
     if (detail == "The query parameter \"name\" is not supported here.") {
@@ -86,10 +96,11 @@ Verdict judge(const server::HttpReply& reply, Repeat repeat, bool unknown_before
     verdict.unknown = repeat != Repeat::harmless &&
                       (is_open || outcome == "unknown" || (unknown_before && !is_decided));
     verdict.again = may_succeed && (repeat != Repeat::unsafe || !verdict.unknown);
-    verdict.exit_status = verdict.unknown  ? exit_unknown
-                          : is_whole       ? exit_status_of(reply.status, problem)
-                          : reply.is_final ? exit_refused
-                                           : exit_unavailable;
+    verdict.exit_status = verdict.unknown                ? exit_unknown
+                          : is_from_etcd(reply, problem) ? exit_refused
+                          : is_whole                     ? exit_status_of(reply.status, problem)
+                          : reply.is_final               ? exit_refused
+                                                         : exit_unavailable;
     return verdict;
 }
 

@@ -91,16 +91,20 @@ bool EtcdSource::call(std::string_view path, const google::protobuf::Message& re
     response.Clear();
     return (reply.status == 200 &&
             util::JsonStringToMessage(reply.body, &response, parsing).ok()) ||
-           fail(fmt::format("{} answered with status {}, but not like etcd 3.4 or later with "
+           fail(fmt::format("{} answered with status {}, but not like etcd 3.4 or later; check "
+                            "http:// or https://, and "
                             "--enable-grpc-gateway",
                             question.target, reply.status));
 }
 
 bool EtcdSource::sign_in() {
     const char* const variable = std::getenv("ETCDCTL_USER");
-    const std::string user = variable == nullptr ? "" : variable;
+    std::string user = variable == nullptr ? "" : variable;
     if (user.empty()) {
         return true;
+    }
+    if (const char* const password = std::getenv("ETCDCTL_PASSWORD")) {
+        user += std::string(":") + password;
     }
     const std::size_t colon = user.find(':');
     if (colon == std::string::npos || !fsm::is_valid_utf8(user)) {

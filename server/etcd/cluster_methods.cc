@@ -108,10 +108,12 @@ Awaitable<Reply> authenticate(Call& call, std::string_view bytes) {
     co_return success(call, call.context.receipt.served->revision, response);
 }
 
-Awaitable<std::string> check_health(Call& call) {
-    const Result<ClusterStatus> cluster = co_await call.service.call(call.context, CheckHealth{});
-    if (!cluster) {
-        co_return cluster.error().detail;
+Awaitable<std::string> check_health(Call& call, bool is_serializable) {
+    CheckHealth check;
+    check.read.consistency = is_serializable ? Consistency::local : Consistency::linearizable;
+    const Result<ClusterStatus> cluster = co_await call.service.call(call.context, check);
+    if (!cluster || is_serializable) {
+        co_return cluster ? "" : cluster.error().detail;
     }
     if (!cluster->ready) {
         co_return cluster->not_ready_reason.empty() ? "This node is not ready."

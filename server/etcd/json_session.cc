@@ -214,9 +214,11 @@ bool JsonSession::check_destination() {
     } else if (context_.route == no_route) {
         const std::string_view path = split_target(http.target).first;
         const bool is_of_api = path.starts_with("/v3/") || path.starts_with("/v3beta/");
-        fail(is_of_api ? unimplemented(path)
-                       : Status{GrpcCode::not_found,
-                                "This port serves the etcd v3 API, whose paths start with /v3/."});
+        fail(is_of_api
+                 ? unimplemented(path)
+                 : Status{GrpcCode::not_found,
+                          "This port serves the etcd v3 API, whose paths start with /v3/. The HTTP "
+                          "API, metrics and the cairn command use the port of --http."});
     } else if (http.method == "OPTIONS") {
         exchange_.response.status = 204;
         exchange_.response.add_header("Allow", allowed);
@@ -237,7 +239,9 @@ bool JsonSession::check_destination() {
 
 Task JsonSession::report_health() {
     Call call{*gateway_->service, context_};
-    const std::string reason = co_await check_health(call);
+    const std::string query = "&" + std::string(split_target(exchange_.target).second) + "&";
+    const bool is_serializable = query.find("&serializable=true&") != std::string::npos;
+    const std::string reason = co_await check_health(call, is_serializable);
     HttpResponse& response = exchange_.response;
     response.status = reason.empty() ? 200 : 503;
     response.body =

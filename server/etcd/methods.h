@@ -107,7 +107,8 @@ std::span<const Method> methods();
 // For any other gRPC or JSON path: Unimplemented, with Cairn's way to do that if there is one.
 Status unimplemented(std::string_view path);
 
-// For GET /health: why this node can't serve the API; empty: it can. Needs no token.
-Awaitable<std::string> check_health(Call& call);
+// For GET /health: why this node can't serve the API; empty: it can. Needs no token. With
+// `is_serializable` it asks only whether the node runs, as liveness probes do.
+Awaitable<std::string> check_health(Call& call, bool is_serializable);
 
 }  // namespace cairn::server::etcd

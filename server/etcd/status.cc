@@ -41,7 +41,7 @@ constexpr Error refusal_errors[] = {
     {GrpcCode::out_of_range, "etcdserver: mvcc: required revision is a future revision"},
     {GrpcCode::failed_precondition,
      "cairn: one request can delete or compare at most 10000 keys, and read as many if it can "
-     "write; use smaller ranges"},
+     "write; use smaller ranges, or cairn delete --prefix --batches"},
     {GrpcCode::failed_precondition,
      "cairn: the response would be too large (4 MiB of values for a request that can write, "
      "otherwise 2 GB); use a limit or smaller ranges"},
@@ -97,10 +97,10 @@ constexpr auto hints = std::to_array<Hint>({
     {"snapshot", "take a backup with cairn backup"},
     {"defragment", "Cairn needs no defragmentation"},
     {"hash", "cairn verify checks a node's data"},
-    {"leader", "move the leadership with POST /v1/cluster/leader"},
     {"alarm", "Cairn has no alarms: writes work again as soon as there is room"},
     {"lock", "use the lock recipe of your client library, or cairn lock"},
     {"election", "use the election recipe of your client library, or cairn lock"},
+    {"leader", "move the leadership with cairn members lead"},
     {"rangestream", "use Range"},
 });
 
@@ -116,6 +116,11 @@ Status status_for(const Problem& problem) {
 Status status_for(const Problem& problem, const Caller& caller) {
     if (problem.cause == Cause::unauthorized && caller.state() == Caller::State::missing) {
         return {GrpcCode::invalid_argument, "etcdserver: user name is empty"};
+    }
+    // After "invalid auth token", clients sign in and try again, which can't help a certificate.
+    if (problem.cause == Cause::unauthorized && caller.state() == Caller::State::unknown &&
+        !caller.has_sent_token()) {
+        return {GrpcCode::permission_denied, "cairn: " + problem.detail};
     }
     return status_for(problem);
 }

@@ -140,6 +140,8 @@ Task WatchStream::create(const etcdserverpb::WatchCreateRequest& request) {
     } else if (!end_) {
         watch->start(std::move(*subscription), [this, id] { mark_ready(id); });
         watches_[id].watch = std::move(watch);
+        // An earlier progress would make a client resume this watch before its creation.
+        progress_wanted_ = progress_wanted_ == 0 ? 0 : revisions->revision;
         mark_ready(id);
     }
 }

@@ -43,6 +43,7 @@ class Caller {
     }
 
     State state() const { return state_; }
+    bool has_sent_token() const { return credentials_.has_value(); }
     bool is_admitted() const { return state_ <= State::known; }
     // Why it isn't admitted; none if it is.
     std::optional<Problem> refusal() const;

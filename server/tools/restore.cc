@@ -14,7 +14,7 @@ namespace {
 
 // What a file is that can't be read as a backup, if its first bytes say so; otherwise empty.
 std::string other_kind_of(raft::FileSystem& files, const std::string& path) {
-    constexpr std::uint64_t magic_bytes = 4;
+    constexpr std::uint64_t magic_bytes = 20;
     const auto file = files.open(path, raft::FileSystem::OpenMode::read);
     if (!file) {
         return {};
@@ -29,6 +29,11 @@ std::string other_kind_of(raft::FileSystem& files, const std::string& path) {
         if (head.starts_with(magic)) {
             return "the file is compressed; decompress it first";
         }
+    }
+    if (head.size() == magic_bytes && head.ends_with("\xed\xda\x0c\xed")) {  // bbolt
+        return "the file is a snapshot of etcd; make a backup of the running etcd with cairn "
+               "backup "
+               "--from-etcd";
     }
     if (head.starts_with('{')) {
         return "the file has JSON, such as an error or the output of cairn export, and is no "

@@ -64,7 +64,7 @@ def test_client_certificates(make_cluster, directory):
     wait_until(lambda: both(kube) == (200, 200), 15 * harness.slowness, "the certificate has its token's rights")
     assert both(None) == (401, 400)
     assert both(None, Authorization=f"Bearer {cluster.token}") == (200, 200)
-    assert both(nobody) == (401, 401)
+    assert both(nobody) == (401, 403)
     assert both(kube, Authorization="Bearer wrong") == (401, 401)
     assert both(expired) == both(foreign) == (None, None)
     assert both(kube, Origin="https://app.example") == (401, 400)

@@ -86,12 +86,14 @@ def test_what_cannot_move_leaves_the_file_alone(directory):
         fails(read_etcd(reference, file), 'the key "kkk')
         source.call("DeleteRange", key="k" * 4097)
         source.put("kept", "")
+        fails(run("backup", file, "--endpoint", reference.etcd_address), "--from-etcd")
+        fails(run("verify", os.path.join(reference.directory, "data/member/snap/db")), "--from-etcd")
         source.call("auth/user/add", name="root", password="secret")
         source.call("auth/user/grant", user="root", role="root")
         source.call("auth/enable")
         fails(read_etcd(reference, file), "ETCDCTL_USER")
         fails(read_etcd(reference, file, ETCDCTL_USER="root:wrong"), "authentication failed")
-        read = read_etcd(reference, os.devnull, ETCDCTL_USER="root:secret")
+        read = read_etcd(reference, os.devnull, ETCDCTL_USER="root", ETCDCTL_PASSWORD="secret")
         assert read.returncode == 0 and "read 1 keys" in read.stderr, read
     fails(read_etcd(reference, file), "refused")
 

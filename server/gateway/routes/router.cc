@@ -59,8 +59,10 @@ std::optional<HttpResponse> check_destination(const ApiRequest& request) {
         return wrong_method(501, "The method " + shown(http.method) + " is not supported.");
     }
     if (request.routes.empty()) {
+        const bool is_of_etcd = request.path.starts_with("/v3/") || request.path == "/version";
         return Problem{Cause::not_found,
-                       "This path does not exist; /openapi.json lists all paths."};
+                       std::string("This path does not exist; /openapi.json lists all paths.") +
+                           (is_of_etcd ? " The etcd API has its own port, set with --etcd." : "")};
     }
     if (request.route == nullptr && http.method != "OPTIONS") {
         const std::string methods = allowed_methods(request.routes);
