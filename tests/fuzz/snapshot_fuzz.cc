@@ -154,6 +154,8 @@ std::size_t seal_newer(std::string_view rest, bool is_before_events, snapshot::E
                snapshot::decode_periods_head(rest) * snapshot::period_bytes;
     } else if (rest.front() == snapshot::limits_tag) {
         size = snapshot::limits_bytes;
+    } else if (rest.front() == snapshot::fields_tag && rest.size() >= snapshot::fields_head_bytes) {
+        size = snapshot::fields_head_bytes + snapshot::decode_fields_head(rest);
     } else if (rest.front() == snapshot::extras_tag && rest.size() >= snapshot::extras_head_bytes) {
         const snapshot::ExtrasHead head = snapshot::decode_extras_head(rest);
         size = snapshot::extras_head_bytes + head.lease_bytes + head.prev_lease_bytes;
@@ -363,6 +365,7 @@ std::vector<std::string> seed_inputs() {
         of(state, content),
         of(sealed_state, content),
         of(sealed_state, sample_state(fsm::attributes_version)),
+        of(sealed_state, sample_state(fsm::etcd_version - 1)),
         of(state, sample_state(fsm::latest_version)),
         of(sealed_state, sample_state(fsm::latest_version)),
         of(sealed_state, state_of(empty, 100)),

@@ -98,6 +98,13 @@ void MachineNode::carry_out(Asked<GetUsage>& usage) const {
     }
 }
 
+void MachineNode::carry_out(Asked<ReadRanges>& ranges) const {
+    fsm::TxnReader reader(*ranges.query.txn, machine);
+    std::size_t work_left = SIZE_MAX;
+    reader.step(machine, work_left);
+    ranges.answer = std::move(reader.reading());
+}
+
 void MachineNode::carry_out(Asked<CreateBackup>& create) const {
     create.answer = std::make_shared<const Download>(download);
 }

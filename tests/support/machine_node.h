@@ -62,6 +62,7 @@ class MachineNode : public Backend {
     void carry_out(Asked<List>& list) const;
     void carry_out(Asked<ListVersions>& list) const;
     void carry_out(Asked<GetUsage>& usage) const;
+    void carry_out(Asked<ReadRanges>& ranges) const;
     void carry_out(Asked<GetStatus>& get) const { get.answer = cluster; }
     void carry_out(Asked<ChangeMember>& change) const {
         change.answer = {changes_members, cluster};
@@ -69,6 +70,8 @@ class MachineNode : public Backend {
     void carry_out(Asked<TakeSnapshot>& take) const { take.answer.index = machine.applied_index(); }
     void carry_out(Asked<CreateBackup>& create) const;
     static void carry_out(Asked<ConfirmTokens>& /*confirm*/) {}
+    static void carry_out(Asked<GetLease>& /*get*/) {}
+    static void carry_out(Asked<ListLeases>& /*list*/) {}
     static void carry_out(Asked<GetMetrics>& get);
     static void carry_out(Asked<TransferLeadership>& transfer);
     static void carry_out(Asked<ReadPiece>& read);

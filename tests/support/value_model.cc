@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "cairn/server/v1/command.pb.h"
+#include "tests/support/etcd_model.h"
 
 namespace cairn::fsm::test {
 
@@ -125,6 +126,8 @@ std::string first_text(const Output& output) {
             return "updated " + index + " was " + text(*output.prev_value);
         case Output::Kind::remove:
             return "removed " + text(*output.value);
+        case Output::Kind::etcd:
+            return "etcd";
         case Output::Kind::tokens:
         case Output::Kind::transaction:
             break;
@@ -142,8 +145,13 @@ std::string ValueModel::apply(Index index, std::int64_t stamp_ns, std::string_vi
                               const Circumstances& circumstances) {
     events.clear();
     index_ = index;
-    time_ns = std::max(time_ns, stamp_ns);
     circumstances_ = circumstances;
+    for (const auto& [name, value] : values) {  // a command of the etcd API expires nothing
+        if (circumstances.etcd != nullptr && value.deadline_ns != 0) {
+            stamp_ns = std::min(stamp_ns, value.deadline_ns - 1);
+        }
+    }
+    time_ns = std::max(time_ns, stamp_ns);
     expire();
     std::string output = run(command);
     forgotten_versions = version_ >= limits_version ? past.make_room() : 0;
@@ -172,6 +180,9 @@ std::string ValueModel::run(std::string_view command) {
         return run_once(parsed.transaction(),
                         [&] { return run(parsed.transaction().transaction()); });
     }
+    if (parsed.has_etcd()) {
+        return run_within_limits([&] { return run(*circumstances_.etcd); });
+    }
     if (parsed.has_version()) {
         run(parsed.version());
     }
@@ -189,6 +200,23 @@ void ValueModel::run(const server::v1::VersionCommand& command) {
                   told.outcome_bytes_max()};
     }
     past.set_limit(limits.versions_bytes_max);
+}
+
+std::string ValueModel::run(const EtcdOutcome& outcome) {
+    for (const ModelChange& change : outcome.changes) {
+        if (const std::optional<ModelKey>& key = change.after) {
+            write(change.name,
+                  {key->bytes, index_,
+                   change.keeps_expiry ? values.at(change.name).deadline_ns : key->deadline_ns,
+                   key->lease});
+        } else if (values.contains(change.name)) {  // else it ended with its lease
+            remove(change.name, "deleted");
+        }
+    }
+    if (!outcome.renewed.empty()) {
+        values.at(outcome.renewed).deadline_ns = outcome.renewed_until_ns;
+    }
+    return "etcd";
 }
 
 template <typename Command, typename Run>

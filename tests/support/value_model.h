@@ -3,7 +3,7 @@
 // at the end make the same lines of what the state machine says.
 //
 // It knows the replicated limits (fsm/limits.h), but not those of a single command. The caller
-// tells it about access tokens.
+// tells it about access tokens, and what a command of the etcd API changes (etcd_model.h).
 #pragma once
 
 #include <cstdint>
@@ -25,6 +25,8 @@ class VersionCommand;
 
 namespace cairn::fsm::test {
 
+struct EtcdOutcome;
+
 struct ModelValue {
     std::string bytes;
     Index index = 0;
@@ -43,7 +45,8 @@ struct Circumstances {
     std::string token_name = {};
     std::string grant_prefix = {};
     std::uint64_t grant_bytes_max = Limits::none;
-    std::uint64_t result_bytes = 0;  // of the values and leases in the encoded output
+    std::uint64_t result_bytes = 0;     // of the values and leases in the encoded output
+    const EtcdOutcome* etcd = nullptr;  // for an EtcdCommand
 };
 
 class ValueModel {
@@ -68,6 +71,7 @@ class ValueModel {
  private:
     std::string run(std::string_view command);
     void run(const server::v1::VersionCommand& command);
+    std::string run(const EtcdOutcome& outcome);
     template <typename Run>
     std::string run_within_limits(Run run);
     template <typename Command, typename Run>

@@ -414,8 +414,8 @@ TEST_CASE("scenario 7: deletes, reads and clock commands need no room; nothing e
     CHECK(fsm::needs_room(command));
     // A delete that carries a load in fields that nobody knows: number 99, so many bytes.
     command.clear();
-    fsm::encode_input("a", remove.SerializeAsString() + "\x9a\x06\x80\x10" + std::string(2048, 'p'),
-                      command);
+    fsm::encode_input(
+        "a", remove.SerializeAsString() + "\x9a\x06\x80\x70" + std::string(14'336, 'p'), command);
     CHECK(wire::Command().ParseFromString(command));
     CHECK(fsm::needs_room(command));
     for (const char* other : {"", "garbage", "\x0a"}) {

@@ -492,10 +492,11 @@ TEST_CASE("snapshot: a value that no state has") {
         CHECK(refusal(Stream(one).value("a", "x", 3, deadline_ns).end()) ==
               "invalid index or expiry time of a value");
     }
-    for (const std::string& name : {std::string(), std::string(513, 'n')}) {
+    for (const std::string& name : {std::string(), std::string(4097, 'n')}) {
         CHECK(refusal(Stream(one).value(name, "x").end()) == "invalid length of a name or value");
     }
-    for (const char* name : {"a/", "../a", "\xff", "\n"}) {
+    for (const auto& name :
+         std::vector<std::string>{"a/", "../a", "\xff", "\n", std::string(513, 'n')}) {
         CHECK(refusal(Stream(one).value(name, "x").end()) == "invalid name");
     }
     CHECK(refusal(Stream(one).value("a", "x").value("b", "").end()) == "unexpected record type");
@@ -593,7 +594,7 @@ TEST_CASE("snapshot: outcomes out of order, doubled, missing or too large") {
 
 TEST_CASE("snapshot: an earlier version has no expiry") {
     Stream stream({10, 1'000, 7, 1, 0, transactions_version});
-    snapshot::Record older{value_at(2).bytes, 2, 900, true, true, {}, {}};
+    snapshot::Record older{value_at(2).bytes, 2, 900, true, true, {}, {}, {}};
     snapshot::append_record("a", older, stream.bytes);
     CHECK(refusal(stream.bytes + "v") == "an earlier version that expires");
 }

@@ -205,7 +205,6 @@ TEST_CASE("state machine: what isn't a command changes nothing") {
     };
     refused(m.apply("\x0a"));              // cut short
     refused(m.apply("\xff\xff\xff\xff"));  // no tag at all
-    refused(m.apply("\x98\x06\x01"));      // only a field of another version
     refused(m.apply(std::string("\x0a\x00", 2)));
     for (const std::string& name :
          {std::string(), std::string("a/"), std::string("../a"), std::string(513, 'n'),
@@ -238,6 +237,8 @@ TEST_CASE("state machine: what isn't a command changes nothing") {
     command.mutable_value()->set_create_only(true);
     command.mutable_value()->mutable_input()->mutable_update()->set_value("y");
     refused(m.apply(command.SerializeAsString()));
+    // Only a field of a later version. It comes last, because it raises the version.
+    refused(m.apply("\x98\x06\x01"));
 }
 
 TEST_CASE("state machine: the largest value and the longest ttl") {

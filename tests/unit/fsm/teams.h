@@ -32,7 +32,7 @@ inline Token token_of(TokenId id, std::vector<Grant> grants) {
 struct Operations {
     Operations& put(const std::string& name, std::size_t bytes, const std::string& lease = {}) {
         auto& put = *transaction.add_operations()->mutable_put();
-        put.set_name(name);
+        set_any_name(name, put);
         put.set_value(std::string(bytes, 'x'));
         put.set_lease(lease);
         return *this;
@@ -42,7 +42,7 @@ struct Operations {
         return *this;
     }
     Operations& remove(const std::string& name) {
-        transaction.add_operations()->mutable_delete_()->set_name(name);
+        set_any_name(name, *transaction.add_operations()->mutable_delete_());
         return *this;
     }
     Operations& remove_prefix(const std::string& prefix) {
@@ -51,7 +51,7 @@ struct Operations {
     }
     Operations& touch(const std::string& name, std::int64_t ttl_s) {
         auto& touch = *transaction.add_operations()->mutable_touch();
-        touch.set_name(name);
+        set_any_name(name, touch);
         touch.mutable_ttl()->set_seconds(ttl_s);
         return *this;
     }

@@ -390,3 +390,50 @@ TEST_CASE("tokens: a grant for backups allows nothing else, and needs its cluste
     REQUIRE(loaded);
     CHECK(loaded->tokens()->find(for_backups.id)->grants == for_backups.grants);
 }
+
+TEST_CASE("tokens: a certificate belongs to one token, from version 10 on") {
+    const auto with_certificate = [](std::uint64_t number, std::string name) {
+        Token made = token(number, all_rights, 100);
+        made.certificate = std::move(name);
+        return made;
+    };
+    Machine old(etcd_version - 1);
+    old.create({token(1)});
+    CHECK(old.create({with_certificate(2, "kube")}, 1).status == Status::invalid);
+    CHECK(old.create({token(2, {{"/registry/", Access::read}})}, 1).status == Status::invalid);
+
+    Machine cluster(etcd_version);
+    const auto holder = [&cluster](std::string_view name) {
+        const Token* const found = cluster.machine.tokens()->find_by_certificate(name);
+        return found == nullptr ? 0 : found->id;
+    };
+    cluster.create({token(1), token(9, {{"/registry/", Access::read}})});
+    CHECK(cluster.create({with_certificate(2, "kube")}, 1).status == Status::ok);
+    CHECK(cluster.create({with_certificate(3, "kube")}, 1).status == Status::conflict);
+    CHECK(cluster.create({with_certificate(3, "a"), with_certificate(4, "a")}, 1).status ==
+          Status::conflict);
+    for (const std::string& name : {std::string(257, 'c'), std::string("\xff")}) {
+        CHECK(cluster.create({with_certificate(3, name)}, 1).status == Status::invalid);
+    }
+    Token login = child(Kind::login, 3, 1);
+    login.certificate = "login";
+    CHECK(cluster.create({login}, 1).status == Status::invalid);
+    CHECK(holder("kube") == 2);
+    for (const char* const name : {"", "a", "kub", "kube2"}) {
+        CHECK(holder(name) == 0);
+    }
+    const std::optional<TokenTable> decoded =
+        TokenTable::decode(cluster.machine.tokens()->encode());
+    REQUIRE(decoded);
+    CHECK(decoded->find_by_certificate("kube") == decoded->find(2));
+
+    const SharedTokens before = cluster.machine.tokens();
+    cluster.revoke(2, 1);
+    CHECK(holder("kube") == 0);
+    CHECK(before->find_by_certificate("kube") != nullptr);
+    CHECK(cluster.create({with_certificate(3, "kube")}, 1).status == Status::ok);
+    CHECK(holder("kube") == 3);
+    cluster.now_ns += 100;
+    cluster.apply({});
+    CHECK(holder("kube") == 0);
+}

@@ -1,0 +1,170 @@
+#include "server/node/etcd_reads.h"
+
+#include <cstdint>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <doctest/doctest.h>
+
+#include "tests/support/etcd_requests.h"
+#include "tests/unit/fsm/teams.h"
+#include "tests/unit/server/replica_rig.h"
+
+namespace {
+
+using namespace cairn;
+using namespace cairn::server;
+using namespace cairn::server::test;
+using namespace cairn::fsm::test;
+
+constexpr int long_range_keys = 3'000;
+
+ReadRanges reading_of(const RequestOp& range) {
+    return {std::make_shared<const TxnRequest>(txn_of({range})), {}};
+}
+
+struct EtcdReadsBench : Teams {
+    void write(std::string command, fsm::TokenId sender = admin) {
+        fsm::append_sender(sender, command);
+        REQUIRE(apply(command).status == fsm::Status::ok);
+    }
+    void fill(int count) {
+        for (int first = 0; first < count; first += 100) {
+            write(etcd_command(many_puts("k/", first, 100)));
+        }
+    }
+    template <class Query, class... More>
+    AskedPointer<Query> ask(Query query, More... more) {
+        const auto asked = make_asked(std::move(query), 1000);
+        asked->accept(port, 0);
+        reads.serve(asked, more...);
+        return asked;
+    }
+    AskedPointer<ReadRanges> ask_for_all() { return ask(reading_of(range_op("k/", "k0"))); }
+
+    FakePort port;
+    EtcdReads reads{machine};
+};
+
+}  // namespace
+
+TEST_CASE("etcd reads: they are unsupported before version 10") {
+    Rig rig;
+    const auto ranges = rig.submit(reading_of(range_op("a")));
+    const auto lease = rig.submit(GetLease{.id = 1});
+    const auto leases = rig.submit(ListLeases{});
+    rig.settle();
+    REQUIRE(rig.port.done.size() == 3);
+    for (const auto& request : rig.port.done) {
+        CHECK(request->failure == Failure::unsupported);
+        CHECK(request->error == no_etcd_yet);
+    }
+}
+
+TEST_CASE("etcd reads: a replica goes on with a long range without being asked again") {
+    ReplicaOptions options = Rig::options({});
+    options.supported_version = fsm::latest_version;
+    Rig rig(raft::configuration_of({1}), options);
+    rig.pass(1000 * ms);
+    for (int first = 0; first < long_range_keys; first += 100) {
+        rig.write(etcd_command(many_puts("k/", first, 100)));
+    }
+    const auto all = rig.submit(reading_of(range_op("k/", "k0")));
+    rig.settle();
+    REQUIRE(rig.is_done(all));
+    CHECK(all->answer.ranges.at(0).items.size() == long_range_keys);
+    CHECK(all->answer.revision == rig.view.revision);
+}
+
+TEST_CASE("etcd reads: long ranges keep their revision, and those that wait get a later one") {
+    EtcdReadsBench bench;
+    bench.fill(long_range_keys);
+    const fsm::Index revision = bench.machine.revision();
+    std::vector<AskedPointer<ReadRanges>> all;
+    for (int i = 0; i < 6; ++i) {
+        all.push_back(bench.ask_for_all());
+    }
+    const auto page = bench.ask(reading_of(range_op("k/", "k0", 500)));
+    REQUIRE(bench.port.done.size() == 1);
+    CHECK(page->answer.ranges.at(0).count == long_range_keys);
+
+    bench.write(etcd_command(txn_of({delete_op("k/02900", "k0")})));
+    while (bench.reads.turn(0)) {
+    }
+    CHECK(bench.reads.is_idle());
+    REQUIRE(bench.port.done.size() == 7);
+    for (std::size_t i = 0; i < all.size(); ++i) {
+        const fsm::TxnReading& reading = all[i]->answer;
+        CHECK(all[i]->failure == Failure::none);
+        CHECK(reading.revision == (i < 4 ? revision : bench.machine.revision()));
+        CHECK(reading.ranges.at(0).items.size() == long_range_keys - (i < 4 ? 0 : 100));
+    }
+}
+
+TEST_CASE("etcd reads: unfinished ranges end at their deadline, or when the node stops") {
+    for (const Failure failure : {Failure::timeout, Failure::draining}) {
+        EtcdReadsBench bench;
+        bench.fill(long_range_keys);
+        for (int i = 0; i < 6; ++i) {
+            bench.ask_for_all();
+        }
+        if (failure == Failure::draining) {
+            bench.reads.stop();
+        }
+        while (bench.reads.turn(1000 * ms)) {
+        }
+        CHECK(bench.port.done.size() == 6);
+        for (const auto& request : bench.port.done) {
+            CHECK(request->failure == failure);
+        }
+    }
+}
+
+TEST_CASE("etcd reads: a lease shows its time and keys only to those who may see them") {
+    EtcdReadsBench bench;
+    bench.create(token_of(4, {{"team/", fsm::Access::write}}));
+    bench.create(token_of(5, {{"other/", fsm::Access::write}}));
+    bench.write(grant_command(7, 10), 4);
+    bench.write(etcd_command(txn_of({put_op("secret", "x", 7), put_op("team/a", "x", 7)})));
+    const auto get = [&](fsm::LeaseId id, fsm::TokenId sender, std::int64_t later_ms = 0) {
+        return bench.ask(GetLease{id, true, sender}, bench.now_ns + later_ms * ms)->answer;
+    };
+    CHECK(get(7, admin).names == std::vector<std::string>{"secret", "team/a"});
+    CHECK(get(7, 4).names == std::vector<std::string>{"team/a"});
+    CHECK(get(7, 4).granted_ttl_s == 10);
+    CHECK(get(7, 4).left_s == 9);
+    CHECK(get(7, 4, 2500).left_s == 7);
+    CHECK(get(7, 4, 60'000).left_s == 0);
+    for (const fsm::TokenId stranger : {0, 5, 99}) {
+        const GetLease::Answer answer = get(7, stranger);
+        CHECK(answer.is_forbidden);
+        CHECK((!answer.exists && answer.names.empty() && answer.granted_ttl_s == 0));
+    }
+    CHECK_FALSE(get(8, 5).exists);
+    CHECK_FALSE(get(8, 5).is_forbidden);
+}
+
+TEST_CASE("etcd reads: leases are listed in pages, for those who may use them") {
+    EtcdReadsBench bench;
+    bench.create(token_of(4, {{"team/", fsm::Access::write}}));
+    bench.set(admin, ".etcd-leases/no number", 1);
+    bench.set(admin, "later", 1);
+    for (fsm::LeaseId id = 1; id <= 2'600; ++id) {
+        bench.write(grant_command(id), id % 100 == 0 ? 4 : admin);
+    }
+    const auto count = [&](fsm::TokenId sender) {
+        const ListLeases::Answer first = bench.ask(ListLeases{"", sender})->answer;
+        const ListLeases::Answer second = bench.ask(ListLeases{first.next, sender})->answer;
+        CHECK((!first.next.empty() && second.next.empty()));
+        std::set<fsm::LeaseId> ids(first.ids.begin(), first.ids.end());
+        ids.insert(second.ids.begin(), second.ids.end());
+        CHECK(ids.size() == first.ids.size() + second.ids.size());
+        return ids.size();
+    };
+    CHECK(count(admin) == 2'600);
+    CHECK(count(4) == 26);
+    CHECK(count(99) == 0);
+}
