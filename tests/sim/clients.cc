@@ -53,7 +53,7 @@ void Clients::think(Client& client) {
                        [this, &client] { next(client); });
 }
 
-Kind Clients::draw_kind(Client& client, bool& local, bool& lease) {
+Kind Clients::draw_kind(Client& client, bool& local, bool& lease, bool& etcd) {
     const Swarm& swarm = world_.swarm;
     const std::pair<int, Kind> choices[] = {{swarm.weight_set, Kind::set},
                                             {swarm.weight_create, Kind::create},
@@ -63,7 +63,8 @@ Kind Clients::draw_kind(Client& client, bool& local, bool& lease) {
                                             {swarm.weight_local, Kind::get},
                                             {swarm.weight_lease, Kind::get},
                                             {swarm.weight_list, Kind::get},
-                                            {swarm.weight_transaction, Kind::transaction}};
+                                            {swarm.weight_transaction, Kind::transaction},
+                                            {swarm.weight_etcd, Kind::transaction}};
     int total = 0;
     for (const auto& [weight, kind] : choices) {
         total += weight;
@@ -71,7 +72,8 @@ Kind Clients::draw_kind(Client& client, bool& local, bool& lease) {
     auto drawn = static_cast<int>(client.random.below(static_cast<std::uint64_t>(total)));
     for (std::size_t i = 0; i < std::size(choices); ++i) {
         if (drawn < choices[i].first) {
-            local = i == 5;
+            etcd = i == 9;
+            local = i == 5 || (etcd && client.random.chance(2000));
             lease = i == 6;
             client.lists = i == 7;
             return choices[i].second;
@@ -91,8 +93,10 @@ void Clients::next(Client& client) {
     HistoryOperation operation;
     bool local = false;
     bool lease = false;
+    bool etcd = false;
     client.lists = false;
-    operation.kind = client.last ? Kind::set : draw_kind(client, local, lease);
+    client.etcd = nullptr;
+    operation.kind = client.last ? Kind::set : draw_kind(client, local, lease, etcd);
     operation.client = client.id;
     operation.name = name_of(client.random.below(static_cast<std::uint64_t>(world_.swarm.names)));
     operation.invoke_ns = world_.queue.now_ns();
@@ -103,10 +107,12 @@ void Clients::next(Client& client) {
     client.consistency = local   ? server::Consistency::local
                          : lease ? server::Consistency::lease
                                  : server::Consistency::linearizable;
-    client.min_index = local && client.random.chance(7000) ? client.seen_index : 0;
+    client.min_index = local && !etcd && client.random.chance(7000) ? client.seen_index : 0;
     payload_hashes_.push_back(0);
     keys_.emplace_back();
-    if (is_write(operation.kind)) {
+    if (etcd) {
+        begin_etcd(client, operation);
+    } else if (is_write(operation.kind)) {
         begin_write(client, operation);
     }
     client.operation = history_.size();
@@ -206,7 +212,11 @@ void Clients::attempt_later(Client& client, std::int64_t mean_ns) {
 void Clients::attempt(Client& client) {
     const HistoryOperation& operation = history_[client.operation];
     const server::ReadOptions read{client.consistency, client.min_index};
-    if (is_write(operation.kind)) {
+    if (client.etcd && client.only_reads && client.etcd->has_txn()) {
+        send(client, server::ReadRanges{{client.etcd, &client.etcd->txn()}, read});
+    } else if (client.etcd && client.only_reads) {
+        send(client, server::GetLease{client.etcd->renew_lease(), true, client.sender});
+    } else if (is_write(operation.kind)) {
         send(client, server::Write{.command = client.command,
                                    .needed_version = client.needed_version,
                                    .only_reads = client.only_reads});
@@ -375,6 +385,9 @@ void Clients::check_write(Client& client, const server::Asked<server::Write>& wr
         client.used_key = client.key;
         client.used_sender = client.sender;
     }
+    if (client.etcd) {
+        take_etcd_result(client, answer.output, index);
+    }
     operation.status = static_cast<int>(answer.output.status);
     operation.index = answer.output.index;
     operation.log_index = answer.output.replayed ? answer.output.first_applied_index : index;
@@ -392,6 +405,10 @@ void Clients::check_write(Client& client, const server::Asked<server::Write>& wr
 
 template <class Query>
 void Clients::on_read(Client& client, const server::Asked<Query>& read) {
+    if (read.failure == Failure::unsupported && client.etcd) {
+        end(client, Outcome::not_applied);
+        return;
+    }
     if (read.failure != Failure::none) {
         world_.trace.sometimes("read failed");
         attempt_later(client, 20 * ms);
@@ -402,7 +419,8 @@ void Clients::on_read(Client& client, const server::Asked<Query>& read) {
     const raft::Index index = read.served.index;
     require(index <= reference.last_index(), "a read was served at ", index, " of ",
             reference.last_index());
-    if (read.served.consistency == server::Consistency::local && !client.only_reads) {
+    if (read.served.consistency == server::Consistency::local &&
+        (!client.only_reads || client.etcd)) {
         require(index >= client.min_index, "a read at ", index, " needed ", client.min_index);
     } else {
         require(index >= client.floor_index, "a stale read at node ", client.at, ": ", index,
@@ -495,6 +513,7 @@ void Clients::become_another(Client& client) {
 }
 
 void Clients::check_at_end() const {
+    check_lease_promises();
     const Reference& reference = world_.observer.reference();
     for (std::size_t i = 0; i < history_.size(); ++i) {
         const HistoryOperation& operation = history_[i];

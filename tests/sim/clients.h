@@ -17,6 +17,7 @@
 #include "server/node/backend.h"
 #include "tests/sim/client_history.h"
 #include "tests/sim/node.h"
+#include "tests/support/etcd_draw.h"
 
 namespace cairn::sim {
 
@@ -48,7 +49,9 @@ class Clients {
         std::string command;        // of the write under way
         fsm::Version needed_version = 0;
         bool only_reads = false;  // the transaction under way, which stays out of the log
-        int times_full = 0;       // refusals of the write under way for lack of room
+        // Null unless it uses the etcd API. A renewal that only reads asks for the lease.
+        std::shared_ptr<const server::v1::EtcdCommand> etcd;
+        int times_full = 0;  // refusals of the write under way for lack of room
         bool keyed = false;
         bool misuses_key = false;  // that of a write that was done
         std::string key;
@@ -71,6 +74,14 @@ class Clients {
         std::uint64_t seen_index = 0;
     };
 
+    // A grant or renewal that was acknowledged.
+    struct LeasePromise {
+        std::string name;
+        raft::Index index = 0;
+        std::int64_t asked_ns = 0;
+        std::int64_t ttl_ns = 0;
+    };
+
     void next(Client& client);
     void think(Client& client);
     void begin_write(Client& client, HistoryOperation& operation);
@@ -80,7 +91,7 @@ class Clients {
                           const fsm::Idempotency& idempotency);
     std::string next_value(Client& client, std::size_t bytes_max);
     void begin_read(Client& client, HistoryOperation& operation);
-    HistoryOperation::Kind draw_kind(Client& client, bool& local, bool& lease);
+    HistoryOperation::Kind draw_kind(Client& client, bool& local, bool& lease, bool& etcd);
     void attempt(Client& client);
     template <class Query>
     void send(Client& client, Query query);
@@ -98,6 +109,14 @@ class Clients {
     void end(Client& client, HistoryOperation::Outcome outcome);
     void become_another(Client& client);
 
+    // In clients_etcd.cc.
+    fsm::test::EtcdDraw etcd_draw(Client& client);
+    void begin_etcd(Client& client, HistoryOperation& operation);
+    void take_etcd_result(Client& client, const fsm::Output& output, raft::Index index);
+    void check(Client& client, const server::Asked<server::ReadRanges>& ranges);
+    void check(Client& client, const server::Asked<server::GetLease>& get) const;
+    void check_lease_promises() const;
+
     Surroundings world_;
     Nodes& nodes_;
     const Administrator& administrator_;
@@ -105,6 +124,7 @@ class Clients {
     std::vector<std::uint64_t> payload_hashes_;  // of history_; 0: not unique
     std::vector<std::string> keys_;              // of history_; empty: none
     History history_;
+    std::vector<LeasePromise> lease_promises_;
     std::uint64_t next_id_ = 0;
     std::uint64_t values_ = 0;
     std::uint64_t answered_ = 0;

@@ -143,7 +143,8 @@ fsm::Version SimNode::supported_version() const {
     if (starts_ > 1 || identity_.joined || !random.chance(3000)) {
         return fsm::latest_version;
     }
-    return random.chance(5000) ? 1 : fsm::limits_version - 1;
+    static const std::vector<fsm::Version> older{1, fsm::limits_version - 1, fsm::etcd_version - 1};
+    return random.pick(older);
 }
 
 void SimNode::upgrade_for(fsm::Version cluster_version) {

@@ -280,7 +280,7 @@ void Observer::check_bounds(const server::Replica& replica) {
     // Beyond the limit, each client can have the reply to an accepted write and a few refusals.
     const auto clients = static_cast<std::size_t>(swarm_.clients) + 1;
     require(
-        reply_bytes <= swarm_.writes_held_bytes_max + clients * (swarm_.command_bytes_max() + 64),
+        reply_bytes <= swarm_.writes_held_bytes_max + clients * (swarm_.result_bytes_max() + 64),
         "the replies that wait are too large: ", reply_bytes, " bytes");
     require(replica.reads().waiting() <= swarm_.reads_waiting_max, "too many reads wait");
     require(core.pending_reads() <= swarm_.pending_reads_max, "too many rounds of reads wait");

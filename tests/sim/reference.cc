@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "cairn/server/v1/command.pb.h"
+#include "fsm/etcd/txn.h"
 #include "tests/sim/disk.h"
 
 namespace cairn::sim {
@@ -22,6 +22,9 @@ std::vector<std::string> names_in(const server::v1::Command& command) {
     std::vector<std::string> names;
     if (command.has_value()) {
         names.push_back(command.value().name());
+    }
+    for (const fsm::NameUse& use : fsm::uses_of(command.etcd().txn())) {
+        names.emplace_back(use.name);
     }
     for (const auto& operation : command.transaction().transaction().operations()) {
         const auto* const reflection = operation.GetReflection();
@@ -83,6 +86,7 @@ void Reference::append(const raft::Entry& entry, std::int64_t now_ns, raft::Term
     committed.outcome = digest_of(committed.output, events);
     check_against_model(entry, committed.output, events);
     check_limits(limits_before, data_bytes_before);
+    committed.time_ns = model_.time_ns;
     committed.data_bytes_max = model_.limits.data_bytes_max;
     committed.forgot_versions = model_.forgotten_versions > 0;
     if (version_before == fsm::limits_version - 1 && machine_.version() >= fsm::limits_version) {
@@ -125,12 +129,20 @@ void Reference::check_against_model(const raft::Entry& entry, const fsm::Output&
     const std::string_view command =
         entry.kind == raft::EntryKind::command ? entry.payload.view() : std::string_view();
     const std::size_t forgotten_results = model_.results.forgotten();
-    const std::string expected =
-        model_.apply(entry.index, entry.stamp_ns, command, circumstances_of(command, output));
+    fsm::test::Circumstances circumstances = circumstances_of(command, output);
+    std::optional<fsm::test::EtcdOutcome> etcd;
+    if (server::v1::Command parsed;
+        parsed.ParseFromArray(command.data(), static_cast<int>(command.size())) &&
+        parsed.has_etcd()) {
+        circumstances.etcd =
+            &etcd.emplace(etcd_.predict(parsed.etcd(), entry.index, entry.stamp_ns));
+    }
+    const std::string expected = model_.apply(entry.index, entry.stamp_ns, command, circumstances);
     const bool is_about_tokens = output.kind == fsm::Output::Kind::tokens;
     require(is_about_tokens || text(output) == expected, "entry ", entry.index, " ended with ",
             text(output), " instead of ", expected);
     require(texts(events) == model_.events, "entry ", entry.index, " has other events");
+    check_against_etcd_model(etcd, output, events);
     for (const fsm::Event& event : events) {
         require(texts(machine_.versions(event.name)) == model_.versions(event.name), event.name,
                 " has another history at ", entry.index);
@@ -149,6 +161,31 @@ void Reference::check_against_model(const raft::Entry& entry, const fsm::Output&
     if (has_put && model_.usage("").bytes > model_.limits.data_bytes_max) {
         trace_.sometimes("value replaced beyond the limit");
     }
+}
+
+void Reference::check_against_etcd_model(const std::optional<fsm::test::EtcdOutcome>& expected,
+                                         const fsm::Output& output,
+                                         const std::vector<fsm::Event>& events) {
+    using fsm::test::change_texts;
+    const raft::Index index = machine_.applied_index();
+    std::vector<fsm::test::ModelChange> changes;
+    if (expected && output.status == fsm::Status::ok) {
+        require(*output.value->bytes == expected->output.SerializeAsString() &&
+                    output.index == expected->revision,
+                "entry ", index, " has another result for etcd's client");
+        etcd_.take(*expected, index);
+        changes = expected->changes;
+        trace_.sometimes(expected->output.has_txn()   ? "etcd transaction"
+                         : !expected->renewed.empty() ? "etcd lease renewed"
+                                                      : "other etcd command");
+    } else {
+        changes = etcd_.follow(events, index, machine_.version());
+    }
+    require(change_texts(events) == change_texts(changes), "entry ", index,
+            " has other versions or create revisions");
+    require(machine_.revision() == etcd_.revision_at(index) &&
+                machine_.compact_index() == etcd_.compact_index_at(index),
+            "another revision or compaction at ", index);
 }
 
 fsm::test::Circumstances Reference::circumstances_of(std::string_view command,
@@ -207,6 +244,9 @@ void Reference::take(const fsm::Event& event, std::int64_t stamp_ns, std::int64_
         return;
     }
     trace_.sometimes("value expired");
+    if (fsm::is_reserved(event.name)) {
+        return;  // the clients know what they were promised
+    }
     const std::int64_t deadline_ns = event.value.deadline_ns;
     if (deadline_ns == 0 || deadline_ns > stamp_ns) {  // the model knows that its lease expired
         trace_.sometimes("value expired with its lease");
@@ -231,6 +271,9 @@ void Reference::take_command(const raft::Entry& entry, const fsm::Output& output
     if (command.has_value()) {
         check_access(command, entry, output);
         take_keyed(command.value(), entry, output);
+    }
+    if (command.has_etcd()) {
+        check_access(command, entry, output);
     }
     if (command.has_transaction() && output.status != fsm::Status::invalid) {
         check_access(command, entry, output);
@@ -277,7 +320,7 @@ fsm::Status Reference::access_at(const server::v1::Command& command, raft::Index
     }
     const Right& right = found->second;
     if (index < right.created_at || index >= right.revoked_at ||
-        (right.deadline_ns != 0 && right.deadline_ns <= at(index).stamp_ns)) {
+        (right.deadline_ns != 0 && right.deadline_ns <= at(index).time_ns)) {
         return fsm::Status::unauthorized;
     }
     const auto is_allowed = [&](const std::string& name) { return name.starts_with(right.prefix); };

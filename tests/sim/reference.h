@@ -2,9 +2,10 @@
 // to a state machine of its own, with every value that every name ever had, every event and every
 // output. What nodes and clients see is held against it.
 //
-// A model that shares no code with the state machine (tests/support/value_model.h) must agree with
-// each output and event. So the log is an order in which all answers are right, also over several
-// names; Clients check that it fits the times of requests and answers: that makes it linearizable.
+// Models that share no code with the state machine (value_model.h and etcd_model.h in
+// tests/support) must agree with each output and event. So the log is an order in which all answers
+// are right, also over several names. Clients check that it fits the times of requests and answers:
+// that makes it linearizable.
 #pragma once
 
 #include <cstdint>
@@ -14,19 +15,15 @@
 #include <string>
 #include <vector>
 
+#include "cairn/server/v1/command.pb.h"
 #include "fsm/history.h"
 #include "fsm/state_machine.h"
 #include "raft/core/configuration.h"
 #include "raft/core/types.h"
 #include "tests/checker/idempotency_check.h"
 #include "tests/sim/trace.h"
+#include "tests/support/etcd_model.h"
 #include "tests/support/value_model.h"
-
-namespace cairn::server::v1 {
-class Command;
-class TokenCommand;
-class TransactionCommand;
-}  // namespace cairn::server::v1
 
 namespace cairn::sim {
 
@@ -58,6 +55,7 @@ class Reference {
         raft::Term seen_term = 0;
         std::uint64_t data_bytes_max = fsm::Limits::none;  // after it
         bool forgot_versions = false;
+        std::int64_t time_ns = 0;  // after it; a command of the etcd API can stop before its stamp
     };
 
     explicit Reference(Trace& trace) : trace_(trace) {}
@@ -91,6 +89,7 @@ class Reference {
         return model_.results.times_forgotten(key);
     }
     const fsm::StateMachine& machine() const { return machine_; }
+    const fsm::test::EtcdModel& etcd() const { return etcd_; }
     // The commands with an idempotency key, in order, and what became of them.
     const std::vector<checker::KeyedCommand>& keyed() const { return keyed_; }
 
@@ -121,6 +120,9 @@ class Reference {
     };
     void check_against_model(const raft::Entry& entry, const fsm::Output& output,
                              const std::vector<fsm::Event>& events);
+    // `expected` is none unless the entry is a command of the etcd API.
+    void check_against_etcd_model(const std::optional<fsm::test::EtcdOutcome>& expected,
+                                  const fsm::Output& output, const std::vector<fsm::Event>& events);
     fsm::test::Circumstances circumstances_of(std::string_view command,
                                               const fsm::Output& output) const;
     // The arguments are from before the entry.
@@ -138,6 +140,7 @@ class Reference {
     std::vector<Committed> log_;
     fsm::StateMachine machine_;
     fsm::test::ValueModel model_;
+    fsm::test::EtcdModel etcd_;
     raft::Configuration configuration_;
     std::vector<fsm::Event> events_;
     std::map<std::string, std::vector<Version>> versions_;

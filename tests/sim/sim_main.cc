@@ -98,6 +98,11 @@ const char* const wanted[] = {
     "idempotency results forgotten",
     "read-only transaction",
     "usage read",
+    "etcd transaction",
+    "etcd range of the past",
+    "etcd lease renewed",
+    "etcd lease expired",
+    "progress beyond the last message",
 };
 
 bool run_one(std::uint64_t seed, const Options& options, Totals& totals) {

@@ -55,7 +55,7 @@ void lease_trouble(Swarm& swarm) {
     swarm.think_ns = 50 * ms;
     for (int* weight :
          {&swarm.weight_create, &swarm.weight_update, &swarm.weight_delete, &swarm.weight_get,
-          &swarm.weight_local, &swarm.weight_list, &swarm.weight_transaction}) {
+          &swarm.weight_local, &swarm.weight_list, &swarm.weight_transaction, &swarm.weight_etcd}) {
         *weight = 0;
     }
     swarm.weight_set = 1;
@@ -170,6 +170,29 @@ TEST_CASE("sim: clients reach all limits, and the limits hold") {
           "refused write found room later", "limit lowered", "limit raised",
           "value replaced beyond the limit", "restored node forgot versions",
           "idempotency results forgotten", "read-only transaction", "usage read"}) {
+        CAPTURE(what);
+        CHECK(seen.contains(what));
+    }
+}
+
+TEST_CASE("sim: the etcd API's transactions, ranges, leases and progress hold under all faults") {
+    Overrides overrides;
+    overrides.change_swarm = [](Swarm& swarm) {
+        swarm.weight_etcd = 300;
+        swarm.watchers = 3;
+        swarm.think_ns = std::max(swarm.think_ns, 30 * ms);  // so that leases have time to expire
+        swarm.faults_until_ns = 15 * second;
+    };
+    std::map<std::string, std::uint64_t> seen;
+    for (std::uint64_t seed = 1; seed <= 20; ++seed) {
+        CAPTURE(seed);
+        Report report = run(seed, overrides);
+        CHECK(report.violation == "");
+        seen.merge(report.counters);
+    }
+    for (const std::string what : {"etcd transaction", "etcd range", "etcd range of the past",
+                                   "etcd range compacted", "etcd lease renewed", "etcd lease read",
+                                   "etcd lease expired", "progress beyond the last message"}) {
         CAPTURE(what);
         CHECK(seen.contains(what));
     }

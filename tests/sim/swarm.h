@@ -95,6 +95,7 @@ struct Swarm {
     int weight_lease = 10;
     int weight_list = 3;
     int weight_transaction = 10;
+    int weight_etcd = 10;
     std::uint64_t keyed_of_10000 = 5000;  // writes with an idempotency key
     std::uint64_t ttl_of_10000 = 2000;
     std::int64_t ttl_ns = 2 * second;
@@ -110,8 +111,12 @@ struct Swarm {
     std::uint64_t outcome_bytes = 0;
     std::uint64_t grant_bytes = 0;  // the same for max_bytes, which half of the tokens have
 
-    // No command is larger: values, up to five names, a key.
-    std::size_t command_bytes_max() const { return value_bytes_max + 600; }
+    // No command is larger: values, a few names with their ranges, a key.
+    std::size_t command_bytes_max() const { return value_bytes_max + 800; }
+    // A transaction of the etcd API can return all names with each of its 6 operations.
+    std::size_t result_bytes_max() const {
+        return command_bytes_max() * (weight_etcd == 0 ? 1 : 6 * static_cast<std::size_t>(names));
+    }
 
     static Swarm of(std::uint64_t seed);
 };

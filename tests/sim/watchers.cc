@@ -1,6 +1,7 @@
 #include "tests/sim/watchers.h"
 
 #include <chrono>
+#include <span>
 #include <string>
 #include <utility>
 
@@ -200,6 +201,7 @@ void Watchers::read_later(Watcher& watcher) {
 
 void Watchers::read(Watcher& watcher) {
     for (std::int64_t left = watcher.random.around(10); left > 0; --left) {
+        check_complete_index(watcher);
         const server::SharedMessage message = watcher.stream->next();
         if (!message) {
             const State state = watcher.stream->state();
@@ -246,6 +248,29 @@ void Watchers::take(Watcher& watcher, const std::string& message) {
     require(next.cursor == checker::Place{watcher.cursor->index, watcher.cursor->position},
             "a stream that stands elsewhere than its last message says");
     all.push_back(std::move(next));
+}
+
+// The watches of the etcd API promise their clients progress up to this index.
+void Watchers::check_complete_index(const Watcher& watcher) const {
+    const checker::StreamSelection& selection = records_[watcher.number].selection;
+    if (selection.watch || !watcher.cursor) {
+        return;
+    }
+    const Reference& reference = world_.observer.reference();
+    const raft::Index complete = watcher.stream->complete_index();
+    require(complete <= reference.last_index(), "a stream claims to be complete up to ", complete);
+    for (const fsm::Event& event :
+         std::span(reference.events()).subspan(reference.first_after(*watcher.cursor))) {
+        if (event.at_index > complete) {
+            break;
+        }
+        require(selection.prefix ? !event.name.starts_with(selection.name)
+                                 : event.name != selection.name,
+                "the progress ", complete, " overtook an event at ", event.at_index);
+    }
+    if (complete > watcher.cursor->index) {
+        world_.trace.sometimes("progress beyond the last message");
+    }
 }
 
 void Watchers::on_batch(raft::NodeId node, const std::shared_ptr<const server::EventBatch>& batch) {

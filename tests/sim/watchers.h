@@ -70,6 +70,7 @@ class Watchers {
     void read_later(Watcher& watcher);
     void read(Watcher& watcher);
     void take(Watcher& watcher, const std::string& message);
+    void check_complete_index(const Watcher& watcher) const;
     Gateway& gateway_of(raft::NodeId node);
     void tick();
 
