@@ -7,6 +7,7 @@ import subprocess
 import tarfile
 
 import cluster as harness
+import etcd
 from client import bearer, wait_until
 from test_backup import recover
 from test_histories import start_all, stop, wait_founded
@@ -30,7 +31,7 @@ def recorded_values(version):
     with open(recorded(version, "values.json"), encoding="utf-8") as file:
         values = without_time(json.load(file))
     # Before version 7, no read showed a lease.
-    return [{"lease": "session", **value} if value["name"] == "tied" else value for value in values]
+    return [{"lease": "session", **value} if value.get("name") == "tied" else value for value in values]
 
 
 def recorded_token(version):
@@ -41,9 +42,9 @@ def recorded_token(version):
         return file.read()
 
 
-def open_recorded(make_cluster, version, size=3):
+def open_recorded(make_cluster, version, size=3, serves_etcd=False):
     """A cluster that isn't started yet, on the first `size` recorded data directories and their addresses."""
-    cluster = make_cluster(size, start=False)
+    cluster = make_cluster(size, start=False, etcd=serves_etcd)
     for node in cluster.nodes:
         node.host, node.raft_port = f"127.87.0.{node.id}", PORT
         with tarfile.open(recorded(version, f"node-{node.id}.tar.xz")) as archive:
@@ -62,13 +63,49 @@ def values_of(node):
     return without_time(node.client().request("GET", "/v1/values?limit=1000").json["values"])
 
 
+def check_old_keys(client, version):
+    """Before cluster version 10, no value had a create revision or a version."""
+    found = client.call("Range", **etcd.prefix(""))["kvs"]
+    assert [(kv["key"].decode(), kv["create_revision"], kv["mod_revision"], kv["version"], kv.get("lease")) for kv in found] == [
+        (value["name"], value["index"], value["index"], 1, None) for value in recorded_values(version)]
+    before = client.get("text")
+    revision = client.put("text", "", ignore_value=True)
+    assert client.get("text") == {**before, "mod_revision": revision, "version": 2}
+    assert client.get("text", revision=revision - 1) == before
+
+
+def check_recorded_keys(client, version):
+    with open(recorded(version, "etcd.json"), encoding="utf-8") as file:
+        known = json.load(file)
+    assert client.revision() == known["latest"]
+    for read in known["reads"]:
+        assert etcd.to_json(client.call("Range", **etcd.prefix("/"), revision=read["at"])["kvs"]) == read["kvs"]
+    assert "compacted" in etcd.error_of(client.get, "text", revision=known["compacted"]).message
+    lease = client.call("LeaseTimeToLive", ID=client.get("/snapshot//tied/")["lease"], keys=True)
+    assert len(lease["keys"]) == 3 and 0 <= lease["grantedTTL"] - lease["TTL"] < 3600, lease
+
+
+def check_etcd_api(cluster, version):
+    cluster.wait_for_etcd()
+    if int(version) < 10:
+        with etcd.client(cluster.leader()) as client:
+            check_old_keys(client, version)
+        return
+    for node in cluster.nodes:
+        with etcd.client(node) as client:
+            check_recorded_keys(client, version)
+    tokens = cluster.leader().client().request("GET", "/v1/tokens").json["tokens"]
+    assert [token["name"] for token in tokens if token.get("certificate") == "kube-apiserver"] == ["kube"], tokens
+
+
 def test_data_directories(make_cluster):
     for version in VERSIONS:
-        cluster = open_recorded(make_cluster, version)
+        cluster = open_recorded(make_cluster, version, serves_etcd=True)
         start(cluster, cluster.nodes)
         cluster.wait_ready()
         for node in cluster.nodes:
             assert values_of(node) == recorded_values(version)
+        check_etcd_api(cluster, version)
         client = cluster.leader().client()
         again = client.put("once", "first", headers={"Idempotency-Key": "recorded"})
         assert again.headers["Idempotency-Replayed"] == "true", again
@@ -118,7 +155,8 @@ def check_data_beyond_the_limit(make_cluster, versions):
             assert "max_bytes" in refused.json["detail"], refused
         assert client.put("text", "HELLO").status == 200
         assert client.delete("binary").status == 200
-        assert client.request("DELETE", "/v1/values?prefix=many/").status == 200
+        for prefix in ("many/", "/", ".etcd-leases/") if int(version) >= 10 else ("many/",):
+            assert client.request("DELETE", f"/v1/values?prefix={prefix}").status == 200
         assert client.put("new", "value").status == 201
         cluster.stop()
 

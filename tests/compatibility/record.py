@@ -7,7 +7,8 @@ Run it for each new cluster version (fsm/types.h) and commit the directory, name
 directories of three nodes, a backup, what one node sent to another, and the values. The nodes use addresses of their
 own on the loopback network, because their data directories know them. "token" is an administrator's, with which all of
 them can be read. Since version 8 the cluster has a limit for its data, and "limited-token" has a grant with max_bytes.
-Since version 9 there is "backup-token", which can only download backups.
+Since version 9 there is "backup-token", which can only download backups. Since version 10, "etcd.json" has the keys
+under "/" at several revisions, and one token has a certificate.
 """
 import argparse
 import json
@@ -23,12 +24,14 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster"))
 import cluster as harness  # noqa: E402  pylint: disable=wrong-import-position
+import etcd  # noqa: E402  pylint: disable=wrong-import-position
 from client import bearer  # noqa: E402  pylint: disable=wrong-import-position
 
 PORT = 7080
 RECORDED_BYTES_MAX = 100_000
-DATA_BYTES_MAX = 20_000
+DATA_BYTES_MAX = 25_000
 GRANT_BYTES_MAX = 1000
+LEASE_TTL_S = 100 * 365 * 86400
 
 
 def host_of(node_id):
@@ -36,7 +39,7 @@ def host_of(node_id):
 
 
 def make_cluster():
-    made = harness.Cluster(3, ("--max-data-bytes", str(DATA_BYTES_MAX)))
+    made = harness.Cluster(3, ("--max-data-bytes", str(DATA_BYTES_MAX)), etcd=True)
     for node in made.nodes:
         node.host, node.raft_port = host_of(node.id), PORT
     made.initial_cluster = ",".join(f"{node.id}={node.raft_address}" for node in made.nodes)
@@ -104,8 +107,37 @@ def write_with_tokens(cluster, directory):
     for_backups = client.request("POST", "/v1/tokens", {"name": "backups", "grants": [{"access": "backup"}]})
     with open(os.path.join(directory, "backup-token"), "w", encoding="ascii") as file:
         file.write(for_backups.json["token"])
+    for_kube = {"name": "kube", "certificate": "kube-apiserver", "grants": [{"prefix": "/registry/", "access": "write"}]}
+    assert client.request("POST", "/v1/tokens", for_kube).status == 201
     assert client.put("team/small", "x", headers=bearer(limited)).status == 201
     return limited
+
+
+def write_with_etcd(node, start):
+    """Uses each command on keys that begin with `start`. Returns the revisions of the first two writes."""
+    with etcd.client(node) as client:
+        lease, revoked = client.grant(LEASE_TTL_S), client.grant(LEASE_TTL_S)
+        revisions = [client.put(start + b"counted", value) for value in ("1", "2")]
+        client.put(start + b"revoked", "x", lease=revoked)
+        client.call("LeaseRevoke", ID=revoked)
+        assert client.keep_alive(lease)["TTL"] == LEASE_TTL_S
+        puts = [{"request_put": {"key": start + key, "value": b"\xff", "lease": lease}}
+                for key in (b"/tied/", b"\0\xff", b"long" * 200, b"gone/1", b"gone/2")]
+        compare = {"key": start + b"counted", "target": "VERSION", "result": "EQUAL", "version": 2}
+        assert client.call("Txn", compare=[compare], success=[{"request_txn": {"success": puts}}])["succeeded"]
+        assert client.call("DeleteRange", **etcd.prefix(start + b"gone/"))["deleted"] == 2
+        client.put(start + b"counted", "", ignore_value=True)
+        return revisions
+
+
+def record_etcd_reads(node, revisions, directory):
+    """The first of the revisions is compacted."""
+    with etcd.client(node) as client:
+        reads = [{"at": revision, "kvs": client.call("Range", **etcd.prefix("/"), revision=revision)["kvs"]}
+                 for revision in (0, *revisions[1:])]
+        known = {"latest": client.revision(), "compacted": revisions[0], "reads": reads}
+    with open(os.path.join(directory, "etcd.json"), "w", encoding="utf-8") as file:
+        json.dump(etcd.to_json(known), file, indent=1)
 
 
 def main():
@@ -121,8 +153,12 @@ def main():
         for node in cluster.nodes:
             node.start()
         cluster.wait_ready()
+        cluster.wait_for_etcd()
         write_values(cluster.leader().client())
         limited = write_with_tokens(cluster, arguments.directory)
+        revisions = write_with_etcd(cluster.leader(), b"/snapshot/")
+        with etcd.client(cluster.leader()) as etcd_client:
+            etcd_client.call("Compact", revision=revisions[1])
         client = cluster.leader().client()
         assert client.request("POST", "/v1/cluster/members", {"id": 9, "raft": "127.0.0.1:9", "learner": True}).status == 201
         assert client.request("DELETE", "/v1/cluster/members/9").status == 200
@@ -130,10 +166,12 @@ def main():
         for node in cluster.nodes:
             assert node.client().request("POST", "/v1/cluster/snapshot").status == 200
         assert client.put("after the snapshot", "in the log").status == 201
+        revisions += write_with_etcd(cluster.leader(), b"/log/")
         # These two are in the log as well. A node that applies it must refuse them again.
         assert client.put("team/large", "x" * GRANT_BYTES_MAX, headers=bearer(limited)).status == 507
         assert client.put("large", "x" * DATA_BYTES_MAX).status == 507
         cluster.wait_caught_up()
+        record_etcd_reads(cluster.leader(), revisions, arguments.directory)
         values = client.request("GET", "/v1/values?limit=1000").json["values"]
         with open(os.path.join(arguments.directory, "values.json"), "w", encoding="utf-8") as file:
             json.dump(values, file, indent=1)
