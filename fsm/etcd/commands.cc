@@ -125,6 +125,10 @@ void StateMachine::EtcdCommands::respond(const etcdserverpb::RequestOp& operatio
                 encode_key_value(event.name, event.value, *remove.add_prev_kvs());
             }
         }
+        // Keys that end with a named lease in the range came right after it.
+        std::sort(remove.mutable_prev_kvs()->pointer_begin(),
+                  remove.mutable_prev_kvs()->pointer_end(),
+                  [](const auto* a, const auto* b) { return a->key() < b->key(); });
         remove.set_deleted(static_cast<std::int64_t>(result.deleted));
         header = remove.mutable_header();
     }

@@ -210,6 +210,18 @@ TEST_CASE("etcd: a write returns no more than 4 MiB, unless that is one value") 
     }
 }
 
+TEST_CASE("etcd: deleted keys are returned in order, also those that end with a named lease") {
+    EtcdTeams teams;
+    teams.run(admin, Operations().put("a", 1).put("b", 1).put("c", 1, "a").put("z", 1, "a"));
+    teams.refusal(txn_of({delete_op("a", "d", true)}));
+    std::string keys;
+    for (const auto& previous :
+         teams.result.txn().responses(0).response_delete_range().prev_kvs()) {
+        keys += previous.key();
+    }
+    CHECK(keys == "abc");
+}
+
 TEST_CASE("etcd: a lease lasts from 2 seconds to 100 years, counted from the entry's stamp") {
     EtcdTeams teams;
     CHECK(teams.refusal(grant_command(1, -5)) == Refusal::none);
