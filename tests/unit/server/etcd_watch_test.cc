@@ -343,6 +343,16 @@ TEST_CASE("etcd watch: progress reaches the revision of other keys without anoth
     CHECK(lines == Texts{"-1 at 6", "0 at 6 +a@4 +a@5 +a@6", "2 at 6 +a@6"});
 }
 
+TEST_CASE("etcd watch: progress that was asked for earlier isn't below the start of a new watch") {
+    WatchBench bench;
+    bench.create(watch_of("a"));
+    bench.lines();
+    bench.ask_for_progress();
+    bench.apply(etcd_command(txn_of({put_op("b")})));
+    bench.create(watch_of("b"));
+    CHECK(bench.lines() == Texts{"1 at 2 created", "-1 at 2"});
+}
+
 TEST_CASE("etcd watch: only a quiet watch with progress_notify gets progress unasked") {
     WatchBench bench({.progress_interval_ms = 1});
     WatchCreateRequest notified = watch_of("a");
