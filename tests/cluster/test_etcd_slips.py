@@ -38,3 +38,13 @@ def test_a_certificate_without_a_token_is_named(make_cluster, directory):
     with secure.client(secure.nodes[0]) as client:
         error = etcd.error_of(client.get, "a")
     assert error.code == etcd.PERMISSION_DENIED and '"nobody"' in error.message and "--certificate" in error.message, error
+
+
+def test_a_client_certificate_is_for_no_member(directory):
+    """Not even if it is from the members' CA and named like a member's host."""
+    certs = f"{directory}/certs"
+    for arguments in (["localhost"], ["--client", "localhost"]):
+        assert run("certs", certs, *arguments).returncode == 0
+    result = run("serve", "--data-dir", f"{directory}/data", "--http", "127.0.0.1:0", "--raft", f"localhost:{harness.free_port()}",
+                 "--peer-ca", f"{certs}/ca.crt", "--peer-cert", f"{certs}/clients/localhost.crt", "--peer-key", f"{certs}/clients/localhost.key")
+    assert result.returncode != 0 and "is for no host" in result.stderr, result
