@@ -152,9 +152,9 @@ class Walk {
             found_.endpoints.push_back(value);
         } else if (option.check_name("--ca")) {
             found_.ca = value;
-        } else if (option.check_name("--cert")) {
+        } else if (option.check_name("--client-cert")) {
             found_.certificate = value;
-        } else if (option.check_name("--key")) {
+        } else if (option.check_name("--client-key")) {
             found_.key = value;
         } else if (option.check_name("--token-file")) {
             found_.token_file = value;

@@ -236,10 +236,10 @@ CLI::App& add(Verb verb, CLI::App& parent, const std::string& name, const std::s
     add_option(command, "--ca", "FILE", options.ca, parse_credentials_path,
                "PEM file with the CAs to trust for https:// nodes\n"
                "[CAIRN_CA, default those of this machine]");
-    add_option(command, "--cert", "FILE", options.certificate, parse_credentials_path,
-               "PEM file with a client certificate for https:// nodes\n[CAIRN_CERT]");
-    add_option(command, "--key", "FILE", options.key, parse_credentials_path,
-               "PEM file with the key of --cert\n[CAIRN_KEY, default the file of --cert]");
+    add_option(command, "--client-cert", "FILE", options.certificate, parse_credentials_path,
+               "PEM file with a client certificate for https:// nodes\n[CAIRN_CLIENT_CERT]");
+    add_option(command, "--client-key", "FILE", options.key, parse_credentials_path,
+               "PEM file with the key of --client-cert\n[CAIRN_CLIENT_KEY, default the same file]");
     add_option(command, "--token-file", "FILE", options.token_file, parse_credentials_path,
                "File with the access token. The environment variable CAIRN_TOKEN\n"
                "can contain the token itself");
@@ -477,7 +477,7 @@ void add_transfers(CLI::App& app, Options& options) {
     add_read(backup, options);
     add_option(backup, "--from-etcd", "URL", options.from_etcd, server::parse_endpoint,
                "Make the backup from the keys and leases of this etcd, to move to\n"
-               "Cairn. Uses --ca, --cert, --key and ETCDCTL_USER=NAME:PASSWORD");
+               "Cairn. Uses --ca, --client-cert, --client-key and\nETCDCTL_USER=NAME:PASSWORD");
 }
 
 void add_cluster(CLI::App& app, Options& options) {

@@ -113,7 +113,8 @@ std::string alert_fault(const boost::system::error_code& error, const HttpAccess
         case SSL_AD_CERTIFICATE_UNKNOWN:
         case SSL_AD_UNKNOWN_CA:
             return access.certificate.empty()
-                       ? "the server requires a client certificate; set --cert and --key"
+                       ? "the server requires a client certificate; set --client-cert and "
+                         "--client-key"
                        : "the server rejected the client certificate " + access.certificate +
                              "; use one for clients from a CA that the server trusts";
         default:
@@ -266,7 +267,7 @@ std::string load_certificate(const HttpAccess& access, ssl::context& context) {
     boost::system::error_code error;
     context.use_certificate_chain_file(access.certificate, error);
     if (error) {
-        return fault("--cert", access.certificate, "no certificate in PEM format");
+        return fault("--client-cert", access.certificate, "no certificate in PEM format");
     }
     // Otherwise OpenSSL would ask for the password on the terminal.
     SSL_CTX_set_default_passwd_cb(context.native_handle(),
@@ -277,9 +278,9 @@ std::string load_certificate(const HttpAccess& access, ssl::context& context) {
         return {};
     }
     return access.key.empty()
-               ? fault("--cert", access.certificate, "the file has no key; set --key")
-               : fault("--key", access.key,
-                       "not the key of --cert, in PEM format and without a password");
+               ? fault("--client-cert", access.certificate, "the file has no key; set --client-key")
+               : fault("--client-key", access.key,
+                       "not the key of --client-cert, in PEM format and without a password");
 }
 
 }  // namespace

@@ -401,7 +401,7 @@ int run(const Options& options) {
         return printed(curl_line(options, options.endpoints.front(), make_question(options, {})));
     }
     if (options.certificate.empty() && !options.key.empty()) {
-        complain("--key: needs --cert, the certificate that it belongs to");
+        complain("--client-key: needs --client-cert, the certificate that it belongs to");
         return exit_usage;
     }
     server::HttpAccess access{.token = options.token,

@@ -260,8 +260,8 @@ std::string suggestion(const CLI::App& app, const std::string& word) {
 // Options of the client can also stand before the command: they are moved to its end.
 std::vector<std::string> in_order(std::vector<std::string> arguments) {
     constexpr std::string_view flags[] = {"--json", "--curl"};
-    constexpr std::string_view options[] = {"--endpoint", "--ca",         "--cert",
-                                            "--key",      "--token-file", "--timeout"};
+    constexpr std::string_view options[] = {"--endpoint",   "--ca",         "--client-cert",
+                                            "--client-key", "--token-file", "--timeout"};
     std::size_t count = 0;
     while (count < arguments.size()) {
         const std::string& word = arguments[count];
@@ -342,10 +342,10 @@ void complete(const CLI::App& app, const std::vector<std::string>& words,
         completions.ca = variable_text(environment, "CAIRN_CA");
     }
     if (completions.certificate.empty()) {
-        completions.certificate = variable_text(environment, "CAIRN_CERT");
+        completions.certificate = variable_text(environment, "CAIRN_CLIENT_CERT");
     }
     if (completions.key.empty()) {
-        completions.key = variable_text(environment, "CAIRN_KEY");
+        completions.key = variable_text(environment, "CAIRN_CLIENT_KEY");
     }
     client::set_names_question(completions, result.client);
     read_token(environment, result.client);

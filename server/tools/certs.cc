@@ -397,7 +397,7 @@ std::string issue_client(const CertsOptions& options) {
         "Created {0}.crt and its key. Nodes accept it if they run with\n"
         "--client-ca set to their copy of ca.crt. It has no rights until a token names it:\n\n"
         "  cairn token create {1} --certificate {1} --write PREFIX\n\n"
-        "Then use it:\n\n  export CAIRN_CERT={2} CAIRN_KEY={3}\n",
+        "Then use it:\n\n  export CAIRN_CLIENT_CERT={2} CAIRN_CLIENT_KEY={3}\n",
         path, shell_word(name), shell_word(path + ".crt"), shell_word(path + ".key"));
 }
 

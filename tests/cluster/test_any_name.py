@@ -309,7 +309,7 @@ def test_a_token_names_a_client_certificate(make_cluster, directory):
         return cairn([], *arguments, "--endpoint", f"https://127.0.0.1:{node.http_port}", "--ca", ca,
                      environment=environment)
 
-    as_kube = {"CAIRN_CERT": f"{kube}.crt", "CAIRN_KEY": f"{kube}.key"}
+    as_kube = {"CAIRN_CLIENT_CERT": f"{kube}.crt", "CAIRN_CLIENT_KEY": f"{kube}.key"}
     wait_until(lambda: b"operator" in command("token", "list", *admin).stdout, 20 * harness.slowness, "there is a token")
     assert b'No token is for the certificate "kube"' in command("get", "/a", **as_kube).stderr
     create = ("token", "create", "api", "--certificate", "kube", "--write", "/registry/", *admin)
@@ -318,15 +318,15 @@ def test_a_token_names_a_client_certificate(make_cluster, directory):
     assert b'Another token is for the certificate "kube"' in command(*create).stderr
     done(command("set", "/registry/a", "x", **as_kube))
     assert b"doesn't allow" in command("set", "/other", "x", **as_kube).stderr
-    assert b'certificate "127.0.0.1"' in command("get", "/registry/a", "--cert", f"{own}.crt", "--key", f"{own}.key").stderr
-    assert b"not the key of --cert" in command("get", "a", "--cert", f"{kube}.crt", "--key", f"{own}.key").stderr
-    assert b"set --key" in command("get", "a", "--cert", f"{kube}.crt").stderr
-    done(command("get", "a", "--key", f"{kube}.key"), 2)
+    assert b'certificate "127.0.0.1"' in command("get", "/registry/a", "--client-cert", f"{own}.crt", "--client-key", f"{own}.key").stderr
+    assert b"not the key of --client-cert" in command("get", "a", "--client-cert", f"{kube}.crt", "--client-key", f"{own}.key").stderr
+    assert b"set --client-key" in command("get", "a", "--client-cert", f"{kube}.crt").stderr
+    done(command("get", "a", "--client-key", f"{kube}.key"), 2)
 
     strangers = os.path.join(directory, "strangers")
     assert run("certs", strangers, "localhost").returncode == run("certs", strangers, "--client", "kube").returncode == 0
     forged = f"{strangers}/clients/kube"
-    refused = command("set", "/registry/a", "y", "--cert", f"{forged}.crt", "--key", f"{forged}.key")
+    refused = command("set", "/registry/a", "y", "--client-cert", f"{forged}.crt", "--client-key", f"{forged}.key")
     assert refused.returncode == 1 and b"rejected the client certificate" in refused.stderr, refused
     done(command("token", "revoke", token["id"], *admin))
     done(command("get", "/registry/a", **as_kube), 1)
