@@ -14,6 +14,7 @@ namespace {
 using etcdserverpb::RangeRequest;
 
 constexpr std::size_t events_per_work_unit = 4;
+constexpr std::size_t compared_bytes_per_work_unit = 1024;
 // Up to this limit, a sorted range keeps only the best items while it is read.
 constexpr std::size_t trimmed_limit_max = 1000;
 
@@ -85,7 +86,7 @@ RangeScan::Progress RangeScan::step(const StateMachine& machine, std::size_t& wo
         work_left -= std::min<std::size_t>(work_left, 1);
         result_.count = 1;
         if (items_max_ > 0) {
-            add(one->name(), one->value());
+            add(one->name(), one->value(), work_left);
         }
         return Progress::done;
     }
@@ -154,7 +155,7 @@ RangeScan::Progress RangeScan::merge(const StoredValues& values, std::size_t& wo
         if (stored == nullptr || (!ended_.empty() && ended_.begin()->first < stored->name())) {
             auto ended = ended_.extract(ended_.begin());
             last_name_ = std::move(ended.key());
-            if (!add(*last_name_, std::move(ended.mapped()))) {
+            if (!add(*last_name_, std::move(ended.mapped()), work_left)) {
                 return Progress::compacted;
             }
             continue;
@@ -162,14 +163,14 @@ RangeScan::Progress RangeScan::merge(const StoredValues& values, std::size_t& wo
         // If its name is in ended_ too, this one is too new, and that one comes next.
         last_name_ = stored->name();
         if (stored->index() <= at_index_) {
-            add(stored->name(), stored->value());
+            add(stored->name(), stored->value(), work_left);
         }
         live.next();
     }
     return Progress::done;
 }
 
-bool RangeScan::add(std::string_view name, Value value) {
+bool RangeScan::add(std::string_view name, Value value, std::size_t& work_left) {
     if (!is_within(value.index, request_.min_mod_revision(), request_.max_mod_revision()) ||
         !is_within(value.create_index(), request_.min_create_revision(),
                    request_.max_create_revision())) {
@@ -179,6 +180,9 @@ bool RangeScan::add(std::string_view name, Value value) {
         value.bytes = nullptr;
     } else if (!value.bytes) {
         return false;
+    }
+    if (request_.sort_target() == RangeRequest::VALUE) {
+        work_left -= std::min(work_left, value.bytes.size() / compared_bytes_per_work_unit);
     }
     std::vector<RangeItem>& items = result_.items;
     items.push_back({std::string(name), std::move(value)});

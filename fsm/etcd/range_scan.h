@@ -51,7 +51,7 @@ class RangeScan {
     void undo(const Event& event);
     Progress merge(const StoredValues& values, std::size_t& work_left);
     // False if the history has dropped its bytes.
-    bool add(std::string_view name, Value value);
+    bool add(std::string_view name, Value value, std::size_t& work_left);
 
     const etcdserverpb::RangeRequest& request_;
     const NameRange names_;

@@ -12,8 +12,8 @@
 namespace cairn::server {
 namespace {
 
-constexpr std::uint64_t etcd_value_bytes = std::uint64_t{1536}
-                                           << 10U;  // etcd's --max-request-bytes
+// The default of etcd's --max-request-bytes.
+constexpr std::uint64_t etcd_value_bytes = std::uint64_t{1536} << 10U;
 
 // A host as it stands in a Host header, without the port and a name's last dot.
 ParseResult<std::string> parse_allowed_host(std::string_view text) {
