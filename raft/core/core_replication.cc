@@ -151,8 +151,10 @@ void Core::on(AppendEntries& message) {
     const Index covered = message.prev_log_index + message.entries.size();
     const bool empty = message.entries.empty();
     const bool appended = append_from_leader(message);
-    // Committed entries match every later leader's log (paper §5.4.3).
-    verified_index_ = std::max({verified_index_, covered, commit_index_});
+    // Committed entries match every later leader's log (paper §5.4.3), unless a majority has lost
+    // them. Such a leader must not count them as copies of its own.
+    verified_index_ =
+        std::max({verified_index_, covered, std::min(commit_index_, message.leader_commit)});
     commit_to(std::max(commit_index_, std::min(message.leader_commit, verified_index_)));
     // New entries are acknowledged when they are durable, everything else now.
     if (empty || new_round || !appended) {

@@ -128,7 +128,7 @@ void Core::on(InstallSnapshot& message) {
         return;
     }
     if (message.last_included.index <= commit_index_) {
-        verified_index_ = std::max(verified_index_, commit_index_);
+        verified_index_ = std::max(verified_index_, message.last_included.index);
         acknowledge(message.header.from);  // as far already
         return;
     }

@@ -80,6 +80,26 @@ TEST_CASE("history: a leader of another history is not followed") {
     CHECK(node.foreign_leader() == 0);
 }
 
+TEST_CASE("history: a leader that went back gets no acknowledgement for what it has lost") {
+    Core node = survivor();
+    SUBCASE("a heartbeat where the histories agree") {
+        AppendEntries heartbeat = append_after({10, 1, 100}, 1, 3, 77);
+        heartbeat.leader_commit = 10;
+        node.step(heartbeat);
+    }
+    SUBCASE("a snapshot from there") {
+        node.step(InstallSnapshot{.header = {1, 1, 2, 3, 77},
+                                  .last_included = {10, 1, 100},
+                                  .configuration = node.configuration()});
+    }
+    Ready ready;
+    node.take_ready(true, ready);
+    node.persisted(ready.sequence);  // the new term
+    node.take_ready(true, ready);
+    REQUIRE(ready.messages.size() == 1);
+    CHECK(std::get<AppendEntriesReply>(ready.messages[0]).match_index == 10);
+}
+
 TEST_CASE("history: a node without the founding id gets no vote and changes no term") {
     Core node = survivor();
     node.step(RequestVote{.header = {1, 1, 2, 9, 0}, .last_log_index = 99, .last_log_term = 8});
