@@ -122,6 +122,7 @@ TlsChain read_tls_chain(SSL_CTX* context, const TlsFiles& files) {
         }
     }
     X509_STORE* client_store = nullptr;
+    // NOLINTNEXTLINE(bugprone-casting-through-void): OpenSSL's macro casts to char*
     SSL_CTX_get0_verify_cert_store(context, static_cast<void*>(&client_store));
     const Certificates client_cas(client_store ? X509_STORE_get1_all_certs(client_store) : nullptr);
     for (int i = 0; i < sk_X509_num(client_cas.get()); ++i) {

@@ -318,8 +318,9 @@ def test_a_token_names_a_client_certificate(make_cluster, directory):
     assert b'Another token is for the certificate "kube"' in command(*create).stderr
     done(command("set", "/registry/a", "x", **as_kube))
     assert b"doesn't allow" in command("set", "/other", "x", **as_kube).stderr
-    assert b'certificate "127.0.0.1"' in command("get", "/registry/a", "--client-cert", f"{own}.crt", "--client-key", f"{own}.key").stderr
-    assert b"not the key of --client-cert" in command("get", "a", "--client-cert", f"{kube}.crt", "--client-key", f"{own}.key").stderr
+    own_key = ("--client-key", f"{own}.key")
+    assert b'certificate "127.0.0.1"' in command("get", "/registry/a", "--client-cert", f"{own}.crt", *own_key).stderr
+    assert b"not the key of --client-cert" in command("get", "a", "--client-cert", f"{kube}.crt", *own_key).stderr
     assert b"set --client-key" in command("get", "a", "--client-cert", f"{kube}.crt").stderr
     done(command("get", "a", "--client-key", f"{kube}.key"), 2)
 

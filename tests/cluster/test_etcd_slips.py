@@ -45,6 +45,7 @@ def test_a_client_certificate_is_for_no_member(directory):
     certs = f"{directory}/certs"
     for arguments in (["localhost"], ["--client", "localhost"]):
         assert run("certs", certs, *arguments).returncode == 0
-    result = run("serve", "--data-dir", f"{directory}/data", "--http", "127.0.0.1:0", "--raft", f"localhost:{harness.free_port()}",
-                 "--peer-ca", f"{certs}/ca.crt", "--peer-cert", f"{certs}/clients/localhost.crt", "--peer-key", f"{certs}/clients/localhost.key")
+    result = run("serve", "--data-dir", f"{directory}/data", "--http", "127.0.0.1:0",
+                 "--raft", f"localhost:{harness.free_port()}", "--peer-ca", f"{certs}/ca.crt",
+                 "--peer-cert", f"{certs}/clients/localhost.crt", "--peer-key", f"{certs}/clients/localhost.key")
     assert result.returncode != 0 and "is for no host" in result.stderr, result

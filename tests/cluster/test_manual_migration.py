@@ -103,9 +103,10 @@ def api_server(store, directory):
     """Yields a function that sends it a request for config maps, and returns the status and the object."""
     port = harness.free_port()
     command = ["kube-apiserver", f"--etcd-servers=http://{store.etcd_address}", "--bind-address=127.0.0.1",
-               "--advertise-address=127.0.0.1", f"--secure-port={port}", "--endpoint-reconciler-type=none", "--cert-dir=kube",
+               "--advertise-address=127.0.0.1", f"--secure-port={port}", "--endpoint-reconciler-type=none",
                "--token-auth-file=users.csv", "--service-cluster-ip-range=10.96.0.0/24", "--service-account-key-file=sa.key",
-               "--service-account-signing-key-file=sa.key", "--service-account-issuer=https://127.0.0.1"]
+               "--service-account-signing-key-file=sa.key", "--service-account-issuer=https://127.0.0.1",
+               "--cert-dir=kube"]
 
     def request(method, path="", body=None):
         answer = subprocess.run(

@@ -42,7 +42,8 @@ def test_commands_warn_only_of_variables_that_look_like_theirs():
             ("CAIRN_TOKEN_FILE", "use --token-file")):
         result = run("get", "a", "--curl", environment={variable: "x"})
         assert result.returncode == 0 and result.stderr == f"cairn: ignoring the unknown variable {variable}; {advice}\n"
-    of_scripts = ("CAIRN_VERSION", "CAIRN_CI", "CAIRN_LOCK_INDEX", "CAIRN_DATA_DIR", "CAIRN_CA_OLD", "CAIRN_CA", "CAIRN_KEY", "CAIRN_CERT")
+    of_scripts = ("CAIRN_VERSION", "CAIRN_CI", "CAIRN_LOCK_INDEX", "CAIRN_DATA_DIR", "CAIRN_CA_OLD", "CAIRN_CA",
+                  "CAIRN_KEY", "CAIRN_CERT")
     assert run("get", "a", "--curl", environment=dict.fromkeys(of_scripts, "x")).stderr == ""
 
 

@@ -20,6 +20,7 @@ using Parts = std::vector<HistoryOperation>;
 
 std::vector<std::string> all_names(const Swarm& swarm) {
     std::vector<std::string> names;
+    names.reserve(static_cast<std::size_t>(swarm.names));
     for (int number = 0; number < swarm.names; ++number) {
         names.push_back(name_of(static_cast<std::uint64_t>(number)));
     }

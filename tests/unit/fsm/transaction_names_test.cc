@@ -20,6 +20,7 @@ std::vector<std::string> names_changed_by(const server::v1::Transaction& transac
     encode_transaction(transaction, command);
     machine.apply(2, 2, command, events);
     std::vector<std::string> names;
+    names.reserve(events.size());
     for (const Event& event : events) {
         names.push_back(event.name);
     }

@@ -83,9 +83,9 @@ TEST_CASE("etcd reads: long ranges keep their revision, and those that wait get 
     EtcdReadsBench bench;
     bench.fill(long_range_keys);
     const fsm::Index revision = bench.machine.revision();
-    std::vector<AskedPointer<ReadRanges>> all;
-    for (int i = 0; i < 6; ++i) {
-        all.push_back(bench.ask_for_all());
+    std::vector<AskedPointer<ReadRanges>> all(6);
+    for (auto& asked : all) {
+        asked = bench.ask_for_all();
     }
     const auto page = bench.ask(reading_of(range_op("k/", "k0", 500)));
     REQUIRE(bench.port.done.size() == 1);
