@@ -1,4 +1,6 @@
 """Snapshots: the log is trimmed, a member that is far behind gets one, restarts begin from one."""
+import contextlib
+import http.client
 import os
 import time
 
@@ -15,18 +17,21 @@ def snapshots_of(node):
 
 
 def fill(cluster, name, count, start=0):
-    client = cluster.leader().client()
-    for i in range(start, start + count):
-        answer = client.put(f"{name}/{i % 300}", f"value {i}")
-        assert answer.status in (200, 201), answer
+    """Without Client, which takes longer to check a response than the cluster to write."""
+    leader = cluster.leader()
+    with contextlib.closing(http.client.HTTPConnection(leader.host, leader.http_port, timeout=15)) as connection:
+        for i in range(start, start + count):
+            connection.request("PUT", f"/v1/raw/{name}/{i % 300}", f"value {i}")
+            answer = connection.getresponse()
+            body = answer.read()
+            assert answer.status in (200, 201), body
 
 
 def check_values(cluster, name, last):
+    expected = {f"{name}/{i % 300}": f"value {i}" for i in range(last - 300, last)}
     for node in cluster.nodes:
-        client = node.client()
-        for i in range(last - 300, last):
-            got = client.get(f"{name}/{i % 300}")
-            assert got.status == 200 and got.json["value"] == f"value {i}", (node.id, i, got)
+        listed = node.client().request("GET", f"/v1/values?prefix={name}/&limit=1000").json["values"]
+        assert {value["name"]: value["value"] for value in listed} == expected, node.id
 
 
 def test_a_member_that_is_far_behind_gets_a_snapshot(make_cluster, name):
@@ -51,7 +56,7 @@ def test_all_restart_from_snapshots(make_cluster, name):
     cluster = make_cluster(options=SMALL)
     fill(cluster, name, 1700)
     client = cluster.leader().client()
-    kept = client.put(f"{name}/lease", "mine", ttl="3s")
+    kept = client.put(f"{name}-lease", "mine", ttl="3s")
     asked = time.monotonic()
     assert client.request("POST", "/v1/cluster/snapshot").status == 200
     for node in cluster.nodes:
@@ -62,10 +67,10 @@ def test_all_restart_from_snapshots(make_cluster, name):
     cluster.wait_caught_up()
     check_values(cluster, name, 1700)
     # Deadlines are in the snapshot: not gone before its time, and gone some time after.
-    got = cluster.nodes[0].client().get(f"{name}/lease")
+    got = cluster.nodes[0].client().get(f"{name}-lease")
     if time.monotonic() - asked < 2.5:
         assert got.status == 200 and got.json["index"] == kept.json["index"], got
-    wait_until(lambda: cluster.nodes[0].client().get(f"{name}/lease").status == 404, 10 * harness.slowness, "the lease expires")
+    wait_until(lambda: cluster.nodes[0].client().get(f"{name}-lease").status == 404, 10 * harness.slowness, "the lease expires")
     assert time.monotonic() - asked >= 3.0
     # Indexes never step back.
     again = cluster.leader().client().put(f"{name}/0", "later")
