@@ -70,6 +70,7 @@ TEST_CASE("snapshot: entries that lie inside one, or begin inside and go beyond"
     cluster.clear_sent();
     const std::uint64_t truncations = cluster.core(2).statistics().truncations;
     AppendEntries message = append(1, 2, 2, 1, 2, entries({2, 3}));
+    message.leader_commit = 4;
     Index last = 5;
     bool accepted = true;
     SUBCASE("inside") {}
