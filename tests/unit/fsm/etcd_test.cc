@@ -10,6 +10,7 @@
 
 #include "fsm/command_cost.h"
 #include "fsm/etcd/leases.h"
+#include "fsm/etcd/range_scan.h"
 #include "fsm/etcd/txn_reader.h"
 #include "fsm/text.h"
 #include "tests/support/etcd_requests.h"
@@ -476,4 +477,21 @@ TEST_CASE("etcd: a snapshot has the newest 100,000 events of a longer history") 
     const TxnReading first = teams.read(txn_of({range_op("00000", "", 0, oldest)}));
     CHECK(first.first_watchable == oldest + 1);
     CHECK(first.ranges.at(0).items.at(0).value.index == oldest);
+}
+
+TEST_CASE("etcd: a sort by value takes more steps over large values") {
+    EtcdTeams teams;
+    for (const char* key : {"team/a", "team/b", "team/c"}) {
+        const std::string put = etcd_command(txn_of({put_op(key, std::string(100'000, 'x'))}));
+        REQUIRE(teams.send(team, put) == Status::ok);
+    }
+    using etcdserverpb::RangeRequest;
+    RangeRequest request = range_op("team/", "team0", 1).request_range();
+    for (const auto target : {RangeRequest::MOD, RangeRequest::VALUE}) {
+        request.set_sort_target(target);
+        RangeScan scan(request, teams.machine.applied_index());
+        std::size_t work_left = 150;
+        const bool is_done = scan.step(teams.machine, work_left) == RangeScan::Progress::done;
+        CHECK(is_done == (target == RangeRequest::MOD));
+    }
 }
