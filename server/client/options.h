@@ -24,6 +24,8 @@ enum class Verb : std::uint8_t {
     usage,
     export_values,
     import_values,
+    sync,
+    run,
     edit,
     backup,
     history,
@@ -74,7 +76,18 @@ struct Options {
 
     std::uint64_t restored_index = 0;  // history: write this version again; 0: only list
 
-    std::vector<std::string> command;  // lock, elect
+    std::string directory;  // sync, export
+    std::string format;     // import; empty: found from the content
+    bool dry_run = false;   // sync, export, import
+    bool prune = false;     // sync, export: also delete what the other side lacks
+    bool atomic = false;    // sync: refuse a change that needs several transactions
+
+    bool restart = false;                            // run
+    std::vector<std::string> allowed_variables;      // run
+    std::chrono::milliseconds stop_timeout{10'000};  // run: from SIGTERM to SIGKILL in a restart
+    bool per_transaction = false;                    // watch, with on_update
+
+    std::vector<std::string> command;  // lock, elect, run
     std::string on_update;             // watch: a shell command for each message
     bool retry = false;                // watch: repeat that command if it fails
     bool replace = false;              // import: also values that exist

@@ -211,6 +211,8 @@ server::HttpQuestion make_question(const Options& options, std::string value) {
         case Verb::elect:
         case Verb::edit:
         case Verb::import_values:
+        case Verb::sync:
+        case Verb::run:
             break;  // several requests, one after the other
         case Verb::renew:
             make_renewal(options, question);

@@ -1,0 +1,147 @@
+#include <utility>
+
+#include <CLI/CLI.hpp>
+
+#include "fsm/text.h"
+#include "fsm/tokens.h"
+#include "server/base/byte_size.h"
+#include "server/base/printable.h"
+#include "server/client/common_flags.h"
+#include "server/settings/cli_option.h"
+#include "server/settings/initial_cluster.h"
+#include "server/settings/options.h"
+
+namespace cairn::client {
+namespace {
+
+using server::add_option;
+using server::in_quotes;
+using server::parse_error;
+using server::ParseResult;
+
+ParseResult<std::string> parse_member_id(const std::string& text) {
+    const ParseResult<std::uint64_t> id = server::parse_node_id(text);
+    return id ? ParseResult<std::string>(std::to_string(*id)) : id.error();
+}
+
+ParseResult<std::string> parse_member_address(const std::string& text) {
+    const auto address = server::parse_address(text, server::PortZero::refused);
+    return address ? ParseResult<std::string>(address->text()) : address.error();
+}
+
+ParseResult<std::string> parse_token_name(const std::string& text) {
+    if (text.size() > fsm::token_name_bytes_max || !fsm::valid_name(text)) {
+        return parse_error(in_quotes(text) +
+                           " is not a valid name; use 1 to 100 bytes of UTF-8 without control "
+                           "characters");
+    }
+    return ParseResult<std::string>(text);
+}
+
+ParseResult<std::string> parse_common_name(const std::string& text) {
+    if (text.empty() || text.size() > fsm::token_certificate_bytes_max ||
+        !fsm::is_valid_utf8(text)) {
+        return parse_error(in_quotes(text) + " is not a common name; use 1 to 256 bytes of UTF-8");
+    }
+    return ParseResult<std::string>(text);
+}
+
+ParseResult<std::string> parse_token_id(const std::string& text) {
+    if (text.size() != 16 || text.find_first_not_of("0123456789abcdef") != std::string::npos) {
+        return parse_error(
+            in_quotes(text) +
+            " is not the id of a token, 16 hexadecimal digits; see cairn token list");
+    }
+    return ParseResult<std::string>(text);
+}
+
+void add_backup(CLI::App& app, Options& options) {
+    CLI::App& backup =
+        *add(Verb::backup, app, "backup", "Download a backup of the cluster", options)
+             .group("Cluster");
+    add_option(backup, "FILE", "", options.output, server::parse_path,
+               "File for cairn restore; replaced if it exists. The backup is streamed\nto a pipe, "
+               "a device, or - for standard output")
+        .required();
+    add_read(backup, options);
+    add_option(backup, "--from-etcd", "URL", options.from_etcd, server::parse_endpoint,
+               "Make the backup from the keys and leases of this etcd, to move to\n"
+               "Cairn. Uses --ca, --client-cert, --client-key and\nETCDCTL_USER=NAME:PASSWORD");
+}
+
+void add_cluster(CLI::App& app, Options& options) {
+    add(Verb::status, app, "status", "Show the leader and the state of each member", options)
+        .group("Cluster");
+    CLI::App& members = add(Verb::members, app, "members", "List, add or remove members", options);
+    members.group("Cluster")->require_subcommand(0, 1);
+    CLI::App& added = add(Verb::add_member, members, "add", "Add a member", options);
+    CLI::App& removed = add(Verb::remove_member, members, "remove", "Remove a member", options);
+    CLI::App& lead = add(Verb::lead, members, "lead", "Move leadership to a member", options);
+    for (CLI::App* command : {&added, &removed, &lead}) {
+        add_option(*command, "ID", "", options.member_id, parse_member_id, "Id of the member")
+            .required();
+    }
+    add_option(added, "ADDRESS", "", options.member_address, parse_member_address,
+               "Raft address of the member, HOST:PORT")
+        .required();
+    added.add_flag("--learner", options.learner, "Never give it a vote");
+}
+
+// Names that start with this. Can be repeated; commas belong to the name.
+void add_prefixes(CLI::App& command, const std::string& option, std::vector<std::string>& prefixes,
+                  const std::string& help) {
+    CLI::callback_t read = [&prefixes](const CLI::results_t& texts) {
+        prefixes = texts;
+        return true;
+    };
+    command.add_option(option, std::move(read), help)
+        ->type_name("PREFIX")
+        ->allow_extra_args(false)
+        ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
+}
+
+void add_tokens(CLI::App& app, Options& options) {
+    CLI::App& tokens =
+        *app.add_subcommand("token", "Create, list or revoke access tokens")->group("Cluster");
+    tokens.require_subcommand(1);
+    CLI::App& create = add(Verb::create_token, tokens, "create",
+                           "Create an access token and print it, this once", options);
+    create.footer(
+        "The first token must be an administrator's; from then on, clients need a token:\n"
+        "  cairn token create admin --admin > admin.token\n"
+        "A new file that takes the token is made private.\n\n" +
+        std::string(exit_statuses));
+    add_option(create, "TOKEN-NAME", "", options.token_name, parse_token_name,
+               "For people, such as the name of its user")
+        .required();
+    add_prefixes(create, "--read", options.readable,
+                 "Allow reading names that start with PREFIX; '' allows all.\nCan be repeated");
+    add_prefixes(create, "--write", options.writable, "Also allow changing them, as above");
+    add_option(create, "--max-bytes", "SIZE", options.max_bytes, server::parse_byte_size,
+               "Don't let the token grow the data under each --write prefix beyond\n"
+               "this size, such as 50MB\n[default no limit]")
+        .needs("--write");
+    create.add_flag("--backup", options.backup,
+                    "Allow downloading backups, which contain all values");
+    create.add_flag("--admin", options.admin, "Allow everything, including members and tokens");
+    add_option(create, "--certificate", "COMMON_NAME", options.common_name, parse_common_name,
+               "Also give its rights to client certificates with this common name,\n"
+               "on nodes with --client-ca");
+    add_option(create, "--ttl", "DURATION", options.ttl, parse_ttl,
+               "Expire the token after this time, such as 12h or 90d\n[default never]");
+    add(Verb::list_tokens, tokens, "list", "List the access tokens, without their secrets",
+        options);
+    CLI::App& revoke = add(Verb::revoke_token, tokens, "revoke", "Revoke an access token", options);
+    add_option(revoke, "ID", "", options.token_id, parse_token_id, "Id of the token, from the list")
+        .required();
+}
+
+}  // namespace
+
+void add_cluster_commands(CLI::App& app, Options& options) {
+    add_backup(app, options);
+    add_cluster(app, options);
+    add_tokens(app, options);
+}
+
+}  // namespace cairn::client
