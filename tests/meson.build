@@ -113,6 +113,7 @@ test_files = {
     'unit/server/gathering_test.cc',
     'unit/server/hand_over_test.cc',
     'unit/server/http_client_test.cc',
+    'unit/server/import_test.cc',
     'unit/server/http_session_test.cc',
     'unit/server/http_stream_session_test.cc',
     'unit/server/http_wait_test.cc',

@@ -13,7 +13,8 @@ namespace cairn::server {
 void append_rfc3339(std::int64_t utc_ns, std::string& out);
 std::string rfc3339_text(std::int64_t utc_ns);
 
-// The inverse. None if append_rfc3339() doesn't write such a text.
+// Any time of RFC 3339, also with a space for the T. None if it isn't one. Times before 1677 and
+// after 2262 become the smallest and the largest number.
 std::optional<std::int64_t> parse_rfc3339(std::string_view text);
 
 }  // namespace cairn::server

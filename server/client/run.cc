@@ -17,7 +17,7 @@
 #include "server/client/expiry.h"
 #include "server/client/failure.h"
 #include "server/client/follow.h"
-#include "server/client/import.h"
+#include "server/client/import/import.h"
 #include "server/client/lock.h"
 #include "server/client/output.h"
 #include "server/client/request.h"

@@ -81,7 +81,7 @@ def test_import_makes_nothing_permanent(cluster, name):
     assert f'left out "{name}/missing": the lease "{name}/none" doesn\'t exist'.encode() in result.stderr, result
     assert [key for key in leases if client.get(f"{name}/{key}").status == 200] == ["outside"]
     assert client.get(f"{name}/outside").json["lease"] == f"{name}/lease"
-    for wrong in ({"expire": "soon"}, {"expire": 5}, {"ttl": "5s"}, {"lease": 5}, {"lease": ""}):
+    for wrong in ({"expire": "soon"}, {"expire": 5}, {"ttl": "soon"}, {"lease": 5}, {"lease": ""}):
         result = cairn(ports, "import", stdin=lines_of({"name": name, "value": "x", **wrong}))
         assert result.returncode == 1 and b"line 1" in result.stderr and client.get(name).status == 404, result
 

@@ -1,0 +1,117 @@
+#include <algorithm>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "fsm/text.h"
+#include "server/base/base64.h"
+#include "server/base/duration.h"
+#include "server/base/rfc3339.h"
+#include "server/client/import/formats.h"
+#include "server/client/import/json_reader.h"
+
+namespace cairn::client::importing {
+namespace {
+
+// These return an empty string, or what is wrong.
+
+std::string take_bytes(const JsonObject& object, const std::string& key, std::string& bytes) {
+    const JsonMember* const text = object.find(key);
+    const JsonMember* const base64 = object.find(key + "_base64");
+    if (text != nullptr && base64 != nullptr) {
+        return fmt::format(R"(use only one of "{0}" and "{0}_base64")", key);
+    }
+    const JsonMember* const member = text != nullptr ? text : base64;
+    if (member == nullptr) {
+        return fmt::format("\"{}\" is missing", key);
+    }
+    if (member->kind != JsonMember::Kind::string) {
+        return fmt::format("\"{}\" must be a string in double quotes", member->key);
+    }
+    if (member == text) {
+        bytes = text->text;
+    } else if (!server::decode_base64(base64->text, bytes)) {
+        bytes.clear();
+        return fmt::format("\"{}\" is not standard base64 with padding", member->key);
+    }
+    return {};
+}
+
+std::string take_expiry(const JsonObject& object, Entry& entry) {
+    const JsonMember* const expire = object.find("expire");
+    const JsonMember* const ttl = object.find("ttl");
+    if (expire != nullptr && ttl != nullptr) {
+        return R"(use only one of "expire" and "ttl")";
+    }
+    if (expire != nullptr) {
+        const std::optional<std::int64_t> expire_ns = server::parse_rfc3339(expire->text);
+        if (!expire_ns) {
+            return R"("expire" must be an RFC 3339 time, such as "2030-01-31T12:00:00Z")";
+        }
+        entry.expire_ns = std::max<std::int64_t>(*expire_ns, 0);
+    }
+    if (ttl != nullptr) {
+        entry.ttl_ns = server::parse_duration(ttl->text).value_or(0);
+        if (entry.ttl_ns == 0) {
+            return R"("ttl" must be a duration of at most 100 years, such as "30s" or "1h30m")";
+        }
+    }
+    return {};
+}
+
+std::string take_lease(const JsonObject& object, Entry& entry) {
+    if (object.find("lease") == nullptr && object.find("lease_base64") == nullptr) {
+        return {};
+    }
+    if (std::string fault = take_bytes(object, "lease", entry.lease); !fault.empty()) {
+        return fault;
+    }
+    return fsm::is_storable_name(entry.lease) && entry.lease != entry.name
+               ? ""
+               : "\"lease\" must be the name of another value";
+}
+
+void take_cairn_object(const JsonObject& object, bool shares_line, const EntrySink& sink,
+                       Report& report) {
+    // From "index" on, they describe the value in the cluster that it came from.
+    static const std::vector<std::string> keys{"name",  "name_base64",  "value",   "value_base64",
+                                               "lease", "lease_base64", "expire",  "ttl",
+                                               "index", "create_index", "version", "time",
+                                               "by",    "type",         "cursor",  "prev_value"};
+    Entry entry{.place = {object.place.line, shares_line ? object.place.column : 0}};
+    const std::string name_fault = take_bytes(object, "name", entry.name);
+    // A misspelled member explains a missing one.
+    for (const std::string& fault :
+         {object.check_keys(keys), name_fault, take_bytes(object, "value", entry.value),
+          take_lease(object, entry), take_expiry(object, entry)}) {
+        if (!fault.empty()) {
+            report.error(entry.place, entry.name, fault);
+            return;
+        }
+    }
+    sink(entry);
+}
+
+}  // namespace
+
+void read_cairn(const Spool& text, const EntrySink& sink, Report& report) {
+    JsonReader json(text, report);
+    const auto take = [&](const JsonObject& object) {
+        take_cairn_object(object, object.place.column > 1, sink, report);
+    };
+    while (json.peek() != TextCursor::end) {
+        if (json.peek() == '[') {  // as after `jq --slurp`
+            if (!json.take_array(take)) {
+                return;
+            }
+        } else if (json.peek() != '{') {
+            report.error(json.place(), R"(expected an object such as {"name":"a","value":"1"})");
+            json.skip_line();
+        } else if (const std::optional<JsonObject> object = json.take_object()) {
+            take(*object);
+        } else if (json.place().column > 1) {
+            json.skip_line();
+        }
+    }
+}
+
+}  // namespace cairn::client::importing

@@ -1,0 +1,216 @@
+#include "server/client/import/decoding.h"
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <utility>
+
+#include <poll.h>
+#include <spdlog/fmt/fmt.h>
+#include <unistd.h>
+
+#include "server/client/output.h"
+
+namespace cairn::client::importing {
+namespace {
+
+using namespace std::string_view_literals;
+
+enum class Encoding : std::uint8_t { bytes, utf16_little, utf16_big };
+
+constexpr std::size_t chunk_bytes = std::size_t{64} << 10U;
+
+// Fills `chunk`, except at the end of the file.
+void read_chunk(int descriptor, const Report& report, std::string& chunk) {
+    chunk.resize(chunk_bytes);
+    std::size_t filled = 0;
+    while (filled < chunk.size()) {
+        const ssize_t count = ::read(descriptor, chunk.data() + filled, chunk.size() - filled);
+        if (count == 0) {
+            break;
+        }
+        if (count > 0) {
+            filled += static_cast<std::size_t>(count);
+        } else if (errno == EAGAIN) {  // another program has made the pipe non-blocking
+            pollfd input{descriptor, POLLIN, 0};
+            ::poll(&input, 1, -1);
+        } else if (errno == EISDIR) {
+            throw Failure(report.source() +
+                          " is a folder; to store its files, use cairn sync DIR PREFIX");
+        } else if (errno != EINTR) {
+            throw Failure(system_error(report.source()));
+        }
+    }
+    chunk.resize(filled);
+}
+
+void refuse_other_files(std::string_view head, const Report& report) {
+    struct Signature {
+        std::size_t offset;
+        std::string_view bytes;
+        const char* meaning;
+    };
+    constexpr const char* utf32 = "is UTF-32 text; save it as UTF-8";
+    static constexpr std::array<Signature, 10> signatures{{
+        {0, "CAIRNSNP", "is a backup of a whole cluster; use cairn restore"},
+        {0, "\x1f\x8b", "is compressed with gzip; use gzip -dc FILE | cairn import"},
+        {0, "\x28\xb5\x2f\xfd", "is compressed with zstd; use zstd -dc FILE | cairn import"},
+        {0, "\xfd\x37zXZ", "is compressed with xz; use xz -dc FILE | cairn import"},
+        {4, "1AY&SY", "is compressed with bzip2; use bzip2 -dc FILE | cairn import"},
+        {0, "PK\x03\x04", "is a ZIP archive; unpack it first"},
+        {257, "ustar\0"sv, "is a tar archive; unpack it first"},
+        {16, "\xed\xda\x0c\xed",
+         "is a snapshot of etcd; use cairn backup --from-etcd on its server"},
+        {0, "\xff\xfe\0\0"sv, utf32},
+        {0, "\0\0\xfe\xff"sv, utf32},
+    }};
+    for (const auto& [offset, bytes, meaning] : signatures) {
+        if (head.substr(std::min(offset, head.size())).starts_with(bytes)) {
+            throw Failure(report.source() + " " + meaning);
+        }
+    }
+}
+
+// Without a byte order mark, UTF-16 shows in the first two characters: every format starts with
+// ASCII.
+Encoding encoding_of(std::string_view head) {
+    const auto has_zeros_from = [head](std::size_t i) {
+        return head.size() >= 4 && head[i] == 0 && head[i + 2] == 0 && head[1 - i] != 0;
+    };
+    return head.starts_with("\xff\xfe") || has_zeros_from(1)   ? Encoding::utf16_little
+           : head.starts_with("\xfe\xff") || has_zeros_from(0) ? Encoding::utf16_big
+                                                               : Encoding::bytes;
+}
+
+// False if it stopped at invalid UTF-16.
+bool append_from_utf16(std::string_view chunk, Encoding encoding, Utf16Decoder& decoder,
+                       std::string& out) {
+    const std::size_t high = encoding == Encoding::utf16_big ? 0 : 1;
+    for (; chunk.size() >= 2; chunk.remove_prefix(2)) {
+        const unsigned unit = static_cast<unsigned char>(chunk[high]) * 256U +
+                              static_cast<unsigned char>(chunk[1 - high]);
+        if (!decoder.take(static_cast<char16_t>(unit), out)) {
+            return false;
+        }
+    }
+    return chunk.empty();
+}
+
+// `is_after_return` carries over from one chunk to the next.
+void unify_line_ends(std::string& chunk, bool& is_after_return) {
+    if (!is_after_return && chunk.find('\r') == std::string::npos) {
+        return;
+    }
+    std::size_t kept = 0;
+    for (const char byte : chunk) {
+        if (!std::exchange(is_after_return, byte == '\r') || byte != '\n') {
+            chunk[kept++] = byte == '\r' ? '\n' : byte;
+        }
+    }
+    chunk.resize(kept);
+}
+
+}  // namespace
+
+Spool decode_file(int descriptor, const Report& report) {
+    std::string chunk;
+    read_chunk(descriptor, report, chunk);
+    refuse_other_files(chunk, report);
+    const Encoding encoding = encoding_of(chunk);
+    Spool text;
+    Utf16Decoder decoder;
+    Progress progress("read", 0, "lines");
+    Place place;
+    bool is_after_return = false;
+    while (true) {
+        const bool is_last = chunk.size() < chunk_bytes;
+        bool is_valid = true;
+        if (encoding != Encoding::bytes) {
+            const std::string units = std::exchange(chunk, {});
+            is_valid = append_from_utf16(units, encoding, decoder, chunk) &&
+                       (!is_last || decoder.is_complete());
+        }
+        unify_line_ends(chunk, is_after_return);
+        const std::string_view good = std::string_view(chunk).substr(0, chunk.find('\0'));
+        const auto lines = static_cast<std::uint64_t>(std::ranges::count(good, '\n'));
+        place.line += lines;
+        if (good.size() < chunk.size()) {
+            throw Failure(report.place_text(place) +
+                          ": a NUL byte: the file is binary, or mixes UTF-16 with other text; to "
+                          "store it as one value, use cairn set NAME --file FILE");
+        }
+        if (!is_valid) {
+            throw Failure(report.place_text(place) +
+                          ": invalid UTF-16: the file is cut off, or mixes it with other text");
+        }
+        text.append(chunk);
+        if (is_last) {
+            return text;
+        }
+        progress.advance(lines, chunk.size());
+        read_chunk(descriptor, report, chunk);
+    }
+}
+
+void append_utf8(char32_t code_point, std::string& out) {
+    constexpr std::array<unsigned, 4> first_bits{0, 0xc0, 0xe0, 0xf0};
+    unsigned following = code_point < 0x80      ? 0
+                         : code_point < 0x800   ? 1
+                         : code_point < 0x10000 ? 2
+                                                : 3;
+    out += static_cast<char>(first_bits.at(following) | (code_point >> (6 * following)));
+    while (following-- > 0) {
+        out += static_cast<char>(0x80U | ((code_point >> (6 * following)) & 0x3fU));
+    }
+}
+
+bool Utf16Decoder::take(char16_t unit, std::string& out) {
+    const bool is_low = unit >= 0xdc00 && unit <= 0xdfff;
+    const char16_t high = std::exchange(high_, 0);
+    if (is_low != (high != 0)) {
+        return false;
+    }
+    if (is_low) {
+        append_utf8(0x10000U + ((high - 0xd800U) << 10U) + (unit - 0xdc00U), out);
+    } else if (unit >= 0xd800 && unit < 0xdc00) {
+        high_ = unit;
+    } else {
+        append_utf8(unit, out);
+    }
+    return true;
+}
+
+bool TextCursor::take_line(std::string& line) {
+    line.clear();
+    for (std::string_view bytes = reader_.ahead(); !bytes.empty(); bytes = reader_.ahead()) {
+        const std::string_view part = bytes.substr(0, bytes.find('\n'));
+        line += part;
+        if (line.size() > piece_bytes_max) {
+            throw Failure(fmt::format("line {} is too long for a value", place_.line));
+        }
+        reader_.skip(part.size());
+        if (part.size() < bytes.size()) {
+            pass('\n');
+            return true;
+        }
+    }
+    return !line.empty();
+}
+
+void TextCursor::begin_line() {
+    place_ = {place_.line + 1, 1};
+    skip_byte_order_mark();
+}
+
+void TextCursor::skip_byte_order_mark() {
+    constexpr std::string_view mark = "\xef\xbb\xbf";
+    while (reader_.ahead(mark.size()).starts_with(mark)) {
+        reader_.skip(mark.size());
+    }
+}
+
+std::string_view without_indent(std::string_view text) {
+    return text.substr(std::min(text.find_first_not_of(" \t\f"), text.size()));
+}
+
+}  // namespace cairn::client::importing

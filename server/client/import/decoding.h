@@ -1,0 +1,76 @@
+// Turns a text file, as editors and shells save it, into one form. For one thread; blocks.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "fsm/types.h"
+#include "server/client/import/report.h"
+#include "server/client/import/spool.h"
+
+namespace cairn::client::importing {
+
+// Of a line or a JSON object. JSON can take six bytes for one byte of a value.
+constexpr std::size_t piece_bytes_max = 6 * fsm::value_bytes_max + (std::size_t{64} << 10U);
+
+// Reads `descriptor` to its end. UTF-16 becomes UTF-8, and every line end "\n"; other bytes stay.
+// Throws Failure, with the name that `report` has for the file, if it isn't text.
+Spool decode_file(int descriptor, const Report& report);
+
+void append_utf8(char32_t code_point, std::string& out);
+
+// Joins the units of UTF-16.
+class Utf16Decoder {
+ public:
+    // Appends UTF-8. False: a surrogate lacks its other half.
+    bool take(char16_t unit, std::string& out);
+    bool is_complete() const { return high_ == 0; }
+
+ private:
+    char16_t high_ = 0;
+};
+
+// Walks through decoded text. Skips a byte order mark at the start of any line, because files get
+// joined. The spool must outlive it.
+class TextCursor {
+ public:
+    static constexpr int end = -1;
+
+    explicit TextCursor(const Spool& text) : reader_(text) { skip_byte_order_mark(); }
+
+    // Of the next byte. Columns count characters.
+    Place place() const { return place_; }
+
+    // The next byte, or `end`.
+    int peek() {
+        const std::string_view bytes = reader_.ahead();
+        return bytes.empty() ? end : static_cast<unsigned char>(bytes.front());
+    }
+
+    // Passes the byte that peek() has returned.
+    void pass(int byte) {
+        reader_.skip(1);
+        if (byte == '\n') {
+            begin_line();
+        } else if ((static_cast<unsigned>(byte) & 0xc0U) != 0x80) {
+            ++place_.column;
+        }
+    }
+
+    // Replaces `line` with the rest of the line, without its end. False at the end of the text.
+    // Throws Failure if it exceeds piece_bytes_max.
+    bool take_line(std::string& line);
+
+ private:
+    void begin_line();
+    void skip_byte_order_mark();
+
+    SpoolReader reader_;
+    Place place_{1, 1};
+};
+
+// Without spaces, tabs and form feeds at the front.
+std::string_view without_indent(std::string_view text);
+
+}  // namespace cairn::client::importing

@@ -1,0 +1,247 @@
+#include "server/client/import/detection.h"
+
+#include <algorithm>
+#include <array>
+#include <cctype>
+#include <initializer_list>
+#include <utility>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/nearest_word.h"
+#include "server/base/printable.h"
+#include "server/client/import/decoding.h"
+#include "server/client/import/entry_file.h"
+#include "server/client/import/json_reader.h"
+
+namespace cairn::client::importing {
+namespace {
+
+constexpr std::string_view whole_file_advice =
+    "to store a file as one value, use cairn set NAME --file FILE, or for a folder of files "
+    "cairn sync DIR PREFIX";
+
+bool is_one_of(std::string_view word, std::initializer_list<std::string_view> words) {
+    return std::ranges::find(words, word) != words.end();
+}
+
+std::string in_lower_case(std::string text) {
+    for (char& letter : text) {
+        letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
+    }
+    return text;
+}
+
+[[noreturn]] void refuse_application_file(const Report& report, std::string_view kind) {
+    throw Failure(fmt::format("{} looks like an application's {} file, not like an export; {}",
+                              report.source(), kind, whole_file_advice));
+}
+
+// Goes by the members of the first object, as far as that is valid.
+Format json_format(const Spool& text, const Report& report) {
+    constexpr int members_max = 32;
+    Report ignored;
+    JsonReader json(text, ignored);
+    const bool is_array = json.take('[');
+    if (is_array && (json.peek() == ']' || json.peek() == TextCursor::end)) {
+        return Format::consul;
+    }
+    if (!json.take('{')) {
+        refuse_application_file(report, "JSON, TOML or INI");
+    }
+    bool has_name = false;
+    bool has_value = false;
+    int count = 0;
+    do {
+        const std::string key = in_lower_case(json.take_text());
+        if (!json.take(':')) {
+            break;
+        }
+        if (!is_array && (key == "\"kvs\"" || (key == "\"header\"" && json.peek() == '{'))) {
+            if (key == "\"kvs\"" || json.take_text().find("\"revision\"") != std::string::npos) {
+                return Format::etcd;
+            }
+            continue;
+        }
+        if (is_array && key == "\"key\"") {
+            return Format::consul;
+        }
+        has_name = has_name || is_one_of(key, {"\"name\"", "\"name_base64\""});
+        has_value = has_value || is_one_of(key, {"\"value_base64\"", "\"index\""}) ||
+                    !server::nearest_word(key.substr(0, 20), {"\"value\""}).empty();
+        json.take_text();
+    } while (++count < members_max && json.take(','));
+    // The errors of the reader help more with a line of an export that has a mistake.
+    const bool is_broken = count < members_max && !json.take('}');
+
+    if ((has_name && (has_value || count == 1)) ||
+        (!is_array && (is_broken || json.peek() == '{'))) {
+        return Format::cairn;
+    }
+    refuse_application_file(report, "JSON");
+}
+
+// What the lines of a file show of its format.
+struct Signs {
+    bool has_export = false;
+    bool has_quotes = false;
+    bool has_upper_case_name = false;
+    bool has_other_name = false;
+    bool has_dotted_name = false;
+    bool has_java_comment = false;
+    bool has_colon = false;             // after a name
+    std::string_view application_kind;  // empty: none
+
+    bool suggests_env() const {
+        return !has_dotted_name && !has_java_comment &&
+               (has_export || (has_upper_case_name && !has_other_name && !has_colon));
+    }
+    bool suggests_properties() const {
+        return (has_dotted_name || has_java_comment) && !has_export && !has_quotes;
+    }
+};
+
+// Returns the value; empty if the line isn't an assignment.
+std::string_view note_assignment(std::string_view line, Signs& signs) {
+    const bool is_exported = line.starts_with("export ");
+    line = without_indent(line.substr(is_exported ? line.find(' ') : 0));
+    const std::string_view name = line.substr(0, line.find_first_of("=: \t"));
+    const std::string_view rest = without_indent(line.substr(name.size()));
+    if (name.empty() || !(rest.starts_with('=') || rest.starts_with(':'))) {
+        return {};
+    }
+    const bool is_upper_case =
+        name.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == std::string_view::npos;
+    signs.has_export = signs.has_export || is_exported;
+    signs.has_upper_case_name = signs.has_upper_case_name || is_upper_case;
+    signs.has_other_name = signs.has_other_name || !is_upper_case;
+    signs.has_dotted_name = signs.has_dotted_name || name.find('.') != std::string_view::npos;
+    signs.has_colon = signs.has_colon || rest.starts_with(':');
+    return without_indent(rest.substr(1));
+}
+
+Signs signs_of(const Spool& text) {
+    Signs signs;
+    TextCursor cursor(text);
+    char open_quote = '\0';
+    bool is_continued = false;
+    bool is_after_heading = false;  // "name:" without a value
+    for (std::string whole; signs.application_kind.empty() && cursor.take_line(whole);) {
+        std::string_view line = without_indent(whole);
+        const bool is_indented = line.size() < whole.size();
+        line = line.substr(0, line.find_last_not_of(" \t") + 1);
+        if (open_quote != '\0' || is_continued) {
+            open_quote = line.find(open_quote) == std::string_view::npos ? open_quote : '\0';
+            is_continued = line.ends_with('\\');
+        } else if (line.empty() || line.starts_with('#')) {
+            continue;
+        } else if (line.starts_with('!')) {
+            signs.has_java_comment = true;
+        } else if (line.starts_with('[') && line.ends_with(']')) {
+            signs.application_kind = "TOML or INI";
+        } else if (line.starts_with('<')) {
+            signs.application_kind = "XML";
+        } else if (line == "---" || line.starts_with("- ") || (is_after_heading && is_indented)) {
+            signs.application_kind = "YAML";
+        } else {
+            const std::string_view value = note_assignment(line, signs);
+            if (value.starts_with('"') || value.starts_with('\'')) {
+                signs.has_quotes = true;
+                open_quote = value.find(value[0], 1) == std::string_view::npos ? value[0] : '\0';
+            }
+            is_continued = line.ends_with('\\');
+            is_after_heading = line.ends_with(':') && value.empty();
+        }
+    }
+    return signs;
+}
+
+// The first line where the two formats disagree; none if both give the same values.
+std::optional<Place> first_difference(const Spool& text) {
+    Report errors;
+    Spool as_env;
+    read_env(text, [&as_env](const Entry& entry) { append_entry(entry, as_env); }, errors);
+    SpoolReader reader(as_env);
+    std::optional<Place> difference;
+    const auto compare = [&](const Entry& entry) {
+        const std::optional<Entry> other = take_entry(reader);
+        if (!difference && (!other || other->name != entry.name || other->value != entry.value)) {
+            difference = other && other->place.line < entry.place.line ? other->place : entry.place;
+        }
+    };
+    read_properties(text, compare, errors);
+    if (const std::optional<Entry> other = take_entry(reader); other && !difference) {
+        return other->place;
+    }
+    return difference || errors.error_count() == 0 ? difference : Place{};
+}
+
+Detected line_format(const Spool& text, const Report& report) {
+    const Signs signs = signs_of(text);
+    if (!signs.application_kind.empty()) {
+        refuse_application_file(report, signs.application_kind);
+    }
+    if (!signs.has_upper_case_name && !signs.has_other_name && first_difference(text)) {
+        throw Failure(fmt::format(
+            "{} is not an export of Cairn, Consul or etcd (with -w json), and has no NAME=VALUE "
+            "lines; name its format with --format; {}",
+            report.source(), whole_file_advice));
+    }
+    if (signs.has_colon && !signs.suggests_env() && !signs.suggests_properties()) {
+        throw Failure(fmt::format(
+            "{} could be YAML or Java properties; for properties, add --format properties; {}",
+            report.source(), whole_file_advice));
+    }
+    const std::optional<Place> difference = first_difference(text);
+    if (signs.suggests_properties()) {
+        return {Format::properties,
+                difference ? "reading Java properties; for a .env file, add --format env" : ""};
+    }
+    if (signs.suggests_env() || !difference) {
+        return {Format::env,
+                difference && !signs.has_export
+                    ? "reading a .env file; for Java properties, add --format properties"
+                    : ""};
+    }
+    throw Failure(fmt::format(
+        "{}: this line means one thing in a .env file and another in Java properties; add --format "
+        "env or --format properties; {}",
+        report.place_text(*difference), whole_file_advice));
+}
+
+}  // namespace
+
+Detected detect_format(std::string_view named, const Spool& text, const Report& report) {
+    constexpr std::array<std::string_view, 5> names{"cairn", "consul", "etcd", "env", "properties"};
+    if (const auto* const found = std::ranges::find(names, named); found != names.end()) {
+        return {static_cast<Format>(found - names.begin())};
+    }
+    if (!named.empty()) {
+        throw Failure("--format: unknown format " + server::in_quotes(named));
+    }
+    Report ignored;
+    const int first = JsonReader(text, ignored).peek();
+    if (first == TextCursor::end) {
+        return {};
+    }
+    if (first == '{' || first == '[') {
+        return {json_format(text, report)};
+    }
+    const std::string file = in_lower_case(report.path().substr(report.path().rfind('/') + 1));
+    const std::string extension = file.substr(std::min(file.rfind('.'), file.size()));
+    if (is_one_of(extension, {".yaml", ".yml", ".toml", ".ini", ".xml"})) {
+        refuse_application_file(report, extension);
+    }
+    if (extension == ".properties") {
+        return {Format::properties};
+    }
+    if (extension == ".env" || file.starts_with(".env.")) {
+        return {Format::env};
+    }
+    if (is_one_of(extension, {".ndjson", ".jsonl", ".json"})) {
+        return {Format::cairn};
+    }
+    return line_format(text, report);
+}
+
+}  // namespace cairn::client::importing

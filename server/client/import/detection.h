@@ -1,0 +1,21 @@
+// Finds the format of a file. For one thread.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "server/client/import/formats.h"
+
+namespace cairn::client::importing {
+
+struct Detected {
+    Format format = Format::cairn;
+    std::string note = {};  // for the user, if another format would give other values; else empty
+};
+
+// `named` is the argument of --format, or empty. Otherwise the content decides, and for lines of
+// names and values the extension of report.path() comes first. Throws Failure if the file has no
+// such format, or could have two that give different values.
+Detected detect_format(std::string_view named, const Spool& text, const Report& report);
+
+}  // namespace cairn::client::importing

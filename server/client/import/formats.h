@@ -1,0 +1,45 @@
+// The readers of the formats that `cairn import` takes. For one thread.
+//
+// Each one reads decoded text, passes the valid entries to the sink in their order, and reports
+// every error that it can find. It holds one entry in memory.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "server/client/import/report.h"
+#include "server/client/import/spool.h"
+
+namespace cairn::client::importing {
+
+enum class Format : std::uint8_t { cairn, consul, etcd, env, properties };
+
+struct Entry {
+    Place place;
+    std::string name;
+    std::string value;
+    std::string lease;                      // empty: none
+    std::optional<std::int64_t> expire_ns;  // UTC, not negative
+    std::int64_t ttl_ns = 0;                // counts from the write; 0: none
+};
+
+using EntrySink = std::function<void(Entry&)>;
+
+// `cairn export`, `cairn get --json` and `cairn list --json`.
+void read_cairn(const Spool& text, const EntrySink& sink, Report& report);
+
+// `consul kv export`. Returns the number of folders, which aren't entries.
+std::uint64_t read_consul(const Spool& text, const EntrySink& sink, Report& report);
+
+// `etcdctl get -w json`.
+void read_etcd(const Spool& text, const EntrySink& sink, Report& report);
+
+// The syntax of Docker Compose, without interpolation.
+void read_env(const Spool& text, const EntrySink& sink, Report& report);
+
+// The syntax of java.util.Properties.load().
+void read_properties(const Spool& text, const EntrySink& sink, Report& report);
+
+}  // namespace cairn::client::importing

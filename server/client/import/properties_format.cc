@@ -1,0 +1,139 @@
+#include <algorithm>
+#include <charconv>
+
+#include "fsm/text.h"
+#include "server/client/import/decoding.h"
+#include "server/client/import/formats.h"
+
+namespace cairn::client::importing {
+namespace {
+
+// Replaces `joined` with the next line and its continuations, without comments and blank lines.
+// False at the end of the text.
+bool take_logical_line(TextCursor& cursor, Place& place, std::string& joined) {
+    joined.clear();
+    std::string line;
+    for (Place next = cursor.place(); cursor.take_line(line); next = cursor.place()) {
+        const std::string_view part = without_indent(line);
+        if (joined.empty()) {
+            if (part.empty() || part.front() == '#' || part.front() == '!') {
+                continue;
+            }
+            place = {next.line};
+        }
+        joined += part;
+        if (joined.size() > piece_bytes_max) {
+            throw Failure("line " + std::to_string(place.line) + " is too long for a value");
+        }
+        const std::size_t backslashes = part.size() - (part.find_last_not_of('\\') + 1);
+        if (backslashes % 2 == 0) {
+            return true;
+        }
+        joined.pop_back();
+    }
+    return !joined.empty();
+}
+
+// Java's resource bundles also try UTF-8 first. Comments don't count.
+bool is_latin1(const Spool& text) {
+    TextCursor cursor(text);
+    Place place;
+    bool has_invalid = false;
+    for (std::string line; take_logical_line(cursor, place, line);) {
+        const auto is_high = [](char byte) { return static_cast<unsigned char>(byte) >= 0x80; };
+        if (!fsm::is_valid_utf8(line)) {
+            has_invalid = true;
+        } else if (std::ranges::any_of(line, is_high)) {
+            return false;
+        }
+    }
+    return has_invalid;
+}
+
+// False if it has a control character from 0x80 to 0x9f, which shows that it is another encoding.
+bool convert_latin1(std::string& line) {
+    std::string converted;
+    for (const char letter : line) {
+        const auto byte = static_cast<unsigned char>(letter);
+        if (byte >= 0x80 && byte < 0xa0) {
+            return false;
+        }
+        append_utf8(byte, converted);
+    }
+    line = std::move(converted);
+    return true;
+}
+
+// Returns an empty string, or what is wrong.
+std::string unescape_property(std::string_view text, std::string& out) {
+    constexpr const char* half_pair = "a \\u escape is only half of a surrogate pair";
+    Utf16Decoder decoder;
+    while (!text.empty()) {
+        if (text.starts_with("\\u")) {
+            const std::string_view digits = text.substr(2, 4);
+            std::uint16_t unit = 0;
+            if (std::from_chars(digits.data(), digits.data() + digits.size(), unit, 16).ptr -
+                    digits.data() !=
+                4) {
+                return "\\u needs four hexadecimal digits; write a backslash as \\\\";
+            }
+            if (!decoder.take(unit, out)) {
+                return half_pair;
+            }
+            text.remove_prefix(6);
+        } else if (!decoder.is_complete()) {
+            return half_pair;
+        } else if (text.size() >= 2 && text.front() == '\\') {
+            const std::size_t found = std::string_view("tnrf").find(text[1]);
+            out += found != std::string_view::npos ? "\t\n\r\f"[found] : text[1];
+            text.remove_prefix(2);
+        } else {
+            out += text.front();
+            text.remove_prefix(1);
+        }
+    }
+    return decoder.is_complete() ? "" : half_pair;
+}
+
+// Returns an empty string, or what is wrong.
+std::string split_property(std::string_view line, Entry& entry) {
+    std::size_t key_bytes = 0;
+    while (key_bytes < line.size() &&
+           std::string_view("=: \t\f").find(line[key_bytes]) == std::string_view::npos) {
+        key_bytes = std::min(key_bytes + (line[key_bytes] == '\\' ? 2 : 1), line.size());
+    }
+    std::string_view value = without_indent(line.substr(key_bytes));
+    if (value.starts_with('=') || value.starts_with(':')) {
+        value = without_indent(value.substr(1));
+    }
+    const std::string fault = unescape_property(line.substr(0, key_bytes), entry.name);
+    return !fault.empty()       ? fault
+           : entry.name.empty() ? "the name is empty"
+                                : unescape_property(value, entry.value);
+}
+
+}  // namespace
+
+void read_properties(const Spool& text, const EntrySink& sink, Report& report) {
+    const bool needs_conversion = is_latin1(text);
+    TextCursor cursor(text);
+    Place place;
+    for (std::string line; take_logical_line(cursor, place, line);) {
+        const bool is_utf8 = fsm::is_valid_utf8(line);
+        if (!is_utf8 && !(needs_conversion && convert_latin1(line))) {
+            report.error(place, "the file is neither UTF-8 nor ISO-8859-1; save it as UTF-8");
+            continue;
+        }
+        Entry entry{.place = place};
+        if (const std::string fault = split_property(line, entry); !fault.empty()) {
+            report.error(place, entry.name, fault);
+            continue;
+        }
+        if (!is_utf8) {
+            report.warn(place, entry.name, "the text is not UTF-8, so it is read as ISO-8859-1");
+        }
+        sink(entry);
+    }
+}
+
+}  // namespace cairn::client::importing

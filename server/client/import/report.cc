@@ -1,0 +1,73 @@
+#include "server/client/import/report.h"
+
+#include <utility>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/printable.h"
+#include "server/client/output.h"
+
+namespace cairn::client::importing {
+
+std::string Report::source() const {
+    return path_.empty() ? "standard input" : server::printable(path_);
+}
+
+std::string Report::place_text(Place place) const {
+    const std::string line =
+        (path_.empty() ? "line " : source() + ":") + std::to_string(place.line);
+    return place.column == 0
+               ? line
+               : line + (path_.empty() ? ", column " : ":") + std::to_string(place.column);
+}
+
+void Report::error(Place place, const std::string& text) {
+    if (++error_count_ <= errors_shown_max) {
+        errors_.push_back(place_text(place) + ": " + text);
+    }
+}
+
+void Report::error(Place place, std::string_view name, const std::string& text) {
+    error(place, name.empty() ? text : server::in_quotes(name) + ": " + text);
+}
+
+void Report::warn(Place place, std::string_view name, const std::string& text) {
+    Warning& warning = warnings_[text];
+    if (warning.count++ == 0) {
+        warning.first = place_text(place) + ": " + server::in_quotes(name);
+    }
+}
+
+std::vector<std::string> Report::take_lines() {
+    std::vector<std::string> lines = std::exchange(errors_, {});
+    const std::map<std::string, Warning> warnings = std::exchange(warnings_, {});
+    if (!lines.empty()) {
+        if (error_count_ > lines.size()) {
+            lines.push_back(fmt::format("and {} more errors", error_count_ - lines.size()));
+        }
+        return lines;
+    }
+    for (const auto& [text, warning] : warnings) {
+        const std::string others =
+            warning.count > 1 ? fmt::format(" and {} more", warning.count - 1) : "";
+        lines.push_back(fmt::format("warning: {}{}: {}", warning.first, others, text));
+    }
+    return lines;
+}
+
+void Progress::advance(std::uint64_t count, std::uint64_t size_bytes) {
+    constexpr std::uint64_t little_count = 1000;
+    constexpr std::uint64_t little_bytes = std::uint64_t{8} << 20U;
+    done_ += count;
+    done_bytes_ += size_bytes;
+    if (done_ < little_count && done_bytes_ < little_bytes) {
+        return;
+    }
+    if (const auto now = std::chrono::steady_clock::now(); now >= next_at_) {
+        next_at_ = now + interval;
+        complain(fmt::format("{} {}{} {}", verb_, done_,
+                             total_ != 0 ? fmt::format(" of {}", total_) : "", unit_));
+    }
+}
+
+}  // namespace cairn::client::importing

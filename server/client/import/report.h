@@ -1,0 +1,78 @@
+// What an import prints to standard error: errors with their place, warnings and progress.
+// For the main thread. All texts must be printable.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace cairn::client::importing {
+
+// Both count from 1. Column 0: the line says enough.
+struct Place {
+    std::uint64_t line = 1;
+    std::uint64_t column = 0;
+};
+
+// Collects errors and warnings in bounded memory.
+class Report {
+ public:
+    static constexpr std::size_t errors_shown_max = 100;
+
+    // An empty `path` is standard input.
+    explicit Report(std::string path = {}) : path_(std::move(path)) {}
+
+    const std::string& path() const { return path_; }
+    // "app.env" or "standard input".
+    std::string source() const;
+    // "app.env:3" or "line 3", with the column if it has one.
+    std::string place_text(Place place) const;
+
+    void error(Place place, const std::string& text);
+    // About the value `name`.
+    void error(Place place, std::string_view name, const std::string& text);
+    // Names only the first value for each `text`, which must be one of a few, and counts the
+    // others.
+    void warn(Place place, std::string_view name, const std::string& text);
+
+    std::uint64_t error_count() const { return error_count_; }
+    // The first errors; without any, the warnings. Forgets what it returns.
+    std::vector<std::string> take_lines();
+
+ private:
+    struct Warning {
+        std::string first;
+        std::uint64_t count = 0;
+    };
+
+    std::string path_;
+    std::vector<std::string> errors_;
+    std::uint64_t error_count_ = 0;
+    std::map<std::string, Warning> warnings_;
+};
+
+// Prints a line such as "wrote 5000 of 20000 values" every two seconds.
+class Progress {
+ public:
+    // `total` 0: unknown.
+    Progress(const char* verb, std::uint64_t total, const char* unit = "values")
+        : verb_(verb), unit_(unit), total_(total) {}
+
+    // Adds `count` units, which have `size_bytes`. Little work is never reported, however slow.
+    void advance(std::uint64_t count, std::uint64_t size_bytes);
+
+ private:
+    static constexpr std::chrono::seconds interval{2};
+
+    const char* verb_;
+    const char* unit_;
+    std::uint64_t total_;
+    std::uint64_t done_ = 0;
+    std::uint64_t done_bytes_ = 0;
+    std::chrono::steady_clock::time_point next_at_ = std::chrono::steady_clock::now() + interval;
+};
+
+}  // namespace cairn::client::importing

@@ -1,0 +1,177 @@
+#include "server/client/import/writer.h"
+
+#include <iterator>
+#include <map>
+#include <set>
+#include <vector>
+
+#include <nlohmann/json.hpp>
+#include <spdlog/fmt/fmt.h>
+
+#include "fsm/transaction.h"
+#include "server/base/json_text.h"
+#include "server/base/printable.h"
+#include "server/client/text.h"
+
+namespace cairn::client::importing {
+namespace {
+
+constexpr std::size_t batch_bytes_max = std::size_t{256} << 10U;
+
+class Writer {
+ public:
+    Writer(const Plan& plan, bool replaces, Target& target, Tally& tally, const Report& report)
+        : plan_(plan), replaces_(replaces), target_(target), tally_(tally), report_(report) {}
+
+    void run();
+
+ private:
+    using Batch = std::vector<Entry>;
+
+    void send(Batch batch);
+    // Drops the values that have expired.
+    std::string operations_of(Batch& batch);
+    // Drops the values that made a transaction fail. False: that wasn't the reason.
+    bool drop_failed(const Asked& asked, Batch& batch);
+    std::string stop_text(const Batch& batch, bool is_unknown) const;
+
+    const Plan& plan_;
+    bool replaces_;
+    Target& target_;
+    Tally& tally_;
+    const Report& report_;
+    bool has_written_ = false;
+};
+
+void Writer::run() {
+    Progress progress("wrote", plan_.totals().count);
+    Batch batch;
+    std::size_t batch_bytes = 0;
+    plan_.visit([&](Entry& entry, bool is_overruled) {
+        const std::size_t size_bytes = entry.name.size() + entry.value.size() + entry.lease.size();
+        // A lease must exist before the transaction that uses it.
+        if (!batch.empty() && (batch.size() == fsm::transaction_operations_max ||
+                               batch_bytes + size_bytes > batch_bytes_max ||
+                               batch.back().lease.empty() != entry.lease.empty())) {
+            const std::size_t count = batch.size();
+            send(std::exchange(batch, {}));
+            progress.advance(count, std::exchange(batch_bytes, 0));
+        }
+        if (is_overruled && !target_.is_expired(entry)) {
+            tally_.count_overruled();
+        } else if (is_overruled) {
+            ++tally_.expired;
+        } else if (entry.lease == entry.name) {  // through the prefix
+            tally_.leave_out(entry, true, plan_);
+        } else {
+            batch_bytes += size_bytes;
+            batch.push_back(std::move(entry));
+        }
+        return true;
+    });
+    send(std::move(batch));
+}
+
+// Ends, because each round makes the batch smaller.
+void Writer::send(Batch batch) {
+    for (std::string operations = operations_of(batch); !batch.empty();
+         operations = operations_of(batch)) {
+        Asked asked = target_.transact(operations, Repeat::keyed);
+        if (asked.verdict.exit_status == exit_done) {
+            tally_.imported += batch.size();
+            has_written_ = true;
+            return;
+        }
+        // A small --max-value-bytes, or a proxy, limits the size of a request.
+        if (asked.reply.status == 413 && !asked.verdict.unknown && batch.size() > 1) {
+            const auto middle = batch.begin() + std::ssize(batch) / 2;
+            send({std::make_move_iterator(batch.begin()), std::make_move_iterator(middle)});
+            batch.erase(batch.begin(), middle);
+        } else if (!drop_failed(asked, batch)) {
+            std::string where = stop_text(batch, asked.verdict.unknown);
+            throw RequestFailure{std::move(asked), std::move(where)};
+        }
+    }
+}
+
+std::string Writer::operations_of(Batch& batch) {
+    std::string operations;
+    Batch alive;
+    alive.reserve(batch.size());
+    for (Entry& entry : batch) {
+        const std::optional<std::string> ttl = target_.ttl_of(entry);
+        if (!ttl) {
+            ++tally_.expired;
+            continue;
+        }
+        operations += "{\"put\":{";
+        server::append_bytes_member("name", entry.name, operations);
+        operations += ',';
+        server::append_value_member(entry.value, operations);
+        if (!ttl->empty()) {
+            operations += R"(,"ttl":")" + *ttl + '"';
+        }
+        if (!entry.lease.empty()) {
+            operations += ',';
+            server::append_bytes_member("lease", entry.lease, operations);
+        }
+        operations += replaces_ ? "}}," : ",\"create\":true}},";
+        alive.push_back(std::move(entry));
+    }
+    batch = std::move(alive);
+    return operations;
+}
+
+bool Writer::drop_failed(const Asked& asked, Batch& batch) {
+    const Json answer = parse_json(asked.reply.body);
+    std::set<std::uint64_t> existing;      // numbers of operations
+    std::map<std::uint64_t, bool> untied;  // whether the lease exists
+    for (const Json& failure : member_of(answer, "failed")) {
+        const std::uint64_t number = number_of(failure, "operation");
+        const bool exists = number_of(failure, "current_index") != 0;
+        if (number < batch.size() && name_of(failure) == batch[number].lease) {
+            untied[number] = exists;
+        } else if (number < batch.size() && exists && !replaces_) {
+            existing.insert(number);
+        }
+    }
+    Batch rest;
+    for (std::size_t i = 0; i < batch.size(); ++i) {
+        if (existing.contains(i)) {
+            ++tally_.kept;
+        } else if (untied.contains(i)) {
+            tally_.leave_out(batch[i], untied[i], plan_);
+        } else {
+            rest.push_back(std::move(batch[i]));
+        }
+    }
+    batch = std::move(rest);
+    return !existing.empty() || !untied.empty();
+}
+
+std::string Writer::stop_text(const Batch& batch, bool is_unknown) const {
+    const Entry& first = batch.front();
+    const char* const before = !has_written_                    ? "nothing was written before it"
+                               : plan_.totals().tied_count == 0 ? "the values before it are written"
+                               : first.lease.empty()
+                                   ? "the values before it are written, except those with a lease"
+                                   : "the values before it and all without a lease are written";
+    const std::string others =
+        is_unknown && batch.size() > 1 ? fmt::format(" and {} more", batch.size() - 1) : "";
+    return fmt::format("{}: stopped at {}{} ({})", report_.place_text(first.place),
+                       server::in_quotes(first.name), others, before);
+}
+
+}  // namespace
+
+bool is_one_transaction(const Plan::Totals& totals) {
+    return totals.count <= fsm::transaction_operations_max && totals.tied_count == 0 &&
+           totals.stored_bytes <= batch_bytes_max;
+}
+
+void write_plan(const Plan& plan, bool replaces, Target& target, Tally& tally,
+                const Report& report) {
+    Writer(plan, replaces, target, tally, report).run();
+}
+
+}  // namespace cairn::client::importing
