@@ -74,6 +74,7 @@ void add_cluster(CLI::App& app, Options& options) {
         .group("Cluster");
     CLI::App& members = add(Verb::members, app, "members", "List, add or remove members", options);
     members.group("Cluster")->require_subcommand(0, 1);
+    add(Verb::members, members, "list", "List the members; the default", options);
     CLI::App& added = add(Verb::add_member, members, "add", "Add a member", options);
     CLI::App& removed = add(Verb::remove_member, members, "remove", "Remove a member", options);
     CLI::App& lead = add(Verb::lead, members, "lead", "Move leadership to a member", options);

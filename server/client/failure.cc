@@ -2,6 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "server/client/name_hints.h"
 #include "server/client/output.h"
 #include "server/client/text.h"
 
@@ -23,6 +24,9 @@ int fail(const Options& options, const Asked& asked) {
     }
     if (verdict.exit_status == exit_unavailable) {
         return fail(options, asked, "no node could handle the request: " + who);
+    }
+    if (verdict.exit_status == exit_not_found) {
+        return fail(options, asked, verdict.reason + missing_name_hint(options));
     }
     return fail(options, asked, asked.reply.failure.empty() ? verdict.reason : who);
 }

@@ -60,6 +60,8 @@ struct Options {
     std::string token;        // empty: none
     std::chrono::milliseconds timeout{10'000};  // for all attempts together
     bool has_timeout = false;                   // it isn't the default
+    // The options above as the command line had them, each after a space: for commands in hints.
+    std::string connection_words = {};
     bool json = false;
     bool curl = false;  // print the curl line instead
 

@@ -19,6 +19,7 @@
 #include "server/client/follow.h"
 #include "server/client/import/import.h"
 #include "server/client/lock.h"
+#include "server/client/name_hints.h"
 #include "server/client/output.h"
 #include "server/client/request.h"
 #include "server/client/text.h"
@@ -70,6 +71,9 @@ int run_get(const Options& options, Endpoints& endpoints) {
     asking.json = options.json || waits || is_for_people;
     const Asked asked = waits ? ask_for_change(asking, endpoints)
                               : endpoints.ask(make_question(asking, {}), Repeat::harmless);
+    if (asked.verdict.exit_status == exit_not_found) {
+        return fail(options, asked, asked.verdict.reason + missing_name_hint(options, endpoints));
+    }
     if (asked.verdict.exit_status != exit_done) {
         return fail(options, asked);
     }

@@ -10,10 +10,12 @@
 
 #include "server/base/nearest_word.h"
 #include "server/base/printable.h"
+#include "server/base/shell_word.h"
 #include "server/base/token_text.h"
 #include "server/base/version.h"
 #include "server/client/completion.h"
 #include "server/client/flags.h"
+#include "server/program/command_hints.h"
 #include "server/program/deprecated_options.h"
 #include "server/settings/cli_option.h"
 #include "server/settings/settings_file.h"
@@ -22,6 +24,8 @@ namespace cairn::server {
 namespace {
 
 using Action = CommandLineResult::Action;
+
+constexpr std::size_t hint_bytes_max = 1000;
 
 void add_serve(CLI::App& app, CommandLineResult& result, std::string& config) {
     CLI::App& serve = *app.add_subcommand("serve", "Run a node")->group("Server");
@@ -53,7 +57,7 @@ void add_verify_and_dump(CLI::App& app, CommandLineResult& result) {
         "For a data directory, stop its node first.\nExit status: 0 intact, 1 corrupt, 2 not "
         "checked.");
     add_option(verify, "FILE", "", result.verify.file, parse_path,
-               "Backup file to check instead of the data directory");
+               "Backup file to check instead of the data directory; - is standard\ninput");
     verify.add_flag("--json", result.verify.json, "Print JSON");
     verify.callback([&result, &verify] {
         result.action = Action::verify;
@@ -109,7 +113,8 @@ void add_restore(CLI::App& app, CommandLineResult& result) {
         "The data directory must be new. For several nodes, restore the same file with the\n"
         "same --initial-cluster and --keep-tokens on each of them before you start any.\n"
         "Exit status: 0 done, 1 the file is corrupt, 2 not done.");
-    add_option(restore, "FILE", "", options.file, parse_path, "Backup file").required();
+    add_option(restore, "FILE", "", options.file, parse_path, "Backup file; - is standard input")
+        .required();
     add_option(restore, "--id", "ID", options.id, parse_node_id, "Id of this node\n[default 1]");
     CLI::Option& raft =
         add_option(restore, "--raft", "HOST:PORT", result.options.raft, parse_peer_address,
@@ -137,6 +142,12 @@ void add_restore(CLI::App& app, CommandLineResult& result) {
 std::vector<std::string> parse_certificate_hosts(const std::string& text) {
     std::vector<std::string> hosts;
     for (const std::string& part : CLI::detail::split(text, ',')) {
+        if (parse_endpoint(part.substr(part.find('=') + 1))) {
+            throw CLI::ValidationError(
+                "HOST", in_quotes(part) +
+                            " is more than a host; a certificate is valid for all "
+                            "ports, which you choose with --http and --raft of cairn serve");
+        }
         std::string host = parse_or_throw("HOST", parse_host, part);
         if (host.ends_with('.')) {
             host.pop_back();  // certificates have no final dot
@@ -247,16 +258,6 @@ void read_token(const Environment& environment, client::Options& options) {
     }
 }
 
-// The command that was probably meant, as "; did you mean status?", or an empty string.
-std::string suggestion(const CLI::App& app, const std::string& word) {
-    std::vector<std::string> names;
-    for (const CLI::App* command : app.get_subcommands([](const CLI::App*) { return true; })) {
-        names.push_back(command->get_name());
-    }
-    const std::string best = nearest_word(word, names);
-    return best.empty() ? "" : "; did you mean " + best + "?";
-}
-
 // Options of the client can also stand before the command: they are moved to its end.
 std::vector<std::string> in_order(std::vector<std::string> arguments) {
     constexpr std::string_view flags[] = {"--json", "--curl"};
@@ -299,28 +300,86 @@ std::string explain_mismatch(const CLI::App& app, const std::string& last_word) 
     return printable(unfinished) + ": the value is missing";
 }
 
-// With the command whose help explains it.
+// An argument for a message. The value of an unknown option such as --token= may be a secret.
+std::string shown_argument(const std::string& word) {
+    return in_quotes(is_secret_option(word) ? word.substr(0, word.find('=')) : word);
+}
+
 std::string explain(const CLI::App& app, const std::vector<std::string>& arguments,
                     const CLI::ParseError& error) {
-    std::string reason = printable(error.what());
-    if (dynamic_cast<const CLI::ExtrasError*>(&error) != nullptr) {
-        const std::vector<std::string> extras = app.remaining(true);
-        // CLI11 counts a "--" before it too.
-        const bool dashes = extras.size() > 1 && extras.front() == "--";
-        const std::string& word = extras[dashes ? 1 : 0];
-        reason = "unexpected argument " + in_quotes(word);
-        if (app.get_subcommands().empty() && !word.starts_with('-')) {
-            reason = "unknown command " + in_quotes(word) + suggestion(app, word);
+    // CLI11 skips unknown words to find a command, and then reports what that one lacks.
+    const CLI::App* parent = &app;
+    for (const std::string& word : arguments) {
+        if (word.starts_with('-') ||
+            parent->get_subcommands([](const CLI::App*) { return true; }).empty()) {
+            break;
         }
-    } else if (dynamic_cast<const CLI::ArgumentMismatch*>(&error) != nullptr) {
-        reason = explain_mismatch(app, in_order(arguments).back());
+        const CLI::App* const command = find_command(*parent, word);
+        if (command == nullptr) {
+            return "unknown command " + in_quotes(word);
+        }
+        parent = command;
     }
+    if (dynamic_cast<const CLI::ArgumentMismatch*>(&error) != nullptr) {
+        return explain_mismatch(app, arguments.back());
+    }
+    const std::vector<std::string> extras = app.remaining(true);
+    if (dynamic_cast<const CLI::ExtrasError*>(&error) == nullptr || extras.empty()) {
+        return printable(error.what());
+    }
+    // CLI11 counts a "--" before it too.
+    const bool dashes = extras.size() > 1 && extras.front() == "--";
+    return "unexpected argument " + shown_argument(extras[dashes ? 1 : 0]);
+}
+
+// "; see cairn members add --help"
+std::string help_pointer(const CLI::App& app, const std::vector<std::string>& arguments) {
+    const bool has_command =
+        arguments.front().starts_with('-') || find_command(app, arguments.front()) != nullptr;
     std::string command;
-    for (const CLI::App* parsed = &app; !parsed->get_subcommands().empty();) {
+    for (const CLI::App* parsed = &app; has_command && !parsed->get_subcommands().empty();) {
         parsed = parsed->get_subcommands().front();
         command += parsed->get_name() + " ";
     }
-    return reason + "; see cairn " + command + "--help";
+    return "; see cairn " + command + "--help";
+}
+
+// `cairn help set` is `cairn set --help`, and `cairn version` is `cairn --version`. Otherwise
+// unchanged.
+std::vector<std::string> with_help_as_option(const CLI::App& app,
+                                             std::vector<std::string> arguments) {
+    if (!arguments.empty() && arguments.front() == "version") {
+        return {"--version"};
+    }
+    if (arguments.empty() || arguments.front() != "help") {
+        return arguments;
+    }
+    arguments.erase(arguments.begin());
+    if (arguments.empty() || arguments.front() == "help" || arguments.front() == "version") {
+        return {"--help"};
+    }
+    if (find_command(app, arguments.front()) == nullptr && !arguments.front().starts_with('-')) {
+        const std::string meant = nearest_command(app, arguments.front());
+        throw CLI::ValidationError(
+            "unknown command " + in_quotes(arguments.front()) +
+            (meant.empty() ? "; see cairn --help" : "; try: cairn help " + meant));
+    }
+    arguments.insert(std::ranges::find(arguments, "--"), "--help");
+    return arguments;
+}
+
+// For commands in hints, which must reach the same nodes.
+std::string connection_words(const CLI::App& command) {
+    std::string words;
+    for (const char* name :
+         {"--endpoint", "--ca", "--client-cert", "--client-key", "--token-file"}) {
+        const CLI::Option* const option = command.get_option_no_throw(name);
+        if (option != nullptr && option->count() > 0) {
+            words += std::string(" ") + name + " " +
+                     shell_word(CLI::detail::join(option->results(), ","));
+        }
+    }
+    return words;
 }
 
 // `cairn complete`: from the shell's own tables, or from a node, in which case client::run asks it.
@@ -351,9 +410,9 @@ void complete(const CLI::App& app, const std::vector<std::string>& words,
     read_token(environment, result.client);
 }
 
-void parse(CLI::App& app, const std::vector<std::string>& arguments, const Environment& environment,
-           const std::string& config, CommandLineResult& result) {
-    app.parse(std::vector<std::string>(arguments.rbegin(), arguments.rend()));
+// After the command line is parsed: the environment and the settings file.
+void add_other_sources(CLI::App& app, const Environment& environment, const std::string& config,
+                       CommandLineResult& result) {
     if (app.get_subcommands().empty()) {
         result = {.exit_status = 2, .err = app.help()};
         return;
@@ -368,6 +427,7 @@ void parse(CLI::App& app, const std::vector<std::string>& arguments, const Envir
     for (const std::string& warning : warnings) {
         result.err += "cairn: " + warning + "\n";
     }
+    result.client.connection_words = connection_words(*command);
     read_environment(*command, environment);
     if (result.action == Action::client) {
         read_token(environment, result.client);
@@ -386,21 +446,15 @@ void parse(CLI::App& app, const std::vector<std::string>& arguments, const Envir
     result.err.clear();
 }
 
-}  // namespace
-
-CommandLineResult parse_command_line(const std::vector<std::string>& arguments,
-                                     const Environment& environment, unsigned cores) {
-    CommandLineResult result{.action = Action::client};
-    result.options.gateway_threads = default_gateway_threads(cores);
-    std::string config;
-    CLI::App app(
-        "Cairn, a replicated key-value store for configuration, locks and leader election.",
-        "cairn");
+void describe_program(CLI::App& app, CommandLineResult& result, std::string& config) {
+    app.name("cairn");
+    app.description(
+        "Cairn, a replicated key-value store for configuration, locks and leader election.");
     app.set_version_flag("--version",
                          std::string("cairn ") + program_version + " (" + program_commit + ")",
                          "Print the version and exit");
     app.set_help_flag("--help,-h", "Print this help and exit");
-    app.footer("`cairn COMMAND --help` lists the options of a command.");
+    app.footer("`cairn help COMMAND` or `cairn COMMAND --help` lists the options of a command.");
     app.require_subcommand(0, 1);
     app.get_formatter()->column_width(34);
     add_serve(app, result, config);
@@ -409,24 +463,102 @@ CommandLineResult parse_command_line(const std::vector<std::string>& arguments,
     add_recover(app, result);
     add_restore(app, result);
     add_certs(app, result);
+}
+
+// Whether the arguments alone are valid, whatever the environment and the settings file add.
+bool is_valid_command(const std::vector<std::string>& arguments) {
+    CommandLineResult result;
+    std::string config;
+    CLI::App app;
+    describe_program(app, result, config);
+    try {
+        const std::vector<std::string> words = with_help_as_option(app, arguments);
+        app.parse(std::vector<std::string>(words.rbegin(), words.rend()));
+        return true;
+    } catch (const CLI::ParseError& error) {
+        return error.get_exit_code() == 0;  // the help or the version
+    }
+}
+
+// The commands for a shell. Empty unless all are valid and the line can be pasted.
+std::string shell_line(const std::vector<std::vector<std::string>>& commands) {
+    std::string line;
+    for (const std::vector<std::string>& command : commands) {
+        line += line.empty() ? "cairn" : " && cairn";
+        for (const std::string& word : command) {
+            line += " " + shell_word(word);
+        }
+    }
+    const bool is_usable = line.size() <= hint_bytes_max && printable(line) == line &&
+                           std::ranges::all_of(commands, is_valid_command);
+    return is_usable ? line : "";
+}
+
+// What to do instead of the rejected arguments, to end the message. Empty if there is no guess.
+std::string way_out(const CLI::App& app, const std::vector<std::string>& arguments) {
+    const CommandHint hint = guess_command(app, arguments);
+    if (!hint.advice.empty()) {
+        return "; " + hint.advice;
+    }
+    const std::string line = shell_line(hint.commands);
+    const std::string& first = arguments.front();
+    const bool is_unknown = !first.starts_with('-') && find_command(app, first) == nullptr;
+    const std::string near = is_unknown ? nearest_command(app, first) : "";
+    if (near.empty() || (!line.empty() && hint.commands.front().front() != near)) {
+        return line.empty() ? "" : "; try: " + line;
+    }
+    return "; did you mean " + near + "?" +
+           (line.empty() || line == "cairn " + near ? "" : " Try: " + line);
+}
+
+// The message for arguments that `app` has rejected.
+std::string rejection(const CLI::App& app, const std::vector<std::string>& arguments,
+                      const CLI::ParseError& error) {
+    const bool is_own = dynamic_cast<const CLI::ValidationError*>(&error) != nullptr;
+    const std::string hint = way_out(app, arguments);
+    if (is_own && find_command(app, arguments.front()) != nullptr) {
+        return error.what() + hint;
+    }
+    return explain(app, arguments, error) + (hint.empty() ? help_pointer(app, arguments) : hint);
+}
+
+// CLI11 leaves two empty lines between groups of options.
+std::string help_text(const CLI::App& app) {
+    return CLI::detail::find_and_replace(app.help(), "\n\n\n", "\n\n");
+}
+
+}  // namespace
+
+CommandLineResult parse_command_line(const std::vector<std::string>& arguments,
+                                     const Environment& environment, unsigned cores) {
+    CommandLineResult result{.action = Action::client};
+    result.options.gateway_threads = default_gateway_threads(cores);
+    std::string config;
+    CLI::App app;
+    describe_program(app, result, config);
+    std::vector<std::string> words;  // only while CLI11 parses them
     try {
         if (!arguments.empty() && arguments.front() == "complete") {
             complete(app, {arguments.begin() + 1, arguments.end()}, environment, result);
-        } else {
-            // Only here, so that shells don't complete them.
-            add_deprecated_options(*app.get_subcommand("serve"), result.options);
-            parse(app, in_order(arguments), environment, config, result);
+            return result;
         }
+        // Only here, so that shells don't complete them.
+        add_deprecated_options(*app.get_subcommand("serve"), result.options);
+        words = with_help_as_option(app, in_order(arguments));
+        app.parse(std::vector<std::string>(words.rbegin(), words.rend()));
+        words.clear();
+        add_other_sources(app, environment, config, result);
         return result;
     } catch (const CLI::CallForHelp&) {
-        // CLI11 leaves two empty lines between groups of options.
-        return {.out = CLI::detail::find_and_replace(app.help(), "\n\n\n", "\n\n")};
+        return {.out = help_text(app)};
     } catch (const CLI::CallForVersion& version) {
         return {.out = std::string(version.what()) + "\n"};
-    } catch (const CLI::ValidationError& error) {
-        return {.exit_status = 2, .err = result.err + "cairn: " + error.what() + "\n"};
     } catch (const CLI::ParseError& error) {
-        return {.exit_status = 2, .err = "cairn: " + explain(app, arguments, error) + "\n"};
+        if (words == std::vector<std::string>{"token"}) {
+            return {.exit_status = 2, .err = help_text(app)};
+        }
+        const std::string reason = words.empty() ? error.what() : rejection(app, words, error);
+        return {.exit_status = 2, .err = result.err + "cairn: " + reason + "\n"};
     }
 }
 

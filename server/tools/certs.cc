@@ -8,6 +8,7 @@
 #include <ctime>
 #include <filesystem>
 #include <memory>
+#include <set>
 #include <utility>
 
 #include <arpa/inet.h>
@@ -366,6 +367,16 @@ void require_new_pair(const std::string& path) {
     }
 }
 
+void require_distinct_servers(const CertsOptions& options) {
+    std::set<std::string> seen;
+    for (const std::vector<std::string>& hosts : options.hosts) {
+        if (!seen.insert(hosts.front()).second) {
+            throw CertsError{"HOST: " + hosts.front() +
+                             " is given twice; the nodes of one host can share a certificate"};
+        }
+    }
+}
+
 std::string issue_client(const CertsOptions& options) {
     const std::string& name = options.client;
     if (!options.hosts.empty()) {
@@ -428,6 +439,7 @@ std::string make_certs(const CertsOptions& options, std::string& text) {
             text = options.client.empty() ? renew(options) : issue_client(options);
             return {};
         }
+        require_distinct_servers(options);
         require_file(::mkdir(directory.c_str(), 0700) == 0 || errno == EEXIST, directory);
         for (const std::vector<std::string>& hosts : options.hosts) {
             require_new_pair(directory + "/" + hosts.front());

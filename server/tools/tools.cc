@@ -16,6 +16,7 @@
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
+#include "server/tools/piped_file.h"
 #include "server/tools/restore.h"
 #include "server/tools/verify.h"
 
@@ -48,22 +49,48 @@ std::string unreadable(const std::string& file) {
     return in_quotes(file, 1000) + ": " + (errno == ENOENT ? "no such file" : std::strerror(errno));
 }
 
+std::string backup_name(const std::string& file) {
+    return file == "-" ? "standard input" : file;
+}
+
+struct ReadBackup {
+    std::optional<LoadedSnapshot> backup;
+    std::string error;        // if there is none
+    bool is_damaged = false;  // otherwise it couldn't be read
+};
+
+ReadBackup read_file_or_pipe(const std::string& file) {
+    ReadBackup read{.error = file == "-" ? "" : unreadable(file)};
+    if (!read.error.empty()) {
+        return read;
+    }
+    std::unique_ptr<raft::FileSystem> piped;
+    if (is_piped(file)) {
+        piped = read_piped_file(file, read.error);
+        if (!piped) {
+            return {.error = backup_name(file) + ": " + read.error};
+        }
+    }
+    read.backup =
+        read_backup(piped ? *piped : raft::posix_file_system(), backup_name(file), read.error);
+    read.is_damaged = !read.backup;
+    return read;
+}
+
 std::string backup_line(const std::string& file, const LoadedSnapshot& backup) {
     const raft::SnapshotMeta& meta = backup.meta;
     return fmt::format(
         "{}: intact, {} bytes, {} value{}, index {}, term {}, cluster {:016x}, digest {:016x}\n",
-        printable(file), backup.file_bytes, backup.state.size(),
+        printable(backup_name(file)), backup.file_bytes, backup.state.size(),
         backup.state.size() == 1 ? "" : "s", meta.last_included_index, meta.last_included_term,
         meta.cluster_id, backup.state.digest());
 }
 
 int verify_backup(const VerifyOptions& options) {
-    std::string error = unreadable(options.file);
-    if (!error.empty()) {
+    const auto [backup, error, is_damaged] = read_file_or_pipe(options.file);
+    if (!backup && !is_damaged) {
         return print_refusal(error);
     }
-    const std::optional<LoadedSnapshot> backup =
-        read_backup(raft::posix_file_system(), options.file, error);
     if (!options.json) {
         print(backup ? backup_line(options.file, *backup) : "");
         return backup ? finish(0) : print_refusal(error, 1);
@@ -149,13 +176,9 @@ int run_recover(const RecoverOptions& options) {
 
 int run_restore(const RestoreOptions& options) {
     raft::FileSystem& files = raft::posix_file_system();
-    std::string error = unreadable(options.file);
-    if (!error.empty()) {
-        return print_refusal(error);
-    }
-    std::optional<LoadedSnapshot> backup = read_backup(files, options.file, error);
+    auto [backup, error, is_damaged] = read_file_or_pipe(options.file);
     if (!backup) {
-        return print_refusal(error, 1);
+        return print_refusal(error, is_damaged ? 1 : 2);
     }
     const std::unique_ptr<raft::DataDirectory> directory =
         raft::DataDirectory::open(files, options.data_dir, error);

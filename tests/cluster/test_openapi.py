@@ -123,7 +123,7 @@ def test_parameters_are_those_of_the_document(cluster, name):
                 assert answer.status != 400, (method, path, parameter, answer)
             else:
                 said = f'The query parameter "{parameter}" is not supported here.'
-                assert answer.status == 400 and answer.json["detail"] == said, (method, path, parameter, answer)
+                assert answer.status == 400 and answer.json["detail"].startswith(said), (method, path, parameter, answer)
 
 
 def if_match(cluster, operation, path, right, name):

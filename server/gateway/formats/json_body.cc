@@ -12,6 +12,7 @@
 #include "server/base/base64.h"
 #include "server/base/duration.h"
 #include "server/base/find_byte.h"
+#include "server/gateway/formats/json_hints.h"
 
 namespace cairn::server {
 namespace {
@@ -200,7 +201,9 @@ std::optional<std::string> take_put_member(const std::string& name, nlohmann::js
                "keep_expiry.";
     }
     if (!member.is_string()) {
-        return shown(name) + " must be a string.";
+        return name == "value" ? value_member_error(member)
+               : name == "ttl" ? ttl_member_error(member)
+                               : base64_member_error(name, member);
     }
     auto& text = member.get_ref<std::string&>();
     if (name == "value") {
@@ -209,7 +212,7 @@ std::optional<std::string> take_put_member(const std::string& name, nlohmann::js
         body.ttl_ns = parse_duration(text);
         return body.ttl_ns ? std::nullopt : std::optional(ttl_error(text));
     } else if (!decode_base64(text, body.value)) {
-        return "\"value_base64\" must be standard base64 with padding.";
+        return base64_member_error(name, member);
     }
     return std::nullopt;
 }
@@ -266,7 +269,10 @@ std::optional<std::string> parse_put_body(std::string_view body, Put& result) {
     std::string fault;
     nlohmann::json json = parse_json_body(body, fault);
     if (!fault.empty()) {
-        return "The body " + fault + ".";
+        const bool is_document =
+            fault.starts_with("has more than") || fault.starts_with("is nested");
+        return "The body " + fault + "." +
+               (is_document ? " To store a JSON document as it is, PUT it to /v1/raw/NAME." : "");
     }
     if (!json.is_object()) {
         return "The body must be a JSON object.";
@@ -279,8 +285,10 @@ std::optional<std::string> parse_put_members(nlohmann::json& object, Put& result
     if (object.contains("lease") || object.contains("lease_base64")) {
         result.lease = take_bytes_member(object, "lease").value_or("");
         if (!fsm::is_storable_name(result.lease)) {
-            return "\"lease\" must be the name of a value: a string of 1 to 4096 bytes, or "
-                   "\"lease_base64\" instead.";
+            return find_base64_error(object, "lease")
+                .value_or(
+                    "\"lease\" must be the name of a value: a string of 1 to 4096 bytes, or "
+                    "\"lease_base64\" instead.");
         }
     }
     for (auto& [name, member] : object.items()) {
@@ -302,9 +310,11 @@ std::optional<std::string> parse_touch_body(std::string_view body, std::int64_t&
     if (!fault.empty()) {
         return "The body " + fault + ".";
     }
-    if (!json.is_object() || json.size() != 1 || !json.contains("ttl") ||
-        !json["ttl"].is_string()) {
+    if (!json.is_object() || json.size() != 1 || !json.contains("ttl")) {
         return "The body must be {\"ttl\":\"30s\"}.";
+    }
+    if (!json["ttl"].is_string()) {
+        return ttl_member_error(json["ttl"]);
     }
     const std::string text = json["ttl"];
     ttl_ns = parse_duration(text).value_or(0);
@@ -312,8 +322,9 @@ std::optional<std::string> parse_touch_body(std::string_view body, std::int64_t&
 }
 
 std::string ttl_error(std::string_view text) {
+    const std::string seconds = std::string(text) + "s";
     return "ttl must be a positive duration of at most 100 years, such as 30s or 1h30m, not " +
-           shown(text) + ".";
+           shown(text) + (parse_duration(seconds) ? "; for seconds, write " + seconds : "") + ".";
 }
 
 }  // namespace cairn::server

@@ -6,6 +6,7 @@
 #include "server/base/json_text.h"
 #include "server/gateway/formats/atomic_value.h"
 #include "server/gateway/formats/json_body.h"
+#include "server/gateway/formats/json_hints.h"
 #include "server/gateway/formats/transaction_json.h"
 #include "server/gateway/formats/value_json.h"
 #include "server/gateway/http/http_problem.h"
@@ -31,7 +32,9 @@ void decode_client_message(std::string_view bytes, StreamEncoding encoding, Pars
     if (!checked.fault.empty()) {
         parsed.error = "The message " + checked.fault + ".";
     } else if (const auto error = parse_protobuf_json(bytes, parsed.message)) {
-        parsed.error = "The message is invalid: " + *error;
+        parsed.error =
+            "The message is invalid: " +
+            find_protobuf_json_error(bytes, *v1::ClientMessage::descriptor()).value_or(*error);
     }
 }
 

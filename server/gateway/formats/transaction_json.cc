@@ -7,6 +7,7 @@
 #include "server/base/json_text.h"
 #include "server/base/rfc3339.h"
 #include "server/gateway/formats/json_body.h"
+#include "server/gateway/formats/json_hints.h"
 #include "server/gateway/formats/value_json.h"
 
 namespace cairn::server {
@@ -39,6 +40,9 @@ Error take_operation(nlohmann::json& json, Message& message) {
     nlohmann::json& content = json.begin().value();
     const std::optional<std::string> name = take_bytes_member(content, "name");
     if (!name) {
+        if (const Error error = find_base64_error(content, "name")) {
+            return shown(kind) + ": " + *error;
+        }
         return shown(kind) +
                " must be an object with a \"name\", or with \"name_base64\" in standard base64";
     }
@@ -121,7 +125,8 @@ Error parse_transaction_json(std::string_view body, v1::Transaction& transaction
     int number = 0;
     for (nlohmann::json& operation : json["operations"]) {
         if (const Error error = take_operation(operation, *transaction.add_operations())) {
-            return "Operation " + std::to_string(number) + " " + *error + ".";
+            return "Operation " + std::to_string(number) + " " + *error +
+                   (error->ends_with('.') ? "" : ".");
         }
         ++number;
     }

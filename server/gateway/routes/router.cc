@@ -9,6 +9,7 @@
 #include "server/base/percent.h"
 #include "server/gateway/http/request_trace.h"
 #include "server/gateway/http/stream_transport.h"
+#include "server/gateway/routes/request_hints.h"
 
 namespace cairn::server {
 namespace {
@@ -248,6 +249,7 @@ void explain_problem(const ApiRequest& request, int status, Problem& problem) {
             " If-Match has a weak entity tag (W/), which never matches. Proxies that compress "
             "responses make tags weak; send the tag without W/.";
     }
+    add_request_hint(request, status, problem.detail);
 }
 
 bool is_event_source(const HttpRequest& request) {

@@ -15,6 +15,7 @@
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
 #include "server/gateway/formats/json_body.h"
+#include "server/gateway/formats/json_hints.h"
 #include "server/gateway/http/credentials.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/token_calls.h"
@@ -100,7 +101,7 @@ std::string take_grant(nlohmann::json& json, fsm::Token& token) {
     if (has_prefix) {
         std::optional<std::string> prefix = take_bytes_member(json, "prefix");
         if (!prefix) {
-            return rule;
+            return find_base64_error(json, "prefix").value_or(rule);
         }
         grant.prefix = std::move(*prefix);
     }
@@ -149,8 +150,7 @@ std::string take_body(std::string_view body, fsm::Token& token) {
                                 ? parse_duration(json["ttl"].get_ref<const std::string&>())
                                 : std::nullopt;
         if (!ttl_ns) {
-            return ttl_error(json["ttl"].is_string() ? json["ttl"].get<std::string>()
-                                                     : json["ttl"].dump());
+            return ttl_member_error(json["ttl"]);
         }
         token.deadline_ns = *ttl_ns;
     }
