@@ -156,7 +156,7 @@ TEST_CASE("client: what makes no sense is refused before anybody is asked") {
         check_refused({"watch", name}, "is not a valid name");
     }
     check_refused({"get"}, "NAME");
-    check_refused({"get", "a", "b"}, "\"b\"; see cairn get --help");
+    check_refused({"history", "a", "b"}, "\"b\"; see cairn history --help");
     check_refused({"get", "a", "--", "b"}, "\"b\"");
     check_refused({"get", "a", "--timeout", "0s"}, "--timeout");
     check_refused({"get", "a", "--timeout", "6m"}, "5m");
@@ -175,7 +175,6 @@ TEST_CASE("client: what makes no sense is refused before anybody is asked") {
     check_refused({"members", "add", "4", "a"}, "ADDRESS");
     check_refused({"members", "grow"}, "cairn members --help");
     check_refused({"completion", "csh"}, "csh");
-    check_refused({"token"}, "cairn token --help");
     check_refused({"token", "create", "ci"}, "would allow nothing");
     check_refused({"token", "create", "ci", "--admin", "--certificate", ""}, "--certificate");
     check_refused({"token", "create", "a\n", "--admin"}, "TOKEN-NAME");

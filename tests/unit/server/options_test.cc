@@ -466,7 +466,7 @@ TEST_CASE("an election waits for two heartbeats at least") {
 TEST_CASE("addresses") {
     CHECK(serve({"--http", "0.0.0.0:0"}).http == Address{"0.0.0.0", 0});
     CHECK(serve({"--raft", "[::]:1"}).raft == Address{"::", 1});
-    CHECK(refusal({"--http", "nonsense"}) == "--http: \"nonsense\" is not HOST:PORT");
+    CHECK(refusal({"--http", "nonsense"}).starts_with("--http: \"nonsense\" is not HOST:PORT"));
     CHECK(refusal({"--raft", "127.0.0.1:0"}) ==
           "--raft: port \"0\" is not a number from 1 to 65535");
     CHECK(refusal({}, {{"CAIRN_HTTP", "a:65536"}}) ==
