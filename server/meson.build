@@ -218,6 +218,7 @@ client_sources = files(
   'client/import/tally.cc',
   'client/import/target.cc',
   'client/import/writer.cc',
+  'client/listing.cc',
   'client/lock.cc',
   'client/name_hints.cc',
   'client/output.cc',
@@ -226,6 +227,16 @@ client_sources = files(
   'client/stream.cc',
   'client/text.cc',
   'client/usage.cc',
+  'client/files/change.cc',
+  'client/files/export_folder.cc',
+  'client/files/folder_reader.cc',
+  'client/files/folder_writer.cc',
+  'client/files/line_diff.cc',
+  'client/files/sync.cc',
+  'client/programs/exec_transactions.cc',
+  'client/programs/run_program.cc',
+  'client/programs/transaction_feed.cc',
+  'client/programs/variables.cc',
 )
 
 # the node put together, and main

@@ -48,7 +48,7 @@ ChildProcess::ChildProcess(std::vector<std::string> command, Role role)
     : role_(role), wakeups_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
     const bool is_job = role == Role::job;
     command_.words = std::move(command);
-    command_.inherits_input = is_job;
+    command_.inherits_input = role != Role::handler;
     command_.takes_terminal = is_job && ::tcgetpgrp(STDIN_FILENO) == ::getpgrp();
     command_.shared_group = !is_job && has_controlling_terminal() ? ::getpgrp() : 0;
     block_signals();
@@ -83,6 +83,11 @@ void ChildProcess::block_signals() {
             ::sigaddset(&signals, signal);
         }
     }
+    for (const int signal : {SIGUSR1, SIGUSR2, SIGALRM, SIGWINCH}) {
+        if (role_ == Role::service) {
+            ::sigaddset(&signals, signal);
+        }
+    }
     signals_ = Descriptor(::signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK));
     if (command_.takes_terminal) {
         ::sigaddset(&signals, SIGTTOU);  // or taking the terminal back would stop us
@@ -110,10 +115,7 @@ void ChildProcess::send(const GuardOrder& order, std::string_view variables,
 }
 
 void ChildProcess::start(const std::vector<std::string>& variables, std::string_view input) {
-    std::string joined;
-    for (const std::string& variable : variables) {
-        joined += variable + '\0';
-    }
+    const std::string joined = join_variables(variables);
     is_running_ = true;
     send({.kind = GuardOrder::Kind::start,
           .variables_bytes = joined.size(),
@@ -156,11 +158,29 @@ void ChildProcess::take_signals() {
             reap_children();
             continue;
         }
+        if (role_ == Role::service) {
+            pass_to_service(signal, taken.ssi_code == SI_KERNEL);
+            continue;
+        }
         stop_signal_ = signal;
         ++stop_signals_;
         if (role_ == Role::job) {
             send({.kind = GuardOrder::Kind::signal, .signal = signal});
         }
+    }
+}
+
+void ChildProcess::pass_to_service(int signal, bool is_from_kernel) {
+    // SIGHUP makes many services reload.
+    if (signal == SIGINT || signal == SIGTERM || signal == SIGQUIT) {
+        stop_signal_ = signal;
+        ++stop_signals_;
+    }
+    // The terminal sends these to the whole process group.
+    const bool has_it = is_from_kernel && command_.shared_group != 0 &&
+                        (signal == SIGINT || signal == SIGQUIT || signal == SIGWINCH);
+    if (!has_it) {
+        send({.kind = GuardOrder::Kind::signal_first, .signal = signal});
     }
 }
 
@@ -182,6 +202,10 @@ std::optional<ChildProcess::Ended> ChildProcess::take_report() {
     }
     if (report.kind == GuardReport::Kind::refused) {
         note_refusal(report.number);
+        return std::nullopt;
+    }
+    if (report.kind == GuardReport::Kind::cleared) {
+        is_clearing_ = has_survivor_ = false;
         return std::nullopt;
     }
     return Ended{report.number, report.kind == GuardReport::Kind::cut_short};
@@ -215,6 +239,25 @@ void ChildProcess::note_refusal(pid_t id) {
     complain(fmt::format("can't end process {} of the command: it runs as another user", id));
 }
 
+int ChildProcess::stop(std::int64_t kill_at_ns) {
+    server::Clock& clock = server::system_clock();
+    send({.kind = GuardOrder::Kind::signal_first, .signal = SIGTERM});
+    std::optional<Ended> ended;
+    for (std::int64_t left_ns = 0; !ended && (left_ns = kill_at_ns - clock.steady_ns()) > 0;) {
+        ended = wait(static_cast<int>(left_ns / 1'000'000 + 1));
+    }
+    is_clearing_ = true;
+    send({.kind = GuardOrder::Kind::clear,
+          .terminate_at_ns = clock.steady_ns() + leftovers_terminate_ns,
+          .kill_at_ns = kill_at_ns});
+    // Even for a process of another user, so that two never run at once.
+    while (is_clearing_ && has_guard() && !(has_survivor_ && stop_signal_ != 0)) {
+        const std::optional<Ended> killed = wait();
+        ended = killed ? killed : ended;
+    }
+    return ended ? ended->status : 128 + SIGKILL;
+}
+
 bool ChildProcess::finish() {
     const std::int64_t begun_ns = server::system_clock().steady_ns();
     send({.kind = GuardOrder::Kind::end,
@@ -222,7 +265,7 @@ bool ChildProcess::finish() {
           .kill_at_ns = begun_ns + leftovers_kill_ns});
     const unsigned signals_before = stop_signals_;
     while (has_guard() &&
-           !(has_survivor_ && (role_ == Role::handler || stop_signals_ != signals_before))) {
+           !(has_survivor_ && (role_ != Role::job || stop_signals_ != signals_before))) {
         (void)wait();
     }
     return !has_survivor_;

@@ -29,6 +29,9 @@ class ChildProcess {
         job,
         // Runs many times, each with its own input, and shares the terminal with this process.
         handler,
+        // Runs many times, as if in place of this process: it shares standard input and the
+        // terminal, and its first process gets the signals that this one gets.
+        service,
     };
 
     struct Ended {
@@ -57,6 +60,10 @@ class ChildProcess {
     // ended, once for each start(). The processes that it started may go on.
     std::optional<Ended> wait(int timeout_ms = -1);
 
+    // For a service that runs. Sends it SIGTERM, and once it has ended, to what it has left behind.
+    // At `kill_at_ns`, all get SIGKILL. Returns its exit status when it can be started again.
+    int stop(std::int64_t kill_at_ns);
+
     // Ends all processes, first gently, and waits for that. False: one of another user goes on. A
     // job waits even for those, until another signal tells it to stop.
     bool finish();
@@ -71,6 +78,7 @@ class ChildProcess {
     void send(const GuardOrder& order, std::string_view variables = {},
               std::string_view input = {});
     void take_signals();
+    void pass_to_service(int signal, bool is_from_kernel);
     void reap_children();
     std::optional<Ended> take_report();
     Ended bury_guard();
@@ -87,6 +95,7 @@ class ChildProcess {
     std::optional<int> guard_status_;  // of waitpid()
     bool is_guard_gone_ = false;
     bool is_running_ = false;
+    bool is_clearing_ = false;
     bool has_survivor_ = false;
     int stop_signal_ = 0;
     unsigned stop_signals_ = 0;

@@ -93,6 +93,11 @@ void finish(const CLI::App& command, Options& options) {
     if (is_folder && !options.name.empty() && !options.name.ends_with('/')) {
         options.name += '/';
     }
+    // Most likely a variable of the shell that isn't set.
+    if (verb == Verb::sync && options.prune && options.name.empty()) {
+        throw CLI::ValidationError("--prune",
+                                   "needs a PREFIX, or it would delete all other values");
+    }
     if (verb == Verb::transact) {
         options.source = options.value.empty() || options.value == "-" ? ValueSource::standard_input
                                                                        : ValueSource::file;

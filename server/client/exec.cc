@@ -21,6 +21,7 @@
 #include "server/client/failure.h"
 #include "server/client/follow.h"
 #include "server/client/output.h"
+#include "server/client/programs/exec_transactions.h"
 #include "server/client/text.h"
 
 namespace cairn::client {
@@ -103,10 +104,10 @@ class RetrySchedule {
  public:
     // Returns the pause before the next attempt. None: too many are waiting.
     std::optional<milliseconds> add(WatchUpdate update) {
-        if (bytes_ >= bytes_max) {
+        if (bytes_ >= retried_bytes_max) {
             return std::nullopt;
         }
-        const milliseconds pause = std::clamp(update.pause * 2, pause_min, pause_max);
+        const milliseconds pause = next_retry_pause(update.pause);
         update.pause = pause;
         bytes_ += update.line.size();
         const auto added = by_time_.emplace(Endpoints::Clock::now() + pause, std::move(update));
@@ -138,9 +139,6 @@ class RetrySchedule {
 
  private:
     using ByTime = std::multimap<Endpoints::Clock::time_point, WatchUpdate>;
-    static constexpr milliseconds pause_min{500};
-    static constexpr milliseconds pause_max{30'000};
-    static constexpr std::size_t bytes_max = std::size_t{64} << 20U;
 
     ByTime by_time_;
     std::map<std::string, ByTime::iterator> by_name_;
@@ -240,7 +238,8 @@ std::optional<int> WatchExecutor::run_command(const Json& message) {
 
 int watch_and_exec(const Options& options, const Endpoints& endpoints) {
     ChildProcess child({"/bin/sh", "-c", options.on_update}, ChildProcess::Role::handler);
-    const int status = WatchExecutor(options, endpoints, child).run();
+    const int status = options.per_transaction ? exec_transactions(options, endpoints, child)
+                                               : WatchExecutor(options, endpoints, child).run();
     (void)child.finish();
     if (child.stop_signal() != 0) {
         std::raise(child.stop_signal());  // blocked until `child` is gone

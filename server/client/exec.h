@@ -3,10 +3,22 @@
 // What a run leaves in the background goes on until the watch ends.
 #pragma once
 
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+
 #include "server/client/endpoints.h"
 #include "server/client/options.h"
 
 namespace cairn::client {
+
+// --retry holds at most this much of messages.
+constexpr std::size_t retried_bytes_max = std::size_t{64} << 20U;
+
+// `last` is 0 before the first retry.
+constexpr std::chrono::milliseconds next_retry_pause(std::chrono::milliseconds last) {
+    return std::clamp(last * 2, std::chrono::milliseconds(500), std::chrono::milliseconds(30'000));
+}
 
 // For the main thread; blocks. Returns the exit status, unless a signal ends the process.
 int watch_and_exec(const Options& options, const Endpoints& endpoints);

@@ -1,6 +1,8 @@
 #include <CLI/CLI.hpp>
 
+#include "server/base/printable.h"
 #include "server/client/common_flags.h"
+#include "server/client/programs/variables.h"
 #include "server/settings/cli_option.h"
 #include "server/settings/options.h"
 
@@ -15,6 +17,14 @@ using server::ParseResult;
 ParseResult<std::string> parse_shell_command(const std::string& text) {
     if (text.empty()) {
         return parse_error("the command is empty");
+    }
+    return ParseResult<std::string>(text);
+}
+
+ParseResult<std::string> parse_variable(const std::string& text) {
+    if (text.empty() || variable_name(text) != text) {
+        return parse_error(server::in_quotes(text) +
+                           " is not the name of a variable in capitals, such as PATH");
     }
     return ParseResult<std::string>(text);
 }
@@ -40,6 +50,13 @@ void add_streams(CLI::App& app, Options& options) {
                            "Repeat the command until it succeeds or the name has a newer\n"
                            "value, with pauses from 500ms to 30s")
                 ->needs("--exec");
+            stream
+                ->add_flag("--per-transaction", options.per_transaction,
+                           "Run the command once for all current values and once for each\n"
+                           "transaction, with the changed values as lines of JSON on its\n"
+                           "standard input")
+                ->needs("--exec", "--prefix")
+                ->excludes("--cursor");
         }
         add_option(*stream, "--count", "N", options.limit,
                    server::whole_number<std::uint64_t>(0, UINT64_MAX),
@@ -47,11 +64,65 @@ void add_streams(CLI::App& app, Options& options) {
     }
 }
 
-void add_export(CLI::App& app, Options& options) {
+void add_sync(CLI::App& app, Options& options) {
     CLI::App& command =
-        *add(Verb::export_values, app, "export", "Print values for cairn import", options)
-             .group("Files and programs");
+        add(Verb::sync, app, "sync",
+            "Make the values under a prefix equal to the files of a folder", options);
+    command.group("Files and programs");
+    command.footer(
+        "The file DIR/db/host becomes the value PREFIX/db/host. Only what differs is written, in\n"
+        "one transaction if it fits. cairn export PREFIX --dir DIR is the other direction.\n\n" +
+        std::string(exit_statuses));
+    add_option(command, "DIR", "", options.directory, server::parse_path, "Folder with the files")
+        .required();
+    add_prefix(command, options, "Folder of the values, such as app/");
+    command.get_option("PREFIX")->required();
+    command.add_flag("--prune", options.prune, "Also delete values that have no file");
+    command.add_flag("--dry-run", options.dry_run,
+                     "Only show the changes; exit status 4 if there are any");
+    command.add_flag("--atomic", options.atomic,
+                     "Fail if the changes don't fit into one transaction");
+    command.add_flag("--keys-only", options.keys_only,
+                     "Print only the names, for example to keep secrets out of a log");
+}
+
+void add_export(CLI::App& app, Options& options) {
+    CLI::App& command = add(Verb::export_values, app, "export",
+                            "Print values for cairn import, or write them to files", options);
+    command.group("Files and programs");
     add_prefix(command, options, "Export only names that start with this");
+    add_option(command, "--dir", "DIR", options.directory, server::parse_path,
+               "Write each value to a file in this folder, as cairn sync reads them");
+    command.add_flag("--prune", options.prune, "Also delete files that have no value")
+        ->needs("--dir");
+    command
+        .add_flag("--dry-run", options.dry_run,
+                  "Only show the changes; exit status 4 if there are any")
+        ->needs("--dir");
+}
+
+void add_run(CLI::App& app, Options& options) {
+    CLI::App& command =
+        add(Verb::run, app, "run", "Run a command with values as environment variables", options);
+    command.group("Files and programs");
+    command.footer(
+        "With the prefix app/, the value app/db/host is the variable DB_HOST:\n"
+        "  cairn run app/ -- printenv DB_HOST\n\n"
+        "Exit status: that of COMMAND; 125 if the values couldn't be read or can't be variables.");
+    add_prefix(command, options, "Folder of the values, such as app/");
+    command.get_option("PREFIX")->required();
+    command.add_option("COMMAND", options.command, "Command with its arguments, after --")
+        ->required();
+    command.add_flag("--restart", options.restart,
+                     "Stop the command and start it again when a variable changes, once\n"
+                     "for a whole transaction");
+    add_option(command, "--stop-timeout", "DURATION", options.stop_timeout,
+               duration_up_to(std::chrono::hours(1)),
+               "How long a restart waits between SIGTERM and SIGKILL\n[default 10s]")
+        .needs("--restart");
+    server::add_list(command, "--allow", "VARIABLE", options.allowed_variables, parse_variable,
+                     "Let a value set this variable, although it controls what programs\n"
+                     "load or trust, such as PATH or LD_PRELOAD. Can be repeated");
 }
 
 void add_import(CLI::App& app, Options& options) {
@@ -76,8 +147,10 @@ void add_import(CLI::App& app, Options& options) {
 
 void add_file_commands(CLI::App& app, Options& options) {
     add_streams(app, options);
+    add_sync(app, options);
     add_export(app, options);
     add_import(app, options);
+    add_run(app, options);
 }
 
 }  // namespace cairn::client

@@ -68,23 +68,6 @@ void kill_on_close(const Pipe& pipe, pid_t group) {
     }
 }
 
-[[noreturn]] void execute(const GuardedCommand& command, std::string& variables) {
-    for (std::size_t at = 0; at < variables.size(); at = variables.find('\0', at) + 1) {
-        ::putenv(&variables[at]);
-    }
-    std::vector<char*> arguments;
-    arguments.reserve(command.words.size() + 1);
-    for (const std::string& word : command.words) {
-        arguments.push_back(const_cast<char*>(word.c_str()));
-    }
-    arguments.push_back(nullptr);
-    ::sigprocmask(SIG_SETMASK, &command.signal_mask, nullptr);
-    ::execvp(arguments.front(), arguments.data());
-    const int error = errno;
-    std::fprintf(stderr, "cairn: can't run %s: %s\n", arguments.front(), std::strerror(error));
-    ::_exit(error == ENOENT ? 127 : cannot_run);
-}
-
 class Guard {
  public:
     Guard(const GuardedCommand& command, int socket);
@@ -93,10 +76,12 @@ class Guard {
     int run();
 
  private:
+    static constexpr std::int64_t kill_pause_min_ns = 1'000'000;
     static constexpr std::int64_t kill_pause_max_ns = 500'000'000;
 
     void take_order();
     void begin_end(std::int64_t terminate_at_ns, std::int64_t kill_at_ns);
+    void finish_clearing();
     void start(std::string& variables);
     void feed_input();
     // Returns when to call it again.
@@ -120,8 +105,9 @@ class Guard {
     std::size_t input_sent_bytes_ = 0;
     std::int64_t terminate_at_ns_ = no_deadline_ns;
     std::int64_t kill_at_ns_ = no_deadline_ns;
-    std::int64_t kill_pause_ns_ = 1'000'000;
+    std::int64_t kill_pause_ns_ = kill_pause_min_ns;
     bool is_ending_ = false;
+    bool is_clearing_ = false;
     bool has_terminated_ = false;
     bool has_reported_refusal_ = false;
 };
@@ -143,8 +129,12 @@ int Guard::run() {
     }
     while (true) {
         const std::int64_t wake_at_ns = enforce_deadlines();
-        if (!reap() && is_ending_) {
+        const bool is_empty = !reap();
+        if (is_empty && is_ending_) {
             return 0;
+        }
+        if (is_empty && is_clearing_) {
+            finish_clearing();
         }
         sleep_until(wake_at_ns);
         // All of them, because a later deadline may wait behind one that has passed.
@@ -173,7 +163,12 @@ void Guard::take_order() {
         start(variables);
     } else if (order.kind == GuardOrder::Kind::signal && running_ != 0) {
         ::kill(-running_, order.signal);
-    } else if (order.kind == GuardOrder::Kind::deadline && !is_ending_) {
+    } else if (order.kind == GuardOrder::Kind::signal_first && running_ != 0) {
+        ::kill(running_, order.signal);
+    } else if ((order.kind == GuardOrder::Kind::deadline ||
+                order.kind == GuardOrder::Kind::clear) &&
+               !is_ending_) {
+        is_clearing_ = order.kind == GuardOrder::Kind::clear;
         terminate_at_ns_ = order.terminate_at_ns;
         kill_at_ns_ = order.kill_at_ns;
     } else if (order.kind == GuardOrder::Kind::end) {
@@ -185,6 +180,14 @@ void Guard::begin_end(std::int64_t terminate_at_ns, std::int64_t kill_at_ns) {
     is_ending_ = true;
     terminate_at_ns_ = std::min(terminate_at_ns_, terminate_at_ns);
     kill_at_ns_ = std::min(kill_at_ns_, kill_at_ns);
+}
+
+void Guard::finish_clearing() {
+    is_clearing_ = has_terminated_ = has_reported_refusal_ = false;
+    terminate_at_ns_ = kill_at_ns_ = no_deadline_ns;
+    kill_pause_ns_ = kill_pause_min_ns;
+    tripwire_ = Pipe();
+    report(GuardReport::Kind::cleared, 0);
 }
 
 void Guard::start(std::string& variables) {
@@ -213,7 +216,8 @@ void Guard::start(std::string& variables) {
             (!command_.inherits_input && ::dup2(input.reader.get(), STDIN_FILENO) < 0)) {
             ::_exit(cannot_run);
         }
-        execute(command_, variables);
+        ::sigprocmask(SIG_SETMASK, &command_.signal_mask, nullptr);
+        execute(command_.words, variables);
     }
     running_ = id;
     if (command_.shared_group == 0) {
@@ -244,12 +248,14 @@ void Guard::feed_input() {
 std::int64_t Guard::enforce_deadlines() {
     server::Clock& clock = server::system_clock();
     if (clock.steady_ns() >= kill_at_ns_) {
-        is_ending_ = has_terminated_ = true;
+        has_terminated_ = true;
+        is_ending_ = is_ending_ || !is_clearing_;
         kill_all();
         kill_at_ns_ = clock.steady_ns() + kill_pause_ns_;
         kill_pause_ns_ = std::min(kill_pause_ns_ / 4 * 5, kill_pause_max_ns);
     } else if (!has_terminated_ && clock.steady_ns() >= terminate_at_ns_) {
-        is_ending_ = has_terminated_ = true;
+        has_terminated_ = true;
+        is_ending_ = is_ending_ || !is_clearing_;
         terminate_all();
     }
     return has_terminated_ ? kill_at_ns_ : std::min(terminate_at_ns_, kill_at_ns_);
@@ -337,6 +343,31 @@ bool receive_whole(int socket, void* data, std::size_t bytes) {
         done += got < 0 ? 0 : static_cast<std::size_t>(got);
     }
     return true;
+}
+
+std::string join_variables(const std::vector<std::string>& variables) {
+    std::string joined;
+    for (const std::string& variable : variables) {
+        joined += variable + '\0';
+    }
+    return joined;
+}
+
+void execute(const std::vector<std::string>& words, std::string& joined_variables) {
+    for (std::size_t at = 0; at < joined_variables.size();
+         at = joined_variables.find('\0', at) + 1) {
+        ::putenv(&joined_variables[at]);
+    }
+    std::vector<char*> arguments;
+    arguments.reserve(words.size() + 1);
+    for (const std::string& word : words) {
+        arguments.push_back(const_cast<char*>(word.c_str()));
+    }
+    arguments.push_back(nullptr);
+    ::execvp(arguments.front(), arguments.data());
+    const int error = errno;
+    std::fprintf(stderr, "cairn: can't run %s: %s\n", arguments.front(), std::strerror(error));
+    ::_exit(error == ENOENT ? 127 : cannot_run);
 }
 
 void run_guard(const GuardedCommand& command, int socket) noexcept {

@@ -27,10 +27,12 @@ struct GuardedCommand {
 // From cairn to the guard. Times are those of Clock::steady_ns().
 struct GuardOrder {
     enum class Kind : std::int32_t {
-        start,     // followed by the variables, each "NAME=value\0", and the input
-        signal,    // to the process group of the command
-        deadline,  // replaces the times, unless the end has begun
-        end,       // begins the end: the guard exits with status 0 once its tree is empty
+        start,         // followed by the variables, each "NAME=value\0", and the input
+        signal,        // to the process group of the command
+        signal_first,  // only to the first process of the command
+        clear,         // ends the tree like `end`, but the guard stays for another `start`
+        deadline,      // replaces the times, unless the end has begun
+        end,           // begins the end: the guard exits with status 0 once its tree is empty
     };
     Kind kind = Kind::start;
     std::int32_t signal = 0;
@@ -46,6 +48,7 @@ struct GuardReport {
         exited,     // `number` is the exit status of the command
         cut_short,  // the same, but the end had begun
         refused,    // `number` is a process that this user may not kill; sent once
+        cleared,    // the tree is empty after the order `clear`
     };
     Kind kind = Kind::exited;
     std::int32_t number = 0;
@@ -54,6 +57,12 @@ struct GuardReport {
 // Both block. False: the other end is gone.
 bool send_whole(int socket, const void* data, std::size_t bytes);
 bool receive_whole(int socket, void* data, std::size_t bytes);
+
+// Each "NAME=value" with a NUL after it.
+std::string join_variables(const std::vector<std::string>& variables);
+
+// Replaces this process by the command, or exits as a shell would if it can't be run.
+[[noreturn]] void execute(const std::vector<std::string>& words, std::string& joined_variables);
 
 // For a process that was just forked.
 [[noreturn]] void run_guard(const GuardedCommand& command, int socket) noexcept;

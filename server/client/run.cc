@@ -16,11 +16,15 @@
 #include "server/client/exec.h"
 #include "server/client/expiry.h"
 #include "server/client/failure.h"
+#include "server/client/files/export_folder.h"
+#include "server/client/files/sync.h"
 #include "server/client/follow.h"
 #include "server/client/import/import.h"
+#include "server/client/listing.h"
 #include "server/client/lock.h"
 #include "server/client/name_hints.h"
 #include "server/client/output.h"
+#include "server/client/programs/run_program.h"
 #include "server/client/request.h"
 #include "server/client/text.h"
 #include "server/client/usage.h"
@@ -215,36 +219,10 @@ std::string page_text(const Options& options, const Json& page, bool is_first) {
     return json_lines(member_of(page, "values"));
 }
 
-int run_list(Options options, Endpoints& endpoints) {
-    const bool is_limited = options.limit != 0;
-    for (bool is_first = true;; is_first = false) {
-        const Asked asked = endpoints.ask(make_question(options, {}), Repeat::harmless);
-        if (asked.verdict.exit_status != exit_done) {
-            return fail(options, asked);
-        }
-        const Json page = parse_json(asked.reply.body);
-        if (!member_of(page, "values").is_array()) {
-            return foreign_answer(asked);
-        }
-        if (!print(page_text(options, page, is_first))) {
-            return exit_refused;
-        }
-        const std::uint64_t size = page["values"].size();
-        const std::optional<std::string> next = bytes_of(page, "next");
-        if (!next || (is_limited && size >= options.limit)) {
-            return exit_done;
-        }
-        options.limit -= is_limited ? size : 0;
-        // Names have to grow, or a faulty server could keep this running forever.
-        if (*next <= options.after_name) {
-            return foreign_answer(asked);
-        }
-        options.after_name = *next;
-        // All pages show the same moment.
-        if (is_first && number_of(page, "index") != 0) {
-            options.at_index = std::to_string(number_of(page, "index"));
-        }
-    }
+int run_list(const Options& options, Endpoints& endpoints) {
+    return for_each_page(options, endpoints, [&options](const Json& page, bool is_first) {
+        return print(page_text(options, page, is_first));
+    });
 }
 
 int run_export(const Options& options, Endpoints& endpoints) {
@@ -362,7 +340,12 @@ int run_verb(const Options& options, std::string value, Endpoints& endpoints) {
         case Verb::usage:
             return show_usage(options, endpoints);
         case Verb::export_values:
-            return run_export(options, endpoints);
+            return options.directory.empty() ? run_export(options, endpoints)
+                                             : export_folder(options, endpoints);
+        case Verb::sync:
+            return sync_folder(options, endpoints);
+        case Verb::run:
+            return run_program(options, endpoints);
         case Verb::lock:
         case Verb::elect:
             return run_with_lock(options, endpoints);

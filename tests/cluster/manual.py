@@ -183,6 +183,7 @@ class Shell:
         self.programs = {}
         self.process = subprocess.Popen([*prefix, "bash"], cwd=directory, env=environment, stdin=subprocess.PIPE,
                                         stdout=subprocess.PIPE, text=True, start_new_session=True)
+        self.send("export GIT_CONFIG_GLOBAL=/dev/null GIT_AUTHOR_NAME=test GIT_COMMITTER_NAME=test EMAIL=test@localhost")
         self.send(f"exec 3>&1; set -e -o pipefail; forward_directory={shlex.quote(self.directory)}; {self.FORWARD}\n"
                   "trap 'for job in $(jobs -p); do kill -KILL -- -$job || kill $job || true; done 2> /dev/null; wait' EXIT")
 

@@ -15,7 +15,7 @@ import manual
 
 GUIDES = [page for page in manual.PAGES if page.startswith("guides/")]
 REFERENCE = ["http.md", "errors.md", "transactions.md", "streams.md", "websocket.md", "quotas.md", "metrics.md",
-             "command-line.md", "import.md", "lock-and-exec.md", "javascript.md"]
+             "command-line.md", "files.md", "import.md", "lock-and-exec.md", "javascript.md"]
 LOCAL = "examples.md#On your machine"
 
 

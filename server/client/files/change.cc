@@ -1,0 +1,70 @@
+#include "server/client/files/change.h"
+
+#include <algorithm>
+
+#include <nlohmann/json.hpp>
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/printable.h"
+#include "server/client/files/line_diff.h"
+#include "server/client/output.h"
+#include "server/client/text.h"
+
+namespace cairn::client {
+namespace {
+
+std::string_view kind_of(const FileChange& change) {
+    return !change.before ? "create" : !change.after ? "delete" : "update";
+}
+
+}  // namespace
+
+bool print_changes(const Options& options, const std::string& folder,
+                   std::span<const FileChange> changes, bool with_diff) {
+    return std::ranges::all_of(changes, [&](const FileChange& change) {
+        if (options.json) {
+            Json line{{"change", kind_of(change)}};
+            set_bytes(line, "name", options.name + change.rest);
+            return print(json_line(line.dump()));
+        }
+        return print(fmt::format(
+            "{} {}{}\n{}", kind_of(change), server::printable(folder + change.rest), change.note,
+            with_diff ? line_diff(change.before.value_or(""), change.after.value_or("")) : ""));
+    });
+}
+
+int print_summary(const Options& options, std::span<const FileChange> changes, Untouched untouched,
+                  std::uint64_t index) {
+    const auto created = std::ranges::count(changes, std::string_view("create"), kind_of);
+    const auto updated = std::ranges::count(changes, std::string_view("update"), kind_of);
+    const auto deleted = std::ranges::count(changes, std::string_view("delete"), kind_of);
+    const int status = options.dry_run && !changes.empty() ? exit_condition : exit_done;
+    if (options.json) {
+        Json counts{{"created", created},
+                    {"updated", updated},
+                    {"deleted", deleted},
+                    {"unchanged", untouched.equal}};
+        if (options.verb == Verb::sync) {
+            counts["extra"] = untouched.extra;
+        }
+        if (index != 0) {
+            counts["index"] = index;
+        }
+        return printed(json_line(counts.dump()), status);
+    }
+    std::string text = "nothing to change";
+    if (!changes.empty()) {
+        text = options.dry_run
+                   ? fmt::format("would create {}, update {}, delete {}", created, updated, deleted)
+                   : fmt::format("created {}, updated {}, deleted {}", created, updated, deleted);
+    }
+    text += index != 0 ? fmt::format(" at index {}", index) : "";
+    text += fmt::format("; {} unchanged", untouched.equal);
+    if (untouched.extra != 0) {
+        text +=
+            fmt::format("; kept {} without a file, which --prune would delete", untouched.extra);
+    }
+    return printed(text + "\n", status);
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,39 @@
+// What `cairn sync` and `cairn export --dir` change, and how they show it. For the main thread.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "server/client/options.h"
+
+namespace cairn::client {
+
+// Of a value or of a file. The views must outlive it.
+struct FileChange {
+    std::string rest;                        // the path within the folder
+    std::optional<std::string_view> before;  // none: it is created
+    std::optional<std::string_view> after;   // none: it is deleted
+    std::string note = {};                   // for people; printable
+};
+
+// What stays as it is.
+struct Untouched {
+    std::size_t equal = 0;
+    std::size_t extra = 0;  // values that --prune would delete
+};
+
+// Prints a line for each, with `folder` before its path. With `with_diff`, the changed lines
+// follow. False, after complain(), if that failed.
+bool print_changes(const Options& options, const std::string& folder,
+                   std::span<const FileChange> changes, bool with_diff);
+
+// Prints the numbers, and the index of the last write unless it is 0. Returns the exit status of a
+// run that had no error: exit_condition if --dry-run has found changes.
+int print_summary(const Options& options, std::span<const FileChange> changes, Untouched untouched,
+                  std::uint64_t index);
+
+}  // namespace cairn::client

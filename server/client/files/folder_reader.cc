@@ -1,0 +1,170 @@
+#include "server/client/files/folder_reader.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <set>
+#include <system_error>
+#include <utility>
+
+#include <strings.h>
+
+#include "fsm/text.h"
+#include "fsm/types.h"
+#include "server/base/byte_size.h"
+#include "server/base/printable.h"
+#include "server/client/output.h"
+
+namespace cairn::client {
+namespace {
+
+namespace fs = std::filesystem;
+
+// Kubernetes replaces all files of a volume at once, by changing this link.
+constexpr const char* kubernetes_link = "..data";
+
+class FolderReader {
+ public:
+    FolderReader(fs::path root, Faults& faults) : root_(std::move(root)), faults_(faults) {}
+
+    // `shown` is the path as the user knows it, `real` has no links, and `rest` is the path within
+    // the root, with a slash at its end unless it is empty.
+    void read_directory(const fs::path& shown, const fs::path& real, const std::string& rest);
+
+    FolderFiles take_files() { return std::move(files_); }
+
+    // Whether no Kubernetes volume was updated while it was read.
+    bool is_consistent() const {
+        return std::ranges::all_of(volumes_, [](const auto& volume) {
+            std::error_code error;
+            return fs::read_symlink(volume.first, error) == volume.second;
+        });
+    }
+
+ private:
+    // Far more than a cluster holds: these only stop a run on the wrong folder.
+    static constexpr std::size_t entries_max = 1'000'000;
+    static constexpr std::uintmax_t bytes_max = std::uintmax_t{2} << 30U;
+
+    void read_entry(const fs::path& shown, const fs::path& entry, const std::string& rest);
+    void read_file(const fs::path& shown, const fs::path& real, const std::string& rest);
+    void fault(const fs::path& shown, const std::string& reason) {
+        faults_.add(server::printable(shown.string()) + ": " + reason);
+    }
+    bool is_full() const { return entries_ > entries_max || bytes_ > bytes_max; }
+
+    const fs::path root_;
+    Faults& faults_;
+    FolderFiles files_;
+    std::set<fs::path> open_directories_;
+    std::map<fs::path, fs::path> volumes_;  // what each kubernetes_link pointed to
+    std::size_t entries_ = 0;
+    std::uintmax_t bytes_ = 0;
+};
+
+void FolderReader::read_directory(const fs::path& shown, const fs::path& real,
+                                  const std::string& rest) {
+    if (!open_directories_.insert(real).second) {
+        fault(shown, "is a link to a folder that contains it");
+        return;
+    }
+    std::error_code error;
+    const fs::path version = fs::read_symlink(real / kubernetes_link, error);
+    const bool is_volume = !error;
+    if (is_volume) {
+        volumes_.emplace(real / kubernetes_link, version);
+    }
+    std::set<std::string> names;
+    for (fs::directory_iterator entry(real, error); !error && entry != fs::directory_iterator();
+         entry.increment(error)) {
+        std::string name = entry->path().filename();
+        if (!is_git_entry(name) && !(is_volume && name.starts_with(".."))) {
+            names.insert(std::move(name));
+        }
+    }
+    if (error) {
+        fault(shown, error.message());
+    }
+    for (auto name = names.begin(); name != names.end() && !is_full(); ++name) {
+        ++entries_;
+        read_entry(shown / *name, real / *name, rest + *name);
+    }
+    open_directories_.erase(real);
+    if (rest.empty() && is_full()) {
+        fault(shown, "has more than a million files or 2 GiB; check that it is the right folder");
+    }
+}
+
+void FolderReader::read_entry(const fs::path& shown, const fs::path& entry,
+                              const std::string& rest) {
+    std::error_code error;
+    const bool is_link = fs::is_symlink(entry, error);
+    const fs::path real = is_link ? fs::canonical(entry, error) : entry;
+    const fs::file_status status = error ? fs::file_status() : fs::status(real, error);
+    const fs::path inside = real.lexically_relative(root_);
+    const auto is_excluded = [](const fs::path& part) {
+        return part == ".." || is_git_entry(part.native());
+    };
+    if (error) {
+        fault(shown, (is_link ? "is a broken link: " : "") + error.message());
+    } else if (std::ranges::any_of(inside, is_excluded)) {
+        fault(shown, "is a link to " + server::in_quotes(real.native(), 300) +
+                         ", outside the folder or in .git; replace it with a copy");
+    } else if (rest.size() > fsm::any_name_bytes_max) {
+        fault(shown, "the path is too long for a name");
+    } else if (fs::is_directory(status)) {
+        read_directory(shown, real, rest + "/");
+    } else if (fs::is_regular_file(status)) {
+        read_file(shown, real, rest);
+    } else {
+        fault(shown, "is neither a regular file nor a folder");
+    }
+}
+
+void FolderReader::read_file(const fs::path& shown, const fs::path& real, const std::string& rest) {
+    std::error_code error;
+    if (const std::uintmax_t size = fs::file_size(real, error);
+        !error && size > fsm::value_bytes_max) {
+        fault(shown, server::byte_size_text(size) + " is too large for a value");
+        return;
+    }
+    server::ParseResult<std::string> bytes =
+        read_value({.source = ValueSource::file, .value = real.native()});
+    if (!bytes) {
+        faults_.add(bytes.error().text);
+        return;
+    }
+    bytes_ += bytes->size();
+    files_.emplace(rest, *std::move(bytes));
+}
+
+}  // namespace
+
+bool is_git_entry(std::string_view file_name) {
+    return file_name.size() == 4 && ::strncasecmp(file_name.data(), ".git", 4) == 0;
+}
+
+FolderFiles read_folder(const std::string& directory, Faults& faults) {
+    constexpr int attempts_max = 3;
+    std::error_code error;
+    const fs::path root = fs::canonical(directory, error);
+    if (error || !fs::is_directory(root, error)) {
+        faults.add(server::printable(directory) + ": " +
+                   (error ? error.message()
+                          : "is not a folder; for one file, use cairn set NAME --file FILE, or "
+                            "cairn import FILE"));
+        return {};
+    }
+    for (int attempt = 0; attempt < attempts_max; ++attempt) {
+        Faults found = faults;
+        FolderReader reader(root, found);
+        reader.read_directory(directory, root, "");
+        if (reader.is_consistent()) {
+            faults = std::move(found);
+            return reader.take_files();
+        }
+    }
+    faults.add(server::printable(directory) + ": Kubernetes kept replacing the files; try again");
+    return {};
+}
+
+}  // namespace cairn::client

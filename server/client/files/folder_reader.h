@@ -1,0 +1,25 @@
+// Reads the files of a folder and its subfolders into memory. Any thread; blocks.
+//
+// Symbolic links are followed, but only to what is read anyway: a link in a repository must not
+// upload other files of the machine, such as the credentials of a CI job.
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "server/client/faults.h"
+
+namespace cairn::client {
+
+// The contents by the path within the folder.
+using FolderFiles = std::map<std::string, std::string>;
+
+// ".git", in any case, because some file systems ignore that.
+bool is_git_entry(std::string_view file_name);
+
+// Leaves out git's entries and the hidden ones of a Kubernetes volume. The result is incomplete if
+// `faults` got any.
+FolderFiles read_folder(const std::string& directory, Faults& faults);
+
+}  // namespace cairn::client

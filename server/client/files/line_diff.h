@@ -1,0 +1,14 @@
+// The differences between two versions of a value, for people. A pure function, any thread.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+namespace cairn::client {
+
+// Lines that start with "  - ", "  + " or, for the unchanged ones around them, four spaces. Nothing
+// in them acts on a terminal. Long lines and long differences are cut, and data that isn't text
+// gives one line with its sizes.
+std::string line_diff(std::string_view before, std::string_view after);
+
+}  // namespace cairn::client

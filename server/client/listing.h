@@ -1,0 +1,40 @@
+// Reads the values under a prefix, page by page, as they were at one moment.
+//
+// For the main thread; blocks. A failure is reported on standard error.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+
+#include "server/client/endpoints.h"
+#include "server/client/options.h"
+#include "server/client/text.h"
+
+namespace cairn::client {
+
+// Gets a page whose "values" is an array. False ends the list with exit_refused.
+using PageSink = std::function<bool(const Json& page, bool is_first)>;
+
+// Lists what `options` describe. Returns the exit status.
+int for_each_page(Options options, Endpoints& endpoints, const PageSink& sink);
+
+struct StoredValue {
+    std::string bytes;
+    std::uint64_t index = 0;
+    std::string lease;  // empty: none
+    bool expires = false;
+};
+
+// By the rest of the name after the prefix.
+using StoredValues = std::map<std::string, StoredValue>;
+
+// An empty value whose name ends with a slash, which is how Consul marks a folder. It is neither a
+// file nor a variable. `rest` is the name after the prefix of a folder.
+bool is_folder_marker(const std::string& rest, const std::string& bytes);
+
+// Reads all values under options.name into memory, except folder markers. Returns the exit status.
+int read_stored_values(const Options& options, Endpoints& endpoints, StoredValues& values);
+
+}  // namespace cairn::client
