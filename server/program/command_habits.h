@@ -44,6 +44,8 @@ inline constexpr Habit command_advice[] = {
      "a value expires if you set it with --ttl, as in cairn set NAME VALUE --ttl 30s"},
     {"ttl", "cairn list NAME shows when a value expires"},
     {"user|role|auth|policy", "Cairn has access tokens instead; see cairn token create --help"},
+    {"mset", "cairn txn sets several values at once"},
+    {"exists", "cairn get NAME exits with status 3 if there is no such value"},
     {"login", "put the token into CAIRN_TOKEN, or use --token-file"},
     {"compact|compaction|defrag|alarm",
      "Cairn needs no such maintenance; cairn usage shows what takes space"},

@@ -243,14 +243,24 @@ bool take_arguments(const Words& words, Draft& draft) {
     return true;
 }
 
-// NAME=VALUE, the options of Redis's SET, and a value of several words without quotes.
+// The names and values of `set NAME=VALUE…`. Empty for anything else.
+std::vector<Words> assignments_of(const Draft& draft) {
+    std::vector<Words> pairs;
+    for (const std::string& operand : draft.operands) {
+        const std::size_t equals = operand.find('=');
+        if (equals == std::string::npos) {
+            return {};
+        }
+        pairs.push_back({operand.substr(0, equals), operand.substr(equals + 1)});
+    }
+    // Two operands are a name and its value, whatever they contain.
+    const bool sets = (draft.is("set") || draft.is("update")) && !draft.has("--file");
+    return sets && pairs.size() != 2 ? pairs : std::vector<Words>();
+}
+
+// The options of Redis's SET, and a value of several words without quotes.
 void mend_set(Draft& draft) {
     Words& operands = draft.operands;
-    if (operands.size() == 1 && !draft.has("--file")) {
-        if (const std::size_t equals = operands[0].find('='); equals != std::string::npos) {
-            operands = {operands[0].substr(0, equals), operands[0].substr(equals + 1)};
-        }
-    }
     if (operands.size() == 3 && operands[1] == "=") {
         operands.erase(operands.begin() + 1);
     }
@@ -338,6 +348,21 @@ void mend_operands(Draft& draft) {
     }
 }
 
+// `get` and `delete` take one name each.
+std::vector<Words> operands_per_command(const Draft& draft) {
+    if (draft.is("delete") && std::ranges::count(draft.operands, "") > 0) {
+        return {};  // no command deletes everything
+    }
+    if ((!draft.is("get") && !draft.is("delete")) || draft.operands.empty()) {
+        return {draft.operands};
+    }
+    std::vector<Words> all;
+    for (const std::string& name : draft.operands) {
+        all.push_back({name});
+    }
+    return all;
+}
+
 Words words_of(const Draft& draft, const Words& operands) {
     Words words = draft.path;
     const auto add = [&words](const Words& more) {
@@ -400,13 +425,14 @@ CommandHint guess_command(const CLI::App& program, const Words& arguments) {
     if (!take_arguments(words, draft)) {
         return {.advice = draft.advice};
     }
-    mend_operands(draft);
-    if ((!draft.is("get") && !draft.is("delete")) || draft.operands.size() < 2) {
-        return {.commands = {words_of(draft, draft.operands)}};
+    const std::vector<Words> pairs = assignments_of(draft);
+    if (!pairs.empty()) {
+        draft.operands.clear();
     }
+    mend_operands(draft);
     CommandHint hint;
-    for (const std::string& name : draft.operands) {
-        hint.commands.push_back(words_of(draft, {name}));
+    for (const Words& operands : pairs.empty() ? operands_per_command(draft) : pairs) {
+        hint.commands.push_back(words_of(draft, operands));
     }
     return hint;
 }

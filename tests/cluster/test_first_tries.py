@@ -70,6 +70,7 @@ COMMANDS = (
     ("setex app/d 300 4", "set app/d 4 --ttl 300s", "app/d"),
     ("set \"app/it's\" two words", "set 'app/it'\\''s' 'two words'", "app/it's"),
     ("set -- -n=-v", "set -- -n -v", "-n"),
+    ("set x=1 y=2 z=3", "set x 1 && cairn set y 2 && cairn set z 3", "created z"),
     ("get --prefix app/", "list app/", "b=c"),
     ("get app/ --prefix --keys-only", "list app/ --keys-only", "app/a\napp/b\n"),
     ("kv get -recurse app/", "list app/", "two words"),
@@ -118,7 +119,8 @@ def test_no_line_is_shown_that_would_fail_or_has_a_secret(cluster: harness.Clust
     for typed in ("get a --token SECRET", "--token=SECRET get a", "--user root:SECRET kv get a"):
         message = shell.error("cairn " + typed)
         assert "CAIRN_TOKEN" in message and "SECRET" not in message, message
-    for typed in ("kv get", "member add x", "get a --nonsense", "kv put $'a\\e' b", "frobnicate"):
+    for typed in ("kv get", "member add x", "get a --nonsense", "kv put $'a\\e' b", "frobnicate",
+                  "kv delete -recurse ''"):
         assert "try:" not in shell.error("cairn " + typed).lower(), typed
     assert "--ttl" in shell.error("cairn lease grant 30")
     assert "given twice" in shell.error("cairn certs twice a a") and not os.listdir(directory)
@@ -160,6 +162,8 @@ WRITES = (
     ("-X PUT --json '{\"value\":{\"a\":1}}' $BASE/v1/values/w/a", 400, '{"a":1}'),
     ("-X PUT --json '{\"port\":80}' $BASE/v1/values/w/a", 400, '{"port":80}'),
     ("-X PUT -d hello \"$BASE/v1/values/w/a?ttl=5m\"", 400, "hello"),
+    ("-X PUT --json '{\"value\":\"q\"}' \"$BASE/v1/values/w/a?ttl=300\"", 400, "q"),
+    ("-X PUT -d 'my value' $BASE/v1/values/w/a", 415, "my value"),
     ("-d posted $BASE/v1/raw/w/a", 405, "posted"),
     ("-X PUT -d '{\"value\":1}' $BASE/v1/kv/w/a", 404, '{"value":1}'),
     ("-X PUT -d value=old+etcd -d ttl=300 $BASE/v2/keys/w/a", 404, "old etcd"),
@@ -192,6 +196,7 @@ def test_a_rejected_request_shows_one_that_works(cluster: harness.Cluster, direc
         shell.out(suggestion(detail) + " --fail")
         assert client.get("w/a").json["value"] == value, (typed, detail)
     line = suggestion(shell.detail("curl $BASE/v1/watch/w/", 400))
+    assert suggestion(shell.detail("curl $BASE/v2/keys/w/?wait=true", 404)) == line
     with subprocess.Popen(shlex.split(line), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, env=shell.environment) as curl:
         try:
             assert any(b'"w/a"' in message for message in curl.stdout), line
@@ -201,7 +206,7 @@ def test_a_rejected_request_shows_one_that_works(cluster: harness.Cluster, direc
         assert output in shell.out(suggestion(shell.detail("curl " + typed, status)) + " --fail"), typed
     document = json.dumps({"value": list(range(100))})
     assert "/v1/raw/" in shell.detail(f"curl -X PUT --json '{document}' $BASE/v1/values/w/a", 400)
-    assert shell.detail("curl $BASE/v1/histroy/w/a", 404).endswith("Did you mean /v1/history/w/a?")
+    assert shell.detail("curl $BASE/v1/histroy/w/a", 404).endswith("The closest one is /v1/history/w/a")
 
 
 def test_a_hint_never_drops_a_condition_or_changes_a_value(cluster: harness.Cluster, directory: str) -> None:
@@ -210,6 +215,7 @@ def test_a_hint_never_drops_a_condition_or_changes_a_value(cluster: harness.Clus
     shell.detail(line, 412)
     for typed, status in (("-X PUT -d x $BASE/v1/kv/c?cas=1", 404), ("-X DELETE $BASE/v1/kv/c?cas=1", 404),
                           ("-X DELETE $BASE/v1/kv/?recurse", 404), ("-X DELETE -H 'If-Match: \"1\"' $BASE/v1/values/c/", 400),
+                          ("-X PUT --json '{\"vaule\":\"x\"}' $BASE/v1/values/c", 400),
                           ("-X PUT --json '{\"value\":1.10}' $BASE/v1/values/c", 400)):
         detail = shell.detail("curl " + typed, status)
         assert "curl" not in detail and "1.1" not in detail, detail

@@ -1,7 +1,6 @@
 #include "server/gateway/routes/request_hints.h"
 
 #include <algorithm>
-#include <array>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -106,6 +105,7 @@ struct QueryHabits {
     bool is_recursive = false;
     bool keys_only = false;
     bool is_raw = false;
+    bool watches = false;
     bool has_others = false;  // such as a condition, which a hint must not drop
 };
 
@@ -121,6 +121,8 @@ QueryHabits habits_of(std::string_view query) {
             habits.is_recursive = habits.keys_only = true;
         } else if (is_set && name == "raw") {
             habits.is_raw = true;
+        } else if (is_set && (name == "watch" || name == "wait")) {
+            habits.watches = true;
         } else {
             habits.has_others = true;
         }
@@ -133,10 +135,16 @@ std::string read_or_delete_hint(const ApiRequest& request, const std::string& na
     const QueryHabits habits = habits_of(request.query);
     const bool deletes = request.http.method == "DELETE";
     const std::string options = deletes ? " -X DELETE" : "";
-    if (habits.has_others || (deletes && (name.empty() || habits.keys_only))) {
+    if (habits.has_others || (deletes && (name.empty() || habits.keys_only || habits.watches))) {
         return {};
     }
-    if (!habits.is_recursive && !name.empty() && !name.ends_with('/')) {
+    const bool is_prefix = habits.is_recursive || name.empty() || name.ends_with('/');
+    if (habits.watches) {
+        return curl_hint(
+            request, "follow changes", " -N",
+            with_query(name_target("/v1/watch/", name, is_prefix), is_prefix ? "prefix=true" : ""));
+    }
+    if (!is_prefix) {
         return curl_hint(request, deletes ? "delete the value" : "read the value", options,
                          name_target(habits.is_raw ? raw_path : values_path, name));
     }
@@ -149,24 +157,33 @@ std::string read_or_delete_hint(const ApiRequest& request, const std::string& na
                      options, with_query(target, habits.keys_only ? "keys_only=true" : ""));
 }
 
-// The body of a PUT that was probably meant, or none. It may also be a form, as for etcd's API v2.
-std::optional<std::string> put_body_meant(std::string_view body) {
+// Adds the members of a form or a query. False unless they are plain text.
+bool add_form(std::string_view text, nlohmann::json& object) {
+    std::vector<QueryParameter> form;
+    std::string error;
+    if (!parse_query(text, form, error)) {
+        return false;
+    }
+    for (const auto& [name, value] : form) {
+        if (printable(name) != name || printable(value) != value || object.contains(name)) {
+            return false;
+        }
+        object[name] = value;
+    }
+    return true;
+}
+
+// The body of a PUT that was probably meant, or none. The given one may also be a form, as for
+// etcd's API v2, and `more_members` is one.
+std::optional<std::string> put_body_meant(std::string_view body, std::string_view more_members) {
     if (body.size() > hinted_bytes_max) {
         return std::nullopt;
     }
     std::string fault;
-    nlohmann::json json = parse_json_body(body, fault);
-    if (std::vector<QueryParameter> form;
-        body.starts_with("value=") && parse_query(body, form, fault)) {
-        json = nlohmann::json::object();
-        for (const auto& [name, value] : form) {
-            if (printable(name + value) != name + value) {
-                return std::nullopt;
-            }
-            json[name] = value;
-        }
-    }
-    if (!json.is_object()) {
+    const bool is_form = body.starts_with("value=");
+    nlohmann::json json = is_form ? nlohmann::json::object() : parse_json_body(body, fault);
+    if (!json.is_object() || !add_form(is_form ? body : "", json) ||
+        !add_form(more_members, json)) {
         return std::nullopt;
     }
     for (const auto& [name, meant] : {std::pair{"value", &value_meant}, {"ttl", &ttl_meant}}) {
@@ -179,25 +196,31 @@ std::optional<std::string> put_body_meant(std::string_view body) {
     return parse_put_members(json, put) ? std::nullopt : std::optional(text);
 }
 
-// Whether the body is an attempt at one of the JSON formats of /v1/values, and so not a value.
+// Whether the body is a failed attempt at a format of /v1/values, and so not the value itself.
 bool resembles_command(std::string_view body) {
-    constexpr auto words =
-        std::to_array<std::string_view>({"value", "ttl", "\"set\"", "\"get\"", "\"update\"",
-                                         "\"delete\"", "\"watch\"", "\"events\""});
-    body = body.substr(0, hinted_bytes_max);
-    return body.empty() || body == "{}" || std::ranges::any_of(words, [body](auto word) {
-               return body.find(word) != std::string_view::npos;
-           });
+    if (body.empty() || body == "{}" || body.starts_with("value=")) {
+        return true;
+    }
+    if (!body.starts_with('{') && !body.starts_with("'{")) {
+        return false;
+    }
+    const std::string_view head = body.substr(0, hinted_bytes_max);
+    const std::size_t start = std::min(head.find_first_not_of("{'\" \\\r\n\t"), head.size());
+    const std::string_view first = head.substr(start, head.find_first_of("'\":\\", start) - start);
+    return head.find("value") != std::string_view::npos ||
+           !nearest_word(first, {"value", "update", "delete"}).empty() ||
+           !nearest_word(first, {"set", "get", "ttl", "watch", "events"}, 1).empty();
 }
 
 // For a request that has a body and the name of a value.
 std::string write_hint(const ApiRequest& request, const std::string& name, std::string_view query) {
     const std::string_view body = request.http.body;
-    const std::optional<std::string> json = put_body_meant(body);
     Parameters parameters;
-    if (json && !parse_parameters(query, Input::write, parameters)) {
+    // Only /v1/raw has the TTL in the query.
+    const bool has_members = parse_parameters(query, Input::write, parameters).has_value();
+    if (const auto json = put_body_meant(body, has_members ? query : "")) {
         return curl_hint(request, "set the value", curl_options("PUT", "--json", *json),
-                         with_query(name_target(values_path, name), query));
+                         with_query(name_target(values_path, name), has_members ? "" : query));
     }
     if (resembles_command(body) ||
         parse_parameters(query, Input::write | Input::ttl | Input::keep_expiry, parameters)) {
@@ -205,6 +228,25 @@ std::string write_hint(const ApiRequest& request, const std::string& name, std::
     }
     return curl_hint(request, "store the body as it is", curl_options("PUT", "--data-raw", body),
                      with_query(name_target(raw_path, name), query));
+}
+
+// The path of a route that differs from this one by a typo, or an empty string.
+std::string nearest_path(std::string_view path) {
+    path.remove_prefix(path.starts_with("//") ? 1 : 0);
+    std::vector<std::string> whole;
+    std::vector<std::string> starts;
+    for (const Route& route : all_routes()) {
+        if (route.fixed_path.size() > 1) {
+            (route.has_variable() ? starts : whole).emplace_back(route.fixed_path);
+        }
+    }
+    const std::size_t slash = path.find('/', std::string_view("/v1/").size());
+    if (slash != std::string_view::npos) {
+        if (std::string start = nearest_word(path.substr(0, slash + 1), starts); !start.empty()) {
+            return start.append(path.substr(slash + 1));
+        }
+    }
+    return nearest_word(path, whole);
 }
 
 std::string unknown_path_hint(const ApiRequest& request) {
@@ -235,21 +277,8 @@ std::string unknown_path_hint(const ApiRequest& request) {
             return curl_hint(request, "get that from Cairn", "", std::string(own));
         }
     }
-    std::vector<std::string> paths;
-    for (const Route& route : all_routes()) {
-        if (route.fixed_path.size() > 1) {
-            paths.emplace_back(route.fixed_path);
-        }
-    }
-    // Without the name, if there is one.
-    const std::size_t slash = path.find('/', std::string_view("/v1/").size());
-    std::string meant = nearest_word(path, paths);
-    if (meant.empty() && slash != std::string_view::npos) {
-        std::erase_if(paths, [](const std::string& known) { return !known.ends_with('/'); });
-        meant = nearest_word(path.substr(0, slash + 1), paths);
-        meant += meant.empty() ? "" : path.substr(slash + 1);
-    }
-    return meant.empty() ? "" : " Did you mean " + meant + "?";
+    const std::string meant = nearest_path(path);
+    return meant.empty() ? "" : " The closest one is " + meant;
 }
 
 // For a name that the path doesn't take.
@@ -295,18 +324,21 @@ void hint_at_name_route(const ApiRequest& request, int status, std::string& deta
     if (request.route->fixed_path == raw_path || request.has_content_type(protobuf_type)) {
         return;
     }
-    if (http.body.starts_with("{\\\"")) {
-        detail += " Remove the backslashes before the double quotes.";
+    if (http.body.starts_with("{\\\"") || http.body.starts_with("'{")) {
+        detail += http.body.front() == '{'
+                      ? " Remove the backslashes before the double quotes."
+                      : " Your shell has sent the single quotes; put the body into a file, and "
+                        "use curl --json @FILE.";
         return;
     }
     // The query has only the name then, which write_hint() adds.
     const bool has_only_name = !is_in_path && request.query.find('&') == std::string_view::npos;
+    const std::string_view query = has_only_name ? "" : request.query;
+    // Then the fault is elsewhere, for example in a header.
     Put put;
-    const bool is_unchanged = status == 400 && http.method == "PUT" &&
-                              http.body.size() <= hinted_bytes_max &&
-                              !parse_put_body(http.body, put);
-    const std::string hint =
-        is_unchanged ? "" : write_hint(request, request.name, has_only_name ? "" : request.query);
+    const bool is_sound = status == 400 && http.method == "PUT" && !query.starts_with("ttl=") &&
+                          http.body.size() <= hinted_bytes_max && !parse_put_body(http.body, put);
+    const std::string hint = is_sound ? "" : write_hint(request, request.name, query);
     if (!hint.empty() && http.method == "POST") {
         detail = "Values are set with PUT, not with POST, which takes commands in protobuf.";
     }
