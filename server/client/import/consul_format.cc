@@ -94,14 +94,9 @@ void ConsulReader::take(JsonObject& object) {
 std::uint64_t read_consul(const Spool& text, const EntrySink& sink, Report& report) {
     JsonReader json(text, report);
     ConsulReader reader(sink, report);
-    while (json.peek() != TextCursor::end) {
-        if (json.peek() != '[') {
-            report.error(json.place(), "expected a JSON array, as consul kv export writes it");
-            break;
-        }
-        if (!json.take_array([&reader](JsonObject& object) { reader.take(object); })) {
-            break;
-        }
+    const auto take = [&reader](JsonObject& object) { reader.take(object); };
+    // An empty file is an error: only an export that has failed leaves one.
+    while (json.take_array(take) && json.peek() != TextCursor::end) {
     }
     return reader.folder_count();
 }

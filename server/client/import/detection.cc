@@ -81,6 +81,22 @@ Format json_format(const Spool& text, const Report& report) {
     refuse_application_file(report, "JSON");
 }
 
+// As after a copy from a web page, or when a program's warnings went into its output.
+void refuse_text_before_json(const Spool& text, const Report& report) {
+    constexpr std::uint64_t lines_max = 10;
+    TextCursor cursor(text);
+    std::string line;
+    for (Place place; place.line <= lines_max && cursor.take_line(line); ++place.line) {
+        if (line.starts_with("{\"") || line.starts_with("[{") || line == "{" || line == "[") {
+            throw Failure(report.place_text(place) +
+                          ": JSON starts here, and can't have comments or other text before it");
+        }
+        if (line.find('=') != std::string::npos) {  // the JSON would be in a value
+            return;
+        }
+    }
+}
+
 // What the lines of a file show of its format.
 struct Signs {
     bool has_export = false;
@@ -238,6 +254,7 @@ Detected detect_format(std::string_view named, const Spool& text, const Report& 
     if (extension == ".env" || file.starts_with(".env.")) {
         return {Format::env};
     }
+    refuse_text_before_json(text, report);
     if (is_one_of(extension, {".ndjson", ".jsonl", ".json"})) {
         return {Format::cairn};
     }

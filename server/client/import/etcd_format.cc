@@ -154,7 +154,8 @@ void EtcdResponse::check_complete() {
 
 void read_etcd(const Spool& text, const EntrySink& sink, Report& report) {
     JsonReader json(text, report);
-    while (json.peek() != TextCursor::end && EtcdResponse(json, sink, report).read()) {
+    // An empty file is an error: only an export that has failed leaves one.
+    while (EtcdResponse(json, sink, report).read() && json.peek() != TextCursor::end) {
     }
 }
 

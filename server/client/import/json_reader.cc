@@ -136,10 +136,9 @@ bool JsonReader::expect(char byte, const char* expected) {
     if (take(byte)) {
         return true;
     }
-    report_.error(
-        place(),
-        fmt::format("{}; expected {}",
-                    peek() == TextCursor::end ? "the file is cut off" : "invalid JSON", expected));
+    report_.error(place(),
+                  fmt::format("{}expected {}",
+                              peek() == TextCursor::end ? "the file is cut off; " : "", expected));
     return false;
 }
 
@@ -200,14 +199,16 @@ std::optional<JsonObject> JsonReader::take_object() {
 }
 
 bool JsonReader::take_array(const std::function<void(JsonObject&)>& each) {
-    if (!expect('[', "[")) {
+    if (!expect('[', "an array")) {
         return false;
     }
     if (take(']')) {
         return true;
     }
     do {
-        if (std::optional<JsonObject> object = take_object()) {
+        if (peek() == ']') {
+            report_.error(place(), "invalid JSON: a comma comes before ]");
+        } else if (std::optional<JsonObject> object = take_object()) {
             each(*object);
         } else if (peek() != ',' && peek() != ']') {
             return false;

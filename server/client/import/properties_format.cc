@@ -132,6 +132,10 @@ void read_properties(const Spool& text, const EntrySink& sink, Report& report) {
         if (!is_utf8) {
             report.warn(place, entry.name, "the text is not UTF-8, so it is read as ISO-8859-1");
         }
+        if (entry.value.size() >= 2 && entry.value.front() == entry.value.back() &&
+            (entry.value.front() == '"' || entry.value.front() == '\'')) {
+            report.warn(place, entry.name, "the quotes are part of the value, as in Java");
+        }
         sink(entry);
     }
 }

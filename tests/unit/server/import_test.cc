@@ -126,6 +126,7 @@ TEST_CASE("import: Java properties") {
                   {"a=1,\\\r\n   #2\\\\\nb=\\\n\nc=\\u00\\\n e9\\", "<a>1,#2\\|<b>|<c>é|"},
                   {"a=\\ud83d\\uDE00 ü\n# \xfc", "<a>😀 ü|"},
                   {"a=gr\xfcn", "<a>grün|warning: f:1: \"a\": the text is not UTF-8"},
+                  {"a='1'", "<a>'1'|warning: f:1: \"a\": the quotes are part"},
                   {"a=5 \x80", "f:1: the file is neither"},
                   {"a=ü\nb=\xfc", "<a>ü|f:2: the file is neither"},
                   {"a=C:\\users", "f:1: \"a\": \\u needs four"},
@@ -170,7 +171,8 @@ TEST_CASE("import: Consul and etcd") {
          {R"([{"key":"a"},{"key":"b","namespace":"n"}])", R"(<a>|f:1:14: "b": it is in another)"},
          {R"([{"key":"a"})", "<a>|f:1:13: the file is cut off"},
          {R"([{"key":"a"},)", "<a>|f:1:14: the file is cut off|"},
-         {R"([{"key":"a"},])", "<a>|f:1:14: expected a JSON object|"}});
+         {R"([{"key":"a"},])", "<a>|f:1:14: invalid JSON: a comma comes before ]|"},
+         {"", "f:1:1: the file is cut off"}});
     check_reader(
         read_etcd,
         {{R"({"kvs":[{"key":"YQ==","value":"MQ==","lease":"0"},{"key":"Yg=="}],"count":"2"})",
@@ -180,6 +182,7 @@ TEST_CASE("import: Consul and etcd") {
          {R"({"kvs":[{"key":"YQ=="}]})", "<a>|f:1:1: no key has a value"},
          {R"({"kvs":[{"key":"a","value":""}]})", R"(f:1:9: "key" must be)"},
          {R"({"kvs":[{"key":"YQ==","value":""}])", "<a>|f:1:35: the file is cut off"},
+         {"", "f:1:1: the file is cut off"},
          {R"({"header":{},"deleted":1})", R"(f:1:14: unknown member "deleted")"}});
 }
 
@@ -204,6 +207,7 @@ TEST_CASE("import: the format is found, or nothing is guessed") {
                     {"a=1\n[db]\nhost=a", application + "TOML"},
                     {"[db]\nhost=a", application + "JSON, TOML or INI"},
                     {R"({"name":"shop","version":"1.0","scripts":{}})", application + "JSON"},
+                    {"# saved today\n[\n]", "line 2: JSON starts here"},
                     {"/key\nvalue\n", "standard input is not an export"}});
     CHECK(format_of("a=\"b\"", "x/.env.local") == "env|");
     CHECK(format_of("A=\"b\"", "x.env/App.Properties") == "properties|");
