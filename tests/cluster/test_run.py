@@ -25,8 +25,8 @@ while :; do sleep 1000 & wait $!; done
 
 
 def transact(ports, name, **values):
-    operations = [{"delete": {"name": f"{name}/{rest}"}} if value is None else {"put": {"name": f"{name}/{rest}", "value": value}}
-                  for rest, value in values.items()]
+    operations = [{"delete": {"name": f"{name}/{rest}"}} if value is None
+                  else {"put": {"name": f"{name}/{rest}", "value": value}} for rest, value in values.items()]
     return json.loads(done(cairn(ports, "txn", stdin=json.dumps({"operations": operations}).encode())))["index"]
 
 
@@ -44,7 +44,8 @@ def started(ports, *words, token=""):
 def test_values_stay_data(cluster, name, directory):
     _, ports = prepare(cluster)
     code = f"$(touch {directory}/ran); `touch {directory}/ran` '\" $HOME"
-    transact(ports, name, **{"db/host": "db1\n", "db.port": "1\r\n", "code": code, "pem": "a\nb\n", "empty": "", "folder/": ""})
+    transact(ports, name, **{"db/host": "db1\n", "db.port": "1\r\n", "code": code, "pem": "a\nb\n", "empty": "",
+                             "folder/": ""})
     transact(ports, f"{name}2", other="x")
     for more in ((), ("--restart",)):
         printed = done(cairn(ports, "run", name, *more, "--", "env", "-0", environment={"DB_HOST": "old", "MINE": "kept"}))
@@ -62,7 +63,8 @@ def test_values_stay_data(cluster, name, directory):
 
 def test_what_cannot_be_a_variable(cluster, name):
     _, ports = prepare(cluster)
-    transact(ports, name, **{"a/b": "1", "a-b": "2", "ld/preload": "x", "path": "x", "nul": "\0", "ü": "x", "big": "x" * 2**17})
+    transact(ports, name, **{"a/b": "1", "a-b": "2", "ld/preload": "x", "path": "x", "nul": "\0", "ü": "x",
+                             "big": "x" * 2**17})
     for more in ((), ("--restart",)):
         result = cairn(ports, "run", name, *more, "--", "echo", "ran")
         refused(result, "would both set A_B", "--allow LD_PRELOAD", "--allow PATH", "NUL byte", "printable ASCII", "128 KiB",
@@ -150,7 +152,8 @@ def test_the_command_outlasts_the_cluster(make_cluster):
     cluster = make_cluster(1)
     _, ports = prepare(cluster)
     transact(ports, "app", host="a", port="1")
-    with started(ports, "run", "app", "--restart", "--timeout", f"{harness.slowness}s", "--", "sh", "-c", SERVICE) as process:
+    timeout = f"{harness.slowness}s"
+    with started(ports, "run", "app", "--restart", "--timeout", timeout, "--", "sh", "-c", SERVICE) as process:
         assert process.stdout.readline() == "a:1\n"
         cluster.nodes[0].kill()
         assert "will keep trying" in process.stderr.readline()

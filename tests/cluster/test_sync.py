@@ -36,7 +36,8 @@ def prepare(cluster):
 def test_only_differences_are_written_in_one_transaction(cluster, name, directory):
     client, ports = prepare(cluster)
     lines = "".join(f"line {i}\n" for i in range(20))
-    fill(directory, {"db/host": b"db1\n", "same": b"x", "old": b"x", "conf": lines.encode(), ".git/HEAD": b"x", "a/.git": b"x"})
+    fill(directory, {"db/host": b"db1\n", "same": b"x", "old": b"x", "conf": lines.encode(),
+                     ".git/HEAD": b"x", "a/.git": b"x"})
     client.put(f"{name}2/other", "x")
     drift = cairn(ports, "sync", directory, name, "--dry-run")
     assert (drift.returncode, drift.stderr) == (4, b"") and not stored(ports, name), drift
@@ -73,7 +74,7 @@ def test_another_writer_makes_it_fail(cluster, name, directory):
         def interfere(request, rest=rest):
             if request.command == "POST":
                 client.put(f"{name}/{rest}", "theirs")
-            answer = client.request(request.command, request.path, request.body or None, {"Content-Type": "application/json"})
+            answer = client.request(request.command, request.path, json.loads(request.body) if request.body else None)
             request.answer(answer.status, answer.body)
 
         with StandIn(interfere) as node:
@@ -139,7 +140,8 @@ def test_expiry_and_leases(cluster, name, directory):
 
 def test_links(cluster, name, directory):
     _, ports = prepare(cluster)
-    volume = pathlib.Path(fill(os.path.join(directory, "volume"), {"..2026_01/a": b"1", "..2026_01/b/c": b"2", ".git/config": b"x"}))
+    volume = pathlib.Path(directory, "volume")
+    fill(volume, {"..2026_01/a": b"1", "..2026_01/b/c": b"2", ".git/config": b"x"})
     for link, target in (("..data", "..2026_01"), ("a", "..data/a"), ("b", "..data/b")):
         (volume / link).symlink_to(target)
     done(cairn(ports, "sync", str(volume), name))
@@ -149,8 +151,8 @@ def test_links(cluster, name, directory):
     for link, target in (("out", "../secret"), ("git", ".git/config"), ("broken", "none"), ("loop", ".")):
         (volume / link).symlink_to(target)
     os.mkfifo(volume / "pipe")
-    refused(cairn(ports, "sync", str(volume), name, "--prune"), "out: is a link to", "git: is a link to", "broken: is a broken",
-            "loop: is a link to a folder", "pipe: is neither", "nothing was changed")
+    refused(cairn(ports, "sync", str(volume), name, "--prune"), "out: is a link to", "git: is a link to",
+            "broken: is a broken", "loop: is a link to a folder", "pipe: is neither", "nothing was changed")
     refused(cairn(ports, "sync", f"{directory}/none", name, "--prune"), "No such file")
     refused(cairn(ports, "sync", f"{directory}/secret", name, "--prune"), "--file")
     assert sorted(stored(ports, name)) == ["a", "b/c"]
@@ -158,7 +160,8 @@ def test_links(cluster, name, directory):
 
 def test_export_is_the_inverse(cluster, name, directory):
     client, ports = prepare(cluster)
-    files = {"bytes": ALL_BYTES, "a b/ü\n": b"", os.fsdecode(b"\xff"): b"x", "..x": b"x", "was-file/a": b"x", "was-folder": b"x"}
+    files = {"bytes": ALL_BYTES, "a b/ü\n": b"", os.fsdecode(b"\xff"): b"x", "..x": b"x",
+             "was-file/a": b"x", "was-folder": b"x"}
     done(cairn(ports, "sync", fill(os.path.join(directory, "in"), files), name))
     out = pathlib.Path(directory, "new", "out")
     export = ("export", name, "--dir", str(out))
@@ -186,8 +189,9 @@ def test_no_name_writes_outside_the_folder(cluster, name, directory):
     (out / "link").symlink_to("../other")
     (out / "leaf").symlink_to("../other/file")
     causes = {"../up": 'part ".."', "/root": "starts with a slash", "a//b": "two slashes", "./a": 'part "."', "n\0": "NUL",
-              ".Git/hooks/x": 'part ".Git"', "l" * 256: "255 bytes", "end/": "name of a folder", "both": "also the folder of",
-              "both/a": "", "fine": "", "link/file": 'link" is a symbolic link', "leaf": 'leaf" is a symbolic link'}
+              ".Git/hooks/x": 'part ".Git"', "l" * 256: "255 bytes", "end/": "name of a folder",
+              "both": "also the folder of", "both/a": "", "fine": "",
+              "link/file": 'link" is a symbolic link', "leaf": 'leaf" is a symbolic link'}
     puts = [{"put": {"name": f"{name}/{rest}", "value": "x"}} for rest in causes]
     done(cairn(ports, "txn", stdin=json.dumps({"operations": puts}).encode()))
     before = files_in(directory)
