@@ -1,4 +1,5 @@
 """Nodes of this version go on with what each earlier version wrote: see tests/compatibility/record.py."""
+import functools
 import json
 import os
 import shutil
@@ -14,6 +15,7 @@ from test_histories import start_all, stop, wait_founded
 
 RECORDED = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "compatibility")
 PORT = 7080
+ZEROS = bytes(256 << 10)
 VERSIONS = sorted((name for name in os.listdir(RECORDED) if name.isdigit()), key=int)
 assert VERSIONS
 
@@ -42,13 +44,37 @@ def recorded_token(version):
         return file.read()
 
 
+@functools.cache
+def members_of(path):
+    """Each member of the archive with its pieces by offset, except those that are only zeros: nearly all of a log."""
+    def pieces(file):
+        read = enumerate(iter(lambda: file.read(len(ZEROS)), b""))
+        return {number * len(ZEROS): piece for number, piece in read if piece != ZEROS}
+
+    with tarfile.open(path) as archive:
+        return [(member, pieces(archive.extractfile(member)) if member.isfile() else None) for member in archive]
+
+
+def unpack(path, directory):
+    """Makes sparse files, so that gigabytes of zeros need not be written and synced."""
+    for member, pieces in members_of(path):
+        target = os.path.join(directory, member.name)
+        if member.isdir():
+            os.makedirs(target)
+        else:
+            with open(target, "xb") as file:
+                file.truncate(member.size)
+                for offset, piece in pieces.items():
+                    os.pwrite(file.fileno(), piece, offset)
+        os.chmod(target, member.mode)
+
+
 def open_recorded(make_cluster, version, size=3, serves_etcd=False):
     """A cluster that isn't started yet, on the first `size` recorded data directories and their addresses."""
     cluster = make_cluster(size, start=False, etcd=serves_etcd)
     for node in cluster.nodes:
         node.host, node.raft_port = f"127.87.0.{node.id}", PORT
-        with tarfile.open(recorded(version, f"node-{node.id}.tar.xz")) as archive:
-            archive.extractall(node.data_dir)
+        unpack(recorded(version, f"node-{node.id}.tar.xz"), node.data_dir)
         node.data_dir = os.path.join(node.data_dir, "data")
     cluster.token = recorded_token(version)
     return cluster

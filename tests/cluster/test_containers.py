@@ -40,11 +40,12 @@ def unpack_image(directory):
     """Returns the path of the root file system and the configuration of the image."""
     scripts = Scripts(os.path.join(directory, "tree"))
     shutil.copy(os.path.join(DEPLOY, "..", "LICENSE"), scripts.directory)
-    archives = [os.path.join(directory, name) for name in ("image.tar", "again.tar")]
-    for archive in archives:
-        scripts.run("image", archive)
-    assert filecmp.cmp(*archives, shallow=False), "the image isn't reproducible"
-    with tarfile.open(archives[0]) as image:
+    archive, again = (os.path.join(directory, name) for name in ("image.tar", "again.tar"))
+    scripts.run("image", archive)
+    if harness.is_long_run:
+        scripts.run("image", again)
+        assert filecmp.cmp(archive, again, shallow=False), "the image isn't reproducible"
+    with tarfile.open(archive) as image:
         def blob(part):
             content = image.extractfile("blobs/" + part["digest"].replace(":", "/")).read()
             assert part["digest"] == "sha256:" + hashlib.sha256(content).hexdigest()

@@ -3,8 +3,9 @@
 
 #include <filesystem>
 #include <fstream>
-#include <iterator>
+#include <sstream>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include <doctest/doctest.h>
@@ -87,7 +88,9 @@ struct Rig {
     }
     static std::string content(const fs::path& path) {
         std::ifstream stream(path, std::ios::binary);
-        return {std::istreambuf_iterator<char>(stream), {}};
+        std::ostringstream bytes;
+        bytes << stream.rdbuf();
+        return std::move(bytes).str();
     }
     // Flips a bit of what follows `marker` in some file of `directory`.
     void damage(const std::string& directory, const std::string& marker) {
