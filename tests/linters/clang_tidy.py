@@ -5,6 +5,7 @@ protobuf, which takes four times as long. Reading those headers still takes most
 are checked as one file, which also contains the headers that are to be checked. Paths are absolute.
 """
 import concurrent.futures
+import ctypes.util
 import dataclasses
 import functools
 import hashlib
@@ -21,7 +22,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 CLANGD = "clangd-19"
 INCLUDE = re.compile(r'^#include "(.+)"', re.MULTILINE)
 PROBLEM = re.compile(r"^E\[[\d:.]+\] (\[[\w.-]+\]) Line (\d+): (.*)$", re.MULTILINE)
-FILES_MAX = 48  # in one run of clangd, so that a large library still uses several cores
+FILES_MAX = 48  # up to which small units are joined, so that a large library still uses several cores
 # A header declares names for others, and its `member{}` lets them leave that member out of an initializer.
 ONLY_IN_SOURCES = ("[misc-unused-using-decls]", "[readability-redundant-member-init]")
 
@@ -122,6 +123,13 @@ def concatenated(paths):
     return head + body
 
 
+@functools.cache
+def environment():
+    """Like the compiler in deploy/build, clangd is faster with jemalloc and huge pages."""
+    allocator = ctypes.util.find_library("jemalloc")
+    return {"LD_PRELOAD": allocator, "MALLOC_CONF": "thp:always,metadata_thp:always", **os.environ} if allocator else None
+
+
 def check_batch(batch, build_directory):
     """The problems of its files, as (file, text)."""
     lines = concatenated(batch.paths)
@@ -134,7 +142,7 @@ def check_batch(batch, build_directory):
             arguments = [*batch.arguments, "-Wno-everything", "-c", source]  # warnings are for the build
             json.dump([{"directory": build_directory, "file": source, "arguments": arguments}], file)
         command = [CLANGD, f"--check={source}", "--check-locations=false", f"--compile-commands-dir={directory}"]
-        ended = subprocess.run(command, capture_output=True, text=True, check=False)
+        ended = subprocess.run(command, capture_output=True, text=True, check=False, env=environment())
     reported = PROBLEM.findall(ended.stderr)
     if ended.returncode != 0 and not reported:
         return [(path, f"{os.path.relpath(path, ROOT)}: {CLANGD} failed: {ended.stderr[-1000:]}") for path in batch.paths]
