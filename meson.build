@@ -10,7 +10,7 @@ project(
     'b_ndebug=false',
     'default_library=static',
     # Several files are compiled as one: a third of the time, because each reads the same headers.
-    # So names are unique within a library, also those in anonymous namespaces.
+    # So names are unique within raft, fsm and server, also those in anonymous namespaces.
     'unity=on',
     'unity_size=8',
   ],
@@ -59,6 +59,11 @@ if get_option('b_sanitize').contains('undefined')
   add_project_arguments('-fno-sanitize-recover=all', language: 'cpp')
   add_project_link_arguments('-fno-sanitize-recover=all', language: 'cpp')
 endif
+
+# Most of the time of an optimized build goes into templates, which every unit instantiates and optimizes again. So a
+# release compiles each library as one unit. Other builds keep small units, which are faster after a change.
+is_release = get_option('buildtype') == 'release'
+as_one_unit = is_release ? ['unity_size=1000'] : []
 
 root_include = include_directories('.')
 

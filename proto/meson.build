@@ -13,19 +13,29 @@ subdir('etcdserverpb')
 subdir('cairn/server/v1')
 subdir('cairn/raft/v1')
 
-# Generated code's warnings are its generator's business.
-proto_library = static_library(
-  'cairn_proto',
-  proto_generated,
-  include_directories: include_directories('.'),
-  dependencies: protobuf,
-  override_options: ['warning_level=0', 'werror=false', 'unity=off'],
-)
-
 proto_headers = []
 foreach generated : proto_generated
   proto_headers += generated[1]
 endforeach
+
+proto_sources = proto_generated
+if is_release
+  proto_sources = proto_headers + custom_target(
+    input: proto_generated,
+    output: 'all.pb.cc',
+    command: [find_program('join_sources'), '@INPUT@'],
+    capture: true,
+  )
+endif
+
+# Generated code's warnings are its generator's business.
+proto_library = static_library(
+  'cairn_proto',
+  proto_sources,
+  include_directories: is_release ? include_directories('.', '..') : include_directories('.'),
+  dependencies: protobuf,
+  override_options: ['warning_level=0', 'werror=false', 'unity=off'],
+)
 
 proto = declare_dependency(
   sources: proto_headers,

@@ -17,6 +17,7 @@ raft_core_library = static_library(
   ),
   include_directories: root_include,
   implicit_include_directories: false,
+  override_options: as_one_unit,
 )
 raft_core = declare_dependency(link_with: raft_core_library, include_directories: root_include)
 
@@ -58,6 +59,7 @@ raft_io_library = static_library(
   ),
   include_directories: root_include,
   dependencies: [boost_asio, openssl, proto, spdlog],
+  override_options: as_one_unit,
 )
 raft_io = declare_dependency(
   link_with: raft_io_library,

@@ -274,32 +274,86 @@ version_library = static_library(
   implicit_include_directories: false,
 )
 
-server_library = static_library(
-  'cairn_server',
-  base_sources
-  + settings_sources
-  + node_sources
-  + observe_sources
-  + etcd_method_sources
-  + service_sources
-  + gateway_sources
-  + etcd_transport_sources
-  + tools_sources
-  + client_sources
-  + program_sources
-  + [dashboard_source, openapi_source],
-  include_directories: root_include,
-  implicit_include_directories: false,
-  dependencies: [boost_asio, openssl, nghttp2, proto, nlohmann_json, cli11, spdlog],
-  cpp_pch: 'base/precompiled.h',
-  cpp_args: compiler.get_supported_arguments('-fpch-instantiate-templates'),
-  # -O3 only makes it larger and slower to compile.
-  override_options: get_option('optimization') == '3' ? ['optimization=2'] : [],
-)
+library_options = {
+  'include_directories': root_include,
+  'implicit_include_directories': false,
+  'dependencies': [boost_asio, openssl, nghttp2, proto, nlohmann_json, cli11, spdlog],
+}
+# -O3 only makes it larger and slower to compile.
+optimization = get_option('optimization') == '3' ? ['optimization=2'] : []
+if is_release
+  # What reads options, waits for a cluster or talks to people is optimized for size, which compiles much faster.
+  # Only these files of it are busy: they run a node, or parse text for the client.
+  busy_names = ['allocator.cc', 'app.cc', 'heap_compactor.cc', 'node_data.cc', 'raft_thread.cc']
+  busy_names += ['decoding.cc', 'json_reader.cc', 'text.cc']
+  busy_sources = []
+  command_sources = []
+  foreach source : settings_sources + tools_sources + client_sources + program_sources
+    if import('fs').name(source) in busy_names
+      busy_sources += source
+    else
+      command_sources += source
+    endif
+  endforeach
+
+  # Three units, each with files that use the same templates.
+  fast_libraries = [
+    static_library(
+      'cairn_gateway',
+      gateway_sources + etcd_transport_sources,
+      override_options: as_one_unit + optimization,
+      kwargs: library_options,
+    ),
+    static_library(
+      'cairn_node',
+      base_sources + node_sources + observe_sources + etcd_method_sources + service_sources + busy_sources,
+      [dashboard_source, openapi_source],
+      override_options: as_one_unit + optimization,
+      kwargs: library_options,
+    ),
+  ]
+  last_library = static_library(
+    'cairn_commands',
+    command_sources,
+    cpp_args: compiler.get_supported_arguments('-Wno-shadow'),  # files would shadow each other's constants
+    override_options: as_one_unit + 'optimization=s',
+    kwargs: library_options,
+  )
+else
+  fast_libraries = []
+  last_library = static_library(
+    'cairn_server',
+    base_sources
+    + settings_sources
+    + node_sources
+    + observe_sources
+    + etcd_method_sources
+    + service_sources
+    + gateway_sources
+    + etcd_transport_sources
+    + tools_sources
+    + client_sources
+    + program_sources
+    + [dashboard_source, openapi_source],
+    cpp_pch: 'base/precompiled.h',
+    cpp_args: compiler.get_supported_arguments('-fpch-instantiate-templates'),
+    override_options: optimization,
+    kwargs: library_options,
+  )
+endif
+
+# Of a template that several units instantiate, the linker keeps the first copy. That must be one optimized for speed, so
+# the commands come last, and the program takes the others before anything asks for them.
 server = declare_dependency(
-  link_with: [server_library, version_library],
+  link_with: [fast_libraries, version_library],
   include_directories: root_include,
-  dependencies: [raft_io, fsm, boost_asio, proto, nlohmann_json, cli11, spdlog],
+  dependencies: [raft_io, fsm, boost_asio, proto, nlohmann_json, cli11, spdlog, declare_dependency(link_with: last_library)],
 )
 
-executable('cairn', 'program/main.cc', dependencies: [jemalloc, cpp_runtime, server], install: true)
+executable(
+  'cairn',
+  'program/main.cc',
+  link_whole: fast_libraries,
+  dependencies: [jemalloc, cpp_runtime, server],
+  install: true,
+)

@@ -178,9 +178,11 @@ test_files = {
 test_sources = test_files
 if get_option('unity') == 'on' and get_option('optimization') not in ['plain', '0']
   join_tests = find_program('join_tests.py')
-  files_per_unit = 25
+  files_per_unit_max = 64
   foreach name, all : test_files
     units = []
+    unit_count = (all.length() + files_per_unit_max - 1) / files_per_unit_max
+    files_per_unit = (all.length() + unit_count - 1) / unit_count
     foreach first : range(0, all.length(), files_per_unit)
       inputs = []
       foreach position : range(first, first + files_per_unit)
@@ -209,32 +211,45 @@ busy_core_tests = static_library(
   override_options: ['optimization=1', 'unity=off'],
 )
 
-core_tests = executable(
-  'core_tests',
-  test_sources['core'],
-  'unit/main.cc',
-  extra_files: test_files['core'],
-  cpp_pch: 'support/precompiled_core.h',
-  cpp_args: test_arguments,
-  dependencies: [raft_core, fsm, doctest],
-  link_whole: busy_core_tests,
-  override_options: ['optimization=0', 'unity=off'],
-)
-test('core_tests', core_tests, timeout: 300)
-
-node_tests = executable(
-  'node_tests',
-  test_sources['node'],
-  'unit/node_main.cc',
-  extra_files: test_files['node'],
-  include_directories: 'unit/server',
-  cpp_pch: 'support/precompiled.h',
-  cpp_args: test_arguments,
-  dependencies: [server, doctest],
+test_programs = {
+  'core': {
+    'main': files('unit/main.cc'),
+    'optimized': [raft_core_library, fsm_library, proto_library],
+    'more_tests': [busy_core_tests],
+    'options': {'cpp_pch': 'support/precompiled_core.h', 'dependencies': [raft_core, fsm, doctest]},
+  },
+  'node': {
+    'main': files('unit/node_main.cc'),
+    'optimized': [fast_libraries, raft_io_library, raft_core_library, fsm_library, proto_library, last_library],
+    'more_tests': [],
+    'options': {
+      'cpp_pch': 'support/precompiled.h',
+      'dependencies': [server, doctest],
+      'include_directories': include_directories('unit/server'),
+    },
+  },
+}
+foreach name, program : test_programs
   # The program's own code is as it is shipped; optimizing what calls it only takes time.
-  override_options: ['optimization=0', 'unity=off'],
-)
-test('node_tests', node_tests, timeout: 300)
+  options = program['options'] + {
+    'extra_files': test_files[name],
+    'cpp_args': test_arguments,
+    'override_options': ['optimization=0', 'unity=off'],
+  }
+  sources = [test_sources[name], program['main']]
+  if is_release
+    # The linker keeps the first copy of each template. If that were the tests' own, nothing would run optimized.
+    cases = static_library(name + '_test_cases', sources, kwargs: options)
+    linked = executable(
+      name + '_tests',
+      link_whole: [program['optimized'], program['more_tests'], cases],
+      dependencies: options['dependencies'],
+    )
+  else
+    linked = executable(name + '_tests', sources, link_whole: program['more_tests'], kwargs: options)
+  endif
+  test(name + '_tests', linked, timeout: 300)
+endforeach
 
 # The watchers of tests/bench/streams.
 executable('stream_load', 'bench/stream_load.cc', build_by_default: false)
