@@ -9,6 +9,7 @@ import time
 
 import cluster as harness
 import etcd
+from audit_log import AuditLog
 from client import parse_time
 from stand_in import StandIn
 from test_client import cairn, done, ports_of
@@ -30,6 +31,10 @@ def stored(cluster: harness.Cluster, prefix: str) -> dict[str, dict]:
 
 def contents(cluster: harness.Cluster, prefix: str) -> dict[str, str]:
     return {name: value["value"] for name, value in stored(cluster, prefix).items()}
+
+
+def indexes(cluster: harness.Cluster) -> dict[str, int]:
+    return {name: value["index"] for name, value in stored(cluster, "").items()}
 
 
 def refused(result: Result, *texts: str) -> None:
@@ -72,10 +77,12 @@ def test_any_time_and_a_ttl_expire(cluster: harness.Cluster, name: str) -> None:
 
 def test_every_format_as_people_save_it(cluster: harness.Cluster, name: str) -> None:
     wanted = {"A": "grün 😀", "B": ""}
+    encoded = b64(wanted["A"])
     files = [
-        '{"name":"A","value":"grün 😀","index":5,"time":"x","by":"me","version":1,"create_index":5}\n\n{"name":"B","value":""}',
-        json.dumps([{"key": "A", "flags": 0, "value": b64(wanted["A"])}, {"key": "B", "flags": 0, "value": None}], indent="\t"),
-        json.dumps({"header": {"revision": 3}, "kvs": [{"key": b64("A"), "value": b64(wanted["A"])}, {"key": b64("B")}]}, indent=2),
+        '{"name":"A","value":"grün 😀","index":5,"time":"x","by":"me","version":1,"create_index":5}\n\n'
+        '{"name":"B","value":""}',
+        json.dumps([{"key": "A", "flags": 0, "value": encoded}, {"key": "B", "flags": 0, "value": None}], indent="\t"),
+        json.dumps({"header": {"revision": 3}, "kvs": [{"key": b64("A"), "value": encoded}, {"key": b64("B")}]}, indent=2),
         '# comment\n\nexport A="grün 😀" # comment\nB=',
         "! comment\n\nA : gr\\u00fcn \\\n    \\ud83d\\ude00\nB"]
     for number, text in enumerate(files):
@@ -84,7 +91,8 @@ def test_every_format_as_people_save_it(cluster: harness.Cluster, name: str) -> 
             prefix = f"{name}/{number}/{form}/"
             assert load(cluster, content, "--prefix", prefix).stdout == b"imported 2 values\n", content
     assert contents(cluster, f"{name}/") == {
-        f"{number}/{form}/{key}": value for number in range(len(files)) for form in range(2) for key, value in wanted.items()}
+        f"{number}/{form}/{key}": value
+        for number in range(len(files)) for form in range(2) for key, value in wanted.items()}
 
 
 def test_other_files_get_advice(cluster: harness.Cluster, directory: str) -> None:
@@ -108,41 +116,50 @@ def test_consul_folders_flags_and_repeated_keys(cluster: harness.Cluster, name: 
 
 def test_a_dry_run_predicts_and_leases_move_with_the_prefix(cluster: harness.Cluster, name: str) -> None:
     etcd_lease = ".etcd-leases/00000000000000ab"
-    done(load(cluster, lines_of({"name": f"{name}/old", "value": "1"}, {"name": f"{name}-outside", "value": "", "ttl": "1h"})))
+    done(load(cluster, lines_of({"name": f"{name}/old", "value": "1"},
+                                {"name": f"{name}-outside", "value": "", "ttl": "1h"})))
     leases = {"a": "lease", "b": f"{name}-outside", "c": etcd_lease, "d": "missing"}
     text = lines_of(*({"name": key, "value": "2", "lease": lease} for key, lease in leases.items()),
                     *({"name": key, "value": "2", "ttl": "1h"} for key in ("old", "lease", etcd_lease)))
-    before = stored(cluster, "")
+    before = indexes(cluster)
     result = load(cluster, text, "--prefix", f"{name}/", "--dry-run")
     refused(result, f'would leave out "{name}/d": the lease "missing"')
     assert result.stdout.decode().splitlines() == [
-        f"keep    {name}/old", f"create  {name}/lease", f"create  {etcd_lease}", *(f"create  {name}/{key}" for key in "abc"),
+        f"keep    {name}/old", f"create  {name}/lease", f"create  {etcd_lease}",
+        *(f"create  {name}/{key}" for key in "abc"),
         "would create 5 values, keep 1 that exist, leave out 1 that can't be tied to their lease"], result
-    first, *_, counts = map(json.loads, load(cluster, text, "--prefix", f"{name}/", "--dry-run", "--replace", "--json").stdout.splitlines())
-    assert first == {"name": f"{name}/old", "action": "replace"} and (counts["created"], counts["replaced"]) == (5, 1), counts
-    assert {key: value["index"] for key, value in stored(cluster, "").items()} == {key: before[key]["index"] for key in before}
+    result = load(cluster, text, "--prefix", f"{name}/", "--dry-run", "--replace", "--json")
+    first, *_, counts = map(json.loads, result.stdout.splitlines())
+    assert first == {"name": f"{name}/old", "action": "replace"}, first
+    assert (counts["created"], counts["replaced"]) == (5, 1), counts
+    assert indexes(cluster) == before
     counts = json.loads(done(load(cluster, text, "--prefix", f"{name}/", "--json"), 1))
     assert counts == {"imported": 5, "kept": 1, "expired": 0, "without_lease": 1}
     assert {key: value.get("lease") for key, value in stored(cluster, f"{name}/").items()} == {
         "old": None, "lease": None, "a": f"{name}/lease", "b": f"{name}-outside", "c": etcd_lease}
 
 
-def test_of_repeated_names_the_first_counts_or_with_replace_the_last(cluster: harness.Cluster, name: str) -> None:
+def test_repeated_names(cluster: harness.Cluster, name: str) -> None:
     text = lines_of({"name": name, "value": "gone", "expire": "2001-01-01T00:00:00.000Z"},
                     {"name": name, "value": "first"}, {"name": name, "value": "last"})
     for more, value, imported in (((), "first", 1), (("--replace",), "last", 2)):
         counts = json.loads(done(load(cluster, text, "--json", *more)))
         assert counts == {"imported": imported, "kept": 2 - imported, "expired": 1, "without_lease": 0}
         assert contents(cluster, name) == {"": value}
+    for kind in ("env", "properties"):
+        done(load(cluster, "A=first\nA=last\n", "--format", kind, "--prefix", f"{name}/{kind}"))
+    assert contents(cluster, f"{name}/") == {"env/A": "last", "properties/A": "last"}
 
 
 def test_what_the_cluster_would_refuse_is_found_first(make_cluster) -> None:
-    cluster = make_cluster(1, ("--max-value-bytes", "1024", "--max-data-bytes", "200000"))
-    cluster.require_tokens()
+    cluster = make_cluster(1, ("--max-value-bytes", "1024", "--max-data-bytes", "200000"), start=False)
+    audit = AuditLog(cluster.nodes[0])
+    cluster.start().require_tokens()
     admin, team = cluster.token, cluster.create_token("write a/", "write b/")[0]
     many = "".join(f"a/{number:03}={'x' * 600}\n" for number in range(130))
     for more, token, code, texts in (
-            ("b/1=\nc/1=\nd/1=\n", team, "FORBIDDEN", ('line 132: "c/1": the token may not write', 'line 133: "d/1"', "2 errors")),
+            ("b/1=\nc/1=\nd/1=\n", team, "FORBIDDEN",
+             ('line 132: "c/1": the token may not write', 'line 133: "d/1"', "2 errors")),
             (f"b/1={'x' * 1025}\nb/2={'x' * 1024}\n", team, "TOO_LARGE",
              ('line 131: "b/1": the value is too large', "limit is 1024", "1 error;")),
             (f"{'n' * 4097}=\n", admin, None, ("line 131: ", "the name has 4097 bytes")),
@@ -151,6 +168,7 @@ def test_what_the_cluster_would_refuse_is_found_first(make_cluster) -> None:
         refused(result, *texts)
         assert json.loads(result.stdout.splitlines()[0]).get("code") == code, result
     assert done(cairn(ports_of(cluster), "export", environment={"CAIRN_TOKEN": admin})) == b""
+    assert 412 in [line["status"] for line in audit.lines("/v1/txn")]
     # 128 of these values exceed the limit for a request. The second time, the store doesn't grow.
     for _ in range(2):
         assert done(load(cluster, many + "b/1=\n", "--replace", CAIRN_TOKEN=team)) == b"imported 131 values\n"
