@@ -315,7 +315,6 @@ if is_release
   last_library = static_library(
     'cairn_commands',
     command_sources,
-    cpp_args: compiler.get_supported_arguments('-Wno-shadow'),  # files would shadow each other's constants
     override_options: as_one_unit + 'optimization=s',
     kwargs: library_options,
   )

@@ -88,6 +88,10 @@ ParseResult<std::string> parse_token(std::string_view text) {
 
 ParseResult<std::string> read_token_file(const std::string& path) {
     constexpr std::size_t file_bytes_max = 4096;
+    // The other errors would repeat it, maybe in a public log.
+    if (path.starts_with("cairn_") && is_token_text(path) && ::access(path.c_str(), F_OK) != 0) {
+        return parse_error("needs the name of a file, but this looks like the token itself");
+    }
     if (std::string fault = raft::private_file_fault(path); !fault.empty()) {
         return parse_error(std::move(fault));
     }

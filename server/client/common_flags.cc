@@ -1,6 +1,8 @@
 #include "server/client/common_flags.h"
 
+#include <algorithm>
 #include <utility>
+#include <vector>
 
 #include <CLI/CLI.hpp>
 
@@ -79,6 +81,18 @@ void finish_name(const CLI::App& command, Options& options) {
     }
 }
 
+// Without "--", cairn would take the command's own --timeout or --json for itself.
+void check_command_is_last(const CLI::App& command) {
+    const std::vector<CLI::Option*>& order = command.parse_order();
+    const auto first = std::ranges::find(order, command.get_option("COMMAND"));
+    const auto option = std::find_if(first, order.end(), std::mem_fn(&CLI::Option::nonpositional));
+    if (option != order.end()) {
+        throw CLI::ValidationError((*option)->get_name(),
+                                   "follows COMMAND; write the options of cairn first, then -- and "
+                                   "the command with its own");
+    }
+}
+
 // Checks that need more than one option.
 void finish(const CLI::App& command, Options& options) {
     const Verb verb = options.verb;
@@ -92,6 +106,9 @@ void finish(const CLI::App& command, Options& options) {
         verb == Verb::run || verb == Verb::import_values || !options.directory.empty();
     if (is_folder && !options.name.empty() && !options.name.ends_with('/')) {
         options.name += '/';
+    }
+    if (verb == Verb::run) {
+        check_command_is_last(command);
     }
     // Most likely a variable of the shell that isn't set.
     if (verb == Verb::sync && options.prune && options.name.empty()) {

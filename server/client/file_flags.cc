@@ -78,6 +78,8 @@ void add_sync(CLI::App& app, Options& options) {
     add_prefix(command, options, "Folder of the values, such as app/");
     command.get_option("PREFIX")->required();
     command.add_flag("--prune", options.prune, "Also delete values that have no file");
+    command.add_flag("--allow-empty", options.allow_empty, "Prune even if DIR has no files")
+        ->needs("--prune");
     command.add_flag("--dry-run", options.dry_run,
                      "Only show the changes; exit status 4 if there are any");
     command.add_flag("--atomic", options.atomic,
@@ -95,6 +97,8 @@ void add_export(CLI::App& app, Options& options) {
                "Write each value to a file in this folder, as cairn sync reads them");
     command.add_flag("--prune", options.prune, "Also delete files that have no value")
         ->needs("--dir");
+    command.add_flag("--allow-empty", options.allow_empty, "Prune even if there are no values")
+        ->needs("--prune");
     command
         .add_flag("--dry-run", options.dry_run,
                   "Only show the changes; exit status 4 if there are any")

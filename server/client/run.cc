@@ -255,7 +255,7 @@ int run_list_tokens(const Options& options, Endpoints& endpoints) {
 
 // A member's own view of the cluster. If it can't be reached, null.
 Json view_of(const Json& member, Endpoints& endpoints) {
-    constexpr std::chrono::milliseconds attempt_max{2'000};
+    constexpr std::chrono::milliseconds view_timeout_max{2'000};
     const server::ParseResult<server::Endpoint> address =
         server::parse_endpoint(string_of(member, "http"));
     // The token isn't sent without TLS unless the user does so.
@@ -265,7 +265,7 @@ Json view_of(const Json& member, Endpoints& endpoints) {
     }
     const server::HttpReply reply =
         endpoints.client().ask(*address, {.target = "/v1/cluster"},
-                               {.timeout = std::min(endpoints.attempt(), attempt_max)});
+                               {.timeout = std::min(endpoints.attempt(), view_timeout_max)});
     Json seen = parse_json(reply.body);
     return reply.failure.empty() && reply.status == 200 && seen.is_object() ? seen : nullptr;
 }

@@ -44,7 +44,7 @@ def started(ports, *words, token=""):
 def test_values_stay_data(cluster, name, directory):
     _, ports = prepare(cluster)
     code = f"$(touch {directory}/ran); `touch {directory}/ran` '\" $HOME"
-    transact(ports, name, **{"db/host": "db1\n", "db.port": "1\r\n", "code": code, "pem": "a\nb\n", "empty": "",
+    transact(ports, name, **{"db/host": "db1\n", "db.port": "\ufeff1\r\n", "code": code, "pem": "a\nb\n", "empty": "",
                              "folder/": ""})
     transact(ports, f"{name}2", other="x")
     for more in ((), ("--restart",)):
@@ -57,6 +57,7 @@ def test_values_stay_data(cluster, name, directory):
         refused(cairn(ports, "run", name, *more, "--", "no-such-program"), "can't run no-such-program", status=127)
         refused(cairn(ports, "run", f"{name}/none", *more, "--", "true"), "no values under", status=0)
     assert not os.listdir(directory)
+    refused(cairn(ports, "run", name, "echo", "--timeout", "5s"), "--timeout: follows COMMAND", status=2)
     with started(ports, "run", name, "--", "sh", "-c", "echo $$") as process:
         assert int(process.stdout.readline()) == process.pid  # so it gets every signal
 
@@ -92,6 +93,8 @@ def test_one_restart_for_a_transaction(cluster, name):
             assert process.stdout.readline() == f"{number.name[3:]}\n"
         transact(ports, name, path=None, port=None)
         assert process.stdout.readline() == "c:\n"
+        transact(ports, name, host=None)
+        assert "restarting" in process.stderr.readline() and "are gone" in process.stderr.readline()
         process.terminate()
         assert process.wait() == 7 and process.stdout.read() == ""
 

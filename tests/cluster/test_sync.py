@@ -1,4 +1,5 @@
 """cairn sync and cairn export --dir."""
+import contextlib
 import json
 import os
 import pathlib
@@ -63,6 +64,9 @@ def test_only_differences_are_written_in_one_transaction(cluster, name, director
         "conf": index, "db/host": index, "new": index, "same": before["same"]["index"]}
     assert client.get(f"{name}2/other").status == 200
     refused(cairn(ports, "sync", directory, "", "--prune"), "needs a PREFIX", status=2)
+    os.mkdir(empty := os.path.join(directory, "empty"))
+    refused(cairn(ports, "sync", empty, name, "--prune"), "--allow-empty")
+    assert b"deleted 4" in done(cairn(ports, "sync", empty, name, "--prune", "--allow-empty"))
 
 
 def test_another_writer_makes_it_fail(cluster, name, directory):
@@ -119,6 +123,8 @@ def test_limits_and_rights_of_the_cluster(make_cluster, directory):
     refused(cairn(ports, "sync", directory, "app", environment=partial), "they take", "of 41 changes were applied")
     assert cairn(ports, "sync", directory, "app", environment=writer).returncode == 0
     done(cairn(ports, "sync", directory, "app", "--dry-run", environment=reader))
+    mistaken = cairn(ports, "sync", directory, "app", "--token-file", writer["CAIRN_TOKEN"])
+    assert b"the token itself" in mistaken.stderr and writer["CAIRN_TOKEN"].encode() not in mistaken.stderr, mistaken
     refused(cairn(ports, "run", "other", "--", "true", environment=reader), "token", status=125)
 
 
@@ -180,6 +186,10 @@ def test_export_is_the_inverse(cluster, name, directory):
     assert files_in(out) == {**files, "bytes": b"new", ".git/HEAD": b"x"}
     assert (out / "bytes").stat().st_mode & 0o777 == 0o640 and (out / "..x").stat().st_ino == untouched.st_ino
     refused(cairn(ports, "export", f"{name}-typo", "--dir", str(out), "--prune"), "would delete every file")
+    with contextlib.chdir(out / "was-file"):
+        refused(cairn(ports, *export, "--prune"), "current folder or above")
+    done(cairn(ports, "export", f"{name}-typo", "--dir", str(out), "--prune", "--allow-empty"))
+    assert os.listdir(out) == [".git"]
 
 
 def test_no_name_writes_outside_the_folder(cluster, name, directory):

@@ -46,16 +46,28 @@ auto first_in_folder(const Sorted& sorted, const std::string& rest) {
     return sorted.lower_bound(rest + "/");
 }
 
+bool contains_working_directory(const std::string& directory) {
+    std::error_code error;  // a folder that doesn't exist contains nothing
+    const std::filesystem::path folder = std::filesystem::canonical(directory, error);
+    return !error &&
+           std::ranges::mismatch(folder, std::filesystem::current_path(error)).in1 == folder.end();
+}
+
 void FolderExport::find_pruned() {
-    // A misspelled prefix must not empty the folder.
-    if (values_.empty()) {
-        faults_.add("there are no values under " + server::in_quotes(options_.name) +
-                    ", so --prune would delete every file");
+    if (contains_working_directory(options_.directory)) {
+        faults_.add("--prune doesn't delete files in the current folder or above it; if " +
+                    server::in_quotes(options_.directory) + " is the right one, change to another");
         return;
     }
     const server::ParseResult<std::vector<std::string>> files = folder_.list();
     if (!files) {
         faults_.add(files.error().text);
+        return;
+    }
+    // Most likely a misspelled prefix.
+    if (values_.empty() && !files->empty() && !options_.allow_empty) {
+        faults_.add("there are no values under " + server::in_quotes(options_.name) +
+                    ", so --prune would delete every file; if you want that, add --allow-empty");
         return;
     }
     for (const std::string& rest : *files) {
@@ -142,6 +154,10 @@ int FolderExport::write() const {
 }
 
 int FolderExport::run() {
+    if (std::error_code error; std::filesystem::is_regular_file(options_.directory, error)) {
+        complain("--dir: " + server::in_quotes(options_.directory) + " is a file, not a folder");
+        return exit_refused;
+    }
     if (options_.prune) {
         find_pruned();
     } else if (values_.empty()) {

@@ -149,7 +149,7 @@ FolderFiles read_folder(const std::string& directory, Faults& faults) {
     const fs::path root = fs::canonical(directory, error);
     if (error || !fs::is_directory(root, error)) {
         faults.add(server::printable(directory) + ": " +
-                   (error ? error.message()
+                   (error ? error.message() + "; the folder comes first: cairn sync DIR PREFIX"
                           : "is not a folder; for one file, use cairn set NAME --file FILE, or "
                             "cairn import FILE"));
         return {};

@@ -274,6 +274,13 @@ int sync_folder(const Options& options, Endpoints& endpoints) {
     if (const int status = read_stored_values(options, endpoints, values); status != exit_done) {
         return status;
     }
+    // Most likely a volume that isn't mounted, or a checkout that has failed.
+    if (options.prune && files.empty() && !values.empty() && !options.allow_empty) {
+        complain(server::printable(options.directory) +
+                 " has no files, so --prune would delete every value; if you want that, add "
+                 "--allow-empty");
+        return exit_refused;
+    }
     const SyncPlan plan = SyncPlanner(options, files, values).plan();
     SyncWriter writer(options, endpoints, plan.steps);
     if (!writer.announce() ||

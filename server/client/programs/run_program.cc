@@ -126,7 +126,10 @@ bool Supervisor::take_changes(const std::string& outcome) {
             values_.erase(rest);
         }
     }
-    if (std::optional<Variables> variables = checked_variables(options_, values_, outcome)) {
+    // Most likely a mistake, such as a node that was started with an empty data directory.
+    if (values_.empty() && wanted_) {
+        complain("all values under " + server::in_quotes(options_.name) + " are gone; " + outcome);
+    } else if (std::optional<Variables> variables = checked_variables(options_, values_, outcome)) {
         wanted_ = std::move(variables);
     }
     return true;

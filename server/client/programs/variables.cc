@@ -36,11 +36,15 @@ constexpr std::string_view guarded_variables =
     " HTTP_PROXY HTTPS_PROXY ALL_PROXY CURL_CA_BUNDLE REQUESTS_CA_BUNDLE NODE_EXTRA_CA_CERTS"
     " NODE_TLS_REJECT_UNAUTHORIZED SSLKEYLOGFILE ";
 
-// An editor ends a file of one line with a line end, which is no part of the setting.
-std::string_view without_only_line_end(std::string_view bytes) {
-    if (bytes.ends_with('\n') && bytes.find('\n') == bytes.size() - 1) {
-        bytes.remove_suffix(bytes.ends_with("\r\n") ? 2 : 1);
+// Editors add a line end to a file of one line, and some a byte order mark. Neither is part of
+// the setting.
+std::string_view without_editor_marks(std::string_view bytes) {
+    constexpr std::string_view byte_order_mark = "\xef\xbb\xbf";
+    if (bytes.find('\n') < bytes.size() - 1) {
+        return bytes;
     }
+    bytes.remove_prefix(bytes.starts_with(byte_order_mark) ? byte_order_mark.size() : 0);
+    bytes.remove_suffix(bytes.ends_with("\r\n") ? 2 : bytes.ends_with('\n') ? 1 : 0);
     return bytes;
 }
 
@@ -55,7 +59,9 @@ std::string variable_fault(const std::string& name, std::string_view bytes,
                "that, add --allow " + name;
     }
     if (bytes.find('\0') != std::string_view::npos) {
-        return "can't be a variable: its value has a NUL byte";
+        return bytes.starts_with("\xff\xfe") || bytes.starts_with("\xfe\xff")
+                   ? "can't be a variable: its value is UTF-16; save the file as UTF-8"
+                   : "can't be a variable: its value has a NUL byte";
     }
     if (name.size() + bytes.size() + 2 > variable_bytes_max) {
         return "can't be a variable: it has " + server::byte_size_text(bytes.size()) +
@@ -116,7 +122,7 @@ Variables make_variables(const std::string& prefix,
             faults.add(first->second + " and " + source + " would both set " + name +
                        "; rename or delete one");
         } else {
-            variables.emplace(name, without_only_line_end(bytes));
+            variables.emplace(name, without_editor_marks(bytes));
         }
     }
     check_environment_size(variables, faults);
