@@ -63,7 +63,7 @@ std::string bare_name(const std::string& word) {
 
 // Short words differ from each other by few letters, so they may have one wrong or two swapped.
 std::string typo_of(const std::string& typed, const Words& words) {
-    const std::string near = nearest_word(typed, words);
+    std::string near = nearest_word(typed, words);
     if (typed.size() > 5 || std::ranges::is_permutation(typed, near)) {
         return near;
     }
@@ -171,7 +171,7 @@ std::string value_meant_for(const CLI::Option& option, const std::string& value)
     if (const std::string port = value.substr(value.starts_with(':') ? 1 : 0); is_digits(port)) {
         return "127.0.0.1:" + port;
     }
-    const std::string name = option.get_single_name();
+    const std::string& name = option.get_single_name();
     if (name != "endpoint" && name != "join" && value.starts_with("http://")) {
         const ParseResult<Endpoint> url = parse_endpoint(value);
         return url ? url->address.text() : value;

@@ -197,7 +197,8 @@ def test_a_rejected_request_shows_one_that_works(cluster: harness.Cluster, direc
         assert client.get("w/a").json["value"] == value, (typed, detail)
     line = suggestion(shell.detail("curl $BASE/v1/watch/w/", 400))
     assert suggestion(shell.detail("curl $BASE/v2/keys/w/?wait=true", 404)) == line
-    with subprocess.Popen(shlex.split(line), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, env=shell.environment) as curl:
+    with subprocess.Popen(shlex.split(line), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
+                          env=shell.environment) as curl:
         try:
             assert any(b'"w/a"' in message for message in curl.stdout), line
         finally:
@@ -214,7 +215,8 @@ def test_a_hint_never_drops_a_condition_or_changes_a_value(cluster: harness.Clus
     line = suggestion(shell.detail("curl -X PUT -d '{\"value\":\"x\"}' -H 'If-Match: \"1\"' $BASE/v1/values/c", 415))
     shell.detail(line, 412)
     for typed, status in (("-X PUT -d x $BASE/v1/kv/c?cas=1", 404), ("-X DELETE $BASE/v1/kv/c?cas=1", 404),
-                          ("-X DELETE $BASE/v1/kv/?recurse", 404), ("-X DELETE -H 'If-Match: \"1\"' $BASE/v1/values/c/", 400),
+                          ("-X DELETE $BASE/v1/kv/?recurse", 404),
+                          ("-X DELETE -H 'If-Match: \"1\"' $BASE/v1/values/c/", 400),
                           ("-X PUT --json '{\"vaule\":\"x\"}' $BASE/v1/values/c", 400),
                           ("-X PUT --json '{\"value\":1.10}' $BASE/v1/values/c", 400)):
         detail = shell.detail("curl " + typed, status)
