@@ -13,6 +13,7 @@
 #include "server/base/append.h"
 #include "server/base/json_text.h"
 #include "server/etcd/transport.h"
+#include "server/gateway/formats/json_hints.h"
 #include "server/gateway/http/http_problem.h"
 
 namespace cairn::server::etcd {
@@ -64,6 +65,9 @@ Status parse_json_request(const Method& method, std::string_view object, std::st
                                       {object.data(), object.size()}, &message, options);
     if (result.ok()) {
         return {};
+    }
+    if (const auto error = find_protobuf_json_error(object, *method.request.GetDescriptor())) {
+        return {GrpcCode::invalid_argument, "invalid JSON: " + *error};
     }
     const std::string_view reason(result.message().data(), result.message().size());
     return {GrpcCode::invalid_argument,

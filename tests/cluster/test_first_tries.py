@@ -276,3 +276,13 @@ def test_backups_through_pipes(cluster: harness.Cluster, make_cluster, directory
         assert message.startswith("cairn: standard input: ") and reason in message, message
     assert not os.path.exists(os.path.join(directory, "new"))
     assert "is a terminal" in shell.on_terminal("cairn verify - <&2")
+
+
+def test_a_key_that_is_not_base64_on_the_etcd_port(make_cluster, directory: str) -> None:
+    cluster = make_cluster(size=1, etcd=True)
+    shell = Shell(cluster, directory)
+    url = f"http://{cluster.nodes[0].etcd_address}/v3/kv/put"
+    message = json.loads(shell.out(f"""curl -d '{{"key":"my.key"}}' {url}"""))["message"]
+    assert "\"key\" is not valid base64: it has '.' at byte 3" in message, message
+    member = message.rpartition("write ")[2].removesuffix(".")
+    shell.out(f"curl --fail -d '{{{member}}}' {url} && cairn get my.key")
