@@ -235,6 +235,8 @@ bool take_arguments(const Words& words, Draft& draft) {
             if (!take_option(words, at, draft)) {
                 return false;
             }
+        } else if (words[at] == "--" && runs_program && !has_dashes) {
+            return false;  // too many words before the command
         } else {
             const bool is_program = runs_program && draft.operands.size() + 1 >= operands.size();
             (is_program ? draft.program : draft.operands).push_back(words[at]);
@@ -341,6 +343,10 @@ void mend_operands(Draft& draft) {
     }
     if (draft.is("set") || draft.is("update")) {
         mend_set(draft);
+    } else if ((draft.is("import") || draft.is("export")) && operands.size() == 2) {
+        draft.options.insert(draft.options.end(),
+                             {draft.is("import") ? "--prefix" : "--dir", operands.back()});
+        operands.pop_back();
     } else if (draft.is("certs")) {
         mend_certs(draft);
     } else if (draft.path == Words{"members", "add"} && operands.size() == 1) {

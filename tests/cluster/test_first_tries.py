@@ -81,6 +81,8 @@ COMMANDS = (
     ("--endpoints=$BASE get app/a -w json", "get app/a --json --endpoint $BASE", '"b=c"'),
     ("watch -r app/ --count 1", "watch app/ --count 1 --prefix", "app/a"),
     ("lock job ls -d /", "lock job -- ls -d /", "/"),
+    ("export app/ saved", "export app/ --dir saved", "create saved/a"),
+    ("import /dev/null app/", "import /dev/null --prefix app/", "imported 0"),
     ("member list", "members list", "127.0.0.1"),
     ("endpoint health", "status", "leader"),
     ("stauts --json", "status --json", '"leader"'),
