@@ -274,6 +274,14 @@ version_library = static_library(
   implicit_include_directories: false,
 )
 
+# Apart from the rest, so that a change to the page compiles nothing else.
+dashboard_library = static_library(
+  'cairn_dashboard',
+  dashboard_source,
+  include_directories: root_include,
+  implicit_include_directories: false,
+)
+
 library_options = {
   'include_directories': root_include,
   'implicit_include_directories': false,
@@ -307,7 +315,7 @@ if is_release
     static_library(
       'cairn_node',
       base_sources + node_sources + observe_sources + etcd_method_sources + service_sources + busy_sources,
-      [dashboard_source, openapi_source],
+      openapi_source,
       override_options: as_one_unit + optimization,
       kwargs: library_options,
     ),
@@ -333,7 +341,7 @@ else
     + tools_sources
     + client_sources
     + program_sources
-    + [dashboard_source, openapi_source],
+    + openapi_source,
     cpp_pch: 'base/precompiled.h',
     cpp_args: compiler.get_supported_arguments('-fpch-instantiate-templates'),
     override_options: optimization,
@@ -344,7 +352,7 @@ endif
 # Of a template that several units instantiate, the linker keeps the first copy. That must be one optimized for speed, so
 # the commands come last, and the program takes the others before anything asks for them.
 server = declare_dependency(
-  link_with: [fast_libraries, version_library],
+  link_with: [fast_libraries, dashboard_library, version_library],
   include_directories: root_include,
   dependencies: [raft_io, fsm, boost_asio, proto, nlohmann_json, cli11, spdlog, declare_dependency(link_with: last_library)],
 )

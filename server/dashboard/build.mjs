@@ -1,11 +1,12 @@
-// Bundles the dashboard and the client: build.mjs OUTPUT_DIRECTORY. Makes index.html, app.js, app.css, inter.woff2, icon.svg
-// and cairn.js.
+// Bundles the dashboard and the client: build.mjs OUTPUT_DIRECTORY. Makes index.html, app.js, app.css, inter.woff2, icon.svg,
+// cairn.js, and a file for each part that the page loads with import().
 //
 // Everything a page needs is in these files; nothing is loaded from elsewhere.
 import { build } from "esbuild";
-import { copyFile, mkdir } from "node:fs/promises";
+import { copyFile, mkdir, readFile, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import subsetFont from "subset-font";
 
 const here = dirname(fileURLToPath(import.meta.url));
 const output = process.argv[2];
@@ -14,8 +15,7 @@ if (!output) {
   process.exit(2);
 }
 await mkdir(output, { recursive: true });
-await build({
-  entryPoints: { app: join(here, "src/main.tsx"), cairn: "cairn-client/index" },
+const options = {
   outdir: output,
   bundle: true,
   minify: true,
@@ -28,7 +28,15 @@ await build({
   assetNames: "inter",
   legalComments: "eof",
   logLevel: "warning",
-});
+};
+await build({ ...options, entryPoints: { app: join(here, "src/main.tsx") }, splitting: true });
+await build({ ...options, entryPoints: { cairn: "cairn-client/index" } });
+
+// Without the weights that the page doesn't use, the font is a quarter smaller.
+const font = join(output, "inter.woff2");
+const all_characters = Array.from({ length: 0x2400 }, (_, code) => String.fromCharCode(code)).join("");
+const weights = { wght: { min: 400, max: 700 } };
+await writeFile(font, await subsetFont(await readFile(font), all_characters, { targetFormat: "woff2", variationAxes: weights }));
 for (const name of ["index.html", "icon.svg"]) {
   await copyFile(join(here, name), join(output, name));
 }

@@ -47,7 +47,7 @@ def check_types(program, what, project, *options):
 
 
 def check_dashboard_types(program, work):
-    """Of the sources as they are now: the build only notices files that meson.build lists."""
+    """Of the sources as they are now."""
     project = os.path.join(work, "dashboard")
     shutil.rmtree(project, ignore_errors=True)
     shutil.copytree(os.path.join(DASHBOARD, "src"), os.path.join(project, "src"))

@@ -260,12 +260,17 @@ for (const theme of ["light", "dark"]) {
   }
 }
 
-scenario("the first load is under 150 KB", async () => {
+scenario("the first load is under 150 KB", async (browser) => {
   const cluster = await startCluster(1);
+  const { page, close } = await open(browser, cluster);
+  await page.locator(".card").first().waitFor();
+  const loaded = await page.evaluate(() => performance.getEntriesByType("resource").map(({ name }) => new URL(name).pathname));
+  await close();
   let bytes = 0;
-  for (const path of ["/", "/dashboard/app.js", "/dashboard/app.css", "/dashboard/icon.svg", "/dashboard/inter.woff2"]) {
+  for (const path of new Set(["/", "/dashboard/inter.woff2", ...loaded.filter((name) => name.startsWith("/dashboard/"))])) {
     bytes += gzipSync(Buffer.from(await (await fetch(cluster.base + path)).arrayBuffer())).length;
   }
+  good(loaded.includes("/dashboard/app.js"), loaded.join());
   good(bytes < 150_000, `${bytes} bytes`);
   console.log(`    ${bytes} bytes compressed`);
 });

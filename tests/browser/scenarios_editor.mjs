@@ -7,7 +7,7 @@ const button = (page, name) => page.getByRole("button", { name, exact: true });
 const field = (page) => page.locator("textarea");
 
 scenario("unit: JSON is only given white space", async () => {
-  const { prettyJson } = await load("bytes.ts");
+  const { prettyJson } = await load("base/bytes.ts");
   const kept = '{"b":1.10,"1":1e400,"a":0.12345678901234567890,"b":12345678901234567890,"s":"{\\"a\\": [1,  2]}"}';
   const pretty = prettyJson(kept);
   equal(pretty.split("\n")[1], '  "b": 1.10,', "one a line");
@@ -18,7 +18,7 @@ scenario("unit: JSON is only given white space", async () => {
 });
 
 scenario("unit: line ends that a text field can't hold", async () => {
-  const { bytesOfDraft, draftOf, hexAsText, hex_bytes_max } = await load("value_text.ts");
+  const { bytesOfDraft, draftOf, hexAsText, hex_bytes_max } = await load("editor/value_text.ts");
   const windows = draftOf("one\r\ntwo\r\n");
   equal(windows.text, "one\ntwo\n", "shown");
   equal(bytesOfDraft(windows), "one\r\ntwo\r\n", "and back");
@@ -31,7 +31,7 @@ scenario("unit: line ends that a text field can't hold", async () => {
 });
 
 scenario("unit: where two texts differ", async () => {
-  const { changedPart, changedParts, diffLines, lineCount } = await load("line_diff.ts");
+  const { changedPart, changedParts, diffLines, lineCount } = await load("base/line_diff.ts");
   const show = (one, other) => diffLines(one, other).map((s) => (s.same ? s.other : `<${s.one}|${s.other}>`)).join("");
   equal(show("a\nb\nc\n", "a\nB\nc\n"), "a\n<b\n|B\n>c\n", "a line");
   equal(show("a\nc", "a\nb\nc"), "a\n<|b\n>c", "a line more");
@@ -62,7 +62,7 @@ scenario("unit: where two texts differ", async () => {
 });
 
 scenario("unit: what is said before members are added and removed", async () => {
-  const { memberProblem, startLine, votersLeftText } = await load("cluster_actions.tsx", "commands.ts");
+  const { memberProblem, startLine, votersLeftText } = await load("cluster/cluster_actions.tsx", "cluster/commands.ts");
   const line = startLine("4", "127.0.0.1:7084", "", "127.0.0.1:8081");
   equal(line, "cairn serve --id 4 --data-dir cairn-4 --http 127.0.0.1:8081 --raft 127.0.0.1:7084 --join 127.0.0.1:8081", "line");
   good(startLine("4", "10.0.0.4:7080", "", "10.0.0.1:8081").endsWith("--join 10.0.0.1:8081 --insecure"), "for other machines");

@@ -3,7 +3,7 @@ import { ask, clusterOf, equal, good, open, panel, put, remove, row, scenario, s
 import { load, same } from "./units.mjs";
 
 scenario("unit: an event is kept without its values", async () => {
-  const { entryOf } = await load("events_model.ts");
+  const { entryOf } = await load("events/events_model.ts");
   const long = "x".repeat(20_000);
   const change = { type: "updated", cursor: "7.1", name: "n", index: 7, value: long, previous: { value: long, index: 6 } };
   same(
@@ -17,12 +17,12 @@ scenario("unit: an event is kept without its values", async () => {
 });
 
 scenario("unit: values and figures as a list and a chart show them", async () => {
-  const { previewOf } = await load("preview.ts");
+  const { previewOf } = await load("base/preview.ts");
   equal(previewOf(`a\n\u0000${"b".repeat(500)}`).length, 160, "a preview");
   equal(previewOf(new Uint8Array(3)), "binary, 3 B", "bytes");
-  const { milliseconds } = await load("format.ts");
+  const { milliseconds } = await load("base/format.ts");
   equal(milliseconds(7090), "7.1 s", "over a second");
-  const { alone, lastKnown, withPoint } = await load("figures.ts");
+  const { alone, lastKnown, withPoint } = await load("cluster/figures.ts");
   const at = (at_s) => ({ at_s, leader: 1, nodes: new Map([[1, {}]]) });
   const shown = (points) => points.map(({ at_s, nodes }) => [at_s, nodes.size]);
   same(shown(withPoint([at(0), at(2)], at(4.5))), [[0, 1], [2, 1], [4.5, 1]], "one after the other");
@@ -32,14 +32,14 @@ scenario("unit: values and figures as a list and a chart show them", async () =>
   same(alone([]), [], "no figures");
   equal(lastKnown([0, 2, 4], [7, 8, null], 60), 8, "the last known");
   equal(lastKnown([0, 2, 100], [7, 8, null], 60), null, "of long ago");
-  const { findNear } = await load("virtual_list.tsx");
+  const { findNear } = await load("parts/virtual_list.tsx");
   equal(findNear(100, 3, (position) => position === 90), 90, "further on");
   equal(findNear(4, 90, (position) => position === 0), 0, "in a list that is shorter now");
   equal(findNear(100, 50, () => false), -1, "gone");
 });
 
 scenario("unit: the rows of a list of values", async () => {
-  const { containsWords, folderRow, levelName, RowList, rowOf } = await load("value_rows.ts");
+  const { containsWords, folderRow, levelName, RowList, rowOf } = await load("values/value_rows.ts");
   const rows = new RowList();
   const put = (name, value, index) => rows.put(rowOf({ name, value, index }));
   const shown = () => Array.from({ length: rows.count }, (_, i) => `${rows.at(i).name}=${rows.at(i).text}`).join();
@@ -56,7 +56,7 @@ scenario("unit: the rows of a list of values", async () => {
 });
 
 scenario("unit: what differs, line by line", async () => {
-  const { diffLines, diffRows } = await load("line_diff.ts", "diff_rows.ts");
+  const { diffLines, diffRows } = await load("base/line_diff.ts", "base/diff_rows.ts");
   const show = (one, other) =>
     diffRows(diffLines(one, other)).map(({ kind, parts: [begin, changed, end] }) => `${kind[0]} ${begin}<${changed}>${end}`);
   same(show("a: 1\nb: 2", "a: 1\nb: 3"), ["s a: 1<>", "r b: <2>", "a b: <3>"], "a line");

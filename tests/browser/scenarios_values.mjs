@@ -35,11 +35,11 @@ async function putMany(base, count) {
 
 scenario("unit: places, colours of JSON, and several values", async () => {
   const { crumbsOf, exportLine, formatPlace, jsonParts, jsonProblem, matchingItems, parsePlace, partsOf } = await load(
-    "place.ts",
-    "feed_view.tsx",
-    "json_text.ts",
-    "marks.tsx",
-    "palette_items.ts",
+    "shell/place.ts",
+    "parts/feed_view.tsx",
+    "base/json_text.ts",
+    "values/marks.tsx",
+    "shell/palette_items.ts",
   );
   const place = { view: "values", prefix: "app/", search: "a b", hidden: "", name: "app/x?y", version: 7 };
   equal(formatPlace(place), "#/values?prefix=app/&search=a+b&name=app/x%3Fy&version=7", "an address");

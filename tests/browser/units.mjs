@@ -37,7 +37,7 @@ export async function load(...names) {
 export const same = (actual, expected, what) => equal(JSON.stringify(actual), JSON.stringify(expected), what);
 
 scenario("unit: figures from counters and histograms", async () => {
-  const { buckets, growth, parseMetrics, quantile, sum } = await load("metrics.ts");
+  const { buckets, growth, parseMetrics, quantile, sum } = await load("cluster/metrics.ts");
   const text = [
     "# HELP a_total What it counts",
     'a_total{method="GET",route="/v1/values/{name}"} 3',
@@ -65,7 +65,7 @@ scenario("unit: figures from counters and histograms", async () => {
 });
 
 scenario("unit: links as their two ends see them", async () => {
-  const { linkCell } = await load("links.ts");
+  const { linkCell } = await load("cluster/links.ts");
   const views = new Map([[1, { members: [{ id: 1 }, { id: 2, hears: true, reaches: true, rtt_ms: 0.5 }, { id: 3, hears: true, reaches: false }, { id: 4, hears: false, reaches: true }, { id: 5, hears: false, reaches: false }] }]]);
   const kinds = [1, 2, 3, 4, 5, 6].map((column) => linkCell(views, 1, column).kind);
   same(kinds, ["self", "good", "one-way", "one-way", "cut", "unknown"], "kinds");
@@ -74,7 +74,7 @@ scenario("unit: links as their two ends see them", async () => {
 });
 
 scenario("unit: what has changed in the cluster, in words", async () => {
-  const { differences, restarted } = await load("history_log.ts");
+  const { differences, restarted } = await load("cluster/history_log.ts");
   const before = { node: 1, term: 1, leader: 1, members: [{ id: 1, role: "voter" }, { id: 2, role: "learner", hears: true }, { id: 3, role: "voter", hears: true }] };
   same(differences(before, before), [], "nothing");
   const after = { node: 1, term: 2, leader: 3, members: [{ id: 1, role: "voter" }, { id: 2, role: "voter", hears: true }, { id: 4, role: "learner" }] };
@@ -92,7 +92,7 @@ scenario("unit: what has changed in the cluster, in words", async () => {
 });
 
 scenario("unit: bytes, text and JSON", async () => {
-  const { fromHex, prettyJson, toHex, visibleText } = await load("bytes.ts");
+  const { fromHex, prettyJson, toHex, visibleText } = await load("base/bytes.ts");
   equal(toHex(fromHex("00 ff1\n0")), "00 ff 10", "hexadecimal digits");
   equal(fromHex("0"), null, "half a byte");
   equal(fromHex("0g"), null, "no digit");
@@ -102,7 +102,7 @@ scenario("unit: bytes, text and JSON", async () => {
 });
 
 scenario("unit: requests and their curl lines", async () => {
-  const { curlFileLine, curlLine, session } = await load("curl.ts", "session.ts");
+  const { curlFileLine, curlLine, session } = await load("connection/curl.ts", "connection/session.ts");
   const { deleteRequest, namePath, setRequest, streamPath } = await load("../client/requests.ts");
   equal(namePath("/", "a b/c?d"), "/a%20b/c%3Fd", "a name in a path");
   equal(
@@ -118,7 +118,7 @@ scenario("unit: requests and their curl lines", async () => {
 });
 
 scenario("unit: what a token allows", async () => {
-  const { grantsText, listPrefix, mayAdminister, mayRead, mayWrite, mayWriteBelow, readablePrefixes } = await load("rights.ts");
+  const { grantsText, listPrefix, mayAdminister, mayRead, mayWrite, mayWriteBelow, readablePrefixes } = await load("connection/rights.ts");
   const grants = [{ prefix: "app/", access: "write" }, { prefix: "app/web/", access: "read" }, { prefix: "flags/", access: "read" }];
   same(readablePrefixes(grants), ["app/", "flags/"], "none within another");
   same([mayRead(grants, "app/x"), mayRead(grants, "ap"), mayRead(grants, "")], [true, false, false], "reading");

@@ -28,14 +28,14 @@ const figures = {
 };
 
 scenario("unit: a cluster that is well has no incidents", async () => {
-  const { findIncidents } = await load("incidents.ts");
+  const { findIncidents } = await load("cluster/incidents.ts");
   same(findIncidents(situation([member(1), member(2), member(3)])), [], "three nodes");
   same(findIncidents(situation([member(1)])), [], "one node");
   same(findIncidents({ ...situation([]), cluster: null, status: "connecting" }), [], "nothing known yet");
 });
 
 scenario("unit: a dead node: since when, what it means, how to start it", async () => {
-  const { findIncidents } = await load("incidents.ts");
+  const { findIncidents } = await load("cluster/incidents.ts");
   const [one, ...others] = findIncidents(situation([member(1), member(2, dead), member(3)]));
   same(others, [], "one incident");
   equal(one.title, "Node 2 is unreachable", "title");
@@ -53,7 +53,7 @@ scenario("unit: a dead node: since when, what it means, how to start it", async 
 });
 
 scenario("unit: without a majority writes fail, and recovery says what is lost", async () => {
-  const { findIncidents } = await load("incidents.ts");
+  const { findIncidents } = await load("cluster/incidents.ts");
   const gone = { ...dead, last_contact_ms: 60_000 };
   const nodes = new Map([[1, { ...figures, failed_writes_per_s: { no_leader: 40, timeout: 9 }, failed_reads_per_s: 3 }]]);
   const told = situation([member(1), member(2, gone), member(3, dead)], { leader: 0, ready: false }, { nodes });
@@ -74,7 +74,7 @@ scenario("unit: without a majority writes fail, and recovery says what is lost",
 });
 
 scenario("unit: a member that never started is waited for", async () => {
-  const { findIncidents } = await load("incidents.ts");
+  const { findIncidents } = await load("cluster/incidents.ts");
   const added = member(4, { ...dead, role: "learner", disk_id: undefined, http: undefined, match_index: 0, last_contact_ms: undefined });
   const [one, ...others] = findIncidents(situation([member(1), member(2), member(3), added]));
   same(others, [], "no error beside it");
@@ -91,7 +91,7 @@ scenario("unit: a member that never started is waited for", async () => {
 });
 
 scenario("unit: full and stalled disks, certificates and requests that fail", async () => {
-  const { findIncidents } = await load("incidents.ts");
+  const { findIncidents } = await load("cluster/incidents.ts");
   const three = [member(1), member(2), member(3)];
   const found = (node, more) => findIncidents(situation(three, {}, { nodes: new Map([[1, figures], [2, figures], [node, { ...figures, ...more }]]) }));
   const [full] = found(1, { disk_full: true });
@@ -108,7 +108,7 @@ scenario("unit: full and stalled disks, certificates and requests that fail", as
 });
 
 scenario("unit: while no node answers only that is told", async () => {
-  const { findIncidents } = await load("incidents.ts");
+  const { findIncidents } = await load("cluster/incidents.ts");
   const told = situation([member(1), member(2, dead), member(3)], {}, { status: "lost" });
   const [one, ...others] = findIncidents(told);
   same(others, [], "one incident");
@@ -118,7 +118,7 @@ scenario("unit: while no node answers only that is told", async () => {
 });
 
 scenario("unit: members are started as they were before", async () => {
-  const { startStep } = await load("commands.ts");
+  const { startStep } = await load("cluster/commands.ts");
   const commandOf = (raft, http) => startStep(member(2, { raft, http }), { node: 1, members: [] }, false).command;
   equal(commandOf("127.0.0.1:7081", "127.0.0.1:8081"), "cairn serve --id 2 --data-dir DIR --http 127.0.0.1:8081 --raft 127.0.0.1:7081", "on this machine");
   good(commandOf("127.0.0.1:7081", "https://127.0.0.1:8081").includes("--http 127.0.0.1:8081 --raft 127.0.0.1:7081 --tls-cert FILE"), "with TLS");
@@ -128,7 +128,7 @@ scenario("unit: members are started as they were before", async () => {
 });
 
 scenario("unit: a member's card leads with how it is", async () => {
-  const { memberState } = await load("member_card.tsx");
+  const { memberState } = await load("cluster/member_card.tsx");
   const state = (one, more = {}) => {
     const { cluster, views } = situation([member(1), one]);
     return memberState({ member: one, cluster, own: views.get(one.id), silent: false, lag: one.lag, now_ms, ...more });

@@ -1,13 +1,13 @@
 import { render } from "preact";
-import { App } from "./app";
-import "./theme.css";
-import "./style.css";
-import "./shell.css";
-import "./cluster.css";
-import "./lists.css";
-import "./panel.css";
-import "./conflict.css";
-import { startTheme } from "./theme";
+import { App } from "./shell/app";
+import "./shell/theme.css";
+import "./shell/style.css";
+import "./shell/shell.css";
+import "./cluster/cluster.css";
+import "./parts/lists.css";
+import "./editor/panel.css";
+import "./editor/conflict.css";
+import { startTheme } from "./shell/theme";
 
 startTheme();
 const root = document.getElementById("app");

@@ -1,0 +1,179 @@
+// The charts' figures: some of every member's metrics, asked every five seconds, as a row of points over time.
+import { memberBase, type Cluster } from "../connection/api";
+import { connection } from "../connection/connection";
+import { buckets, growth, parseMetrics, quantile, sum, type Samples } from "./metrics";
+import { fetchNode } from "../connection/session";
+import { Store } from "../base/store";
+
+export interface NodeFigures {
+  disk_ms: number;
+  disk_p99_ms: number;
+  commit_p50_ms: number;
+  commit_p99_ms: number;
+  applied_index: number;
+  /** Those that succeeded. */
+  writes_per_s: number;
+  reads_per_s: number;
+  /** By reason, such as no_leader. */
+  failed_writes_per_s: Readonly<Record<string, number>>;
+  failed_reads_per_s: number;
+  streams: number;
+  memory_bytes: number;
+  disk_full: boolean;
+  disk_stalled: boolean;
+  /** Infinity: it has none. */
+  certificate_expires_ms: number;
+}
+
+export interface Point {
+  at_s: number;
+  /** Who led then. */
+  leader: number;
+  nodes: ReadonlyMap<number, NodeFigures>;
+}
+
+const interval_ms = 5000;
+const first_interval_ms = 1000;
+const timeout_ms = 1500;
+const points_max = 120; // ten minutes
+
+export const figures = new Store<Point[]>([]);
+
+interface Look {
+  at_ms: number;
+  samples: Samples;
+}
+
+/** Positions of figures between two that aren't known: no line leads to them. Pure. */
+export function alone(row: (number | null | undefined)[]): number[] {
+  const known = (position: number) => typeof row[position] === "number";
+  return [...row.keys()].filter((position) => known(position) && !known(position - 1) && !known(position + 1));
+}
+
+/** The newest figure that is known, if it isn't older than that. Pure. */
+export function lastKnown(times_s: (number | null)[], row: (number | null)[], age_max_s: number): number | null {
+  const newest_s = times_s[times_s.length - 1] ?? 0;
+  for (let i = row.length - 1; i >= 0 && newest_s - (times_s[i] ?? 0) <= age_max_s; i -= 1) {
+    const figure = row[i];
+    if (figure !== null && figure !== undefined) return figure;
+  }
+  return null;
+}
+
+const names = {
+  disk: "cairn_disk_append_duration_seconds",
+  commit: "cairn_commit_duration_seconds",
+  applied: "cairn_raft_applied_index",
+  writes: "cairn_writes_total",
+  reads: "cairn_reads_total",
+  failed_reads: "cairn_failed_reads_total",
+  streams: "cairn_streams",
+  memory: "cairn_process_resident_memory_bytes",
+  disk_full: "cairn_disk_full",
+  disk_stalled: "cairn_disk_stalled",
+  certificate: "cairn_certificate_expiry_timestamp_seconds",
+};
+
+/** What happened between two looks at one node. Pure. */
+export function compare(before: Look, after: Look): NodeFigures {
+  const seconds = Math.max(0.001, (after.at_ms - before.at_ms) / 1000);
+  const rate = (name: string, wanted?: (labels: Record<string, string>) => boolean) =>
+    growth(sum(before.samples, name, wanted), sum(after.samples, name, wanted)) / seconds;
+  const milliseconds = (name: string, q: number) =>
+    quantile(buckets(before.samples, name), buckets(after.samples, name), q) * 1000;
+  const now = (name: string) => sum(after.samples, name);
+  const results = (after.samples.get(names.writes) ?? []).map(({ labels }) => labels.result ?? "");
+  const writes = results.map((result) => [result, rate(names.writes, (labels) => labels.result === result)] as const);
+  return {
+    disk_ms: milliseconds(names.disk, 0.5),
+    disk_p99_ms: milliseconds(names.disk, 0.99),
+    commit_p50_ms: milliseconds(names.commit, 0.5),
+    commit_p99_ms: milliseconds(names.commit, 0.99),
+    applied_index: now(names.applied),
+    writes_per_s: writes.find(([result]) => result === "ok")?.[1] ?? 0,
+    reads_per_s: rate(names.reads),
+    failed_writes_per_s: Object.fromEntries(writes.filter(([result, per_s]) => result !== "ok" && per_s > 0)),
+    failed_reads_per_s: rate(names.failed_reads),
+    streams: now(names.streams),
+    memory_bytes: now(names.memory),
+    disk_full: now(names.disk_full) > 0,
+    disk_stalled: now(names.disk_stalled) > 0,
+    certificate_expires_ms: now(names.certificate) * 1000 || Infinity,
+  };
+}
+
+/** Requests that a node couldn't serve. Pure. */
+export function failuresPerSecond({ failed_writes_per_s, failed_reads_per_s }: NodeFigures): number {
+  return Object.values(failed_writes_per_s).reduce((total, per_s) => total + per_s, failed_reads_per_s);
+}
+
+/** Log entries behind the node that is farthest; null: not known. Pure. */
+export function lagOf(nodes: Point["nodes"], id: number): number | null {
+  const node = nodes.get(id);
+  return node ? Math.max(...[...nodes.values()].map((other) => other.applied_index)) - node.applied_index : null;
+}
+
+const no_nodes: ReadonlyMap<number, NodeFigures> = new Map();
+
+/** With one more; where nobody was asked for a while a point without figures stands, so that no line leads over it. Pure. */
+export function withPoint(points: Point[], point: Point): Point[] {
+  const last = points[points.length - 1];
+  const pause = last && point.at_s - last.at_s > (3 * interval_ms) / 1000;
+  const between = pause ? [{ ...last, at_s: last.at_s + interval_ms / 1000, nodes: no_nodes }] : [];
+  return [...points, ...between, point].slice(-points_max);
+}
+
+async function look(base: string): Promise<Look | null> {
+  const abort = new AbortController();
+  const timer = setTimeout(() => abort.abort(), timeout_ms);
+  try {
+    const response = await fetchNode(`${base}/metrics?names=${Object.values(names).join()}`, { signal: abort.signal });
+    if (!response.ok) return null;
+    return { at_ms: performance.now(), samples: parseMetrics(await response.text()) };
+  } catch {
+    return null;
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+function baseOf(cluster: Cluster, id: number): string | null {
+  if (id === cluster.node) return connection.get().base;
+  const address = cluster.members.find((member) => member.id === id)?.http;
+  return address ? memberBase(address) : null;
+}
+
+export function startFigures(): () => void {
+  const last = new Map<number, Look>();
+  const collect = async () => {
+    const { cluster, status } = connection.get();
+    if (!cluster || status !== "connected" || document.visibilityState !== "visible") return;
+    const nodes = new Map<number, NodeFigures>();
+    await Promise.all(
+      cluster.members.map(async ({ id }) => {
+        const base = baseOf(cluster, id);
+        const now = base === null ? null : await look(base);
+        const before = last.get(id);
+        if (!now) last.delete(id);
+        else {
+          last.set(id, now);
+          if (before) nodes.set(id, compare(before, now));
+        }
+      }),
+    );
+    figures.set(withPoint(figures.get(), { at_s: Date.now() / 1000, leader: cluster.leader, nodes }));
+  };
+  let timer: ReturnType<typeof setInterval> | undefined;
+  const begin = () => {
+    if (timer !== undefined || connection.get().status !== "connected") return;
+    timer = setInterval(() => void collect(), interval_ms);
+    // Figures are between two looks: the first ones shouldn't need the whole interval.
+    void collect().then(() => setTimeout(() => void collect(), first_interval_ms));
+  };
+  const unsubscribe = connection.subscribe(begin);
+  begin();
+  return () => {
+    unsubscribe();
+    clearInterval(timer);
+  };
+}

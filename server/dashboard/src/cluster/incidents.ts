@@ -1,0 +1,292 @@
+// What is wrong with the cluster, what users notice of it, and what to do: from what this page knows. Pure.
+import type { Cluster, Member } from "../connection/api";
+import { clientLine, dataDirectory, startStep, type Step } from "./commands";
+import type { ConnectionState } from "../connection/connection";
+import { lagOf, type NodeFigures } from "./figures";
+import { count, counted, rate, span } from "../base/format";
+import { lostWays, type LostWay } from "./links";
+import { neverStarted, nodesText, quorumOf, silentMembers, type Quorum } from "../connection/members";
+
+export interface Incident {
+  /** outage: requests fail. waiting: somebody has begun something that isn't finished. */
+  severity: "outage" | "warning" | "waiting";
+  title: string;
+  /** Left out: not known. Null: it hasn't begun. */
+  since_ms?: number | null;
+  /** What it means for users. */
+  effect: string;
+  /** What ends it, in the order in which to try. */
+  steps: Step[];
+  /** What to do if these steps are impossible, and what it costs. */
+  last_resort?: { text: string; steps: Step[] };
+}
+
+export interface Situation extends Pick<ConnectionState, "status" | "refusal" | "cluster" | "views" | "answered_at_ms"> {
+  /** The newest figures of each node that could be asked. */
+  nodes: ReadonlyMap<number, NodeFigures>;
+  /** Requests need an access token. */
+  with_token: boolean;
+  now_ms: number;
+}
+
+/** The same, with a cluster that has answered. */
+type Told = Situation & { cluster: Cluster };
+
+const behind_max = 10_000;
+const certificate_warning_ms = 21 * 86_400_000;
+
+const severities: Incident["severity"][] = ["outage", "warning", "waiting"];
+
+const isOrAre = (members: readonly unknown[]) => (members.length === 1 ? "is" : "are");
+
+const reasons: Record<string, string> = {
+  no_leader: "no leader",
+  dropped: "the leader changed",
+  interrupted: "the leader was lost",
+  unknown: "timeout",
+  draining: "the node is shutting down",
+  disk_full: "disk full",
+};
+
+/** Such as "49 writes per second fail (no leader)"; empty: none do. Writes that end within a second don't count. */
+export function failuresText(nodes: ReadonlyMap<number, NodeFigures>): string {
+  const by_reason = new Map<string, number>();
+  let reads_per_s = 0;
+  for (const node of nodes.values()) {
+    reads_per_s += node.failed_reads_per_s;
+    for (const [result, per_s] of Object.entries(node.failed_writes_per_s)) {
+      const reason = reasons[result] ?? result;
+      by_reason.set(reason, (by_reason.get(reason) ?? 0) + per_s);
+    }
+  }
+  const failing = [...by_reason].filter(([, per_s]) => per_s > 0).sort(([, a], [, b]) => b - a);
+  const writes = failing.reduce((total, [, per_s]) => total + per_s, 0);
+  const parts = [
+    ...(writes > 0 ? [`${rate(writes)} writes per second (${failing.map(([reason]) => reason).join(", ")})`] : []),
+    ...(reads_per_s > 0 ? [`${rate(reads_per_s)} reads per second`] : []),
+  ];
+  return parts.length === 0 ? "" : `${parts.join(" and ")} fail.`;
+}
+
+function lostAt(member: Member, answered_at_ms: number): number | undefined {
+  return member.last_contact_ms === undefined ? undefined : answered_at_ms - member.last_contact_ms;
+}
+
+function upText({ voters, up }: Quorum): string {
+  return `${up} of ${counted(voters, "voter")} ${up === 1 ? "is" : "are"} up`;
+}
+
+/** When so many voters were gone that no majority was left. */
+function quorumLostAt(silent: Member[], { voters, needed }: Quorum, answered_at_ms: number): number | undefined {
+  // Those that the answering node has never heard of were gone before the others.
+  const times = silent.filter(({ role }) => role === "voter").map((member) => lostAt(member, answered_at_ms) ?? 0);
+  return times.sort((a, b) => a - b)[voters - needed] || undefined;
+}
+
+/** The steps of server/docs/recovery.md, for the case that the others never return. */
+function recovery(silent: Member[], cluster: Cluster): Incident["last_resort"] {
+  const here = cluster.members.filter(({ id }) => !silent.some((other) => other.id === id));
+  const lost = nodesText(silent.filter(({ role }) => role === "voter"));
+  const command = `cairn recover --data-dir ${here[0] ? dataDirectory(here[0]) : "DIR"}`;
+  const best = here.length > 1 ? "On the node with the highest term and, if several have it, the highest index" : "Then";
+  return {
+    text: `Only if ${lost} can't return with their data: make a remaining node a new cluster. Writes that only ${lost} had are lost, even if clients got a success response.`,
+    steps: [
+      { text: `Stop ${nodesText(here)}. This prints the last term and index of the log, and changes nothing:`, command },
+      { text: `${best}, unless your latest backup has a higher index:`, command: `${command} --yes` },
+      { text: "Start this node, then add new nodes with new ids and empty data directories." },
+    ],
+  };
+}
+
+function findNoQuorum(told: Told, silent: Member[], quorum: Quorum): Incident {
+  const { cluster, answered_at_ms, with_token } = told;
+  const voters = silent.filter(({ role }) => role === "voter");
+  const missing = quorum.needed - quorum.up;
+  const enough = missing < voters.length ? ` Start ${missing === 1 ? "one" : missing} of them to end the outage.` : "";
+  return {
+    severity: "outage",
+    title: `Writes fail: ${nodesText(voters)} ${isOrAre(voters)} unreachable`,
+    since_ms: quorumLostAt(silent, quorum, answered_at_ms),
+    effect: `${upText(quorum)}, ${quorum.needed} are needed.${enough} Reads with consistency=local still work.`,
+    steps: voters.map((member) => startStep(member, cluster, with_token)),
+    last_resort: recovery(silent, cluster),
+  };
+}
+
+function findNoLeader({ cluster }: Told, quorum: Quorum): Incident[] {
+  if (cluster.leader !== 0) return [];
+  return [
+    {
+      severity: "outage",
+      title: "The cluster has no leader",
+      effect: `Writes wait until the voters have elected one, usually for less than a second. ${upText(quorum)}.`,
+      steps: [{ text: "If this lasts longer, check that the nodes reach each other's Raft ports:", command: clientLine(cluster, "status") }],
+    },
+  ];
+}
+
+/** Members that have fallen silent while the others go on. */
+function findMissing({ cluster, answered_at_ms, with_token }: Told, silent: Member[], quorum: Quorum): Incident[] {
+  const spare = quorum.up - quorum.needed;
+  const outlook = spare > 0 ? `The cluster tolerates ${counted(spare, "more failure")}.` : "If one more fails, writes stop.";
+  return silent
+    .filter((member) => !neverStarted(member))
+    .map((member) => ({
+      severity: "warning",
+      title: `Node ${member.id} is unreachable`,
+      since_ms: lostAt(member, answered_at_ms),
+      effect: `${upText(quorum)}. ${
+        member.id === cluster.leader ? "It was the leader: the others elect a new one." : outlook
+      }`,
+      steps: [startStep(member, cluster, with_token)],
+    }));
+}
+
+function findExpected({ cluster, with_token }: Told, silent: Member[]): Incident[] {
+  return silent.filter(neverStarted).map((member) => ({
+    severity: "waiting",
+    title: `Waiting for node ${member.id} to start`,
+    since_ms: null,
+    effect:
+      member.role === "learner"
+        ? "It copies the data when it starts. Until then, nothing changes."
+        : "It has a vote, but has never been started.",
+    steps: [startStep(member, cluster, with_token)],
+  }));
+}
+
+function findDisks({ cluster, nodes }: Told): Incident[] {
+  const next = cluster.members.find(({ id, role }) => role === "voter" && nodes.has(id) && !nodes.get(id)?.disk_full && id !== cluster.leader);
+  const lead: Step[] = next ? [{ text: "Or let a node with space lead:", command: clientLine(cluster, `members lead ${next.id}`) }] : [];
+  const directoryOf = (id: number) => {
+    const member = cluster.members.find((other) => other.id === id);
+    return member ? dataDirectory(member) : "DIR";
+  };
+  return [...nodes].flatMap(([id, node]): Incident[] => {
+    const leads = id === cluster.leader;
+    if (node.disk_stalled) {
+      const effect = "The node can't lead until its disk responds. If most disks are slow, writes are, too.";
+      const steps = [{ text: "Look for other programs that use this disk, and for I/O errors:", command: "dmesg --level err,warn" }];
+      return [{ severity: "warning", title: `The disk of node ${id} doesn't respond`, effect, steps }];
+    }
+    if (!node.disk_full) return [];
+    return [
+      {
+        severity: leads ? "outage" : "warning",
+        title: `The disk of node ${id} is full`,
+        effect: leads
+          ? "Writes fail, because this node leads. Reads and deletes still work."
+          : "Writes continue. This node falls behind until its disk has space.",
+        steps: [
+          { text: `Free space on this disk. Node ${id} continues without a restart. See how full it is:`, command: `df -h ${directoryOf(id)}` },
+          ...(leads ? lead : []),
+        ],
+      },
+    ];
+  });
+}
+
+function findCutLinks({ cluster, views }: Told): Incident[] {
+  const raftOf = (id: number) => cluster.members.find((member) => member.id === id)?.raft ?? "";
+  return lostWays(views).map(({ from, to, both }: LostWay) => {
+    const port = /:(\d+)$/.exec(raftOf(to))?.[1] ?? "";
+    const host = raftOf(to).slice(0, -port.length - 1);
+    return {
+      severity: "warning",
+      title: both ? `Nodes ${from} and ${to} can't reach each other` : `Messages from node ${from} don't reach node ${to}`,
+      effect: "Both nodes run, so the network or a firewall between them drops their messages. One more failure can stop writes.",
+      steps: [{ text: `On the server of node ${from}, check the way to node ${to}:`, command: `nc -vz ${host} ${port}` }],
+    };
+  });
+}
+
+function findSlowFollowers({ cluster, nodes }: Told): Incident[] {
+  return cluster.members
+    .map(({ id, role }) => ({ id, lag: role === "voter" ? (lagOf(nodes, id) ?? 0) : 0 }))
+    .filter(({ lag }) => lag > behind_max)
+    .map(({ id, lag }) => ({
+      severity: "warning",
+      title: `Node ${id} lags behind`,
+      effect: `It is ${count(lag)} log entries behind. After a start this ends within minutes. Otherwise its disk, CPU or network is too slow.`,
+      steps: [],
+    }));
+}
+
+function findCertificates({ cluster, nodes, now_ms }: Told): Incident[] {
+  return [...nodes].flatMap(([id, { certificate_expires_ms }]): Incident[] => {
+    const left_ms = certificate_expires_ms - now_ms;
+    if (!(left_ms < certificate_warning_ms)) return [];
+    const host = cluster.members.find((member) => member.id === id)?.raft.replace(/:\d+$/, "") ?? "HOST";
+    const expired = left_ms <= 0;
+    return [
+      {
+        severity: expired ? "outage" : "warning",
+        title: `The certificate of node ${id} ${expired ? "has expired" : `expires in ${span(left_ms)}`}`,
+        since_ms: expired ? certificate_expires_ms : null,
+        effect: `${expired ? "Clients and other nodes" : "After that, clients and other nodes"} refuse to connect to this node.`,
+        steps: [
+          { text: "Where you keep the certificates, create a new one:", command: `cairn certs certs --renew ${host}` },
+          { text: "Copy both files to the server. The node reads them within seconds." },
+        ],
+      },
+    ];
+  });
+}
+
+function findNotReady({ cluster }: Told): Incident[] {
+  if (cluster.ready || cluster.leader === 0) return [];
+  return [
+    {
+      severity: "warning",
+      title: `Node ${cluster.node} is not ready`,
+      effect: `${cluster.not_ready_reason ?? ""} Its data may be out of date, and no other node is ready.`.trim(),
+      steps: [],
+    },
+  ];
+}
+
+/** While no node answers this page, what it knew before isn't news. */
+function findUnanswered({ status, refusal, cluster, answered_at_ms, with_token }: Situation): Incident | null {
+  const old = cluster ? "This page shows the last known state." : "";
+  const since_ms = cluster ? answered_at_ms : undefined;
+  if (status === "signed-out" && cluster) {
+    return { severity: "warning", title: "You are signed out", since_ms, effect: old, steps: [] };
+  }
+  if (status === "connecting" && cluster) {
+    const title = `Node ${cluster.node} does not respond`;
+    return { severity: "warning", title, since_ms, effect: "Trying the others…", steps: [] };
+  }
+  if (status !== "lost") return null;
+  const voters = cluster?.members.filter(({ role }) => role === "voter") ?? [];
+  return {
+    severity: "outage",
+    title: refusal || "No node is responding",
+    since_ms,
+    effect: `${old} Either the nodes are down, or this computer can't reach them.`.trim(),
+    steps: refusal || !cluster ? [] : voters.map((member) => startStep(member, cluster, with_token)),
+  };
+}
+
+/** The worst first. */
+export function findIncidents(situation: Situation): Incident[] {
+  const unanswered = findUnanswered(situation);
+  if (unanswered) return [unanswered];
+  const { cluster, views, nodes } = situation;
+  if (!cluster) return [];
+  const told = { ...situation, cluster };
+  const silent = silentMembers(cluster, views);
+  const quorum = quorumOf(cluster.members, silent);
+  const found =
+    quorum.up < quorum.needed
+      ? [findNoQuorum(told, silent, quorum)]
+      : [...findNoLeader(told, quorum), ...findMissing(told, silent, quorum), ...findExpected(told, silent), ...findNotReady(told)];
+  found.push(...findDisks(told), ...findCutLinks(told), ...findSlowFollowers(told), ...findCertificates(told));
+  const failures = failuresText(nodes);
+  const [worst] = found.sort((a, b) => severities.indexOf(a.severity) - severities.indexOf(b.severity));
+  if (failures && worst && worst.severity !== "waiting") worst.effect = `${failures} ${worst.effect}`;
+  else if (failures) {
+    found.unshift({ severity: "warning", title: "Some requests fail", effect: failures, steps: [] });
+  }
+  return found;
+}

@@ -1,0 +1,121 @@
+// One member: whether it is well, what it does, how far it is behind. Everything else is small.
+import { memberBase, type Cluster, type Member } from "../connection/api";
+import type { NodeFigures } from "./figures";
+import { count, milliseconds, span } from "../base/format";
+import { neverStarted } from "../connection/members";
+import { Menu } from "../parts/menu";
+
+interface Props {
+  member: Member;
+  /** The answer of the node in use. */
+  cluster: Cluster;
+  /** What the member said of itself, when it could be asked. */
+  own: Cluster | undefined;
+  /** Nobody whom this page could ask hears of it. */
+  silent: boolean;
+  /** Log entries behind the leader. */
+  lag: number | undefined;
+  figures: NodeFigures | undefined;
+  now_ms: number;
+  /** The person may change the membership. */
+  managed: boolean;
+  onLead(): void;
+  onRemove(): void;
+}
+
+export interface MemberState {
+  dot: "live" | "connecting" | "broken";
+  text: string;
+}
+
+// While clients write, a follower is always a few entries behind.
+const in_sync_max = 1000;
+
+/** Pure. */
+export function memberState({ member, cluster, own, silent, lag = 0, now_ms }: Omit<Props, "figures" | "managed" | "onLead" | "onRemove">): MemberState {
+  if (silent && neverStarted(member)) return { dot: "connecting", text: "Waiting for its first start" };
+  if (silent) {
+    const gone = member.last_contact_ms === undefined ? "" : ` for ${span(member.last_contact_ms)}`;
+    return { dot: "broken", text: `Unreachable${gone}` };
+  }
+  const self = member.id === cluster.node ? cluster : own;
+  if (self && !self.ready) {
+    return { dot: "connecting", text: self.leader === 0 ? "Has no leader" : (self.not_ready_reason ?? "Not ready") };
+  }
+  if (member.id === cluster.leader) {
+    const since = cluster.leader_since ? ` for ${span(now_ms - Date.parse(cluster.leader_since))}` : "";
+    return { dot: "live", text: `Leads${since}` };
+  }
+  if (lag <= in_sync_max) return { dot: "live", text: "In sync" };
+  return { dot: "connecting", text: `${member.role === "learner" ? "Copies data: " : ""}${count(lag)} entries behind` };
+}
+
+/** Of one that is silent only whether it has a vote is known. */
+function roleOf(member: Member, cluster: Cluster, silent: boolean): string {
+  if (silent || member.role === "learner") return member.role;
+  return member.id === cluster.leader ? "leader" : "follower";
+}
+
+function Fact({ name, value, title }: { name: string; value: string; title: string }) {
+  return (
+    <div title={title}>
+      <dt>{name}</dt>
+      <dd>{value}</dd>
+    </div>
+  );
+}
+
+function Facts({ member, cluster, own, silent, lag, figures, now_ms }: Props) {
+  const disk_ms = Number.isFinite(figures?.disk_ms) ? figures?.disk_ms : own?.disk_ms;
+  return (
+    <dl>
+      <Fact name="Lag" value={count(silent ? undefined : lag)} title="Log entries behind the leader" />
+      <Fact name="Disk" value={milliseconds(disk_ms)} title="Median time to write and sync to disk" />
+      <Fact
+        name="Round trip"
+        value={member.id === cluster.node ? "self" : milliseconds(silent ? undefined : member.rtt_ms)}
+        title={`Time for a message from node ${cluster.node} and back`}
+      />
+      <Fact
+        name="Uptime"
+        value={own?.started_at ? span(now_ms - Date.parse(own.started_at)) : "–"}
+        title="Time since the node had loaded its data"
+      />
+    </dl>
+  );
+}
+
+export function MemberCard(props: Props) {
+  const { member, cluster, silent, managed, onLead, onRemove } = props;
+  const { id, http, raft } = member;
+  const role = roleOf(member, cluster, silent);
+  const state = memberState(props);
+  return (
+    <article
+      class={`card ${role === "leader" ? "leads" : ""} ${state.dot === "broken" ? "silent" : ""}`}
+      aria-label={`Node ${id}`}
+    >
+      <header>
+        <span class={`dot ${state.dot}`} aria-hidden="true" />
+        <h2>Node {id}</h2>
+        <span class={`badge ${role}`}>{role}</span>
+        <span class="spacer" />
+        {managed && (
+          <Menu
+            label={`Actions for node ${id}`}
+            items={[
+              { label: "Make leader…", disabled: role !== "follower", onSelect: onLead },
+              { label: "Remove…", danger: true, onSelect: onRemove },
+            ]}
+          />
+        )}
+      </header>
+      <p class="member-state">{state.text}</p>
+      <Facts {...props} />
+      <p class="addresses" title={`Raft address: ${raft}`}>
+        {http ? <a href={`${memberBase(http)}/`}>{http}</a> : raft}
+        {id === cluster.node && " · serves this page"}
+      </p>
+    </article>
+  );
+}

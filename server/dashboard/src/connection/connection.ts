@@ -1,0 +1,256 @@
+// The client of this page, and the state of the cluster and of the node in use.
+//
+// One loop asks the node in use about the cluster once a second. When that fails, it asks the other members, and the
+// client moves to one that is ready. Until then, what the page shows is marked as old. While all is well, the others are
+// asked about themselves less often, which keeps the page's traffic small.
+import { withToken } from "cairn-client/attempt";
+import { connect } from "cairn-client/client";
+import { CairnError, errorOf, hasStatus } from "cairn-client/error";
+import { memberBase, type Cluster } from "./api";
+import { isSilent } from "./members";
+import { fetchThere, openSocket, watchPolicy } from "./reach";
+import { fetchNode, renewOrStrand, session, sessionToken } from "./session";
+import { Store } from "../base/store";
+
+export interface ConnectionState {
+  /** Address of the node in use, such as http://127.0.0.1:8080. */
+  base: string;
+  status: "connecting" | "connected" | "lost" | "signed-out";
+  /** lost: what a node answered instead; empty: none did. */
+  refusal: string;
+  /** As the node in use, or the last one that answered, had it. */
+  cluster: Cluster | null;
+  answered_at_ms: number;
+  /** What every member that could be reached said about itself, by id. */
+  views: Map<number, Cluster>;
+  /** Members that this page may not speak with: they came after it was loaded, and no newer policy could be had. */
+  barred: ReadonlySet<string>;
+  /** The nodes have other data now than when the page was loaded: nothing that it shows holds any more. */
+  replaced: boolean;
+}
+
+const poll_interval_ms = 1000;
+const poll_timeout_ms = 1500;
+const others_interval_ms = 10_000;
+const known_members_key = "cairn-members";
+
+export const connection = new Store<ConnectionState>({
+  base: location.origin,
+  status: "connecting",
+  refusal: "",
+  cluster: null,
+  answered_at_ms: 0,
+  views: new Map(),
+  barred: new Set(),
+  replaced: false,
+});
+
+/** Ends the pause between two polls. */
+let pollNow = () => {};
+
+/** A stream that breaks is the first sign of a node that has failed. */
+function openWatchedSocket(url: string, protocols: string[]): WebSocket {
+  const socket = openSocket(url, protocols);
+  socket.addEventListener("close", () => pollNow());
+  return socket;
+}
+
+/** For all requests except those that must go to a certain node. */
+export const cairn = connect(location.origin, { token: sessionToken, fetch: fetchThere, openSocket: openWatchedSocket });
+
+watchPolicy((host) => connection.update({ barred: new Set([...connection.get().barred, host]) }));
+
+function isBarred(base: string): boolean {
+  return connection.get().barred.has(new URL(base).host);
+}
+
+function loadMembers(): string[] {
+  try {
+    const list: unknown = JSON.parse(sessionStorage.getItem(known_members_key) ?? "[]");
+    return Array.isArray(list) ? list.filter((item): item is string => typeof item === "string") : [];
+  } catch {
+    return [];
+  }
+}
+
+/** Addresses to try: the one in use, the page's own, then every member that was ever heard of. */
+let known: string[] = [location.origin, ...loadMembers()];
+
+function learnMembers(cluster: Cluster): void {
+  const addresses = cluster.members.flatMap((member) => (member.http ? [memberBase(member.http)] : []));
+  known = [...new Set([location.origin, ...addresses])].slice(0, 32);
+  try {
+    sessionStorage.setItem(known_members_key, JSON.stringify(addresses));
+  } catch {
+    // Without storage a reload starts from the page's own node.
+  }
+}
+
+/**
+ * The time counts until the body is read: an answer can stall anywhere. Nothing says how long answers are fresh, so no
+ * browser reuses them. With `no-store`, browsers would ask other members for permission before each request.
+ */
+function fetchWithin(url: string, timeout_ms: number, init: RequestInit = {}): Promise<Response> {
+  const late = AbortSignal.timeout(timeout_ms);
+  const signal = init.signal ? AbortSignal.any([init.signal, late]) : late;
+  return fetchNode(url, { ...init, signal });
+}
+
+function fetchCluster(base: string): Promise<Response> {
+  return fetchWithin(`${base}/v1/cluster`, poll_timeout_ms);
+}
+
+async function readCluster(answer: Promise<Response>): Promise<Cluster> {
+  const response = await answer;
+  if (!response.ok) throw await errorOf(response);
+  return (await response.json()) as Cluster;
+}
+
+interface Answer {
+  base: string;
+  cluster: Cluster;
+}
+
+/**
+ * Goes over to the first of the known nodes that is ready, or to one that answers at least. `own`: what the present one
+ * said; `failure`: why it didn't.
+ */
+async function findNode(own: Answer | null, failure?: unknown): Promise<void> {
+  const { base: present } = connection.get();
+  const asked = known
+    .filter((base) => base !== present && !isBarred(base))
+    .map(async (base): Promise<Answer> => ({ base, cluster: await readCluster(fetchCluster(base)) }));
+  const ready = asked.map(async (answer) => {
+    if (!(await answer).cluster.ready) throw new Error("not ready");
+    return answer;
+  });
+  let found = own;
+  const failures = [failure];
+  try {
+    found = await Promise.any(ready);
+  } catch {
+    if (!found) {
+      const answers = await Promise.allSettled(asked);
+      found = answers.find((answer) => answer.status === "fulfilled")?.value ?? null;
+      failures.push(...answers.map((answer) => (answer.status === "rejected" ? answer.reason : null)));
+    }
+  }
+  const refused = failures.filter((error) => error instanceof CairnError);
+  if (found) accept(found);
+  else if (refused.some((error) => hasStatus(error, 401))) await renewOrStrand();
+  else connection.update({ status: "lost", refusal: refused[0]?.message ?? "" });
+}
+
+let disks: string[] = [];
+
+/** Data directories have ids of their own: with none of those that were here, these are other nodes at the same place. */
+function isReplaced(cluster: Cluster): boolean {
+  const now = cluster.members.flatMap(({ disk_id }) => (disk_id ? [disk_id] : []));
+  if (now.length === 0) return false;
+  const before = disks;
+  disks = now;
+  return before.length > 0 && !now.some((id) => before.includes(id));
+}
+
+let others_asked_ms = 0;
+let last_seen = "";
+
+/** Who is there and who leads, as the answering node sees it, isn't what it was. */
+function isNews({ node, leader, term, ready, members }: Cluster): boolean {
+  const seen = JSON.stringify([node, leader, term, ready, members.map((member) => [member.id, member.http, isSilent(member)])]);
+  const is_news = seen !== last_seen;
+  last_seen = seen;
+  return is_news;
+}
+
+function accept({ base, cluster }: Answer): void {
+  const before = connection.get();
+  learnMembers(cluster);
+  const replaced = isReplaced(cluster) || before.replaced;
+  const views = new Map(before.views);
+  if (isNews(cluster)) {
+    others_asked_ms = 0;
+    // Who has fallen silent is up only if it answers this page again.
+    for (const member of cluster.members) if (isSilent(member)) views.delete(member.id);
+  }
+  views.set(cluster.node, cluster);
+  connection.update({ base, cluster, views, replaced, status: "connected", answered_at_ms: Date.now() });
+  chooseNodes();
+}
+
+let chosen = "";
+
+/** The client uses the same node as this page, and if that fails, those that have answered lately. */
+function chooseNodes(): void {
+  const { base, cluster, views } = connection.get();
+  const others = (cluster?.members ?? []).flatMap(({ id, http }) => (http && views.has(id) ? [memberBase(http)] : []));
+  const bases = [...new Set([base, ...others])];
+  if (bases.join() !== chosen) cairn.use(bases);
+  chosen = bases.join();
+}
+
+/** What the other members say of themselves. Those that don't answer are left out. */
+async function askOthers(cluster: Cluster): Promise<void> {
+  others_asked_ms = Date.now();
+  const views = new Map([[cluster.node, cluster]]);
+  await Promise.all(
+    cluster.members.map(async (member) => {
+      const base = member.http ? memberBase(member.http) : null;
+      if (member.id === cluster.node || base === null || isBarred(base)) return;
+      try {
+        views.set(member.id, await readCluster(fetchCluster(base)));
+      } catch {
+        // It is shown as the node in use sees it.
+      }
+    }),
+  );
+  connection.update({ views });
+  chooseNodes();
+}
+
+async function poll(): Promise<void> {
+  const { base } = connection.get();
+  try {
+    const cluster = await readCluster(withToken(sessionToken, () => fetchCluster(base)));
+    // A node that isn't ready can't say whether anybody else is.
+    if (cluster.ready) accept({ base, cluster });
+    else await findNode({ base, cluster });
+  } catch (error) {
+    if (isSignedOut()) return;
+    if (connection.get().status === "connected") connection.update({ status: "connecting" });
+    await findNode(null, error);
+  }
+  // It may have ended while a node still answered.
+  if (isSignedOut()) connection.update({ status: "signed-out" });
+  const { status, cluster } = connection.get();
+  if (status === "connected" && cluster && Date.now() - others_asked_ms >= others_interval_ms) await askOthers(cluster);
+}
+
+/** No node would answer. */
+function isSignedOut(): boolean {
+  const { status } = session.get();
+  return status === "ended" || status === "stranded";
+}
+
+export function startPolling(): () => void {
+  let stopped = false;
+  const loop = async () => {
+    while (!stopped) {
+      const began = Date.now();
+      if (document.visibilityState === "visible" && !isSignedOut()) await poll();
+      await new Promise<void>((done) => {
+        pollNow = done;
+        setTimeout(done, Math.max(100, poll_interval_ms - (Date.now() - began)));
+      });
+    }
+  };
+  void loop();
+  const unsubscribe = session.subscribe(() => {
+    if (isSignedOut()) connection.update({ status: "signed-out" });
+    else pollNow();
+  });
+  return () => {
+    stopped = true;
+    unsubscribe();
+  };
+}

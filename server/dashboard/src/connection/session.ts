@@ -1,0 +1,214 @@
+// Who uses this page: a session token, which every request to a node carries.
+//
+// It is only in memory. A cookie that scripts can't read gets a new one from the node that this page is from. All tabs of
+// that node share the token.
+import { errorOf, hasStatus } from "cairn-client/error";
+import { parseJson } from "cairn-client/names";
+import type { NewToken } from "./api";
+import { isBusy } from "../shell/place";
+import { fetchThere } from "./reach";
+import type { Grant, Grants } from "./rights";
+import { Store, useStore } from "../base/store";
+
+export interface Session {
+  token: string;
+  name: string;
+  grants: Grant[];
+  since_ms: number;
+  /** It is the access token itself: without a majority of the voters nobody gets a session. Name and grants aren't known. */
+  provisional?: boolean;
+}
+
+export interface SessionState {
+  /**
+   * open: no token is needed, as far as this page knows. active: signed in. ended: the person has to sign in.
+   * stranded: no member takes the token any more, and the page's own node, which renews it, doesn't respond.
+   */
+  status: "open" | "active" | "ended" | "stranded";
+  /** The last one, also after it has ended. */
+  session: Session | null;
+  /** Why the page's own node couldn't give a new token; null: it did, or wasn't asked. */
+  failure: unknown;
+}
+
+export const session_ms = 15 * 60_000;
+// Which tab renews the token is left to chance.
+const renew_after_ms = 10 * 60_000;
+const renew_spread_ms = 2 * 60_000;
+const retry_after_ms = 20_000;
+const check_interval_ms = 5000;
+const answer_max_ms = 5000;
+// A member may hear of a new token a little later than the node that made it.
+const new_for_ms = 5000;
+const new_wait_ms = 300;
+const first_tries_max = 15;
+
+export const session = new Store<SessionState>({ status: "open", session: null, failure: null });
+
+let renew_at_ms = 0;
+let renewing: Promise<boolean> | null = null;
+let channel: BroadcastChannel | null = null;
+
+/** What the token of this session allows. */
+export function useGrants(): Grants {
+  return useStore(session).session?.grants ?? null;
+}
+
+function currentToken(): string | undefined {
+  return session.get().session?.token;
+}
+
+function pause(duration_ms: number): Promise<void> {
+  return new Promise((done) => setTimeout(done, duration_ms));
+}
+
+/** fetch() with the session's token. */
+export function fetchNode(url: string, init: RequestInit): Promise<Response> {
+  const token = currentToken();
+  return fetchThere(url, token ? { ...init, headers: { ...init.headers, Authorization: `Bearer ${token}` } } : init);
+}
+
+function begin(next: Session): void {
+  renew_at_ms = next.since_ms + (next.provisional ? retry_after_ms : renew_after_ms + Math.random() * renew_spread_ms);
+  session.set({ status: "active", session: next, failure: null });
+}
+
+function askOwnNode(method: "POST" | "DELETE", token: string | undefined): Promise<Response> {
+  return fetchThere(`${location.origin}/v1/session?timeout=${answer_max_ms - 1000}ms`, requestOwn(method, token));
+}
+
+function requestOwn(method: string, token: string | undefined): RequestInit {
+  const headers = token ? { Authorization: `Bearer ${token}` } : undefined;
+  return { method, headers, cache: "no-store", signal: AbortSignal.timeout(answer_max_ms) };
+}
+
+async function isKnown(token: string): Promise<boolean> {
+  return (await fetchThere(`${location.origin}/v1/cluster`, requestOwn("GET", token))).ok;
+}
+
+/** Signs in with an access token; without one the cookie has to do. */
+export async function signIn(token?: string): Promise<void> {
+  const response = await askOwnNode("POST", token);
+  if (response.status === 409) {
+    // Authentication is off.
+    session.set({ status: "open", session: null, failure: null });
+    return;
+  }
+  if ((response.status === 503 || response.status === 504) && token && (await isKnown(token))) {
+    return begin({ token, name: "", grants: [{ access: "admin" }], since_ms: Date.now(), provisional: true });
+  }
+  if (!response.ok) throw await errorOf(response);
+  const next = { ...(parseJson(await response.text()) as Session), since_ms: Date.now() };
+  begin(next);
+  channel?.postMessage(next);
+}
+
+/** Whoever is refused while `work` runs waits for it. */
+function renewBy(work: Promise<boolean>): Promise<boolean> {
+  renewing = work.finally(() => {
+    renewing = null;
+  });
+  return renewing;
+}
+
+/** False: the person has to sign in. Throws when the page's own node can't tell. */
+function renew(): Promise<boolean> {
+  const refused = (error: unknown) => {
+    if (hasStatus(error, 401)) return false;
+    session.update({ failure: error });
+    throw error;
+  };
+  const { session: last } = session.get();
+  return renewing ?? renewBy(signIn(last?.provisional ? last.token : undefined).then(() => true, refused));
+}
+
+/** Gets a new token, or asks the person for one if the cookie is no longer valid. Null: the page's own node can't tell. */
+async function renewOrAsk(): Promise<boolean | null> {
+  const used = currentToken();
+  const renewed = await renew().catch(() => null);
+  if (renewed === false && currentToken() === used) session.update({ status: "ended" });
+  return renewed;
+}
+
+/** After a 401 for a request with the token `used`: whether it is worth another try. */
+async function recover(used: string | undefined): Promise<boolean> {
+  const current = session.get().session;
+  if (current && current.token === used && Date.now() - current.since_ms < new_for_ms) {
+    await pause(new_wait_ms);
+    return true;
+  }
+  return currentToken() !== used || (await renewOrAsk()) === true;
+}
+
+/** The client's source of tokens: the session's, or a new one if that was refused. */
+export async function sessionToken(refused?: { token: string | undefined }): Promise<string | undefined> {
+  return !refused || (await recover(refused.token)) ? currentToken() : undefined;
+}
+
+/** Waits while the session has ended. */
+export function signedIn(): Promise<void> {
+  return new Promise((done) => {
+    const look = () => {
+      const { status } = session.get();
+      if (status === "ended" || status === "stranded") return;
+      unsubscribe();
+      done();
+    };
+    const unsubscribe = session.subscribe(look);
+    look();
+  });
+}
+
+/** After a 401 of every member that responds. */
+export async function renewOrStrand(): Promise<void> {
+  if ((await renewOrAsk()) === null) session.update({ status: "stranded" });
+}
+
+/** Turns authentication on: `create` makes the first token, without this session, and this page signs in with it. */
+export async function signInWithFirst(create: () => Promise<NewToken>): Promise<NewToken> {
+  const made = create();
+  const signed_in = made.then(async ({ token }) => {
+    for (let tries = 0; tries < first_tries_max && session.get().status !== "active"; tries += 1) {
+      if (tries > 0) await pause(new_wait_ms);
+      await signIn(token).catch(() => {});
+    }
+    return session.get().status === "active";
+  });
+  // The person gets the token in any case, and can sign in with it.
+  await renewBy(signed_in).catch(() => {});
+  return made;
+}
+
+/** Here and in all other tabs. */
+export async function signOut(): Promise<void> {
+  const response = await askOwnNode("DELETE", currentToken());
+  if (!response.ok && response.status !== 401) throw await errorOf(response);
+  channel?.postMessage(null);
+  location.reload();
+}
+
+async function renewInTime(): Promise<void> {
+  const { status } = session.get();
+  if (status === "stranded") await renewOrAsk();
+  if (status !== "active" || Date.now() < renew_at_ms) return;
+  renew_at_ms = Date.now() + retry_after_ms;
+  // Whatever comes of it, the old token is used until it is refused.
+  await renew().catch(() => {});
+}
+
+/** Also for tabs that nobody looks at: their streams go on. */
+export function startSession(): () => void {
+  channel = new BroadcastChannel("cairn-session");
+  channel.onmessage = ({ data }: MessageEvent<Session | null>) => {
+    if (data) begin(data);
+    // What is shown isn't for the next person. What is being typed must not be lost.
+    else if (isBusy()) session.update({ status: "ended" });
+    else location.reload();
+  };
+  const timer = setInterval(() => void renewInTime(), check_interval_ms);
+  return () => {
+    clearInterval(timer);
+    channel?.close();
+    channel = null;
+  };
+}

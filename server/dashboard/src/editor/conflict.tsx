@@ -1,0 +1,163 @@
+// Somebody else was faster: both versions side by side, what differs marked, and the person chooses.
+import { useEffect, useMemo, useRef } from "preact/hooks";
+import { toBytes, type Bytes, type Value } from "cairn-client/values";
+import { prettyJson, sizeText, toHex, visibleName, visibleText } from "../base/bytes";
+import { Dialog } from "../parts/dialog";
+import { Countdown } from "../parts/countdown";
+import { expiryOptions, type ExpiryInput } from "./expiry";
+import { changedParts, diffLines, lineCount, type Stretch } from "../base/line_diff";
+import { hex_bytes_max } from "./value_text";
+
+function textOf(value: Bytes): string {
+  // A line end that differs shows as well.
+  if (typeof value === "string") return visibleText(value).replace(/\r/g, "\u240d");
+  const bytes = toBytes(value);
+  return bytes.length > hex_bytes_max ? `binary, ${sizeText(bytes.length)}` : toHex(bytes);
+}
+
+/** Two versions as texts to compare. JSON in both is laid out alike, so that only what it says can differ. */
+export function shownPair(one: Bytes, other: Bytes): [string, string] {
+  const [one_text, other_text] = [textOf(one), textOf(other)];
+  const [one_json, other_json] = [prettyJson(one_text), prettyJson(other_text)];
+  return one_json !== null && other_json !== null ? [one_json, other_json] : [one_text, other_text];
+}
+
+export interface Clash {
+  /** What was refused. */
+  wanted: "save" | "delete";
+  /** What is there now; null: nothing. */
+  theirs: Value | null;
+  /** Why nobody knows what is there now; null: it was read. */
+  unread: string | null;
+}
+
+interface Props extends Clash {
+  name: string;
+  mine: Bytes;
+  /** What the edit began with. */
+  basis: Value | null;
+  /** What is typed for this save. */
+  input: ExpiryInput;
+  busy: boolean;
+  /** Saves or deletes, whatever is there by now. */
+  onForce(): void;
+  onTakeTheirs(): void;
+  onReadAgain(): void;
+  /** Back to the editor, which changes nothing: what Escape means as well. The next save asks again. */
+  onEditOn(): void;
+}
+
+function forceText(wanted: Clash["wanted"], theirs: Value | null): string {
+  if (wanted === "delete") return "Delete current version";
+  return theirs ? "Overwrite with your version" : "Create again from your version";
+}
+
+function currentText(basis: Value | null, theirs: Value | null): string {
+  if (!theirs) return "The value was deleted or has expired.";
+  return basis
+    ? `You started from index ${basis.index}; the current index is ${theirs.index}.`
+    : `A value with this name already exists; its index is ${theirs.index}.`;
+}
+
+/** One of two versions. A reader of the screen is told where differences begin and end (style.css). */
+export function Side({ stretches, side }: { stretches: Stretch[]; side: "one" | "other" }) {
+  const text = (stretch: Stretch) => {
+    if (stretch.same) return stretch[side];
+    const parts = changedParts(stretch[side], stretch[side === "one" ? "other" : "one"]);
+    return <mark class="differs">{parts.map((part) => (part.changed ? <b>{part.text}</b> : part.text))}</mark>;
+  };
+  return <pre tabIndex={0}>{stretches.map(text)}</pre>;
+}
+
+function marksText(stretches: Stretch[]): string {
+  const lines = (side: "one" | "other") =>
+    stretches.reduce((sum, stretch) => sum + (stretch.same ? 0 : lineCount(stretch[side])), 0);
+  const [theirs, yours] = [lines("one"), lines("other")];
+  if (theirs + yours === 0) return " The versions are identical.";
+  return ` Different lines are highlighted: ${theirs} in the current version, ${yours} in yours.`;
+}
+
+/** What differs may be far below what both begin with. */
+function showFirstDifference(sides: Element | null): void {
+  for (const box of sides?.querySelectorAll("pre") ?? []) {
+    const first = box.querySelector<HTMLElement>(".differs");
+    if (first) box.scrollTop = first.offsetTop - box.clientHeight / 3;
+  }
+}
+
+/** How the current version ends, and what overwriting makes of that. `input` is null for a deletion. */
+function Ending({ theirs, input }: { theirs: Value; input: ExpiryInput | null }) {
+  const after = input && expiryOptions(theirs, input);
+  const deadline = after?.keepExpiry ? "still expires then" : after?.ttl ? `expires in ${after.ttl}` : "loses its TTL";
+  return (
+    <>
+      {theirs.expire && (
+        <p class="warn">
+          The current version expires in <Countdown expire={theirs.expire} />.
+          {after && ` If you overwrite it, it ${deadline}.`}
+        </p>
+      )}
+      {theirs.lease && (
+        <p class="warn">
+          The current version is tied to the lease {visibleName(theirs.lease)}.
+          {after && ` If you overwrite it, it ${after.keepExpiry || after.lease ? "stays tied" : "loses its lease"}.`}
+        </p>
+      )}
+    </>
+  );
+}
+
+export function Conflict(props: Props) {
+  const { name, mine, basis, theirs, unread, wanted, input, busy } = props;
+  // Nothing differs from what isn't there.
+  const stretches = useMemo(() => diffLines(...shownPair(theirs ? theirs.value : mine, mine)), [theirs, mine]);
+  const sides = useRef<HTMLDivElement>(null);
+  const look = () => showFirstDifference(sides.current);
+  useEffect(look, [stretches]);
+  const nothing_done = wanted === "delete" ? "The value was not deleted." : "Your changes were not saved.";
+  return (
+    <Dialog title={`Conflict: ${visibleName(name)} has changed`} wide onClose={props.onEditOn} onShown={look}>
+      {unread !== null ? (
+        <p class="bad" role="status">
+          {nothing_done} The current version could not be read. {unread}
+        </p>
+      ) : (
+        <p>
+          {nothing_done} {currentText(basis, theirs)}
+          {theirs ? marksText(stretches) : ""}
+        </p>
+      )}
+      {theirs && <Ending theirs={theirs} input={wanted === "save" ? input : null} />}
+      <div class="sides" ref={sides}>
+        <figure>
+          <figcaption>
+            Current version{unread !== null ? ": unknown" : theirs ? `, index ${theirs.index}` : ": deleted"}
+          </figcaption>
+          {theirs ? <Side stretches={stretches} side="one" /> : <pre tabIndex={0} />}
+        </figure>
+        <figure>
+          <figcaption>{wanted === "delete" ? "Your version" : "Your version, not saved"}</figcaption>
+          <Side stretches={stretches} side="other" />
+        </figure>
+      </div>
+      <footer class="dialog-foot">
+        {unread === null && (wanted === "save" || theirs) && (
+          <button type="button" class="danger" disabled={busy} onClick={props.onForce}>
+            {busy ? "Working…" : forceText(wanted, theirs)}
+          </button>
+        )}
+        <button type="button" autofocus disabled={busy} onClick={props.onEditOn}>
+          Back to editor
+        </button>
+        <button
+          type="button"
+          class="primary"
+          disabled={busy}
+          onClick={unread === null ? props.onTakeTheirs : props.onReadAgain}
+        >
+          {unread !== null ? "Retry" : theirs ? "Use current version" : "Leave deleted"}
+        </button>
+      </footer>
+    </Dialog>
+  );
+}

@@ -1,0 +1,54 @@
+// The question before a value is deleted.
+import { useState } from "preact/hooks";
+import { hasStatus } from "cairn-client/error";
+import { deleteRequest } from "cairn-client/requests";
+import type { Value } from "cairn-client/values";
+import { visibleName } from "../base/bytes";
+import { cairn } from "../connection/connection";
+import { CopyButton } from "../parts/copy";
+import { curlLine } from "../connection/curl";
+import { Confirm } from "../parts/dialog";
+
+interface Props {
+  /** As it was read: only this version is deleted. */
+  value: Value;
+  base: string;
+  onClose(): void;
+  onGone(): void;
+  /** Somebody else has changed it meanwhile. */
+  onConflict(): Promise<void>;
+}
+
+export function DeleteValue({ value, base, onClose, onGone, onConflict }: Props) {
+  const [was_gone, setWasGone] = useState(false);
+  const run = async () => {
+    try {
+      await cairn.delete(value.name, { index: value.index });
+    } catch (error) {
+      if (!hasStatus(error, 412)) throw error;
+      if ((await cairn.get(value.name).catch(() => undefined)) === null) {
+        setWasGone(true);
+        return "The value was already deleted or has expired.";
+      }
+      await onConflict();
+      return "";
+    }
+    onGone();
+    return "Value deleted.";
+  };
+  return (
+    <Confirm
+      title={`Delete ${visibleName(value.name)}?`}
+      action="Delete"
+      dangerous
+      onClose={was_gone ? onGone : onClose}
+      run={run}
+    >
+      <p>
+        The value is deleted only if its index is still {value.index}. Clients that watch it are notified. <CopyButton
+          text={() => curlLine(base, deleteRequest(value.name, value.index))}
+        />
+      </p>
+    </Confirm>
+  );
+}

@@ -1,0 +1,257 @@
+// An edit of one value: what is typed, what it began with, and what becomes of it when it is saved.
+//
+// Saving is compare-and-set against the version that the edit began with. Until something is typed, that is always the
+// current one.
+import { hasStatus } from "cairn-client/error";
+import { setRequest, type Request, type SetOptions } from "cairn-client/requests";
+import { expiryOf, type Bytes, type Expiry, type Value } from "cairn-client/values";
+import { problemText } from "../connection/api";
+import type { Clash } from "./conflict";
+import { cairn } from "../connection/connection";
+import { expiryOptions, isPermanent, lastExpiry, no_input, type ExpiryInput } from "./expiry";
+import type { AskedExpiry } from "./expiry_question";
+import { Store } from "../base/store";
+import { bytesOfDraft, draftOf, empty_draft, sameBytes, type Draft } from "./value_text";
+
+export interface EditState extends ExpiryInput {
+  name: string;
+  /** The version that the edit began with; null: there was none. */
+  basis: Value | null;
+  /** The basis is from a cluster that was replaced: its index means nothing any more. */
+  is_foreign: boolean;
+  draft: Draft;
+  /** Null: the draft isn't what its format says. */
+  bytes: Bytes | null;
+  busy: boolean;
+  note: { text: string; bad: boolean } | null;
+  clash: Clash | null;
+  asked: AskedExpiry | null;
+}
+
+/** Only if nobody has changed the value since `against`, or created it. */
+function conditionOf(against: Value | null): SetOptions {
+  return against ? { index: against.index } : { create: true };
+}
+
+/** Whether one cluster can have had both, in this order. */
+function canFollow(earlier: Value, later: Value): boolean {
+  return earlier.index < later.index || (earlier.index === later.index && sameBytes(earlier.value, later.value));
+}
+
+/** An older node doesn't know the member, and a newer one refuses it while older ones are members. */
+function lacksKeepExpiry(error: unknown): boolean {
+  return hasStatus(error, 400, 503) && error.outcome !== "unknown" && error.message.includes("keep_expiry");
+}
+
+function hasNewText({ draft, bytes, basis }: EditState): boolean {
+  if (draft.format === "large") return false;
+  if (!basis) return draft.text !== "";
+  return bytes === null || !sameBytes(bytes, basis.value);
+}
+
+export class ValueEdit {
+  readonly state: Store<EditState>;
+  private is_created = false;
+  /** The last version that follow() got. */
+  private seen: Value | null = null;
+  /** What the draft was made of. */
+  private shown: Bytes | null;
+
+  /** `prefix`: what a new name begins with; null: the value has its name. */
+  constructor(
+    name: string,
+    loaded: Value | null,
+    readonly prefix: string | null = null,
+  ) {
+    this.shown = loaded?.value ?? null;
+    const draft = loaded ? draftOf(loaded.value) : empty_draft;
+    this.state = new Store<EditState>({
+      name,
+      basis: loaded,
+      is_foreign: false,
+      draft,
+      bytes: bytesOfDraft(draft),
+      ...no_input,
+      busy: false,
+      note: null,
+      clash: null,
+      asked: null,
+    });
+  }
+
+  /** Whether something would be lost. */
+  get is_dirty(): boolean {
+    const state = this.state.get();
+    const is_renamed = this.prefix !== null && state.name !== this.prefix && !this.is_created;
+    return hasNewText(state) || state.ttl !== "" || state.drops_expiry || is_renamed;
+  }
+
+  /** What a write would store, also if it is too large for the editor. Null: the text isn't what its format says. */
+  get value(): Bytes | null {
+    const { draft, bytes } = this.state.get();
+    return draft.format === "large" ? this.shown : bytes;
+  }
+
+  setDraft(draft: Draft): void {
+    this.state.update({ draft, bytes: bytesOfDraft(draft) });
+  }
+
+  /** The value as it is now: an edit in which nothing is typed goes along. */
+  follow(value: Value): void {
+    if (this.seen && !canFollow(this.seen, value)) this.state.update({ is_foreign: true });
+    this.seen = value;
+    const { basis, is_foreign, busy, clash } = this.state.get();
+    if (basis?.index === value.index && !is_foreign) return this.state.update({ basis: value });
+    // After a save, the stream can be behind.
+    const is_newer = !basis || is_foreign || basis.index < value.index;
+    if (is_newer && !busy && !clash && !this.is_dirty) this.beginWith(value);
+  }
+
+  private beginWith(value: Value): void {
+    this.show(value.value);
+    this.state.update({ basis: value, is_foreign: false, ...no_input });
+  }
+
+  private show(value: Bytes): void {
+    this.shown = value;
+    this.setDraft(draftOf(value, this.state.get().draft.format === "hex"));
+  }
+
+  /** Null while the text isn't what its format says. */
+  saveRequest(): Request | null {
+    const state = this.state.get();
+    const { name, basis } = state;
+    const { value } = this;
+    return value === null ? null : setRequest(name, value, { ...expiryOptions(basis, state), ...conditionOf(basis) });
+  }
+
+  /** Whether it was saved. */
+  save(): Promise<boolean> {
+    const state = this.state.get();
+    const { basis, bytes, is_foreign } = state;
+    return this.write(bytes, async () => {
+      if (!is_foreign) return { ...expiryOptions(basis, state), ...conditionOf(basis) };
+      await this.readTheirs("save");
+      return null;
+    });
+  }
+
+  /** Replaces whatever is there by now: a value that changes all the time would never meet an earlier condition. */
+  overwrite(): Promise<boolean> {
+    const state = this.state.get();
+    const theirs = state.clash?.theirs;
+    return this.write(this.value, async () => {
+      if (!theirs) return this.recreation();
+      const expiry = expiryOptions(theirs, state);
+      if (expiry.keepExpiry) return { ...expiry, index: "*" };
+      // This replaces the lease, too. If that isn't the one that the person saw, the condition fails.
+      const now = await cairn.get(state.name);
+      return { ...expiry, ...conditionOf(now && now.lease === theirs.lease ? now : theirs) };
+    });
+  }
+
+  /** Writes an earlier version, unless the value has changed since `current`. */
+  async restore(value: Bytes, current: Value | null): Promise<boolean> {
+    const plan = async () => (current ? { keepExpiry: true, ...conditionOf(current) } : this.recreation());
+    const is_saved = await this.write(value, plan);
+    if (is_saved || this.state.get().clash) this.show(value);
+    return is_saved;
+  }
+
+  /** For a value that is gone, and its expiry with it. Null: the person has cancelled. */
+  private async recreation(): Promise<SetOptions | null> {
+    const { name, basis, ttl, drops_expiry } = this.state.get();
+    const as_entered = { ttl: ttl || undefined, create: true };
+    if (drops_expiry || this.prefix !== null) return as_entered;
+    const had = basis && !isPermanent(basis) ? basis : await lastExpiry(name);
+    if (had && !had.lease && (ttl || !had.expire)) return as_entered;
+    const expiry = await this.askExpiry("deleted", had);
+    return expiry && { ...expiry, create: true };
+  }
+
+  private async askExpiry(reason: AskedExpiry["reason"], had: Expiry | null): Promise<SetOptions | null> {
+    // A token that can't read the lease can't tie anything to it, but the write says that better.
+    const is_gone = had?.lease && (await cairn.get(had.lease).catch(() => undefined)) === null;
+    const about = { reason, had, lease: is_gone ? undefined : had?.lease, ttl: this.state.get().ttl };
+    const options = await new Promise<SetOptions | null>((answer) => this.state.update({ asked: { ...about, answer } }));
+    this.state.update({ asked: null });
+    return options;
+  }
+
+  /** `plan` gives the options of the write; null: there is none. */
+  private async write(value: Bytes | null, plan: () => Promise<SetOptions | null>): Promise<boolean> {
+    const { name, busy } = this.state.get();
+    // The field begins with the folder, which is a valid name but rarely the intended one.
+    const is_unnamed = name === "" || name === this.prefix;
+    if (is_unnamed) this.state.update({ note: { text: "Enter a name.", bad: true } });
+    if (is_unnamed || busy || value === null) return false;
+    this.state.update({ busy: true, note: null });
+    try {
+      const options = await plan();
+      return options !== null && (await this.send(value, options));
+    } catch (error) {
+      await this.explain(error, "save");
+      return false;
+    } finally {
+      this.state.update({ busy: false });
+    }
+  }
+
+  private async send(value: Bytes, options: SetOptions): Promise<boolean> {
+    const { name, basis, clash } = this.state.get();
+    const before = clash?.theirs ?? basis;
+    let index: number;
+    try {
+      ({ index } = await cairn.set(name, value, options));
+    } catch (error) {
+      if (!options.keepExpiry || !lacksKeepExpiry(error)) throw error;
+      const expiry = await this.askExpiry("upgrade", before);
+      return expiry !== null && this.send(value, { ...expiry, index: options.index });
+    }
+    // The stream brings the new deadline.
+    const saved = { name, value, index, ...expiryOf(options.keepExpiry ? (before ?? {}) : { lease: options.lease }) };
+    const note = { text: `Saved. The index is now ${index}.`, bad: false };
+    this.state.update({ basis: saved, is_foreign: false, ...no_input, clash: null, note });
+    this.is_created = true;
+    return true;
+  }
+
+  /** Whether it was deleted, whatever is there by now. */
+  async remove(): Promise<boolean> {
+    this.state.update({ busy: true });
+    try {
+      await cairn.delete(this.state.get().name);
+      return true;
+    } catch (error) {
+      await this.explain(error, "delete");
+      return false;
+    } finally {
+      this.state.update({ busy: false });
+    }
+  }
+
+  private async explain(error: unknown, wanted: Clash["wanted"]): Promise<void> {
+    if (hasStatus(error, 412)) return this.readTheirs(wanted);
+    // The editor tells it.
+    if (this.state.get().clash) this.editOn();
+    return this.state.update({ note: { text: problemText(error), bad: true } });
+  }
+
+  async readTheirs(wanted: Clash["wanted"]): Promise<void> {
+    try {
+      this.state.update({ clash: { wanted, theirs: await cairn.get(this.state.get().name), unread: null } });
+    } catch (error) {
+      this.state.update({ clash: { wanted, theirs: null, unread: problemText(error) } });
+    }
+  }
+
+  /** Back to the text. It keeps its basis, so that the next save meets the same conflict. */
+  editOn(): void {
+    this.state.update({ clash: null });
+  }
+
+  takeTheirs(theirs: Value): void {
+    this.beginWith(theirs);
+    this.state.update({ clash: null, note: null });
+  }
+}

@@ -1,0 +1,160 @@
+// The versions of a value, newest first: what happened, when and by whom. One that is chosen shows what it changed.
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { pause } from "cairn-client/attempt";
+import type { History, Version } from "cairn-client/client";
+import { hasStatus } from "cairn-client/error";
+import type { Bytes } from "cairn-client/values";
+import { problemText } from "../connection/api";
+import { shownPair } from "./conflict";
+import { cairn, connection } from "../connection/connection";
+import { diffRows, type DiffRow } from "../base/diff_rows";
+import { moment } from "../base/format";
+import { diffLines } from "../base/line_diff";
+
+export interface Versions extends History {
+  /** Not read yet. */
+  loading: boolean;
+  failure: string;
+}
+
+// Some values change many times a second.
+const read_interval_ms = 500;
+
+/** `index`: of the current value; 0: there is none. The versions are read again when it changes. */
+export function useVersions(name: string, index: number): Versions {
+  const [versions, setVersions] = useState<Versions>({ versions: [], truncated: false, loading: true, failure: "" });
+  const latest = useRef(index);
+  latest.current = index;
+  useEffect(() => {
+    const left = new AbortController();
+    const { signal } = left;
+    const read = async () => {
+      const consistency = connection.get().cluster?.ready ? undefined : "local";
+      try {
+        setVersions({ ...(await cairn.history(name, { signal, consistency })), loading: false, failure: "" });
+      } catch (error) {
+        if (signal.aborted) return false;
+        const failure = hasStatus(error, 404) ? "" : problemText(error);
+        setVersions((before) => ({ ...before, loading: false, failure }));
+        return failure === "";
+      }
+      return true;
+    };
+    const follow = async () => {
+      let shown = -1;
+      while (!signal.aborted) {
+        const wanted = latest.current;
+        if (wanted !== shown && (await read())) shown = wanted;
+        await pause(read_interval_ms, signal);
+      }
+    };
+    void follow();
+    return () => left.abort();
+  }, [name]);
+  return versions;
+}
+
+/** What happened, in a word; `before` is the next older version. Pure. */
+export function changeText(version: Version, before: Version | undefined, truncated: boolean): string {
+  if (version.value === null) return version.expired ? "expired" : "deleted";
+  if (before ? before.value === null : !truncated) return "created";
+  return "updated";
+}
+
+interface TimelineProps {
+  history: Versions;
+  /** Index of the one that is shown; null: the current value. */
+  shown: number | null;
+  /** There is a value now. */
+  exists: boolean;
+  onShow(index: number | null): void;
+}
+
+/** Up and Down go through the versions. */
+function step(event: KeyboardEvent): void {
+  if (event.key !== "ArrowDown" && event.key !== "ArrowUp") return;
+  const buttons = [...(event.currentTarget as Element).querySelectorAll("button")];
+  const at = buttons.indexOf(event.target as HTMLButtonElement);
+  const next = buttons[at + (event.key === "ArrowDown" ? 1 : -1)];
+  event.preventDefault();
+  next?.focus();
+  next?.click();
+}
+
+export function Timeline({ history, shown, exists, onShow }: TimelineProps) {
+  const { versions, truncated, loading, failure } = history;
+  return (
+    <section class="timeline" aria-label="History">
+      <h3>History</h3>
+      {failure && <p class="bad">{failure}</p>}
+      <ol onKeyDown={step}>
+        {exists && (
+          <li>
+            <button type="button" aria-pressed={shown === null} onClick={() => onShow(null)}>
+              <b>Current value</b>
+            </button>
+          </li>
+        )}
+        {versions.map((version, age) => {
+          const kind = changeText(version, versions[age + 1], truncated);
+          return (
+            <li key={version.index} class={kind}>
+              <button type="button" aria-pressed={shown === version.index} onClick={() => onShow(version.index)}>
+                <b>{kind}</b> <time title={version.time}>{moment(version.time, Date.now())}</time>
+                <small>{version.index}</small>
+                {version.by && <span class="cut">by {version.by}</span>}
+              </button>
+            </li>
+          );
+        })}
+      </ol>
+      {!loading && !failure && (
+        <p class="note">
+          {truncated ? "Older versions are no longer kept." : versions.length > 0 ? "This is the whole history." : "This value has never existed."}
+        </p>
+      )}
+    </section>
+  );
+}
+
+const sign = { same: " ", removed: "−", added: "+", skipped: "" };
+const spoken = { same: "", removed: "removed: ", added: "added: ", skipped: "" };
+
+function Line({ kind, parts: [begin, changed, end] }: DiffRow) {
+  return (
+    <div class={kind}>
+      {spoken[kind] && <span class="sr">{spoken[kind]}</span>}
+      <span class="gutter" aria-hidden="true">
+        {sign[kind]}
+      </span>
+      <span>
+        {begin}
+        {changed && <b>{changed}</b>}
+        {end}
+      </span>
+    </div>
+  );
+}
+
+/** What became of the older text. */
+export function Difference({ old, now }: { old: Bytes | null; now: Bytes | null }) {
+  const rows = useMemo(() => {
+    // Nothing is not an empty text.
+    if (old === null || now === null) {
+      const [text] = shownPair(old ?? now ?? "", old ?? now ?? "");
+      return diffRows([{ same: false, one: old === null ? "" : text, other: now === null ? "" : text }]);
+    }
+    return diffRows(diffLines(...shownPair(old, now)));
+  }, [old, now]);
+  const is_same = rows.every(({ kind }) => kind === "same" || kind === "skipped");
+  return (
+    <>
+      {is_same && <p class="note">No difference.</p>}
+      <div class="difference" role="group" aria-label="Difference" tabIndex={0}>
+        {rows.map((row, i) => (
+          <Line key={i} {...row} />
+        ))}
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,302 @@
+// The value that is open beside a list: to edit, with everything that its history has. One click restores an earlier version.
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import type { Version } from "cairn-client/client";
+import { getRequest } from "cairn-client/requests";
+import { toBytes, type Value } from "cairn-client/values";
+import { sizeText, visibleName } from "../base/bytes";
+import { Conflict } from "./conflict";
+import { connection } from "../connection/connection";
+import { copyAndTell } from "../parts/copy";
+import { Countdown } from "../parts/countdown";
+import { curlLine } from "../connection/curl";
+import { DeleteValue } from "./delete_value";
+import { Question } from "../parts/dialog";
+import { ExpiryQuestion } from "./expiry_question";
+import { moment } from "../base/format";
+import { useKey } from "../base/keys";
+import { Menu } from "../parts/menu";
+import { closeValue, openValue, useQuestionOnLeaving, type Place } from "../shell/place";
+import { mayWrite } from "../connection/rights";
+import { useGrants } from "../connection/session";
+import { SidePanel } from "../parts/side_panel";
+import { useStore } from "../base/store";
+import { tell } from "../parts/toast";
+import { ValueEdit } from "./value_edit";
+import { useValueFeed } from "./value_feed";
+import { ValueForm } from "./value_form";
+import { changeText, Difference, Timeline, useVersions, type Versions } from "./value_history";
+
+/** Asks before what is typed is lost: by leaving for another place, or by closing. */
+function useDraftGuard(edit: ValueEdit) {
+  const [leave, setLeave] = useState<{ go(): void } | null>(null);
+  useStore(edit.state);
+  // It may have been saved since this was drawn.
+  useQuestionOnLeaving(edit.is_dirty, (go) => (edit.is_dirty ? setLeave({ go }) : go()));
+  const close = () => (edit.is_dirty ? setLeave({ go: closeValue }) : closeValue());
+  const question = leave && (
+    <Question title="Discard your changes?" action="Discard" onAct={leave.go} onKeep={() => setLeave(null)}>
+      Your changes have not been saved.
+    </Question>
+  );
+  return { close, question };
+}
+
+function Clashes({ edit }: { edit: ValueEdit }) {
+  const { clash, name, basis, ttl, drops_expiry, busy } = useStore(edit.state);
+  if (!clash) return null;
+  const force = async () => {
+    if (clash.wanted === "save") await edit.overwrite();
+    else if (await edit.remove()) closeValue();
+  };
+  return (
+    <Conflict
+      {...clash}
+      name={name}
+      mine={edit.value ?? basis?.value ?? ""}
+      basis={basis}
+      input={{ ttl, drops_expiry }}
+      busy={busy}
+      onForce={() => void force()}
+      onTakeTheirs={() => (clash.theirs ? edit.takeTheirs(clash.theirs) : closeValue())}
+      onReadAgain={() => void edit.readTheirs(clash.wanted)}
+      onEditOn={() => edit.editOn()}
+    />
+  );
+}
+
+function Questions({ edit }: { edit: ValueEdit }) {
+  const { asked } = useStore(edit.state);
+  return (
+    <>
+      <Clashes edit={edit} />
+      {asked && <ExpiryQuestion {...asked} />}
+    </>
+  );
+}
+
+function submit(): void {
+  document.querySelector<HTMLFormElement>("form.editor")?.requestSubmit();
+}
+
+/** A value that isn't there yet. */
+function NewValue({ prefix }: { prefix: string }) {
+  const edit = useMemo(() => new ValueEdit(prefix, null, prefix), []);
+  const { close, question } = useDraftGuard(edit);
+  const form = useRef<HTMLDivElement>(null);
+  useKey("Control+s", submit);
+  useEffect(() => form.current?.querySelector("input")?.focus(), []);
+  return (
+    <SidePanel title="Create value" onClose={close}>
+      <div class="panel-body" ref={form}>
+        <ValueForm
+          edit={edit}
+          live={null}
+          onSaved={(name) => {
+            tell("Value created.");
+            openValue(name);
+          }}
+        />
+      </div>
+      <Questions edit={edit} />
+      {question}
+    </SidePanel>
+  );
+}
+
+interface VersionProps {
+  history: Versions;
+  version: Version;
+  live: Value | null;
+  /** Why nothing can be restored; null: it can. */
+  fixed: string | null;
+  edit: ValueEdit;
+}
+
+/** What a version changed, or what restoring it would change. */
+function VersionView({ history: { versions, truncated }, version, live, fixed, edit }: VersionProps) {
+  const [with_now, setWithNow] = useState(false);
+  const { busy, note } = useStore(edit.state);
+  const before = versions[versions.indexOf(version) + 1];
+  const kind = changeText(version, before, truncated);
+  // What a deletion took away is what one wants back.
+  const restored = version.value ?? before?.value ?? null;
+  const is_current = live?.index === version.index;
+  const restore = async () => {
+    if (restored === null || !(await edit.restore(restored, live))) return;
+    tell(`Restored. The index is now ${edit.state.get().basis?.index}.`);
+    openValue(edit.state.get().name);
+  };
+  return (
+    <div class="version">
+      <p class="note">
+        <b>{kind}</b> {moment(version.time, Date.now())}
+        {version.by && ` by ${version.by}`} · index {version.index}
+      </p>
+      <div class="bar">
+        <span class="choice" role="group" aria-label="Compare with">
+          <button type="button" aria-pressed={!with_now} onClick={() => setWithNow(false)}>
+            What changed
+          </button>
+          <button type="button" aria-pressed={with_now} disabled={is_current} onClick={() => setWithNow(true)}>
+            Compared with now
+          </button>
+        </span>
+        <span class="spacer" />
+        {restored !== null && !is_current && (
+          <button
+            type="button"
+            class="primary"
+            title={fixed ?? undefined}
+            disabled={busy || fixed !== null}
+            onClick={() => void restore()}
+          >
+            Restore
+          </button>
+        )}
+      </div>
+      {fixed && !is_current && <p class="note">{fixed}</p>}
+      {note?.bad && (
+        <p class="bad" role="status">
+          {note.text}
+        </p>
+      )}
+      {with_now && !is_current ? (
+        <Difference old={live?.value ?? null} now={restored} />
+      ) : (
+        <Difference old={before?.value ?? null} now={version.value} />
+      )}
+    </div>
+  );
+}
+
+function Facts({ value }: { value: Value }) {
+  const size = useMemo(() => toBytes(value.value).length, [value]);
+  return (
+    <p class="facts">
+      <span>index {value.index}</span>
+      <span>{sizeText(size)}</span>
+      {value.expire && (
+        <span>
+          expires in <Countdown expire={value.expire} />
+        </span>
+      )}
+      {value.lease && <span class="lease">lease {visibleName(value.lease)}</span>}
+    </p>
+  );
+}
+
+function Name({ name }: { name: string }) {
+  const folder = name.slice(0, name.lastIndexOf("/") + 1);
+  return (
+    <>
+      <span class="folder">{visibleName(folder)}</span>
+      {visibleName(name.slice(folder.length))}
+    </>
+  );
+}
+
+interface OpenProps {
+  name: string;
+  version: number | null;
+  /** It was opened with the keyboard, which is for its text then. */
+  takes_focus: boolean;
+}
+
+function OpenValue({ name, version: wanted, takes_focus, live }: OpenProps & { live: Value | null }) {
+  const edit = useMemo(() => new ValueEdit(name, live), []);
+  useEffect(() => {
+    if (takes_focus) document.querySelector<HTMLElement>(".side-panel textarea")?.focus();
+  }, []);
+  const { basis, busy, clash } = useStore(edit.state);
+  const { base } = useStore(connection);
+  const { close, question } = useDraftGuard(edit);
+  const history = useVersions(name, live?.index ?? 0);
+  const [deleting, setDeleting] = useState<Value | null>(null);
+  useEffect(() => {
+    if (live && !deleting) edit.follow(live);
+  }, [live, deleting, busy, clash]);
+  const may_write = mayWrite(useGrants(), name);
+  useKey("Control+s", submit);
+  const newest = history.versions[0];
+  // Of a value that is gone one wants to see what it was.
+  const shown = wanted ?? (!live && !edit.is_dirty && newest ? newest.index : null);
+  const version = history.versions.find(({ index }) => index === shown);
+  const fixed = !may_write ? "Your token can't change this value." : edit.is_dirty ? "Save your changes first." : null;
+  const copyPut = () => {
+    const request = edit.saveRequest();
+    if (request) void copyAndTell(curlLine(base, request));
+    else tell("Nothing was copied: the text is not valid hex.");
+  };
+  const actions = [
+    { label: "Copy name", onSelect: () => void copyAndTell(name) },
+    { label: "Copy GET as curl", onSelect: () => void copyAndTell(curlLine(base, getRequest(name))) },
+    { label: "Copy PUT as curl", onSelect: copyPut },
+    { label: "Delete…", danger: true, disabled: !may_write || !live, onSelect: () => setDeleting(basis) },
+  ];
+  return (
+    <SidePanel
+      title={visibleName(name)}
+      heading={<Name name={name} />}
+      actions={<Menu label="Actions for this value" items={actions} />}
+      onClose={close}
+    >
+      {live && <Facts value={live} />}
+      <div class="panel-body beside">
+        {version ? (
+          <VersionView key={version.index} {...{ history, version, live, fixed, edit }} />
+        ) : shown !== null && history.loading ? (
+          <p class="note">Loading…</p>
+        ) : (
+          <div>
+            {shown !== null && <p class="note">Version {shown} is no longer kept.</p>}
+            <ValueForm edit={edit} live={live} onSaved={() => {}} />
+          </div>
+        )}
+        <Timeline
+          history={history}
+          shown={version ? version.index : null}
+          exists={live !== null || edit.is_dirty}
+          onShow={(index) => openValue(name, index)}
+        />
+      </div>
+      <Questions edit={edit} />
+      {question}
+      {deleting && (
+        <DeleteValue
+          value={deleting}
+          base={base}
+          onClose={() => setDeleting(null)}
+          onGone={closeValue}
+          onConflict={async () => {
+            await edit.readTheirs("delete");
+            setDeleting(null);
+          }}
+        />
+      )}
+    </SidePanel>
+  );
+}
+
+function LoadValue(props: OpenProps) {
+  const { value, failure } = useValueFeed(props.name);
+  if (value !== undefined) return <OpenValue {...props} live={value} />;
+  return <NoValue name={props.name} problem={failure} />;
+}
+
+function NoValue({ name, problem }: { name: string; problem: string }) {
+  return (
+    <SidePanel title={visibleName(name)} onClose={closeValue}>
+      <p class={problem ? "panel-body bad" : "panel-body note"} role="status">
+        {problem || "Loading…"}
+      </p>
+    </SidePanel>
+  );
+}
+
+/** Nothing where nothing is open. */
+export function ValuePanel({ place, takes_focus }: { place: Place; takes_focus: boolean }) {
+  const { prefix, name, version } = place;
+  if (name === null) return null;
+  if (name === "") return <NewValue prefix={prefix} />;
+  return <LoadValue key={name} name={name} version={version} takes_focus={takes_focus} />;
+}

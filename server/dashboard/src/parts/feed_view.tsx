@@ -1,0 +1,140 @@
+// What the views of a folder have in common: where they are, and what has become of their stream.
+import type { ComponentChildren } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { visibleName } from "../base/bytes";
+import { connection } from "../connection/connection";
+import type { FeedState } from "../connection/feed";
+import { useKey } from "../base/keys";
+import { filterBy, formatPlace, type Place } from "../shell/place";
+import { readablePrefixes } from "../connection/rights";
+import { useGrants } from "../connection/session";
+import { Sign } from "./sign";
+import { useStore } from "../base/store";
+
+/** The folders that lead to a prefix, each with its last part. What follows the last slash isn't a whole one. Pure. */
+export function crumbsOf(prefix: string): { prefix: string; text: string }[] {
+  const parts = prefix.match(/[^/]*\/|[^/]+$/g) ?? [];
+  return parts.map((part, i) => ({
+    prefix: parts.slice(0, i + 1).join(""),
+    text: part.endsWith("/") ? part.slice(0, -1) || "/" : `${part}…`,
+  }));
+}
+
+function Crumbs({ place }: { place: Place }) {
+  const crumbs = [{ prefix: "", text: "All names" }, ...crumbsOf(place.prefix)];
+  return (
+    <nav class="crumbs" aria-label="Folder">
+      {crumbs.map(({ prefix, text }, i) => (
+        <a
+          key={prefix}
+          class="cut"
+          href={formatPlace({ ...place, prefix, search: "" })}
+          aria-current={i === crumbs.length - 1 ? "location" : undefined}
+        >
+          {visibleName(text)}
+        </a>
+      ))}
+    </nav>
+  );
+}
+
+const typing_pause_ms = 150;
+
+/** What is typed is searched for when the person pauses. `/` leads here. */
+function SearchField({ place }: { place: Place }) {
+  const [typed, setTyped] = useState(place.search);
+  const field = useRef<HTMLInputElement>(null);
+  const timer = useRef<ReturnType<typeof setTimeout>>();
+  useEffect(() => {
+    if (place.search !== typed.trim()) setTyped(place.search);
+  }, [place.search]);
+  useEffect(() => () => clearTimeout(timer.current), []);
+  useKey("/", () => field.current?.select());
+  const type = (text: string) => {
+    setTyped(text);
+    clearTimeout(timer.current);
+    timer.current = setTimeout(() => filterBy({ search: text.trim() }), typing_pause_ms);
+  };
+  return (
+    <label class="search">
+      <Sign name="search" />
+      <input
+        type="search"
+        ref={field}
+        aria-label="Search"
+        placeholder="Search names and values"
+        value={typed}
+        spellcheck={false}
+        autocapitalize="off"
+        onInput={(event) => type(event.currentTarget.value)}
+        onKeyDown={(event) => {
+          if (event.key === "ArrowDown") document.querySelector<HTMLElement>(".virtual")?.focus();
+        }}
+      />
+      <kbd aria-hidden="true">/</kbd>
+    </label>
+  );
+}
+
+interface BarProps {
+  place: Place;
+  /** How current the list is. */
+  note: ComponentChildren;
+  /** More fields and buttons. */
+  children: ComponentChildren;
+}
+
+/** Where in the tree of names the list is, and what it is searched for. */
+export function PlaceBar({ place, note, children }: BarProps) {
+  return (
+    <div class="bar place-bar">
+      <Crumbs place={place} />
+      {note}
+      <SearchField place={place} />
+      {children}
+    </div>
+  );
+}
+
+const status_texts = {
+  connecting: "Connecting…",
+  live: "Live",
+  broken: "Disconnected, reconnecting · may be out of date",
+  forbidden: "No access",
+};
+
+interface NoteProps {
+  state: FeedState;
+  children: ComponentChildren;
+}
+
+export function FeedNote({ state: { status }, children }: NoteProps) {
+  const { cluster, status: connected } = useStore(connection);
+  // Then lists are what this node has itself.
+  const cut_off = connected === "connected" && cluster?.ready === false;
+  const text = cut_off ? `No quorum · as node ${cluster.node} has it, maybe out of date` : status_texts[status];
+  return (
+    <p class="note" role="status">
+      <span class={`dot ${cut_off ? "connecting" : status}`} aria-hidden="true" /> {text}
+      {status !== "forbidden" && <> · {children}</>}
+    </p>
+  );
+}
+
+/** In place of a list that the token can't read. */
+export function ReadablePrefixes({ place }: { place: Place }) {
+  const prefixes = readablePrefixes(useGrants());
+  return (
+    <div class="empty">
+      <p>
+        {place.prefix ? `Your token can't read names that start with ${visibleName(place.prefix)}. ` : ""}
+        {prefixes.length === 0 ? "Your token can't read any values." : "Choose a prefix that your token can read:"}
+      </p>
+      {prefixes.map((prefix) => (
+        <p key={prefix}>
+          <a href={formatPlace({ ...place, prefix, name: null })}>{visibleName(prefix)}</a>
+        </p>
+      ))}
+    </div>
+  );
+}

@@ -1,0 +1,160 @@
+// The page's frame: whether it is connected and to whom, the views, who is signed in, the theme.
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import type { Cluster } from "../connection/api";
+import { ClusterView } from "../cluster/cluster_view";
+import { connection, startPolling } from "../connection/connection";
+import { EventsView } from "../events/events_view";
+import { startFigures } from "../cluster/figures";
+import { startChangeLog } from "../cluster/history_log";
+import { IncidentLine } from "../cluster/incident_view";
+import { Palette } from "./palette";
+import { formatPlace, isBusy, place, type Place, type View } from "./place";
+import { listPrefix, mayAdminister } from "../connection/rights";
+import { session, startSession, useGrants } from "../connection/session";
+import { Account, RenewalNotice, SignInPage } from "./sign_in";
+import { Sign } from "../parts/sign";
+import { useStore } from "../base/store";
+import { chooseTheme, currentTheme } from "./theme";
+import { Toast } from "../parts/toast";
+import { TokensView } from "../tokens/tokens_view";
+import { ValuesView } from "../values/values_view";
+
+const titles: Record<View, string> = { cluster: "Cluster", values: "Values", events: "Events", tokens: "Tokens" };
+
+function useTheme(): [string, () => void] {
+  const [theme, setTheme] = useState(currentTheme);
+  const toggle = () => {
+    const next = theme === "dark" ? "light" : "dark";
+    chooseTheme(next);
+    setTheme(next);
+  };
+  return [theme, toggle];
+}
+
+/** A node is ready when it has caught up with a leader that reaches a majority. */
+function readyText(cluster: Cluster | null): string {
+  if (cluster?.ready) return "ready";
+  return cluster?.leader ? "not ready" : "no leader";
+}
+
+function ConnectionBadge() {
+  const state = useStore(connection);
+  const node = state.cluster ? `node ${state.cluster.node}` : new URL(state.base).host;
+  const text = {
+    connected: `Connected to ${node} · ${readyText(state.cluster)}`,
+    connecting: state.cluster ? `No response from ${node}` : "Connecting…",
+    lost: "Disconnected",
+    "signed-out": "Signed out",
+  }[state.status];
+  const dot = {
+    connected: state.cluster?.ready ? "live" : "connecting",
+    connecting: "connecting",
+    lost: "broken",
+    "signed-out": "broken",
+  }[state.status];
+  return (
+    <span class="connection" role="status" title={state.base}>
+      <span class={`dot ${dot}`} aria-hidden="true" /> <span class="cut">{text}</span>
+    </span>
+  );
+}
+
+/** What only a new page can mend. While nobody is in the middle of something, other data is not left standing. */
+function ReloadNotice() {
+  const { replaced, barred } = useStore(connection);
+  useEffect(() => {
+    if (replaced && !isBusy()) location.reload();
+  }, [replaced]);
+  if (!replaced && barred.size === 0) return null;
+  return (
+    <p class="warn" role="status">
+      {replaced
+        ? "The data of this cluster was replaced after the page was loaded. Reload to see the current data. "
+        : `Reload this page to connect to ${[...barred].join(", ")}, added after the page was loaded. `}
+      <button type="button" onClick={() => location.reload()}>
+        Reload
+      </button>
+    </p>
+  );
+}
+
+function Views(place: Place) {
+  const { view } = place;
+  const here = { ...place, prefix: listPrefix(useGrants(), place.prefix) };
+  return (
+    <>
+      {view === "cluster" && <ClusterView />}
+      {view === "values" && <ValuesView place={here} />}
+      {view === "events" && <EventsView place={here} />}
+      {view === "tokens" && <TokensView />}
+    </>
+  );
+}
+
+export function App() {
+  const here = useStore(place);
+  const state = useStore(connection);
+  const { status: session_status } = useStore(session);
+  const managed = mayAdminister(useGrants());
+  const [theme, toggleTheme] = useTheme();
+  // Before the first picture is drawn: the answers take longer.
+  useLayoutEffect(() => {
+    const stops = [startSession(), startChangeLog(), startPolling(), startFigures()];
+    return () => stops.forEach((stop) => stop());
+  }, []);
+  useEffect(() => {
+    document.title = `${titles[here.view]} – Cairn`;
+  }, [here.view]);
+  // Before a node has answered nobody knows whether it wants a token.
+  const unknown = !state.cluster && state.status !== "lost";
+  const must_sign_in = !state.cluster && (session_status === "ended" || session_status === "stranded");
+  const views = (Object.keys(titles) as View[]).filter((view) => view !== "tokens" || managed);
+  return (
+    <>
+      <a class="skip" href="#main" onClick={(event) => {
+        event.preventDefault();
+        document.getElementById("main")?.focus();
+      }}>
+        Skip to content
+      </a>
+      <header class="top">
+        <img src="/dashboard/icon.svg" alt="" width="22" height="22" />
+        <h1>Cairn</h1>
+        {!must_sign_in && (
+          <nav aria-label="Views">
+            {views.map((view) => (
+              <a
+                key={view}
+                href={formatPlace({ view, prefix: here.prefix })}
+                aria-current={here.view === view ? "page" : undefined}
+              >
+                {titles[view]}
+              </a>
+            ))}
+          </nav>
+        )}
+        <span class="spacer" />
+        {!must_sign_in && (
+          <Palette views={views.map((view) => ({ view, title: titles[view] }))} onTheme={toggleTheme} />
+        )}
+        {!must_sign_in && <ConnectionBadge />}
+        <Account />
+        <button
+          type="button"
+          class="quiet icon"
+          onClick={toggleTheme}
+          aria-label={`Switch to ${theme === "dark" ? "light" : "dark"} theme`}
+        >
+          <Sign name={theme === "dark" ? "light" : "dark"} />
+        </button>
+      </header>
+      {(here.view !== "cluster" || must_sign_in) && <IncidentLine />}
+      <RenewalNotice />
+      <ReloadNotice />
+      <main id="main" tabIndex={-1}>
+        {must_sign_in ? <SignInPage /> : unknown ? <p class="empty">Loading…</p> : <Views {...here} />}
+      </main>
+      <Toast />
+    </>
+  );
+}

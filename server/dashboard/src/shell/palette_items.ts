@@ -1,0 +1,31 @@
+// What Ctrl+K finds beside names: views, actions and nodes. Pure.
+import type { Cluster } from "../connection/api";
+import type { SignName } from "../parts/sign";
+
+export interface PaletteItem {
+  kind: "value" | "view" | "action" | "node";
+  label: string;
+  /** Beside the label, and searched as well. */
+  detail: string;
+  sign: SignName;
+  run(): void;
+}
+
+/** Those that contain every word. Of nothing typed: all. */
+export function matchingItems(items: readonly PaletteItem[], typed: string): PaletteItem[] {
+  const words = typed.toLowerCase().split(/\s+/);
+  return items.filter(({ kind, label, detail }) => {
+    const text = `${kind} ${label} ${detail}`.toLowerCase();
+    return words.every((word) => text.includes(word));
+  });
+}
+
+export function nodeItems(cluster: Cluster | null, show: (id: number) => void): PaletteItem[] {
+  return (cluster?.members ?? []).map(({ id, role, http }) => ({
+    kind: "node",
+    label: `Node ${id}`,
+    detail: [id === cluster?.leader ? "leader" : role, http].filter(Boolean).join(" · "),
+    sign: "node",
+    run: () => show(id),
+  }));
+}

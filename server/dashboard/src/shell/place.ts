@@ -1,0 +1,133 @@
+// Where in the page we are, kept in the address behind '#', so that it can be linked and survives a reload.
+import { useLayoutEffect } from "preact/hooks";
+import { percentDecode, percentEncode } from "cairn-client/names";
+import { Store } from "../base/store";
+
+export type View = "cluster" | "values" | "events" | "tokens";
+
+export interface Place {
+  view: View;
+  /** Of the lists; cluster: to come back to. */
+  prefix: string;
+  /** Words that the lists are searched for. */
+  search: string;
+  /** Kinds of events that aren't shown, with commas between them. */
+  hidden: string;
+  /** The value that is open beside the list; empty: a new one. */
+  name: string | null;
+  /** Index of the version of it that is shown; null: the current one, to edit. */
+  version: number | null;
+}
+
+const nowhere: Place = { view: "cluster", prefix: "", search: "", hidden: "", name: null, version: null };
+
+export function parsePlace(hash: string): Place {
+  const [path = "", query = ""] = hash.replace(/^#\/?/, "").split("?");
+  // URLSearchParams would replace bytes that aren't UTF-8.
+  const pairs = [...query.matchAll(/([^&=]+)=?([^&]*)/g)];
+  const parameters = new Map(pairs.map(([, key, text = ""]) => [key, percentDecode(text)]));
+  const view = path === "values" || path === "events" || path === "tokens" ? path : "cluster";
+  return {
+    view,
+    prefix: parameters.get("prefix") ?? "",
+    search: parameters.get("search") ?? "",
+    hidden: parameters.get("hidden") ?? "",
+    name: parameters.get("name") ?? null,
+    version: Number(parameters.get("version")) || null,
+  };
+}
+
+export function formatPlace(place: Partial<Place>): string {
+  const { view, prefix, search, hidden, name, version } = { ...nowhere, ...place };
+  const parameters = new Map<string, string>();
+  if (prefix) parameters.set("prefix", prefix);
+  if (search) parameters.set("search", search);
+  if (hidden) parameters.set("hidden", hidden);
+  if (name !== null) parameters.set("name", name);
+  if (version !== null) parameters.set("version", String(version));
+  const query = Array.from(parameters, ([key, text]) => `${key}=${percentEncode(text)}`)
+    .join("&")
+    .replace(/%20/g, "+")
+    .replace(/%2C/g, ",");
+  return `#/${view}${query ? `?${query}` : ""}`;
+}
+
+export const place = new Store<Place>(parsePlace(location.hash));
+
+/** Asks the person before what they typed is lost; `leave` goes on. Null: nothing would be lost. */
+let question: ((leave: () => void) => void) | null = null;
+
+/** Whether somebody is in the middle of something that a reload would end. */
+export function isBusy(): boolean {
+  return question !== null || document.querySelector("dialog[open]") !== null;
+}
+
+/** What is typed belongs to the value that is open. */
+function isLeft(next: Place): boolean {
+  const here = place.get();
+  return next.view !== here.view || next.name !== here.name;
+}
+
+function leave(next: Place, go: () => void): void {
+  if (!question || !isLeft(next)) return go();
+  return question(() => {
+    question = null;
+    go();
+  });
+}
+
+window.addEventListener("hashchange", () => {
+  const next = parsePlace(location.hash);
+  if (!question || !isLeft(next)) return place.set(next);
+  // The browser is there already: the place that isn't to be left is put over it, and leaving is going back.
+  history.pushState(history.state, "", formatPlace(place.get()));
+  return leave(next, () => history.back());
+});
+
+/** Before the page is left the browser asks. For everything else `ask` is called. */
+export function useQuestionOnLeaving(dirty: boolean, ask: (leave: () => void) => void): void {
+  useLayoutEffect(() => {
+    if (!dirty) return undefined;
+    const warn = (event: BeforeUnloadEvent) => event.preventDefault();
+    addEventListener("beforeunload", warn);
+    question = ask;
+    return () => {
+      removeEventListener("beforeunload", warn);
+      if (question === ask) question = null;
+    };
+  }, [dirty]);
+}
+
+function show(next: Place, how: "pushState" | "replaceState", state: unknown): void {
+  history[how](state, "", formatPlace(next));
+  place.set(next);
+}
+
+export function goTo(change: Partial<Place>): void {
+  const next = { ...place.get(), ...change };
+  leave(next, () => show(next, "pushState", null));
+}
+
+/** What the list is searched for, and what of it is hidden, makes no steps for Back. */
+export function filterBy(filter: Partial<Pick<Place, "search" | "hidden">>): void {
+  show({ ...place.get(), ...filter }, "replaceState", history.state);
+}
+
+/** Beside the list that is shown. The next one takes its place, also for Back. */
+export function openValue(name: string, version: number | null = null): void {
+  const here = place.get();
+  const next = { ...here, name, version };
+  leave(next, () => {
+    if (here.name === null) show(next, "pushState", { list: formatPlace(here) });
+    else show(next, "replaceState", history.state);
+  });
+}
+
+/** Back to the list, so that Back doesn't lead to the value again. */
+export function closeValue(): void {
+  question = null;
+  const next = { ...place.get(), name: null, version: null };
+  const { list } = (history.state ?? {}) as { list?: string };
+  show(next, "replaceState", null);
+  if (list === formatPlace(next)) history.back();
+}

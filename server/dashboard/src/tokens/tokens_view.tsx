@@ -1,0 +1,206 @@
+// The access tokens of the cluster, for administrators.
+import { useEffect, useMemo, useState } from "preact/hooks";
+import { hasStatus } from "cairn-client/error";
+import { createTokenRequest, problemText, revokeTokenRequest, tokensRequest, type Token } from "../connection/api";
+import { visibleName } from "../base/bytes";
+import { cairn, connection } from "../connection/connection";
+import { CopyButton } from "../parts/copy";
+import { Countdown } from "../parts/countdown";
+import { CreateTokenDialog } from "./create_token";
+import { curlLine } from "../connection/curl";
+import { Confirm } from "../parts/dialog";
+import { clock, counted } from "../base/format";
+import { NameCell } from "../parts/name_cell";
+import { grantsText, mayAdminister } from "../connection/rights";
+import { session, useGrants } from "../connection/session";
+import { Sign } from "../parts/sign";
+import { useStore } from "../base/store";
+import { VirtualList, type Column } from "../parts/virtual_list";
+
+const columns: Column[] = [
+  { cell: "cell-name", heading: "Name" },
+  { cell: "cell-value", heading: "Access" },
+  { cell: "cell-expire", heading: "Expires in" },
+  { cell: "cell-id", heading: "Id" },
+];
+
+function Row({ token }: { token: Token }) {
+  const access = visibleName(grantsText(token.grants) + (token.certificate ? ` · certificate ${token.certificate}` : ""));
+  return (
+    <>
+      <NameCell name={token.name} />
+      <span class="cell-value" role="gridcell" title={access}>
+        {access}
+      </span>
+      <span class="cell-expire" role="gridcell">
+        {token.expire ? <Countdown expire={token.expire} /> : "never"}
+      </span>
+      <span class="cell-id" role="gridcell">
+        {token.id}
+      </span>
+    </>
+  );
+}
+
+/** What it allows, and how to make it invalid. */
+function TokenDialog({ token, onClose }: { token: Token; onClose(): void }) {
+  const { base } = useStore(connection);
+  const { session: own } = useStore(session);
+  const request = revokeTokenRequest(token.id);
+  return (
+    <Confirm
+      title={`Token ${visibleName(token.name)}`}
+      action="Revoke"
+      dangerous
+      onClose={onClose}
+      run={async () => {
+        try {
+          await cairn.request(request);
+        } catch (error) {
+          if (!hasStatus(error, 404)) throw error;
+          return "The token was already revoked or has expired.";
+        }
+        return "Token revoked.";
+      }}
+    >
+      <dl class="details">
+        <dt>Access</dt>
+        <dd>{visibleName(grantsText(token.grants))}</dd>
+        {token.certificate && (
+          <>
+            <dt>Client certificate</dt>
+            <dd>{visibleName(token.certificate)}</dd>
+          </>
+        )}
+        <dt>Expires</dt>
+        <dd>{token.expire ? new Date(token.expire).toLocaleString("en-GB") : "never"}</dd>
+        <dt>Id</dt>
+        <dd class="mono">{token.id}</dd>
+      </dl>
+      <p>
+        If you revoke it, its requests get status 401 on every node at once, and its streams end.
+        {own?.name === token.name && " If you are signed in with it, you are signed out."}
+      </p>
+      <CopyButton text={() => curlLine(base, request)} />
+    </Confirm>
+  );
+}
+
+interface Loaded {
+  tokens: Token[];
+  at_ms: number;
+  problem: string;
+}
+
+/** Not polled: each look is in the audit log. */
+function useTokens(wanted: boolean): [Loaded, () => void] {
+  const [loaded, setLoaded] = useState<Loaded>({ tokens: [], at_ms: 0, problem: "" });
+  const load = async () => {
+    try {
+      const { tokens } = (await cairn.request(tokensRequest())) as { tokens: Token[] };
+      setLoaded({ tokens: tokens.sort((a, b) => (a.name < b.name ? -1 : 1)), at_ms: Date.now(), problem: "" });
+    } catch (error) {
+      setLoaded((before) => ({ ...before, problem: problemText(error) }));
+    }
+  };
+  useEffect(() => {
+    if (wanted) void load();
+  }, [wanted]);
+  return [loaded, () => void load()];
+}
+
+function TokenList({ tokens, onOpen }: { tokens: Token[]; onOpen(token: Token): void }) {
+  const [selected, setSelected] = useState(0);
+  return (
+    <VirtualList
+      label="Tokens"
+      kind="tokens"
+      columns={columns}
+      count={tokens.length}
+      selected={selected}
+      onSelect={setSelected}
+      onOpen={(position) => {
+        const token = tokens[position];
+        if (token) onOpen(token);
+      }}
+      rowKey={(position) => tokens[position]?.id ?? ""}
+      row={(position) => {
+        const token = tokens[position];
+        return token ? <Row token={token} /> : null;
+      }}
+    />
+  );
+}
+
+function AuthenticationOff({ onCreate }: { onCreate(): void }) {
+  const { base } = useStore(connection);
+  return (
+    <div class="empty">
+      <h2>Authentication is off</h2>
+      <p>
+        Everyone who can reach this cluster can read and change everything. To require access tokens, create the first
+        administrator token. Then create a token for each of your clients.
+      </p>
+      {!isSecureContext && (
+        <p class="warn">This page uses plain HTTP, so others on the network can read tokens. Set up TLS first.</p>
+      )}
+      <pre>{curlLine(base, createTokenRequest("admin", [{ access: "admin" }], ""))}</pre>
+      <button type="button" class="primary" onClick={onCreate}>
+        Create administrator token…
+      </button>
+    </div>
+  );
+}
+
+export function TokensView() {
+  const { status } = useStore(session);
+  const managed = mayAdminister(useGrants());
+  const [asked, setAsked] = useState<"first" | "another" | Token | null>(null);
+  const [search, setSearch] = useState("");
+  const [{ tokens, at_ms, problem }, reload] = useTokens(status === "active" && managed);
+  const wanted = search.toLowerCase();
+  const shown = useMemo(
+    () => tokens.filter(({ name, id }) => name.toLowerCase().includes(wanted) || id.startsWith(wanted)),
+    [tokens, wanted],
+  );
+  const close = () => {
+    setAsked(null);
+    if (session.get().status === "active") reload();
+  };
+  if (!managed) return <p class="empty">Only administrators can see and create tokens.</p>;
+  return (
+    <section aria-label="Tokens">
+      {status === "open" ? (
+        <AuthenticationOff onCreate={() => setAsked("first")} />
+      ) : (
+        <>
+          <div class="bar place-bar">
+            <p class={problem ? "bad" : "note"} role="status">
+              {problem || (at_ms ? `${counted(tokens.length, "token")} · loaded at ${clock(at_ms)}` : "Loading…")}
+            </p>
+            <label class="search">
+              <Sign name="search" />
+              <input
+                type="search"
+                aria-label="Search"
+                placeholder="Search names and ids"
+                value={search}
+                onInput={(event) => setSearch(event.currentTarget.value)}
+              />
+            </label>
+            <button type="button" class="quiet" onClick={reload}>
+              Refresh
+            </button>
+            <button type="button" class="primary" aria-label="Create token" onClick={() => setAsked("another")}>
+              <Sign name="plus" /> <span>Create token</span>
+            </button>
+          </div>
+          {shown.length > 0 && <TokenList tokens={shown} onOpen={setAsked} />}
+          {shown.length === 0 && tokens.length > 0 && <p class="empty">No tokens match your search.</p>}
+        </>
+      )}
+      {(asked === "first" || asked === "another") && <CreateTokenDialog first={asked === "first"} onClose={close} />}
+      {asked !== null && typeof asked === "object" && <TokenDialog token={asked} onClose={close} />}
+    </section>
+  );
+}

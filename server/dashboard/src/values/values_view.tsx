@@ -1,0 +1,236 @@
+// The values of a folder, or what a search finds, live; the one that is open stands beside them.
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { setRequest, streamPath, withQuery } from "cairn-client/requests";
+import { visibleName } from "../base/bytes";
+import { connection } from "../connection/connection";
+import { copyAndTell } from "../parts/copy";
+import { Countdown } from "../parts/countdown";
+import { curlLine, curlStreamLine } from "../connection/curl";
+import { FeedNote, PlaceBar, ReadablePrefixes } from "../parts/feed_view";
+import { count } from "../base/format";
+import { MarkBar, useMarks, type Marks } from "./marks";
+import { Menu } from "../parts/menu";
+import { NameCell } from "../parts/name_cell";
+import { goTo, openValue, place as current_place, type Place } from "../shell/place";
+import { mayWrite, mayWriteBelow } from "../connection/rights";
+import { useGrants } from "../connection/session";
+import { Sign } from "../parts/sign";
+import { useStore } from "../base/store";
+import { ValuePanel } from "../editor/value_panel";
+import type { Row } from "./value_rows";
+import { valuesOf, type ValuesModel } from "./values_model";
+import { VirtualList, type Column } from "../parts/virtual_list";
+
+const columns: Column[] = [
+  { cell: "cell-mark", heading: "Selected" },
+  { cell: "cell-name", heading: "Name" },
+  { cell: "cell-value", heading: "Value" },
+  { cell: "cell-expire", heading: "Expires in" },
+  { cell: "cell-index", heading: "Index" },
+];
+
+interface CellsProps {
+  row: Row;
+  /** Of the folder that is shown, which all names begin with. */
+  folder_length: number;
+  marked: boolean;
+  onMark(): void;
+}
+
+function Cells({ row, folder_length, marked, onMark }: CellsProps) {
+  const is_folder = row.index === 0;
+  const name = visibleName(row.name);
+  // A value can have the name of the folder itself.
+  const hidden_length = row.name.length > folder_length ? folder_length : 0;
+  // The same elements as before aren't looked at again.
+  return useMemo(
+    () => (
+      <>
+        <span class="cell-mark" role="gridcell">
+          {!is_folder && (
+            <input type="checkbox" tabIndex={-1} aria-label={`Select ${name}`} checked={marked} onChange={onMark} />
+          )}
+        </span>
+        <NameCell name={row.name} folder_length={hidden_length} sign={is_folder ? "folder" : "file"} />
+        <span class={row.is_binary ? "cell-value bytes" : "cell-value"} role="gridcell">
+          {row.text}
+        </span>
+        <span class="cell-expire" role="gridcell">
+          {row.expire ? (
+            <Countdown expire={row.expire} />
+          ) : (
+            row.lease && <span title={`Tied to ${visibleName(row.lease)}`}>with lease</span>
+          )}
+        </span>
+        <span class="cell-index" role="gridcell">
+          {row.index || ""}
+        </span>
+      </>
+    ),
+    [row, folder_length, marked],
+  );
+}
+
+function NoValues({ place, model }: { place: Place; model: ValuesModel }) {
+  const { base } = useStore(connection);
+  const may_write = mayWriteBelow(useGrants(), place.prefix);
+  if (model.next !== null) return <p class="empty">{model.failure || (place.search ? "Searching…" : "Loading…")}</p>;
+  if (place.search) return <p class="empty">No values match your search.</p>;
+  return (
+    <div class="empty">
+      <h2>No values yet.</h2>
+      {may_write && (
+        <>
+          <p>Create the first one here or with curl. It appears at once.</p>
+          <pre>{curlLine(base, setRequest(`${place.prefix}greeting`, "hello"))}</pre>
+          <button type="button" class="primary" onClick={() => openValue("")}>
+            Create value
+          </button>
+        </>
+      )}
+    </div>
+  );
+}
+
+function countText({ rows, next, search }: ValuesModel): string {
+  const [one, many] = search ? ["match", "matches"] : ["entry", "entries"];
+  return `${count(rows.count)}${next === null ? "" : "+"} ${rows.count === 1 ? one : many}`;
+}
+
+const follow_after_ms = 120;
+
+/** Folders are entered, values opened. While one is open, the keys that select another open that. */
+function useOpening(place: Place, model: ValuesModel) {
+  const [selected, setSelected] = useState<string | null>(place.name);
+  const [takes_focus, setTakesFocus] = useState(false);
+  const timer = useRef<ReturnType<typeof setTimeout>>();
+  /** The next list goes on with the keys. */
+  const entered = useRef(false);
+  useEffect(() => () => clearTimeout(timer.current), []);
+  const { rows } = model;
+  const enter = (prefix: string, from: string | null) => {
+    setSelected(from);
+    entered.current = true;
+    goTo({ prefix, search: "" });
+  };
+  const open = (position: number, by_key: boolean) => {
+    clearTimeout(timer.current);
+    const row = rows.at(position);
+    if (!row) return;
+    if (row.index === 0) return enter(row.name, null);
+    setTakesFocus(by_key);
+    if (row.name !== place.name || place.version !== null) openValue(row.name);
+    else if (by_key) document.querySelector<HTMLElement>(".side-panel textarea")?.focus();
+    return undefined;
+  };
+  const select = (position: number) => {
+    const row = rows.at(position);
+    setSelected(row?.name ?? null);
+    clearTimeout(timer.current);
+    timer.current = setTimeout(() => {
+      const { name } = current_place.get();
+      if (row?.index && name && name !== row.name) openValue(row.name);
+    }, follow_after_ms);
+  };
+  const onKey = (key: string) => {
+    const { prefix } = place;
+    if ((key !== "ArrowLeft" && key !== "Backspace") || !prefix) return false;
+    enter(prefix.slice(0, prefix.slice(0, -1).lastIndexOf("/") + 1), prefix);
+    return true;
+  };
+  // The first, until one was chosen.
+  const selected_at = selected === null ? 0 : rows.find(selected);
+  return { open, select, onKey, entered, takes_focus, selected_at };
+}
+
+interface ListProps {
+  place: Place;
+  model: ValuesModel;
+  marks: Marks;
+  /** A click marks a value: fingers have no other keys. */
+  marking: boolean;
+  opening: ReturnType<typeof useOpening>;
+}
+
+function ValueList({ place, model, marks, marking, opening }: ListProps) {
+  const { rows } = model;
+  useEffect(() => {
+    if (opening.entered.current) document.querySelector<HTMLElement>(".virtual")?.focus();
+    opening.entered.current = false;
+  }, []);
+  const folder_length = place.search ? 0 : place.prefix.length;
+  return (
+    <VirtualList
+      label="Values"
+      kind="values"
+      columns={columns}
+      count={rows.count}
+      selected={opening.selected_at}
+      marks={{ ...marks, byClick: (position) => marking && rows.at(position)?.index !== 0 }}
+      onSelect={opening.select}
+      onOpen={opening.open}
+      onKey={opening.onKey}
+      onEnd={() => model.readOn()}
+      rowKey={(position) => rows.at(position)?.name ?? ""}
+      row={(position) => {
+        const row = rows.at(position);
+        const mark = () => marks.toggle(position, false);
+        return row && <Cells row={row} folder_length={folder_length} marked={marks.names.has(row.name)} onMark={mark} />;
+      }}
+    />
+  );
+}
+
+export function ValuesView({ place }: { place: Place }) {
+  const { prefix, search } = place;
+  const model = valuesOf(prefix, search);
+  const state = useStore(model.feed.state);
+  const { base } = useStore(connection);
+  const grants = useGrants();
+  const marks = useMarks(model.rows);
+  const [marking, setMarking] = useState(false);
+  const opening = useOpening(place, model);
+  const list_path = withQuery("/v1/values", { prefix, search: search || undefined });
+  const actions = [
+    { label: marking ? "Stop selecting" : "Select values", onSelect: () => setMarking(!marking) },
+    {
+      label: "Copy list as curl",
+      onSelect: () => void copyAndTell(curlLine(base, { method: "GET", path: list_path })),
+    },
+    {
+      label: "Copy watch as curl",
+      onSelect: () => void copyAndTell(curlStreamLine(base, streamPath("watch", prefix, true))),
+    },
+  ];
+  return (
+    <section aria-label="Values" class={marking || marks.names.size > 0 ? "marking" : ""}>
+      <PlaceBar
+        place={place}
+        note={
+          <FeedNote state={state}>
+            {countText(model)}
+          </FeedNote>
+        }
+      >
+        {/* An empty list has a button of its own. */}
+        {mayWriteBelow(grants, prefix) && (model.rows.count > 0 || search) && (
+          <button type="button" class="primary" aria-label="Create value" onClick={() => openValue("")}>
+            <Sign name="plus" /> <span>Create value</span>
+          </button>
+        )}
+        <Menu label="Actions for this list" items={actions} />
+      </PlaceBar>
+      <div class="split">
+        {state.status === "forbidden" ? (
+          <ReadablePrefixes place={place} />
+        ) : model.rows.count === 0 ? (
+          <NoValues place={place} model={model} />
+        ) : (
+          <ValueList key={`${prefix}?${search}`} {...{ place, model, marks, marking, opening }} />
+        )}
+        <ValuePanel place={place} takes_focus={opening.takes_focus} />
+      </div>
+      <MarkBar marks={marks} may_delete={[...marks.names].every((name) => mayWrite(grants, name))} />
+    </section>
+  );
+}
