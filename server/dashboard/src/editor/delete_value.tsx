@@ -7,6 +7,7 @@ import { visibleName } from "../base/bytes";
 import { cairn } from "../connection/connection";
 import { CopyButton } from "../parts/copy";
 import { curlLine } from "../connection/curl";
+import { EndsWith } from "../leases/ends_with";
 import { Confirm } from "../parts/dialog";
 
 interface Props {
@@ -21,9 +22,11 @@ interface Props {
 
 export function DeleteValue({ value, base, onClose, onGone, onConflict }: Props) {
   const [was_gone, setWasGone] = useState(false);
+  const [stage, setStage] = useState<"looking" | "asking" | "done">("looking");
   const run = async () => {
     try {
       await cairn.delete(value.name, { index: value.index });
+      setStage("done");
     } catch (error) {
       if (!hasStatus(error, 412)) throw error;
       if ((await cairn.get(value.name).catch(() => undefined)) === null) {
@@ -41,6 +44,7 @@ export function DeleteValue({ value, base, onClose, onGone, onConflict }: Props)
       title={`Delete ${visibleName(value.name)}?`}
       action="Delete"
       dangerous
+      disabled={stage === "looking"}
       onClose={was_gone ? onGone : onClose}
       run={run}
     >
@@ -49,6 +53,7 @@ export function DeleteValue({ value, base, onClose, onGone, onConflict }: Props)
           text={() => curlLine(base, deleteRequest(value.name, value.index))}
         />
       </p>
+      {stage !== "done" && <EndsWith names={[value.name]} onShown={() => setStage("asking")} />}
     </Confirm>
   );
 }

@@ -1,8 +1,25 @@
-// How long something still has, with a timer of its own: nothing else has to be drawn again for it.
+// How long something still has, by the cluster's clock. It has a timer of its own: nothing else is drawn again for it.
 import { countdown } from "../base/format";
 import { useNow } from "../base/store";
+import { serverNow } from "../connection/clock";
+import { useDeadline, type Deadline } from "../leases/renewals";
 
-export function Countdown({ expire }: { expire: string }) {
-  const now = useNow(500);
-  return <span title={`Expires at ${expire}`}>{countdown(expire, now)}</span>;
+interface Props {
+  expire: string;
+  /** Of the value that expires. With it, the countdown follows renewals. */
+  name?: string;
+  index?: number;
+}
+
+/** `is_final`: nothing can have renewed it. */
+export function TimeLeft({ expire, read_at_ms, is_final }: Deadline & { is_final?: boolean }) {
+  useNow(500);
+  if (!expire) return <span title="It has ended, or no longer expires">–</span>;
+  const end_ms = Date.parse(expire);
+  if (!is_final && end_ms <= serverNow() && read_at_ms < end_ms) return <span title="Checking whether it was renewed">…</span>;
+  return <span title={`Expires at ${expire}`}>{countdown(expire, serverNow())}</span>;
+}
+
+export function Countdown({ expire, name, index }: Props) {
+  return <TimeLeft {...useDeadline(name, expire, index)} is_final={name === undefined} />;
 }

@@ -7,6 +7,7 @@ import { EventsView } from "../events/events_view";
 import { startFigures } from "../cluster/figures";
 import { startChangeLog } from "../cluster/history_log";
 import { IncidentLine } from "../cluster/incident_view";
+import { LocksLoader } from "../leases/locks_loader";
 import { Palette } from "./palette";
 import { formatPlace, isBusy, place, type Place, type View } from "./place";
 import { listPrefix, mayAdminister } from "../connection/rights";
@@ -19,7 +20,13 @@ import { Toast } from "../parts/toast";
 import { TokensView } from "../tokens/tokens_view";
 import { ValuesView } from "../values/values_view";
 
-const titles: Record<View, string> = { cluster: "Cluster", values: "Values", events: "Events", tokens: "Tokens" };
+const titles: Record<View, string> = {
+  cluster: "Cluster",
+  values: "Values",
+  locks: "Locks",
+  events: "Events",
+  tokens: "Tokens",
+};
 
 function useTheme(): [string, () => void] {
   const [theme, setTheme] = useState(currentTheme);
@@ -85,6 +92,7 @@ function Views(place: Place) {
     <>
       {view === "cluster" && <ClusterView />}
       {view === "values" && <ValuesView place={here} />}
+      {view === "locks" && <LocksLoader place={here} />}
       {view === "events" && <EventsView place={here} />}
       {view === "tokens" && <TokensView />}
     </>

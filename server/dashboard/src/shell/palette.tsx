@@ -101,7 +101,7 @@ function useItems({ views, onTheme }: Props, ask: (asked: Asked) => void): Palet
         label: title,
         detail: "",
         sign: "folder",
-        run: () => goTo({ view, search: "", name: null, version: null }),
+        run: () => goTo({ view, search: "", only: "", name: null, version: null }),
       }),
     ),
     ...(mayWriteBelow(grants, "") ? [action("Create value", "plus", create)] : []),

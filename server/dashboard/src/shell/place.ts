@@ -3,7 +3,7 @@ import { useLayoutEffect } from "preact/hooks";
 import { percentDecode, percentEncode } from "cairn-client/names";
 import { Store } from "../base/store";
 
-export type View = "cluster" | "values" | "events" | "tokens";
+export type View = "cluster" | "values" | "locks" | "events" | "tokens";
 
 export interface Place {
   view: View;
@@ -13,36 +13,40 @@ export interface Place {
   search: string;
   /** Kinds of events that aren't shown, with commas between them. */
   hidden: string;
+  /** The kind of values that the Locks view is limited to; empty: all. */
+  only: string;
   /** The value that is open beside the list; empty: a new one. */
   name: string | null;
   /** Index of the version of it that is shown; null: the current one, to edit. */
   version: number | null;
 }
 
-const nowhere: Place = { view: "cluster", prefix: "", search: "", hidden: "", name: null, version: null };
+const nowhere: Place = { view: "cluster", prefix: "", search: "", hidden: "", only: "", name: null, version: null };
 
 export function parsePlace(hash: string): Place {
   const [path = "", query = ""] = hash.replace(/^#\/?/, "").split("?");
   // URLSearchParams would replace bytes that aren't UTF-8.
   const pairs = [...query.matchAll(/([^&=]+)=?([^&]*)/g)];
   const parameters = new Map(pairs.map(([, key, text = ""]) => [key, percentDecode(text)]));
-  const view = path === "values" || path === "events" || path === "tokens" ? path : "cluster";
+  const view = path === "values" || path === "locks" || path === "events" || path === "tokens" ? path : "cluster";
   return {
     view,
     prefix: parameters.get("prefix") ?? "",
     search: parameters.get("search") ?? "",
     hidden: parameters.get("hidden") ?? "",
+    only: parameters.get("only") ?? "",
     name: parameters.get("name") ?? null,
     version: Number(parameters.get("version")) || null,
   };
 }
 
 export function formatPlace(place: Partial<Place>): string {
-  const { view, prefix, search, hidden, name, version } = { ...nowhere, ...place };
+  const { view, prefix, search, hidden, only, name, version } = { ...nowhere, ...place };
   const parameters = new Map<string, string>();
   if (prefix) parameters.set("prefix", prefix);
   if (search) parameters.set("search", search);
   if (hidden) parameters.set("hidden", hidden);
+  if (only) parameters.set("only", only);
   if (name !== null) parameters.set("name", name);
   if (version !== null) parameters.set("version", String(version));
   const query = Array.from(parameters, ([key, text]) => `${key}=${percentEncode(text)}`)
@@ -109,7 +113,7 @@ export function goTo(change: Partial<Place>): void {
 }
 
 /** What the list is searched for, and what of it is hidden, makes no steps for Back. */
-export function filterBy(filter: Partial<Pick<Place, "search" | "hidden">>): void {
+export function filterBy(filter: Partial<Pick<Place, "search" | "hidden" | "only">>): void {
   show({ ...place.get(), ...filter }, "replaceState", history.state);
 }
 

@@ -1,5 +1,6 @@
 // Several values of a list, marked to delete, export or copy them together.
 import { useMemo, useRef, useState } from "preact/hooks";
+import { hasStatus } from "cairn-client/error";
 import { toJson } from "cairn-client/names";
 import { getRequest, transactionRequest, type Operation } from "cairn-client/requests";
 import { encodeValue, type Value } from "cairn-client/values";
@@ -9,21 +10,30 @@ import { copyAndTell } from "../parts/copy";
 import { curlLine } from "../connection/curl";
 import { Confirm } from "../parts/dialog";
 import { clickLink } from "../base/download";
-import { counted } from "../base/format";
+import { count, counted } from "../base/format";
+import { EndsWith } from "../leases/ends_with";
 import { tell } from "../parts/toast";
-import type { RowList } from "./value_rows";
 
 export interface Marks {
   names: ReadonlySet<string>;
+  /** As the list shows it now, or else as it did when it was marked. */
+  indexOf(name: string): number;
   has(position: number): boolean;
   toggle(position: number, extend: boolean): void;
   clear(): void;
 }
 
+interface Rows {
+  at(position: number): Seen | undefined;
+  /** -1: it isn't there. */
+  find(name: string): number;
+}
+
 /** Folders can't be marked. */
-export function useMarks(rows: RowList): Marks {
+export function useMarks(rows: Rows): Marks {
   const [names, setNames] = useState<ReadonlySet<string>>(new Set());
   const last = useRef("");
+  const indexes = useRef(new Map<string, number>());
   const toggle = (position: number, extend: boolean) => {
     const from = extend ? Math.max(0, rows.find(last.current)) : position;
     const next = new Set(names);
@@ -31,6 +41,7 @@ export function useMarks(rows: RowList): Marks {
       const row = rows.at(i);
       if (!row || row.index === 0) continue;
       if (extend || !next.delete(row.name)) next.add(row.name);
+      indexes.current.set(row.name, row.index);
     }
     last.current = rows.at(position)?.name ?? "";
     setNames(next);
@@ -38,8 +49,12 @@ export function useMarks(rows: RowList): Marks {
   return {
     names,
     toggle,
+    indexOf: (name) => rows.at(rows.find(name))?.index || (indexes.current.get(name) ?? 0),
     has: (position) => names.has(rows.at(position)?.name ?? ""),
-    clear: () => setNames(new Set()),
+    clear: () => {
+      indexes.current.clear();
+      setNames(new Set());
+    },
   };
 }
 
@@ -72,24 +87,62 @@ async function exportValues(names: readonly string[]): Promise<void> {
   tell(`Exported ${counted(lines.length, "value")}.`);
 }
 
-function deletionsOf(names: readonly string[]): Operation[] {
-  return names.map((name) => ({ delete: { name } }));
+/** A value as the list showed it. */
+interface Seen {
+  name: string;
+  index: number;
 }
 
-function DeleteAll({ names, onClose }: { names: readonly string[]; onClose(): void }) {
+function deletionsOf(values: readonly Seen[]): Operation[] {
+  return values.map(({ name, index }) => ({ delete: { name, index } }));
+}
+
+/** In one transaction, without those that are gone. Returns how many it deleted, or the name of one that has changed. */
+async function deleteUnchanged(values: readonly Seen[]): Promise<number | string> {
+  for (let left = values; left.length > 0; ) {
+    try {
+      await cairn.txn(deletionsOf(left));
+      return left.length;
+    } catch (error) {
+      if (!hasStatus(error, 412) || !error.failed?.length) throw error;
+      const { failed } = error;
+      const changed = failed.find(({ currentIndex }) => currentIndex);
+      if (changed) return changed.name;
+      left = left.filter((_, i) => !failed.some(({ operation }) => operation === i));
+    }
+  }
+  return 0;
+}
+
+function DeleteAll({ values, onClose }: { values: readonly Seen[]; onClose(is_done: boolean): void }) {
   const { base } = connection.get();
-  const parts = useMemo(() => partsOf(names, operations_max), [names]);
+  const names = useMemo(() => values.map(({ name }) => name), [values]);
+  const parts = useMemo(() => partsOf(values, operations_max), [values]);
+  const [stage, setStage] = useState<"looking" | "asking" | "done">("looking");
   const run = async () => {
     let deleted = 0;
     for (const part of parts) {
-      const { results } = await cairn.txn(deletionsOf(part));
-      deleted += results.filter((result) => result.deleted).length;
+      const outcome = await deleteUnchanged(part);
+      if (typeof outcome === "string") {
+        const state = deleted === 0 ? "Nothing was deleted." : `Stopped after deleting ${counted(deleted, "value")}.`;
+        throw new Error(`${visibleName(outcome)} has changed meanwhile. ${state} Check it, and select it again.`);
+      }
+      deleted += outcome;
     }
-    return `${counted(deleted, "value")} deleted.`;
+    setStage("done");
+    const gone = values.length - deleted;
+    return `${counted(deleted, "value")} deleted.${gone > 0 ? ` ${count(gone)} had ended already.` : ""}`;
   };
   const lines = () => parts.map((part) => curlLine(base, transactionRequest(deletionsOf(part)))).join("\n");
   return (
-    <Confirm title={`Delete ${counted(names.length, "value")}?`} action="Delete" dangerous onClose={onClose} run={run}>
+    <Confirm
+      title={`Delete ${counted(names.length, "value")}?`}
+      action="Delete"
+      dangerous
+      disabled={stage === "looking"}
+      onClose={() => onClose(stage === "done")}
+      run={run}
+    >
       <ul class="names">
         {names.slice(0, shown_max).map((name) => (
           <li key={name} class="mono cut">
@@ -102,8 +155,9 @@ function DeleteAll({ names, onClose }: { names: readonly string[]; onClose(): vo
         {parts.length === 1
           ? "They are deleted in one transaction: all of them or none."
           : `They are deleted in ${parts.length} transactions.`}{" "}
-        You can restore each one from its history.
+        If one has changed meanwhile, the deletion stops. You can restore each one from its history.
       </p>
+      {stage !== "done" && <EndsWith names={names} onShown={() => setStage("asking")} />}
       <button type="button" class="quiet" onClick={() => void copyAndTell(lines())}>
         Copy as curl
       </button>
@@ -112,12 +166,13 @@ function DeleteAll({ names, onClose }: { names: readonly string[]; onClose(): vo
 }
 
 export function MarkBar({ marks, may_delete }: { marks: Marks; may_delete: boolean }) {
-  const [deleting, setDeleting] = useState<string[] | null>(null);
+  const [deleting, setDeleting] = useState<Seen[] | null>(null);
   const names = [...marks.names];
   const { base } = connection.get();
   if (names.length === 0 && !deleting) return null;
   const copy = () => copyAndTell(names.map((name) => curlLine(base, getRequest(name))).join("\n"));
   const save = () => exportValues(names).catch((error: Error) => tell(`Export failed: ${error.message}`));
+  const ask = () => setDeleting(names.map((name) => ({ name, index: marks.indexOf(name) })));
   return (
     <div class="mark-bar" role="group" aria-label="Selected values">
       <b>{counted(names.length, "value")} selected</b>
@@ -128,7 +183,7 @@ export function MarkBar({ marks, may_delete }: { marks: Marks; may_delete: boole
         Export
       </button>
       {may_delete && (
-        <button type="button" class="danger" onClick={() => setDeleting(names)}>
+        <button type="button" class="danger" onClick={ask}>
           Delete…
         </button>
       )}
@@ -137,10 +192,10 @@ export function MarkBar({ marks, may_delete }: { marks: Marks; may_delete: boole
       </button>
       {deleting && (
         <DeleteAll
-          names={deleting}
-          onClose={() => {
+          values={deleting}
+          onClose={(is_done) => {
             setDeleting(null);
-            marks.clear();
+            if (is_done) marks.clear();
           }}
         />
       )}

@@ -1,0 +1,164 @@
+// A lock, lease or tied value beside the list: who has it, since when, and what ends with it.
+import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+import { visibleName } from "../base/bytes";
+import { count, counted, moment, span } from "../base/format";
+import { useNow } from "../base/store";
+import { problemText } from "../connection/api";
+import { serverNow } from "../connection/clock";
+import { mayRead, mayWrite } from "../connection/rights";
+import { useGrants } from "../connection/session";
+import { Countdown } from "../parts/countdown";
+import { SidePanel } from "../parts/side_panel";
+import { closeValue, formatPlace, type Place } from "../shell/place";
+import { readTied, restText } from "./ends_with";
+import { LeaseName } from "./lease_facts";
+import { contenders, etcdLeaseId, etcdQueueOf, holderText, lockRowOf, type LockRow } from "./lock_rows";
+import { readDetails, readPage, usePolled } from "./reading";
+import { Release } from "./release";
+
+const interval_ms = 2000;
+const names_max = 50;
+const contenders_max = 1000;
+
+/** How long ago, by the cluster's clock. */
+export function Age({ time }: { time: string }) {
+  useNow(1000);
+  return <>{span(serverNow() - Date.parse(time))}</>;
+}
+
+function Fact({ name, children }: { name: string; children: ComponentChildren }) {
+  return (
+    <>
+      <dt>{name}</dt>
+      <dd>{children}</dd>
+    </>
+  );
+}
+
+interface PartProps {
+  row: LockRow;
+  /** Of another value in this view. */
+  addressOf(name: string): string;
+}
+
+function Facts({ row, addressOf }: PartProps) {
+  const { name, index, text, time, by, version, expire, lease } = row;
+  const etcd_id = etcdLeaseId(name);
+  return (
+    <dl class="details">
+      {text && <Fact name={etcd_id ? "Kind" : "Value"}>{etcd_id ? holderText(row) : <code>{text}</code>}</Fact>}
+      {etcd_id && <Fact name="Lease id"><code>{etcd_id}</code></Fact>}
+      {/* Only the time of the last write is known. */}
+      {time && (
+        <Fact name={version === 1 ? "Since" : "Last written"}>
+          {moment(time, serverNow())} (<Age time={time} /> ago)
+        </Fact>
+      )}
+      {by && <Fact name="Token">{by}</Fact>}
+      {expire && <Fact name="Expires in"><Countdown expire={expire} name={name} index={index} /></Fact>}
+      {!expire && !lease && <Fact name="Expires">never</Fact>}
+      {lease && <Fact name="Tied to"><LeaseName lease={lease} href={addressOf(lease)} /></Fact>}
+      <Fact name="Index">{index}</Fact>
+    </dl>
+  );
+}
+
+function NameLink({ name, href, badge }: { name: string; href: string; badge?: string }) {
+  return (
+    <li>
+      <a class="mono cut" href={href} title={visibleName(name)}>
+        {visibleName(name)}
+      </a>
+      {badge && <span class={badge === "holds" ? "badge good" : "badge"}>{badge}</span>}
+    </li>
+  );
+}
+
+function Failure({ error }: { error: unknown }) {
+  return error === undefined ? null : <p class="bad" role="status">{problemText(error)}</p>;
+}
+
+function TiedValues({ row: { name, tied = 0 }, addressOf }: PartProps) {
+  const { result, error } = usePolled(`${tied} ${name}`, 5 * interval_ms, (signal) => readTied(name, names_max, signal));
+  const rest = result ? restText(tied, result) : "";
+  return (
+    <>
+      <h3>{tied === 1 ? "1 value ends with it" : `${count(tied)} values end with it`}</h3>
+      <Failure error={error} />
+      <ul class="names">
+        {result?.values.map((value) => <NameLink key={value.name} name={value.name} href={addressOf(value.name)} />)}
+        {rest && <li class="note">{rest}</li>}
+      </ul>
+    </>
+  );
+}
+
+function Contenders({ queue, addressOf }: { queue: string } & Pick<PartProps, "addressOf">) {
+  const query = { prefix: queue, only: "tied", keys_only: "true", details: "true", limit: contenders_max };
+  const { result, error } = usePolled(queue, interval_ms, (signal) => readPage(query, signal));
+  if (!result || result.next !== undefined) return <Failure error={error} />;
+  const all = contenders(result.values, queue);
+  return (
+    <>
+      <h3>
+        etcd lock or election {visibleName(queue.slice(0, -1))}: {counted(all.length, "contender")}
+      </h3>
+      <Failure error={error} />
+      <ul class="names">
+        {all.slice(0, names_max).map(({ name }, i) => (
+          <NameLink key={name} name={name} href={addressOf(name)} badge={i === 0 ? "holds" : "waits"} />
+        ))}
+        {all.length > names_max && <li class="note">and {count(all.length - names_max)} more</li>}
+      </ul>
+    </>
+  );
+}
+
+/** Reads the content only when the index is new: it can be large. */
+function useLock(name: string) {
+  const { result, error } = usePolled(name, interval_ms, (signal) => readDetails(name, { keys_only: "true" }, signal));
+  const found = result?.found;
+  const { result: content } = usePolled(`${found?.index} ${name}`, 3_600_000, async (signal) =>
+    found ? readDetails(name, {}, signal) : { found, bytes: 0 },
+  );
+  const text = content?.found && content.found.index === found?.index ? lockRowOf(content.found).text : undefined;
+  return { row: found && { ...lockRowOf(found), text }, is_read: result !== undefined, error };
+}
+
+export function LockPanel({ place, name, onReleased }: { place: Place; name: string; onReleased(): void }) {
+  const grants = useGrants();
+  const { row, is_read, error } = useLock(name);
+  const [releasing, setReleasing] = useState<LockRow | null>(null);
+  const addressOf = (other: string) => formatPlace({ ...place, name: other });
+  const queue = row && etcdQueueOf(row);
+  const folder = name.slice(0, name.lastIndexOf("/") + 1);
+  const close = (is_gone: boolean) => {
+    setReleasing(null);
+    if (!is_gone) return;
+    onReleased();
+    closeValue();
+  };
+  return (
+    <SidePanel title={visibleName(name)} heading={visibleName(name)} onClose={closeValue}>
+      <div class="panel-body lock">
+        <Failure error={error} />
+        {!row && error === undefined && (
+          <p class="note" role="status">{is_read ? "Nobody holds it: it was released, or has expired." : "Loading…"}</p>
+        )}
+        {row && <Facts row={row} addressOf={addressOf} />}
+        <div class="bar">
+          {row && mayWrite(grants, name) && (
+            <button type="button" class="danger" onClick={() => setReleasing(row)}>
+              Release…
+            </button>
+          )}
+          {is_read && <a href={formatPlace({ view: "values", prefix: folder, name })}>Show value and history</a>}
+        </div>
+        {row?.tied && <TiedValues row={row} addressOf={addressOf} />}
+        {queue && mayRead(grants, queue) && <Contenders queue={queue} addressOf={addressOf} />}
+      </div>
+      {releasing && <Release row={releasing} onClose={close} />}
+    </SidePanel>
+  );
+}

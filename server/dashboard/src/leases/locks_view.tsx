@@ -1,0 +1,183 @@
+// The Locks view: all values that expire, are leases or are tied to one.
+import { useEffect, useMemo, useState } from "preact/hooks";
+import { visibleName } from "../base/bytes";
+import { count } from "../base/format";
+import { useStore } from "../base/store";
+import { connection } from "../connection/connection";
+import { mayRead, mayWrite } from "../connection/rights";
+import { useGrants } from "../connection/session";
+import { Countdown, TimeLeft } from "../parts/countdown";
+import { PlaceBar, ReadablePrefixes } from "../parts/feed_view";
+import { Menu } from "../parts/menu";
+import { NameCell } from "../parts/name_cell";
+import { VirtualList, type Column } from "../parts/virtual_list";
+import { filterBy, openValue, type Place } from "../shell/place";
+import { MarkBar, useMarks, type Marks } from "../values/marks";
+import { Age, LockPanel } from "./lock_panel";
+import { etcdLeaseId, holderText, type LockRow } from "./lock_rows";
+import { LocksModel, type LocksState } from "./locks_model";
+import { useDeadline } from "./renewals";
+
+const columns: Column[] = [
+  { cell: "cell-mark", heading: "Selected" },
+  { cell: "cell-name", heading: "Name" },
+  { cell: "cell-value", heading: "Holder or value" },
+  { cell: "cell-ties", heading: "Ties" },
+  { cell: "cell-since", heading: "Held for" },
+  { cell: "cell-expire", heading: "Expires in" },
+];
+
+const kinds = [
+  { only: "", label: "All" },
+  { only: "expiring", label: "With a TTL" },
+  { only: "leases", label: "Leases" },
+  { only: "tied", label: "Tied" },
+];
+
+function LeaseCountdown({ lease }: { lease: string }) {
+  const deadline = useDeadline(mayRead(useGrants(), lease) ? lease : undefined, undefined, undefined);
+  return deadline.expire ? <TimeLeft {...deadline} /> : <>with lease</>;
+}
+
+function tiesText({ tied, lease }: LockRow): string {
+  if (lease === undefined) return tied ? `${count(tied)} tied` : "";
+  const etcd_id = etcdLeaseId(lease);
+  return etcd_id === null ? `to ${visibleName(lease)}` : `to etcd lease ${etcd_id}`;
+}
+
+function Cells({ row, model, marked, onMark }: { row: LockRow; model: LocksModel; marked: boolean; onMark(): void }) {
+  const { name, index, expire, lease, time, by, version } = row;
+  useEffect(() => {
+    model.in_sight.add(name);
+    return () => void model.in_sight.delete(name);
+  }, [model, name]);
+  const holds = model.holds(row);
+  return (
+    <>
+      <span class="cell-mark" role="gridcell">
+        <input type="checkbox" tabIndex={-1} aria-label={`Select ${visibleName(name)}`} checked={marked} onChange={onMark} />
+      </span>
+      <NameCell name={name} sign="file" />
+      <span class="cell-value" role="gridcell">
+        {holds !== null && <span class={holds ? "badge good" : "badge"}>{holds ? "holds" : "waits"}</span>}
+        {holderText(row)}
+      </span>
+      <span class="cell-ties" role="gridcell" title={tiesText(row)}>
+        {tiesText(row)}
+      </span>
+      <span class="cell-since" role="gridcell">
+        {/* Of a value that was written again, the beginning isn't known. */}
+        {time && version !== 1 && "at least "}
+        {time && <Age time={time} />}
+        {by && ` by ${by}`}
+      </span>
+      <span class="cell-expire" role="gridcell">
+        {expire ? <Countdown expire={expire} name={name} index={index} /> : lease ? <LeaseCountdown lease={lease} /> : "never"}
+      </span>
+    </>
+  );
+}
+
+function ListNote({ state: { status, rows, next } }: { state: LocksState }) {
+  const { cluster, status: connected } = useStore(connection);
+  const cut_off = connected === "connected" && cluster?.ready === false;
+  const texts = {
+    loading: "Loading…",
+    read: cut_off ? `No quorum · as node ${cluster.node} has it, maybe out of date` : "Refreshing",
+    failed: "Disconnected, reconnecting · may be out of date",
+    forbidden: "No access",
+    unsupported: "Not available",
+  };
+  const amount = `${count(rows.length)}${next === null ? "" : "+"} ${rows.length === 1 ? "value" : "values"}`;
+  const dot = status === "failed" ? "broken" : status === "read" && !cut_off ? "live" : "connecting";
+  return (
+    <p class="note" role="status">
+      <span class={`dot ${dot}`} aria-hidden="true" /> {texts[status]}
+      {(status === "read" || status === "failed") && ` · ${amount}`}
+    </p>
+  );
+}
+
+function NoLocks({ place, state: { status, next, failure } }: { place: Place; state: LocksState }) {
+  if (status === "forbidden") return <ReadablePrefixes place={place} />;
+  if (status === "unsupported") return <p class="empty">This node runs an older version of Cairn, which can't list locks.</p>;
+  if (next !== null) return <p class="empty">{failure || (place.search ? "Searching…" : "Loading…")}</p>;
+  if (place.search || place.only) return <p class="empty">No locks or leases match.</p>;
+  return (
+    <div class="empty">
+      <h2>No locks or leases{place.prefix && " here"}.</h2>
+      <p>Values appear here while they have a TTL or a lease, or others are tied to them. For example:</p>
+      <pre>cairn lock {visibleName(place.prefix)}locks/example -- sleep 60</pre>
+    </div>
+  );
+}
+
+function LockList({ place, model, marks, marking }: { place: Place; model: LocksModel; marks: Marks; marking: boolean }) {
+  const [selected, setSelected] = useState(place.name);
+  const nameAt = (position: number) => model.at(position)?.name ?? "";
+  useEffect(() => void (place.name && setSelected(place.name)), [place.name]);
+  // Rows that come into sight may have been read long ago.
+  useEffect(() => {
+    const hurry = () => model.hurry();
+    document.addEventListener("scroll", hurry, true);
+    return () => document.removeEventListener("scroll", hurry, true);
+  }, [model]);
+  return (
+    <VirtualList
+      label="Locks and leases"
+      kind="locks"
+      columns={columns}
+      count={model.state.get().rows.length}
+      selected={selected === null ? 0 : model.find(selected)}
+      marks={{ ...marks, byClick: () => marking }}
+      onSelect={(position) => {
+        setSelected(nameAt(position));
+        if (place.name) openValue(nameAt(position));
+      }}
+      onOpen={(position) => openValue(nameAt(position))}
+      onEnd={() => model.readOn()}
+      rowKey={nameAt}
+      row={(position) => {
+        const row = model.at(position);
+        const mark = () => marks.toggle(position, false);
+        return row && <Cells row={row} model={model} marked={marks.names.has(row.name)} onMark={mark} />;
+      }}
+    />
+  );
+}
+
+export function LocksView({ place }: { place: Place }) {
+  const { prefix, search, name } = place;
+  const only = kinds.find((kind) => kind.only === place.only)?.only ?? "";
+  const model = useMemo(() => new LocksModel(prefix, search, only || "expiring,leases,tied"), [prefix, search, only]);
+  useEffect(() => model.start(), [model]);
+  const state = useStore(model.state);
+  const grants = useGrants();
+  const marks = useMarks(model);
+  const [marking, setMarking] = useState(false);
+  useEffect(() => model.hurry(), [marks.names.size === 0]);
+  const actions = [{ label: marking ? "Stop selecting" : "Select values", onSelect: () => setMarking(!marking) }];
+  return (
+    <section aria-label="Locks" class={marking || marks.names.size > 0 ? "marking" : ""}>
+      <PlaceBar place={place} note={<ListNote state={state} />}>
+        <span class="choice" role="group" aria-label="Show">
+          {kinds.map((kind) => (
+            <button key={kind.only} type="button" aria-pressed={kind.only === only} onClick={() => filterBy({ only: kind.only })}>
+              {kind.label}
+            </button>
+          ))}
+        </span>
+        <Menu label="Actions for this list" items={actions} />
+      </PlaceBar>
+      <div class="split">
+        {state.rows.length === 0 || state.status === "forbidden" ? (
+          <NoLocks place={place} state={state} />
+        ) : (
+          <LockList key={`${prefix}?${search}?${only}`} {...{ place, model, marks, marking }} />
+        )}
+        {name && <LockPanel key={name} place={place} name={name} onReleased={() => model.hurry()} />}
+      </div>
+      <MarkBar marks={marks} may_delete={[...marks.names].every((marked) => mayWrite(grants, marked))} />
+    </section>
+  );
+}

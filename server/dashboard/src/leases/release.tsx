@@ -1,0 +1,55 @@
+// The question before somebody else's lock or lease is ended.
+import { hasStatus } from "cairn-client/error";
+import { deleteRequest } from "cairn-client/requests";
+import { useState } from "preact/hooks";
+import { visibleName } from "../base/bytes";
+import { cairn, connection } from "../connection/connection";
+import { curlLine } from "../connection/curl";
+import { CopyButton } from "../parts/copy";
+import { Confirm } from "../parts/dialog";
+import { EndsWith } from "./ends_with";
+import { holderText, type LockRow } from "./lock_rows";
+
+interface Props {
+  /** As it was shown: only this version is deleted. */
+  row: LockRow;
+  onClose(is_gone: boolean): void;
+}
+
+export function Release({ row, onClose }: Props) {
+  const { name, index } = row;
+  const [stage, setStage] = useState<"looking" | "asking" | "changed" | "gone">("looking");
+  const run = async () => {
+    let outcome = "Released.";
+    try {
+      await cairn.delete(name, { index });
+    } catch (error) {
+      if (!hasStatus(error, 412)) throw error;
+      if (error.currentIndex) {
+        setStage("changed");
+        throw new Error("Nothing was released: it was written meanwhile, and may have another holder. Check it first.");
+      }
+      outcome = "It was already released or has expired.";
+    }
+    setStage("gone");
+    return outcome;
+  };
+  return (
+    <Confirm
+      title={`Release ${visibleName(name)}?`}
+      action="Release"
+      dangerous
+      disabled={stage !== "asking"}
+      onClose={() => onClose(stage === "gone")}
+      run={run}
+    >
+      {row.text && <p class="mono cut">{holderText(row)}</p>}
+      <p>
+        This deletes the value if its index is still {index}. A program that holds it keeps running until it notices, while
+        another one can already take over.
+      </p>
+      {(stage === "looking" || stage === "asking") && <EndsWith names={[name]} onShown={() => setStage("asking")} />}
+      <CopyButton text={() => curlLine(connection.get().base, deleteRequest(name, index))} />
+    </Confirm>
+  );
+}
