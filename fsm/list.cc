@@ -4,6 +4,7 @@
 #include <cstring>
 #include <iterator>
 #include <map>
+#include <optional>
 #include <unordered_set>
 #include <utility>
 
@@ -56,8 +57,31 @@ bool is_folder(std::string_view name, const ListQuery& query) {
            name.ends_with(query.delimiter);
 }
 
-StoredValues::Iterator first_after(const StoredValues& values, std::string_view after,
-                                   const ListQuery& query) {
+// Some of the stored values in the order of their names, with the interface that scan() needs.
+struct Selection {
+    using Pointers = std::vector<const Stored*>;
+    struct Iterator {
+        const Stored& operator*() const { return **at; }
+        const Stored* operator->() const { return *at; }
+        void operator++() { ++at; }
+        bool operator==(const Iterator&) const = default;
+
+        Pointers::const_iterator at;
+    };
+
+    Iterator lower_bound(std::string_view name) const {
+        return {std::ranges::lower_bound(values, name, {}, &Stored::name)};
+    }
+    Iterator upper_bound(std::string_view name) const {
+        return {std::ranges::upper_bound(values, name, {}, &Stored::name)};
+    }
+    Iterator end() const { return {values.end()}; }
+
+    Pointers values;
+};
+
+template <typename Values>
+auto first_after(const Values& values, std::string_view after, const ListQuery& query) {
     if (after < query.prefix) {
         return values.lower_bound(query.prefix);
     }
@@ -70,8 +94,8 @@ StoredValues::Iterator first_after(const StoredValues& values, std::string_view 
 }
 
 // A page of the stored values that `is_visible` selects.
-template <typename IsVisible>
-Page scan(const StoredValues& values, const ListQuery& query, IsVisible is_visible) {
+template <typename Values, typename IsVisible>
+Page scan(const Values& values, const ListQuery& query, IsVisible is_visible) {
     Page page;
     Search search(query.search);
     std::size_t skipped = 0;
@@ -200,18 +224,100 @@ Page list_past(const StateMachine& machine, const ListQuery& query) {
     return page;
 }
 
+Page list_selected(const StateMachine& machine, const ListQuery& query,
+                   const Selection& selection) {
+    Page page =
+        scan(selection, query, [&](const Stored& stored) { return !machine.is_overdue(stored); });
+    page.work += selection.values.size();
+    return page;
+}
+
+Selection tied_to(const StateMachine& machine, std::string_view lease) {
+    const auto tied = machine.tied_by_lease().find(lease);
+    if (tied == machine.tied_by_lease().end()) {
+        return {};
+    }
+    return {{tied->second.begin(), tied->second.end()}};
+}
+
+// None if there are too many.
+std::optional<Selection> gather(const StateMachine& machine, const Kinds& kinds) {
+    Selection::Pointers found;
+    const auto has_room_for = [&found](std::size_t count) {
+        return found.size() + count <= gathered_values_max;
+    };
+    if (kinds.expiring) {
+        if (!has_room_for(machine.deadlines().size())) {
+            return std::nullopt;
+        }
+        for (const auto& deadline : machine.deadlines()) {
+            found.push_back(deadline.stored);
+        }
+    }
+    if (kinds.leases || kinds.tied) {
+        for (const auto& [name, tied] : machine.tied_by_lease()) {
+            if (!has_room_for((kinds.leases ? 1 : 0) + (kinds.tied ? tied.size() : 0))) {
+                return std::nullopt;
+            }
+            if (const Stored* const lease = kinds.leases ? machine.values().find(name) : nullptr) {
+                found.push_back(lease);
+            }
+            if (kinds.tied) {
+                found.insert(found.end(), tied.begin(), tied.end());
+            }
+        }
+    }
+    std::ranges::sort(found, {}, &Stored::name);
+    found.erase(std::unique(found.begin(), found.end()), found.end());
+    return Selection{std::move(found)};
+}
+
+Page list_kinds(const StateMachine& machine, const ListQuery& query) {
+    if (const std::optional<Selection> few = gather(machine, query.only)) {
+        return list_selected(machine, query, *few);
+    }
+    // Leases are in the order of their names, too: walking along is cheaper than searching.
+    const auto& leases = machine.tied_by_lease();
+    auto next_lease = leases.lower_bound(std::max(query.prefix, query.after));
+    const auto is_lease = [&](std::string_view name) {
+        while (next_lease != leases.end() && next_lease->first < name) {
+            ++next_lease;
+        }
+        return next_lease != leases.end() && next_lease->first == name;
+    };
+    Page page = scan(machine.values(), query, [&](const Stored& stored) {
+        const bool is_selected = (query.only.leases && is_lease(stored.name())) ||
+                                 (query.only.expiring && stored.deadline_ns() != 0) ||
+                                 (query.only.tied && stored.lease());
+        return is_selected && !machine.is_overdue(stored);
+    });
+    page.work += gathered_values_max;
+    return page;
+}
+
+Page list_present(const StateMachine& machine, const ListQuery& query) {
+    if (!query.lease.empty()) {
+        return list_selected(machine, query, tied_to(machine, query.lease));
+    }
+    if (query.only.any()) {
+        return list_kinds(machine, query);
+    }
+    return scan(machine.values(), query,
+                [&](const Stored& stored) { return !machine.is_overdue(stored); });
+}
+
 }  // namespace
 
 Page list(const StateMachine& machine, const ListQuery& query) {
     FSM_INVARIANT(query.limit > 0 && query.at_index <= machine.applied_index());
-    const auto is_readable = [&machine](const Stored& stored) {
-        return !machine.is_overdue(stored);
-    };
     const bool is_past = query.at_index != 0 && query.at_index != machine.applied_index();
-    Page page = is_past ? list_past(machine, query) : scan(machine.values(), query, is_readable);
+    Page page = is_past ? list_past(machine, query) : list_present(machine, query);
     if (query.details) {
         for (ListItem& item : page.items) {
             item.notes = machine.notes_of(item.name, item.value.index);
+            if (query.at_index == 0) {
+                page.tied_counts.push_back(machine.tied_count(item.name));
+            }
         }
         page.work += page.items.size();
     }

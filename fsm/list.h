@@ -19,7 +19,20 @@ constexpr std::size_t search_bytes_max = 1 << 20;
 // The beginning of a value that is searched.
 constexpr std::size_t searched_part_bytes = 16 << 10;
 
-// At most one of `delimiter`, `search` and `at_index` may be set.
+// Values of a kind are found without looking at the others while there are at most this many.
+constexpr std::size_t gathered_values_max = 2'500;
+
+// Selects the values that are of at least one of these kinds. None: all values.
+struct Kinds {
+    bool expiring = false;  // it has a deadline of its own
+    bool leases = false;    // other values are tied to it
+    bool tied = false;      // it has a lease
+
+    bool any() const { return expiring || leases || tied; }
+};
+
+// At most one of `delimiter`, `search` and `at_index` may be set, and at most one of `delimiter`,
+// `at_index`, `only` and `lease`.
 struct ListQuery {
     std::string_view prefix;
     std::string_view after;        // only later names
@@ -32,7 +45,9 @@ struct ListQuery {
     std::string_view search = {};
     // The values right after this entry, which has been applied; 0: the current ones.
     Index at_index = 0;
-    bool details = false;  // fills in ListItem::notes
+    bool details = false;  // fills in ListItem::notes and Page::tied_counts
+    Kinds only = {};
+    std::string_view lease = {};  // only the values that are tied to this one; empty: all
 };
 
 struct Page {
@@ -41,6 +56,8 @@ struct Page {
     std::string next;
     bool too_old = false;  // the history doesn't reach back to at_index
     std::size_t work = 0;  // in units of the time for one value
+    // For each item, how many values are tied to it now. Empty with at_index.
+    std::vector<std::size_t> tied_counts = {};
 };
 
 Page list(const StateMachine& machine, const ListQuery& query);

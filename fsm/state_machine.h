@@ -122,6 +122,9 @@ class StateMachine {
     // Of the values that end with this one, including overdue ones.
     std::size_t tied_count(std::string_view lease) const;
     std::vector<std::string> tied_names(std::string_view lease) const;
+    // The indexes that list() selects values from. They include overdue ones.
+    const auto& tied_by_lease() const { return tied_; }
+    const auto& deadlines() const { return deadlines_; }
     // UTC minus log time, to show a deadline as a time of day. Deadlines don't depend on it.
     std::int64_t utc_offset_ns() const { return utc_offset_ns_; }
     // More than latest_version: the last entry needs a later program. The state is worthless then.

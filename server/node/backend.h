@@ -52,6 +52,8 @@ struct Served {
     // Reads: what it got, which isn't always what it asked for. Also set after a failure.
     Consistency consistency = Consistency::linearizable;
     fsm::Index revision = 0;  // reads: fsm::StateMachine::revision()
+    // Reads with details: the clock that deadlines go by, in UTC. 0 without a leader.
+    std::int64_t now_utc_ns = 0;
 };
 
 class ReplyChannel;

@@ -64,6 +64,7 @@ struct Get {
     struct Answer {
         std::optional<fsm::Value> value;  // none: it doesn't exist
         fsm::ValueNotes notes;
+        std::size_t tied_count = 0;  // with `details`: of the values that end with it
         // The wait is over and the index is still known_index, or the client knows more than this
         // node. `value` means nothing then.
         bool unchanged = false;
@@ -80,6 +81,8 @@ struct List {
     std::string search;
     fsm::Index at_index = 0;
     bool details = false;
+    fsm::Kinds only = {};
+    std::string lease = {};
 
     using Answer = fsm::Page;
 };

@@ -328,7 +328,10 @@ void ReadService::serve(AskedPointer<List>& list, Read& /*read*/) {
                                                   .delimiter = query.delimiter,
                                                   .search = query.search,
                                                   .at_index = query.at_index,
-                                                  .details = query.details});
+                                                  .details = query.details,
+                                                  .only = query.only,
+                                                  .lease = query.lease});
+        list->served.now_utc_ns = query.details ? now_utc_ns() : 0;
         looked_at_ += list->answer.work;
         if (query.at_index != 0) {
             list->served.index = query.at_index;
@@ -405,6 +408,16 @@ void ReadService::note_served(Request& request, bool has_lease) const {
     }
 }
 
+std::int64_t ReadService::now_utc_ns() const {
+    // A node that has restarted learns the time of the log from the leader.
+    if (node_.core().leader_id() == 0) {
+        return 0;
+    }
+    const std::int64_t log_time_ns =
+        std::max(node_.log_time_ns(clock_.steady_ns()), state_machine_.time_ns());
+    return fsm::utc_of(log_time_ns, state_machine_.utc_offset_ns());
+}
+
 void ReadService::count_served(const Request& request) {
     ++statistics_.served[static_cast<std::size_t>(request.served.consistency)];
 }
@@ -416,6 +429,8 @@ bool ReadService::look_up(Asked<Get>& get) const {
     if (get.query.details) {
         found.notes = found.value ? state_machine_.notes_of(get.query.name, found.value->index)
                                   : fsm::ValueNotes{};
+        found.tied_count = state_machine_.tied_count(get.query.name);
+        get.served.now_utc_ns = now_utc_ns();
     }
     get.served.index = state_machine_.applied_index();
     get.served.utc_offset_ns = state_machine_.utc_offset_ns();

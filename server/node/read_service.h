@@ -123,6 +123,7 @@ class ReadService {
     template <class Query>
     void serve(AskedPointer<Query>& asked, Read& read);
     void note_served(Request& request, bool has_lease) const;
+    std::int64_t now_utc_ns() const;
     void count_served(const Request& request);
     void fail(Read& read, Failure failure);
     template <class SomeRequest>

@@ -80,6 +80,10 @@ def requests(node):
         for first in range(0, 10000, 125):
             assert transaction([{"put": {"name": f"tied/{lease}/{i}", "value": "x", "lease": f"leases/{lease}"}}
                                 for i in range(first, first + 125)])() == 200
+    yield "list the values of a lease", http("GET", "/v1/values?lease=leases/0&details=true&limit=1000"), 200
+    yield "search the values of a lease", http("GET", "/v1/values?lease=leases/0&search=nothing"), 200
+    yield "list leases", http("GET", "/v1/values?only=expiring,leases&details=true"), 200
+    yield "search tied values", http("GET", "/v1/values?only=leases,tied&prefix=tied/&search=nothing"), 200
     yield "delete a lease with 10,000 values", http("DELETE", "/v1/values/leases/0"), 200
     yield "delete 10 such leases", http("DELETE", "/v1/values?prefix=leases/"), 409
 

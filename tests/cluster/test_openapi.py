@@ -11,6 +11,7 @@ from client import Response
 VALUES = {  # of each parameter, one that is always right
     "timeout": "2s", "consistency": "local", "min_index": "1", "ttl": "30s", "prefix": "a", "limit": "10", "after": "a",
     "keys_only": "true", "cursor": "1", "wait": "1s", "at_index": "1", "heartbeat": "1s", "cluster": "0",
+    "only": "expiring,leases", "lease": "a",
 }
 
 

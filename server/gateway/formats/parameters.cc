@@ -52,6 +52,29 @@ Error parse_search(const QueryParameter& parameter, Parameters& out) {
     return std::nullopt;
 }
 
+Error parse_only(const QueryParameter& parameter, Parameters& out) {
+    const std::string_view text = parameter.value;
+    for (std::size_t begin = 0; begin <= text.size();) {
+        const std::string_view kind = text.substr(begin, text.find(',', begin) - begin);
+        if (kind == "expiring") {
+            out.only.expiring = true;
+        } else if (kind == "leases") {
+            out.only.leases = true;
+        } else if (kind == "tied") {
+            out.only.tied = true;
+        } else {
+            return must_be(parameter, "expiring, leases or tied, or several with commas between");
+        }
+        begin += kind.size() + 1;
+    }
+    return std::nullopt;
+}
+
+Error parse_lease(const QueryParameter& parameter, Parameters& out) {
+    return parameter.value.empty() ? must_be(parameter, "the name of a value")
+                                   : parse_name_part(parameter, out.lease);
+}
+
 Error parse_milliseconds(const QueryParameter& parameter, int& out) {
     constexpr std::int64_t ms = 1'000'000;
     const auto time_ns = parse_duration(parameter.value);
@@ -160,6 +183,8 @@ constexpr KnownParameter known_parameters[] = {
      [](const auto& given, auto& out) { return parse_flag(given, out.is_prefix); }},
     {"delimiter", Input::delimiter, parse_delimiter},
     {"search", Input::search, parse_search},
+    {"only", Input::selection, parse_only},
+    {"lease", Input::selection, parse_lease},
     {"limit", Input::limit, parse_limit},
     {"after", Input::after_name,
      [](const auto& given, auto& out) { return parse_name_part(given, out.after); }},
@@ -218,6 +243,10 @@ std::optional<std::string> parse_parameters(std::string_view query, std::uint32_
     }
     if (!parameters.search.empty() && (parameters.delimiter != 0 || parameters.at_index != 0)) {
         return "search can't be used with delimiter or at_index.";
+    }
+    const int selections = int{parameters.only.any()} + int{!parameters.lease.empty()};
+    if (selections + int{parameters.delimiter != 0 || parameters.at_index != 0} > 1) {
+        return "Use at most one of the parameters only, lease, delimiter and at_index.";
     }
     if (parameters.wait_ms != 0 && !parameters.known_index) {
         return "wait requires after: the index that you know, or 0 if the value doesn't exist.";

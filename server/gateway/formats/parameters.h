@@ -47,6 +47,7 @@ struct Input {
     static constexpr std::uint32_t keep_expiry = 1U << 23;  // a query parameter, like the next one
     static constexpr std::uint32_t details = 1U << 24;
     static constexpr std::uint32_t name = 1U << 25;  // name=NAME, instead of {name} in the path
+    static constexpr std::uint32_t selection = 1U << 26;  // only=KINDS and lease=NAME, for lists
 
     static constexpr std::uint32_t read = timeout | consistency | min_index;
     static constexpr std::uint32_t write = timeout | idempotency_key;
@@ -67,6 +68,8 @@ struct Parameters {
     bool is_prefix = false;
     char delimiter = 0;  // 0: not set
     std::string search;  // empty: not set
+    fsm::Kinds only;
+    std::string lease;  // empty: not set
     std::size_t limit = 100;
     std::string after;
     bool keys_only = false;

@@ -45,8 +45,8 @@ void append_notes(const fsm::ValueNotes& notes, std::string& out) {
 }
 
 // From "index" to the end of the object.
-void end_value(const fsm::Value& value, const fsm::ValueNotes* details, std::int64_t utc_offset_ns,
-               std::string& out) {
+void end_value(const fsm::Value& value, const fsm::ValueNotes* details, std::size_t tied_count,
+               std::int64_t utc_offset_ns, std::string& out) {
     append_index(value.index, out);
     append_expire_member(value, utc_offset_ns, out);
     append_lease_member(value.lease, out);
@@ -54,6 +54,9 @@ void end_value(const fsm::Value& value, const fsm::ValueNotes* details, std::int
         append_notes(*details, out);
         append_all(out, ",\"create_index\":", value.create_index(),
                    ",\"version\":", value.version());
+    }
+    if (tied_count != 0) {
+        append_all(out, ",\"tied\":", tied_count);
     }
     out += '}';
 }
@@ -99,11 +102,11 @@ void append_expire_member(const fsm::Value& value, std::int64_t utc_offset_ns, s
 }
 
 void append_value_json(std::string_view name, const fsm::Value& value, std::int64_t utc_offset_ns,
-                       std::string& out, const fsm::ValueNotes* details) {
+                       std::string& out, const fsm::ValueNotes* details, std::size_t tied_count) {
     begin_object(name, out);
     out += ',';
     append_value_member(*value.bytes, out);
-    end_value(value, details, utc_offset_ns, out);
+    end_value(value, details, tied_count, utc_offset_ns, out);
 }
 
 void append_written_json(std::string_view name, fsm::Index index, const fsm::Value* prev_value,
@@ -160,12 +163,14 @@ void append_list_json(const ListPage& page, bool keys_only, std::int64_t utc_off
             out += ',';
         }
         const fsm::ValueNotes* const details = page.has_details ? &item.notes : nullptr;
+        const auto position = static_cast<std::size_t>(&item - page.items.data());
+        const std::size_t tied_count = page.tied_counts.empty() ? 0 : page.tied_counts[position];
         if (!keys_only) {
-            append_value_json(item.name, item.value, utc_offset_ns, out, details);
+            append_value_json(item.name, item.value, utc_offset_ns, out, details, tied_count);
             continue;
         }
         begin_object(item.name, out);
-        end_value(item.value, details, utc_offset_ns, out);
+        end_value(item.value, details, tied_count, utc_offset_ns, out);
     }
     out += ']';
     if (page.has_folders) {

@@ -25,9 +25,10 @@ void append_expire_member(const fsm::Value& value, std::int64_t utc_offset_ns, s
 void append_lease_member(const fsm::Bytes& lease, std::string& out);
 
 // {"name","value","index","expire"?,"lease"?}. Unless `details` is null, also "time"?, "by"?,
-// "create_index" and "version".
+// "create_index", "version", and "tied" unless that is 0.
 void append_value_json(std::string_view name, const fsm::Value& value, std::int64_t utc_offset_ns,
-                       std::string& out, const fsm::ValueNotes* details = nullptr);
+                       std::string& out, const fsm::ValueNotes* details = nullptr,
+                       std::size_t tied_count = 0);
 
 // {"name","index"} and, unless `prev_value` is null, "prev_value":{"value","index"}
 void append_written_json(std::string_view name, fsm::Index index, const fsm::Value* prev_value,
@@ -46,6 +47,7 @@ struct ListPage {
     fsm::Index at_index = 0;  // of the listed state; 0: later pages can't have the same one
     bool has_folders = false;
     bool has_details = false;
+    std::span<const std::size_t> tied_counts = {};  // one for each item, or none
 };
 
 // {"values":[…]}, "folders":[…] if it has them, "folders_base64":[…] if some aren't UTF-8, and if

@@ -50,13 +50,23 @@ void add_attribute_headers(const ApiRequest& request, const fsm::Value& value,
     response.add_header("Cairn-Version", std::to_string(value.version()));
 }
 
+void add_now_header(const ApiRequest& request, HttpResponse& response) {
+    if (const std::int64_t now_ns = request.context.receipt.served->now_utc_ns; now_ns != 0) {
+        response.add_header("Cairn-Now", rfc3339_text(now_ns));
+    }
+}
+
 // A value as JSON or, on /v1/raw, as its bytes. `details` is null unless the client asked.
 HttpResponse value_response(const ApiRequest& request, const fsm::Value& value,
-                            const fsm::ValueNotes* details) {
+                            const fsm::ValueNotes* details, std::size_t tied_count = 0) {
     HttpResponse response;
     response.set_entity_tag(value.index);
+    if (details != nullptr) {
+        add_now_header(request, response);
+    }
     if (!request.path.starts_with("/v1/raw/")) {
-        append_value_json(request.name, value, request.utc_offset_ns(), response.body, details);
+        append_value_json(request.name, value, request.utc_offset_ns(), response.body, details,
+                          tied_count);
         return response;
     }
     // Browsers must not run a value as a page of this node (CVE-2020-25864).
@@ -64,6 +74,9 @@ HttpResponse value_response(const ApiRequest& request, const fsm::Value& value,
     response.add_header("X-Content-Type-Options", "nosniff");
     response.add_header("Content-Security-Policy", "sandbox; default-src 'none'");
     add_attribute_headers(request, value, details, response);
+    if (tied_count != 0) {
+        response.add_header("Cairn-Tied", tied_count);
+    }
     response.body = *value.bytes;
     return response;
 }
@@ -96,12 +109,14 @@ HttpResponse found_response(const ApiRequest& request, const Get::Answer& found)
         return wrong_index(value.index);
     }
     // PATCH changes the deadline without the index, so the client's copy may have an earlier one.
-    const bool may_be_stale =
-        value.deadline_ns != 0 && request.if_none_match.kind == IfNoneMatch::Kind::tags;
+    // Tying a value doesn't change the index of its lease either.
+    const bool may_be_stale = (value.deadline_ns != 0 || found.tied_count != 0) &&
+                              request.if_none_match.kind == IfNoneMatch::Kind::tags;
     if (request.if_none_match.names(value.index) && !may_be_stale) {
         return not_modified(value.index);
     }
-    return value_response(request, value, request.parameters.details ? &found.notes : nullptr);
+    return value_response(request, value, request.parameters.details ? &found.notes : nullptr,
+                          found.tied_count);
 }
 
 Awaitable<HttpResponse> get_value(ApiRequest& request) {
@@ -277,11 +292,14 @@ Awaitable<HttpResponse> post_input(ApiRequest& request) {
 
 HttpResponse page_response(const ApiRequest& request, const fsm::Page& found) {
     const Parameters& parameters = request.parameters;
-    ListPage page{found.items, found.next, 0, parameters.delimiter != 0, parameters.details};
-    if (!page.has_folders && parameters.search.empty()) {
+    ListPage page{found.items,        found.next,       0, parameters.delimiter != 0,
+                  parameters.details, found.tied_counts};
+    if (!page.has_folders && parameters.search.empty() && !parameters.only.any() &&
+        parameters.lease.empty()) {
         page.at_index = request.context.receipt.served->index;
     }
     HttpResponse response;
+    add_now_header(request, response);
     append_list_json(page, parameters.keys_only, request.utc_offset_ns(), list_bytes_max,
                      response.body);
     return response;
@@ -289,8 +307,8 @@ HttpResponse page_response(const ApiRequest& request, const fsm::Page& found) {
 
 Awaitable<HttpResponse> list_values(ApiRequest& request) {
     const Parameters& given = request.parameters;
-    List list{given.prefix,    given.read,   given.after,    given.limit,
-              given.delimiter, given.search, given.at_index, given.details};
+    List list{given.prefix, given.read,     given.after,   given.limit, given.delimiter,
+              given.search, given.at_index, given.details, given.only,  given.lease};
     const Result<fsm::Page> page = co_await request.call(std::move(list));
     co_return co_await request.render(page, page_response);
 }
@@ -347,7 +365,8 @@ std::span<const Route> value_routes() {
                                   Input::details;
     constexpr std::uint32_t list = Input::read | Input::lease | Input::prefix_text | Input::limit |
                                    Input::after_name | Input::keys_only | Input::at_index |
-                                   Input::delimiter | Input::search | Input::details;
+                                   Input::delimiter | Input::search | Input::details |
+                                   Input::selection;
     constexpr std::uint32_t write = Input::name | Input::write;
     constexpr std::uint32_t put = write | Input::if_match | Input::if_none_match | Input::body;
     static constexpr Route routes[] = {
