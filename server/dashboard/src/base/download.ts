@@ -1,4 +1,4 @@
-// Saves an answer that only a request with headers gets, which a link can't send.
+// Saves what a link can't get: the answer to a request with headers, or a file that the page puts together.
 //
 // Browsers with a file picker write it to the disk as it comes. Others have to hold all of it first.
 import { errorOf } from "cairn-client/error";
@@ -64,6 +64,23 @@ export function clickLink(url: string, name = ""): void {
   link.remove();
 }
 
+/** Saves the parts as `name`, in answer to a click. Returns their size. If they throw, no file is saved. */
+export async function saveParts(name: string, parts: AsyncIterable<Uint8Array<ArrayBuffer>>): Promise<number> {
+  const target = await openTarget(name);
+  try {
+    let size = 0;
+    for await (const part of parts) {
+      await target.write(part);
+      size += part.length;
+    }
+    await target.finish();
+    return size;
+  } catch (error) {
+    await target.cancel().catch(() => {});
+    throw error;
+  }
+}
+
 /** Saves what `ask` gets as `name`, in answer to a click. `progress` is told the bytes so far; `abort` ends it. */
 export async function download(
   name: string,
@@ -71,13 +88,12 @@ export async function download(
   progress: (bytes: number) => void,
   abort: AbortController,
 ): Promise<number> {
-  const target = await openTarget(name);
   let timer: ReturnType<typeof setTimeout> | undefined;
   const expect = () => {
     clearTimeout(timer);
     timer = setTimeout(() => abort.abort(new Error("The node has stopped sending. Try again.")), silence_max_ms);
   };
-  try {
+  async function* parts() {
     expect();
     const response = await ask(abort.signal);
     if (!response.ok) throw await errorOf(response);
@@ -85,16 +101,16 @@ export async function download(
     let size = 0;
     for (let part = await reader.read(); !part.done; part = await reader.read()) {
       expect();
-      await target.write(part.value);
+      yield part.value;
       size += part.value.length;
       progress(size);
     }
-    await target.finish();
-    return size;
+  }
+  try {
+    return await saveParts(name, parts());
   } catch (error) {
     // The rest isn't read.
     abort.abort();
-    await target.cancel().catch(() => {});
     throw error;
   } finally {
     clearTimeout(timer);

@@ -1,0 +1,114 @@
+// Asks before a folder is deleted, and shows how far that has come.
+import { useEffect, useState } from "preact/hooks";
+import type { Usage } from "cairn-client/client";
+import { sizeText, visibleName } from "../base/bytes";
+import { count, counted } from "../base/format";
+import { problemText } from "../connection/api";
+import { cairn } from "../connection/connection";
+import { CopyButton } from "../parts/copy";
+import { Dialog } from "../parts/dialog";
+import { deleted_together_max, Deletion } from "./deletion";
+import type { FolderDialogProps } from "./folder_parts";
+import { commandLine, nameWord, TaskStatus, useObstacle, useTask } from "./task";
+
+/** For more values, the person has to type the folder's name. */
+const clicked_away_max = 20;
+
+/** A name that is hard to type is replaced by a word. */
+function passwordOf(prefix: string): string {
+  return /^[!-~]{1,60}$/.test(prefix) ? prefix : "delete";
+}
+
+function Consequences({ prefix, usage: { values, bytes } }: { prefix: string; usage: Usage }) {
+  if (values === 0) return <p>This folder has no values.</p>;
+  return (
+    <>
+      <p>
+        This deletes <b>{counted(values, "value")}</b> ({sizeText(bytes)}): every name that starts with{" "}
+        <code>{visibleName(prefix)}</code>.
+      </p>
+      <p>
+        {values > deleted_together_max
+          ? `More than ${count(deleted_together_max)} values take several steps. Other clients can see a part of the folder meanwhile, and what they write there is deleted, too.`
+          : "They are deleted at once."}{" "}
+        The history keeps deleted values only for a while: export the folder first if you may need it.
+      </p>
+    </>
+  );
+}
+
+export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
+  const [usage, setUsage] = useState<Usage | null>(null);
+  const [typed, setTyped] = useState("");
+  const task = useTask();
+  const obstacle = useObstacle();
+  const countNow = async () => {
+    const now = await cairn.usage(prefix);
+    setUsage(now);
+    return now.values;
+  };
+  const recount = () => task.start(() => countNow().then(() => ""));
+  useEffect(() => {
+    if (!usage && !obstacle) void recount();
+  }, [obstacle]);
+
+  const is_typed = typed.trim() === passwordOf(prefix);
+  const run = async (stop: AbortSignal, show: (done: number, total: number) => void) => {
+    const values = await countNow();
+    if (values > clicked_away_max && !is_typed) throw new Error("The folder has grown meanwhile. Nothing was deleted.");
+    const deletion = new Deletion(cairn, prefix, stop, (deleted) => show(deleted, values));
+    if (values > deleted_together_max) show(0, values);
+    await deletion.run(values).catch((error: unknown) => {
+      if (deletion.deleted === 0) throw error;
+      throw new Error(`${problemText(error)} Deleted ${count(deletion.deleted)} of ${counted(values, "value")}.`);
+    });
+    const others = values - deletion.deleted;
+    return `Deleted ${counted(deletion.deleted, "value")}.${others > 0 ? ` ${count(others)} more ended with their lease or otherwise.` : ""}`;
+  };
+  const is_done = task.result?.is_bad === false && task.result.text !== "";
+  const must_type = usage !== null && usage.values > clicked_away_max;
+  const is_ready = Boolean(usage?.values) && (is_typed || !must_type) && !task.is_busy && !obstacle;
+  return (
+    <Dialog title={`Delete folder ${visibleName(prefix)}?`} onClose={task.progress ? task.stop : onClose}>
+      <form
+        onSubmit={(event) => {
+          event.preventDefault();
+          if (is_ready) void task.start(run);
+        }}
+      >
+        {!is_done && (
+          <div class="dialog-body">
+            {usage ? <Consequences prefix={prefix} usage={usage} /> : task.is_busy && <p class="note">Counting…</p>}
+            {obstacle && <p class="warn">{obstacle} Nothing can be deleted now.</p>}
+            {must_type && <Password word={passwordOf(prefix)} typed={typed} onType={setTyped} />}
+            <CopyButton label="Copy as command" text={() => commandLine(`delete --prefix ${nameWord(prefix)} --batches`)} />
+          </div>
+        )}
+        <TaskStatus task={task} verb="Deleted" />
+        <footer class="dialog-foot">
+          {!is_done && (
+            <button type="submit" class="danger" disabled={!is_ready}>
+              {usage?.values ? `Delete ${counted(usage.values, "value")}` : "Delete"}
+            </button>
+          )}
+          <button type="button" autofocus onClick={task.progress ? task.stop : onClose}>
+            {task.progress ? "Stop" : is_done ? "Close" : "Cancel"}
+          </button>
+        </footer>
+      </form>
+    </Dialog>
+  );
+}
+
+function Password({ word, typed, onType }: { word: string; typed: string; onType(text: string): void }) {
+  return (
+    <div class="fields">
+      <label>
+        <span>
+          Type <code>{word}</code> to confirm
+        </span>
+        <input value={typed} spellcheck={false} autocapitalize="off" autocomplete="off" onInput={(event) => onType(event.currentTarget.value)} />
+      </label>
+    </div>
+  );
+}

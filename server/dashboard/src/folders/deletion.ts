@@ -1,0 +1,85 @@
+// Deletes a folder of any size. One request takes 10,000 values, so a larger folder goes in parts.
+import type { Client } from "cairn-client/client";
+import { hasStatus } from "cairn-client/error";
+import { withQuery } from "cairn-client/requests";
+
+export const deleted_together_max = 10_000;
+const page_names = 128;
+
+/** In whole characters. */
+function commonStart(one: string, other: string): string[] {
+  const [ones, others] = [[...one], [...other]];
+  const end = ones.findIndex((character, i) => character !== others[i]);
+  return end < 0 ? ones : ones.slice(0, end);
+}
+
+export class Deletion {
+  deleted = 0;
+  /** The last prefix that had too many values for one request. */
+  private crowded: string;
+
+  /** `stop` lets the current request end, so that the count is right. */
+  constructor(
+    private readonly client: Client,
+    private readonly folder: string,
+    private readonly stop: AbortSignal,
+    private readonly onProgress: (deleted: number) => void,
+  ) {
+    this.crowded = folder;
+  }
+
+  /** `expected`: the number of values. It bounds the work, because writers could stay ahead forever. */
+  async run(expected: number): Promise<void> {
+    if (await this.deletePrefix(this.folder)) return;
+    let after: string | undefined;
+    for (let pages = 2 * Math.ceil(expected / page_names) + 100; pages > 0; pages -= 1) {
+      const path = withQuery("/v1/values", { prefix: this.folder, keys_only: "true", limit: page_names, after });
+      const page = (await this.client.request({ method: "GET", path })) as { values: { name: string }[]; next?: string };
+      await this.deletePage(page.values.map(({ name }) => name));
+      after = page.next;
+      if (after === undefined) break;
+    }
+    // This takes what others have written meanwhile.
+    if (!(await this.deletePrefix(this.folder))) throw new Error("Other clients keep writing here. Stop them, and try again.");
+  }
+
+  /** If the names share more than the crowded prefix, one request also deletes those of later pages. */
+  private async deletePage(names: string[]): Promise<void> {
+    const shared = commonStart(names[0] ?? "", names[names.length - 1] ?? "");
+    for (let size = commonStart(shared.join(""), this.crowded).length + 1; size <= shared.length; size += 1) {
+      const prefix = shared.slice(0, size).join("");
+      if (prefix.startsWith(this.folder) && (await this.deletePrefix(prefix))) return;
+      this.crowded = prefix;
+    }
+    await this.deleteNames(names);
+  }
+
+  /** Leases may have too many values together, but one alone never has. */
+  private async deleteNames(names: string[]): Promise<void> {
+    if (names.length === 0) return;
+    const is_done = await this.send(async () => {
+      const { results } = await this.client.txn(names.map((name) => ({ delete: { name } })));
+      return results.filter((result) => result.deleted).length;
+    });
+    if (is_done || names.length === 1) return;
+    await this.deleteNames(names.slice(0, names.length >> 1));
+    await this.deleteNames(names.slice(names.length >> 1));
+  }
+
+  private deletePrefix(prefix: string): Promise<boolean> {
+    return this.send(() => this.client.deletePrefix(prefix));
+  }
+
+  /** False: it is too much for one request. */
+  private async send(request: () => Promise<number>): Promise<boolean> {
+    this.stop.throwIfAborted();
+    try {
+      this.deleted += await request();
+    } catch (error) {
+      if (hasStatus(error, 409, 413)) return false;
+      throw error;
+    }
+    this.onProgress(this.deleted);
+    return true;
+  }
+}

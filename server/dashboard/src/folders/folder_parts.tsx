@@ -1,0 +1,111 @@
+// What a list shows of folders: their size, their limit, and the actions for the open one.
+import type { ComponentChildren, ComponentType } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import type { Usage } from "cairn-client/client";
+import { sizeText, visibleName } from "../base/bytes";
+import { counted } from "../base/format";
+import { useStore } from "../base/store";
+import { tokensRequest, type Token } from "../connection/api";
+import { cairn, connection } from "../connection/connection";
+import { mayAdminister, mayRead, mayWrite, mayWriteBelow } from "../connection/rights";
+import { session } from "../connection/session";
+import type { MenuItem } from "../parts/menu";
+import { tell } from "../parts/toast";
+import { closestLimit, limitsOf, nearly_full_share, percentText, storeUsage, type Limit } from "./limits";
+import { Meter } from "./meter";
+import { recount, useUsage } from "./usage";
+
+export function usageText({ values, bytes }: Usage): string {
+  return `${counted(values, "value")} · ${sizeText(bytes)}`;
+}
+
+/** For the row of a folder. Empty until it is known. */
+export function FolderSize({ prefix }: { prefix: string }) {
+  const usage = useUsage(prefix);
+  return <span class="folder-size">{usage && usageText(usage)}</span>;
+}
+
+/** Those of the person's token. Administrators see those of all tokens, as they were when the view was opened. */
+function useLimits(): Limit[] {
+  const own = useStore(session).session;
+  const sees_all = own !== null && !own.provisional && mayAdminister(own.grants);
+  const [all, setAll] = useState<Limit[] | null>(null);
+  useEffect(() => {
+    if (!sees_all) return undefined;
+    const abort = new AbortController();
+    cairn.request(tokensRequest(), { signal: abort.signal }).then(
+      (answer) => setAll(limitsOf((answer as { tokens: Token[] }).tokens)),
+      // The person's own limits are still shown.
+      () => setAll(null),
+    );
+    return () => abort.abort();
+  }, [sees_all]);
+  return (sees_all && all) || limitsOf(own ? [own] : []);
+}
+
+function Share({ share, children }: { share: number; children: ComponentChildren }) {
+  return (
+    <span class={share >= nearly_full_share ? "folder-limit nearly-full" : "folder-limit"}>
+      <Meter share={share} of_limit /> {children}
+    </span>
+  );
+}
+
+/** The values and bytes of the open folder, and its use of the limit that it would reach first. */
+export function FolderFacts({ prefix }: { prefix: string }) {
+  const store = storeUsage(useStore(connection).cluster);
+  const limit = closestLimit(useLimits(), prefix);
+  const usage = useUsage(prefix, true);
+  const limited = useUsage(limit?.prefix ?? null, true);
+  if (!usage) return null;
+  const store_free = store?.maxBytes ? store.maxBytes - store.bytes : Infinity;
+  let use = null;
+  if (limit && limited && limit.max_bytes - limited.bytes <= store_free) {
+    const share = limited.bytes / limit.max_bytes;
+    const where = limit.prefix === prefix ? "" : ` in ${visibleName(limit.prefix) || "all names"}`;
+    use = <Share share={share}>{`${percentText(share)} of ${sizeText(limit.max_bytes)} for ${limit.token}${where}`}</Share>;
+  } else if (store?.maxBytes) {
+    const share = usage.bytes / store.maxBytes;
+    use = <Share share={share}>{`${percentText(share)} of the store's ${sizeText(store.maxBytes)}`}</Share>;
+  }
+  return (
+    <span class="folder-facts">
+      <span title="In this folder and all below it. Each value counts with its name and 200 bytes.">{usageText(usage)}</span>
+      {use}
+    </span>
+  );
+}
+
+export interface FolderDialogProps {
+  prefix: string;
+  onClose(): void;
+}
+
+type Dialogs = typeof import("./dialogs");
+
+/** Items for the menu of a list, and the dialog that one of them has opened. */
+export function useFolderActions(prefix: string): { items: MenuItem[]; dialog: ComponentChildren } {
+  const grants = useStore(session).session?.grants ?? null;
+  // The dialog keeps its folder, also if Back leads to another one.
+  const [opened, setOpened] = useState<{ Shown: ComponentType<FolderDialogProps>; prefix: string } | null>(null);
+  const item = (label: string, name: keyof Dialogs, danger = false): MenuItem => ({
+    label,
+    danger,
+    onSelect: () =>
+      void import("./dialogs").then(
+        (dialogs) => setOpened({ Shown: dialogs[name], prefix }),
+        () => tell("This part of the page could not be loaded. Reload the page, or open that of another node."),
+      ),
+  });
+  const items = [
+    ...(mayRead(grants, prefix) ? [item(prefix ? "Export folder…" : "Export all values…", "ExportDialog")] : []),
+    ...(mayWriteBelow(grants, prefix) ? [item("Import…", "ImportDialog")] : []),
+    // Without the slash, "app" would include "app2/".
+    ...(prefix.endsWith("/") && mayWrite(grants, prefix) ? [item("Delete folder…", "DeleteDialog", true)] : []),
+  ];
+  const close = () => {
+    setOpened(null);
+    recount();
+  };
+  return { items, dialog: opened && <opened.Shown prefix={opened.prefix} onClose={close} /> };
+}

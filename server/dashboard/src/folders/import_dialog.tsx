@@ -1,0 +1,214 @@
+// Imports a file into a folder: it compares first, and then writes only what the preview showed.
+import { useMemo, useState } from "preact/hooks";
+import { CairnError } from "cairn-client/error";
+import { sizeText, visibleName } from "../base/bytes";
+import { count, counted } from "../base/format";
+import { problemText, type Cluster } from "../connection/api";
+import { serverNow } from "../connection/clock";
+import { cairn, connection } from "../connection/connection";
+import { session } from "../connection/session";
+import { Dialog } from "../parts/dialog";
+import type { FolderDialogProps } from "./folder_parts";
+import { Faults, FileField, OtherFormat, readChosen, type Chosen } from "./import_file";
+import { batchesOf, growthOf, nameFaults, placeEntries, planImport, sourcesOf } from "./import_plan";
+import type { Current, Item, Placed, Source } from "./import_plan";
+import { ImportPreview } from "./import_preview";
+import { ImportWriter, readCurrents } from "./import_run";
+import type { Fault } from "./import_text";
+import { limitsOf, storeUsage } from "./limits";
+import { TaskStatus, useObstacle, useTask, type Task } from "./task";
+
+type Show = (done: number, total: number) => void;
+
+/** The space that a limit leaves for the names with a prefix. */
+interface Room {
+  prefix: string;
+  free_bytes: number;
+  owner: string;
+}
+
+interface Comparison {
+  entries: Placed[];
+  currents: ReadonlyMap<string, Current>;
+  rooms: Room[];
+  at_ms: number;
+}
+
+async function readRooms(signal: AbortSignal): Promise<Room[]> {
+  // An older node has no limits.
+  if (!storeUsage(connection.get().cluster)) return [];
+  const store = storeUsage((await cairn.request({ method: "GET", path: "/v1/cluster" }, { signal })) as Cluster);
+  const rooms = store?.maxBytes ? [{ prefix: "", free_bytes: store.maxBytes - store.bytes, owner: "the store" }] : [];
+  const own = session.get().session;
+  for (const { prefix, max_bytes } of limitsOf(own ? [own] : [])) {
+    const { bytes } = await cairn.usage(prefix, { signal });
+    rooms.push({ prefix, free_bytes: max_bytes - bytes, owner: `your token's limit for ${visibleName(prefix) || "all names"}` });
+  }
+  return rooms;
+}
+
+/** Empty: it fits. */
+function shortageOf(written: readonly Item[], rooms: readonly Room[]): string {
+  for (const { prefix, free_bytes, owner } of rooms) {
+    const needed = written.reduce((sum, item) => sum + (item.entry.name.startsWith(prefix) ? growthOf(item) : 0), 0);
+    const free = Math.max(0, free_bytes);
+    if (needed > free) return `This import needs ${sizeText(needed)}, but ${owner} has room for ${sizeText(free)}.`;
+  }
+  return "";
+}
+
+async function write(batches: Item[][], stop: AbortSignal, show: Show): Promise<string> {
+  const total = batches.flat().length;
+  const writer = new ImportWriter(cairn, serverNow, stop, (done) => show(done, total));
+  if (batches.length > 1) show(0, total);
+  await writer.write(batches).catch((error: unknown) => {
+    const sure = error instanceof CairnError && error.outcome === "unknown" ? "At least " : "";
+    const done = writer.written > 0 ? `${sure}${count(writer.written)} of ${counted(total, "value")} were written.` : sure ? "" : "Nothing was written.";
+    throw new Error(`${problemText(error)} ${done}`);
+  });
+  const { size } = writer.expired;
+  return `Imported ${counted(writer.written, "value")}.${size > 0 ? ` Skipped ${count(size)} that expired after the preview.` : ""}`;
+}
+
+interface Progress {
+  file?: Chosen;
+  sources?: Source[];
+  source?: Source;
+  faults?: Fault[];
+  comparison?: Comparison;
+  /** The comparison was used for writing, and is no longer true. */
+  is_used?: boolean;
+}
+
+/** The steps from a file to its comparison with the cluster. */
+function useComparison(prefix: string, task: Task) {
+  const [state, setState] = useState<Progress>({});
+  const compareIn = async (file: Chosen, wanted: Source | undefined, stop: AbortSignal, show: Show) => {
+    const sources = sourcesOf(file.entries, prefix);
+    const source = wanted === undefined ? (sources[0] ?? null) : wanted;
+    const entries = placeEntries(file.entries, prefix, source);
+    const faults = [...file.faults, ...nameFaults(entries, session.get().session?.grants ?? null)];
+    stop.throwIfAborted();
+    setState({ file, sources, source, faults });
+    if (faults.length > 0 || entries.length === 0) return "";
+    const currents = await readCurrents(cairn, entries, stop, show);
+    const rooms = await readRooms(stop);
+    stop.throwIfAborted();
+    setState({ file, sources, source, comparison: { entries, currents, rooms, at_ms: serverNow() } });
+    return "";
+  };
+  return {
+    ...state,
+    choose: (file: File) => {
+      setState({});
+      void task.start(async (stop, show) => compareIn(await readChosen(file), undefined, stop, show));
+    },
+    compare: (source = state.source) => void task.start((stop, show) => compareIn(state.file as Chosen, source, stop, show)),
+    markUsed: () => setState({ ...state, is_used: true }),
+  };
+}
+
+interface SourceProps {
+  prefix: string;
+  sources: Source[];
+  source: Source;
+  disabled: boolean;
+  onChoose(source: Source): void;
+}
+
+function SourceField({ prefix, sources, source, disabled, onChoose }: SourceProps) {
+  const folder = visibleName(prefix);
+  const textOf = (one: Source) =>
+    one === null ? `Keep the names, and skip those outside ${folder}` : one === "" ? `Put ${folder} before each name` : `Replace ${visibleName(one)} with ${folder}`;
+  return (
+    <div class="fields">
+      <label>
+        The file has names outside this folder
+        <select disabled={disabled} value={sources.indexOf(source)} onChange={(event) => onChoose(sources[Number(event.currentTarget.value)] ?? null)}>
+          {sources.map((one, i) => (
+            <option key={i} value={i}>
+              {textOf(one)}
+            </option>
+          ))}
+        </select>
+      </label>
+    </div>
+  );
+}
+
+function Outlook({ transactions, hindrance }: { transactions: number; hindrance: string }) {
+  if (transactions === 0) return <p class="note">There is nothing to write.</p>;
+  if (hindrance) return <p class="warn">{hindrance}</p>;
+  if (transactions === 1) return <p class="note">This is one transaction. If one of its values has changed meanwhile, nothing is written.</p>;
+  return (
+    <p class="warn">
+      This takes {count(transactions)} transactions, so other clients can see a part of it. It stops at a value that has changed meanwhile, and
+      what was written until then stays.
+    </p>
+  );
+}
+
+function usePlan(comparison: Comparison | undefined, replaces: boolean) {
+  return useMemo(() => {
+    const items = comparison ? planImport(comparison.entries, comparison.currents, replaces, comparison.at_ms) : [];
+    const batches = batchesOf(items);
+    const written = batches.flat();
+    const differs = items.some(({ action }) => action === "change" || action === "keep");
+    return { items, batches, differs, total: written.length, shortage: shortageOf(written, comparison?.rooms ?? []) };
+  }, [comparison, replaces]);
+}
+
+export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
+  const task = useTask();
+  const { file, sources = [], source = null, faults = [], comparison, is_used, choose, compare, markUsed } = useComparison(prefix, task);
+  const [replaces, setReplaces] = useState(false);
+  const { items, batches, differs, total, shortage } = usePlan(comparison, replaces);
+  const hindrance = useObstacle() || shortage;
+  const is_writing = Boolean(is_used && task.is_busy);
+  const is_done = is_used && task.result?.is_bad === false;
+  const has_failed = task.result?.is_bad === true && file !== undefined;
+  const close = is_writing && batches.length > 1 ? task.stop : onClose;
+  const drop = (event: DragEvent) => {
+    event.preventDefault();
+    const dropped = event.dataTransfer?.files[0];
+    if (dropped && !is_writing) choose(dropped);
+  };
+  const start = () => {
+    markUsed();
+    void task.start((stop, show) => write(batches, stop, show));
+  };
+  return (
+    <Dialog title={prefix ? `Import into ${visibleName(prefix)}` : "Import"} wide={items.length > 0 && !is_done} onClose={close}>
+      <div class="dialog-body import" onDragOver={(event) => event.preventDefault()} onDrop={drop}>
+        {!is_done && <FileField name={file?.name} disabled={is_writing} onFile={choose} />}
+        {file && <OtherFormat file={file} prefix={prefix} />}
+        {sources.length > 1 && !is_done && <SourceField {...{ prefix, sources, source }} disabled={is_writing} onChoose={compare} />}
+        {faults.length > 0 && <Faults faults={faults} />}
+        {file?.format === "cairn" && file.entries.length + faults.length === 0 && <p>This file has no values.</p>}
+        {comparison && !is_done && <ImportPreview items={items} now_ms={comparison.at_ms} />}
+        {differs && !is_done && (
+          <label class="check">
+            <input type="checkbox" checked={replaces} disabled={is_used} onChange={() => setReplaces(!replaces)} /> Replace values that differ
+          </label>
+        )}
+        {comparison && !is_used && <Outlook transactions={batches.length} hindrance={hindrance} />}
+      </div>
+      <TaskStatus task={task} verb={is_used ? "Wrote" : "Compared"} />
+      <footer class="dialog-foot">
+        {has_failed && (
+          <button type="button" class="primary" onClick={() => compare()}>
+            Compare again
+          </button>
+        )}
+        {!has_failed && !is_done && (task.is_busy || comparison) && (
+          <button type="button" class="primary" disabled={task.is_busy || total === 0 || hindrance !== ""} onClick={start}>
+            {task.is_busy ? "Working…" : total === 0 ? "Import" : `Import ${counted(total, "value")}`}
+          </button>
+        )}
+        <button type="button" onClick={close}>
+          {close !== onClose ? "Stop" : is_used ? "Close" : "Cancel"}
+        </button>
+      </footer>
+    </Dialog>
+  );
+}

@@ -1,0 +1,88 @@
+// The values of a file, each with what an import would do with it.
+import { useMemo, useState } from "preact/hooks";
+import { visibleName } from "../base/bytes";
+import { count, span } from "../base/format";
+import { previewOf } from "../base/preview";
+import { Difference } from "../editor/value_history";
+import { hasSameEnding, isSameValue, type Item } from "./import_plan";
+
+const page_rows = 100;
+const opened_rows = 3;
+
+/** In the order of the list: what can do harm comes first. */
+const actions: Record<Item["action"], { label: string; summary: string; badge: string }> = {
+  change: { label: "change", summary: "to change", badge: "warn" },
+  keep: { label: "keep", summary: "different, but kept", badge: "" },
+  skip: { label: "skip", summary: "skipped", badge: "bad" },
+  create: { label: "create", summary: "to create", badge: "good" },
+  unchanged: { label: "same", summary: "unchanged", badge: "" },
+};
+const order = Object.keys(actions) as Item["action"][];
+
+function endingText(lease: string | undefined, left: string | undefined): string {
+  const parts = [...(left ? [`expires in ${left}`] : []), ...(lease ? [`tied to ${visibleName(lease)}`] : [])];
+  return parts.join(", ") || "permanent";
+}
+
+/** Why it is skipped, or how it ends. */
+function remarkOf({ entry, current, reason }: Item, now_ms: number): string {
+  if (reason) return reason;
+  const after = endingText(entry.lease, entry.expire_ms === undefined ? entry.ttl : span(entry.expire_ms - now_ms));
+  if (!current || hasSameEnding(entry, current)) return after === "permanent" ? "" : after;
+  return `now ${endingText(current.lease, current.expire && span(Date.parse(current.expire) - now_ms))}; in the file ${after}`;
+}
+
+function Content({ entry, current, action }: Item) {
+  if (!current || action === "skip") return <Difference old={null} now={entry.value} />;
+  if (current.value === null) return <p class="note">The content differs. There is too much to show all differences.</p>;
+  return <Difference old={current.value} now={entry.value} />;
+}
+
+function Row({ item, is_first, now_ms }: { item: Item; is_first: boolean; now_ms: number }) {
+  const { entry, current, action } = item;
+  const differs = (action === "change" || action === "keep") && !isSameValue(current?.value ?? null, entry.value);
+  const [is_open, setOpen] = useState(is_first && differs);
+  const remark = remarkOf(item, now_ms);
+  return (
+    <details open={is_open} onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>
+        <span class={`badge ${actions[action].badge}`}>{actions[action].label}</span>{" "}
+        <span class="mono import-name">{visibleName(entry.name)}</span>{" "}
+        {remark ? <span class="import-remark">{remark}</span> : <span class="import-remark mono cut">{previewOf(entry.value)}</span>}
+      </summary>
+      {is_open && <Content {...item} />}
+    </details>
+  );
+}
+
+export function ImportPreview({ items, now_ms }: { items: readonly Item[]; now_ms: number }) {
+  const [chosen, setChosen] = useState<Item["action"] | null>(null);
+  const [shown_max, setShownMax] = useState(page_rows);
+  const groups = useMemo(
+    () => order.map((action) => ({ action, members: items.filter((item) => item.action === action) })).filter(({ members }) => members.length > 0),
+    [items],
+  );
+  const only = groups.find(({ action }) => action === chosen);
+  const listed = useMemo(() => only?.members ?? groups.flatMap(({ members }) => members), [groups, only]);
+  return (
+    <>
+      <div class="bar import-counts" role="group" aria-label="Show only">
+        {groups.map(({ action, members }) => (
+          <button key={action} type="button" aria-pressed={action === chosen} onClick={() => setChosen(action === chosen ? null : action)}>
+            {count(members.length)} {actions[action].summary}
+          </button>
+        ))}
+      </div>
+      <div class="import-rows" role="group" aria-label="Preview">
+        {listed.slice(0, shown_max).map((item, i) => (
+          <Row key={`${item.entry.line} ${i} ${item.entry.name}`} item={item} is_first={i < opened_rows} now_ms={now_ms} />
+        ))}
+        {listed.length > shown_max && (
+          <button type="button" class="quiet" onClick={() => setShownMax(shown_max + page_rows)}>
+            Show more ({count(listed.length - shown_max)} left)
+          </button>
+        )}
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,80 @@
+// What the dialogs of a folder share: work that takes several requests, its progress, and the same as a command.
+import { useEffect, useRef, useState } from "preact/hooks";
+import { binaryOf, isText } from "cairn-client/names";
+import { count } from "../base/format";
+import { useStore } from "../base/store";
+import { problemText } from "../connection/api";
+import { connection } from "../connection/connection";
+import { shellWord } from "../connection/curl";
+
+export interface Task {
+  is_busy: boolean;
+  /** Null: nothing to show. */
+  progress: { done: number; total: number } | null;
+  /** Null: it hasn't ended. */
+  result: { text: string; is_bad: boolean } | null;
+  /** `work` returns what to tell. It has to look at `stop`, which also aborts when the dialog closes. */
+  start(work: (stop: AbortSignal, show: (done: number, total: number) => void) => Promise<string>): Promise<void>;
+  stop(): void;
+  clear(): void;
+}
+
+type State = Pick<Task, "is_busy" | "progress" | "result">;
+
+const idle: State = { is_busy: false, progress: null, result: null };
+
+export function useTask(): Task {
+  const [state, setState] = useState(idle);
+  const running = useRef<AbortController | null>(null);
+  const stop = () => running.current?.abort(new Error("Stopped."));
+  useEffect(() => stop, []);
+  const start: Task["start"] = async (work) => {
+    stop();
+    const abort = new AbortController();
+    running.current = abort;
+    const set = (change: Partial<State>) => running.current === abort && setState({ ...idle, ...change });
+    set({ is_busy: true });
+    try {
+      const text = await work(abort.signal, (done, total) => set({ is_busy: true, progress: { done, total } }));
+      set({ result: { text, is_bad: false } });
+    } catch (error) {
+      set({ result: { text: problemText(error), is_bad: true } });
+    }
+  };
+  return { ...state, start, stop, clear: () => setState(idle) };
+}
+
+/** `verb` is such as "Deleted". */
+export function TaskStatus({ task: { progress, result }, verb }: { task: Task; verb: string }) {
+  const total = progress ? Math.max(progress.done, progress.total) : 0;
+  return (
+    <>
+      {progress && (
+        <label class="task-progress">
+          <progress value={progress.done} max={total} /> {verb} {count(progress.done)} of {count(total)}
+        </label>
+      )}
+      <p role="status" class={result?.is_bad ? "task-result bad" : "task-result good"}>
+        {result?.text}
+      </p>
+    </>
+  );
+}
+
+/** Why nothing can be written now; empty: it can. */
+export function useObstacle(): string {
+  const { status, cluster } = useStore(connection);
+  if (status === "lost") return "No node is responding.";
+  return status === "connected" && cluster?.leader === 0 ? "The cluster has no leader." : "";
+}
+
+/** A name as a word for a shell, also one with control characters or bytes that aren't UTF-8. */
+export function nameWord(name: string): string {
+  if (isText(name) && !/\p{Cc}/u.test(name)) return name ? shellWord(name) : "''";
+  return `$'${binaryOf(name).replace(/[^\w./-]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`)}'`;
+}
+
+/** `cairn` with these words, for the node in use. */
+export function commandLine(words: string): string {
+  return `cairn ${words} --endpoint ${shellWord(connection.get().base)}`;
+}
