@@ -2,7 +2,7 @@
 import { useEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
-import { alone, lastKnown } from "./figures";
+import { alone } from "./figures";
 import { clock } from "../base/format";
 import { Store, useStore } from "../base/store";
 
@@ -17,6 +17,8 @@ interface Props {
   lines: Line[];
   /** Seconds, then one row per line; gaps are null. */
   data: (number | null)[][];
+  /** The figure of each line now; null: not known. */
+  now: (number | null)[];
   format(value: number): string;
   /** The vertical axis goes at least up to that. */
   top_min?: number;
@@ -24,8 +26,6 @@ interface Props {
 
 const height_px = 128;
 const shown_min_s = 60;
-// Older figures don't tell how it is now.
-const newest_max_s = 15;
 
 /** The moment that the mouse points at, in all charts: its position in their data. */
 const pointed = new Store<number | null>(null);
@@ -120,8 +120,7 @@ export function Chart(props: Props) {
   const times = props.data[0] ?? [];
   const at_s = position === null ? undefined : times[position];
   const figureOf = (row: number) => {
-    const figures = props.data[row + 1] ?? [];
-    const value = at_s === undefined ? lastKnown(times, figures, newest_max_s) : figures[position ?? 0];
+    const value = at_s === undefined ? props.now[row] : props.data[row + 1]?.[position ?? 0];
     return typeof value === "number" ? props.format(value) : "–";
   };
   return (

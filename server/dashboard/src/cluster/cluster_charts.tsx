@@ -36,44 +36,49 @@ function two(first: string, second: string): Line[] {
   ];
 }
 
-export function ClusterCharts({ cluster }: { cluster: Cluster }) {
+/** For each chart: the times, then one row per line. */
+function rowsOf(points: Point[], ids: number[]) {
+  const time = points.map((point) => point.at_s);
+  const each = (pick: Pick) => [time, ...ids.map((id) => ofNode(points, () => id, pick))];
+  const ofLeader = (pick: Pick) => ofNode(points, (point) => point.leader, pick);
+  return {
+    rates: [
+      time,
+      total(points, (node) => node.writes_per_s),
+      total(points, (node) => node.reads_per_s),
+      total(points, failuresPerSecond),
+    ],
+    latency: [time, ofLeader((node) => node.commit_p50_ms), ofLeader((node) => node.commit_p99_ms)],
+    lag: [time, ...ids.map((id) => points.map((point) => lagOf(point, id)))],
+    disk: each((node) => node.disk_p99_ms),
+    streams: each((node) => node.streams),
+    memory: each((node) => node.memory_bytes / mebibyte),
+  };
+}
+
+export function ClusterCharts({ cluster, present }: { cluster: Cluster; present: Point }) {
   const points = useStore(figures);
   const ids = cluster.members.map((member) => member.id);
   const nodes: Line[] = ids.map((id, i) => ({ label: `node ${id}`, colour: colours[i % colours.length] ?? "--series-1" }));
-  const data = useMemo(() => {
-    const time = points.map((point) => point.at_s);
-    const each = (pick: Pick) => [time, ...ids.map((id) => ofNode(points, () => id, pick))];
-    const ofLeader = (pick: Pick) => ofNode(points, (point) => point.leader, pick);
-    return {
-      rates: [
-        time,
-        total(points, (node) => node.writes_per_s),
-        total(points, (node) => node.reads_per_s),
-        total(points, failuresPerSecond),
-      ],
-      latency: [time, ofLeader((node) => node.commit_p50_ms), ofLeader((node) => node.commit_p99_ms)],
-      lag: [time, ...ids.map((id) => points.map(({ nodes }) => lagOf(nodes, id)))],
-      disk: each((node) => node.disk_p99_ms),
-      streams: each((node) => node.streams),
-      memory: each((node) => node.memory_bytes / mebibyte),
-    };
-  }, [points, ids.join()]);
-  const asked = points[points.length - 1]?.nodes.size ?? 0;
+  const data = useMemo(() => rowsOf(points, ids), [points, ids.join()]);
+  const now = rowsOf([present], ids);
+  const figuresOf = (chart: keyof typeof data) => ({ data: data[chart], now: now[chart].slice(1).map((row) => row[0] ?? null) });
+  const asked = present.nodes.size;
   const of_some = asked > 0 && asked < ids.length ? ` (${asked} of ${ids.length} nodes)` : "";
   return (
     <div class={`charts ${ids.length === 1 ? "of-one" : ""}`} role="group" aria-label="Metrics for the last 10 minutes">
       <Chart
         title={`Requests per second${of_some}`}
         lines={[...two("writes", "reads"), { label: "failed", colour: "--bad" }]}
-        data={data.rates}
+        {...figuresOf("rates")}
         format={rate}
         top_min={10}
       />
-      <Chart title="Write latency" lines={two("median", "p99")} data={data.latency} format={milliseconds} />
-      {ids.length > 1 && <Chart title="Lag, log entries" lines={nodes} data={data.lag} format={count} top_min={10} />}
-      <Chart title="Disk latency, p99" lines={nodes} data={data.disk} format={milliseconds} />
-      <Chart title="Open streams" lines={nodes} data={data.streams} format={count} top_min={10} />
-      <Chart title="Memory" lines={nodes} data={data.memory} format={(value) => sizeText(value * mebibyte)} top_min={32} />
+      <Chart title="Write latency" lines={two("median", "p99")} {...figuresOf("latency")} format={milliseconds} />
+      {ids.length > 1 && <Chart title="Lag, log entries" lines={nodes} {...figuresOf("lag")} format={count} top_min={10} />}
+      <Chart title="Disk latency, p99" lines={nodes} {...figuresOf("disk")} format={milliseconds} />
+      <Chart title="Open streams" lines={nodes} {...figuresOf("streams")} format={count} top_min={10} />
+      <Chart title="Memory" lines={nodes} {...figuresOf("memory")} format={(value) => sizeText(value * mebibyte)} top_min={32} />
     </div>
   );
 }

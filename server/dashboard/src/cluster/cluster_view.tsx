@@ -5,7 +5,7 @@ import { BackupDialog } from "./backup_dialog";
 import { AddDialog, LeadDialog, RemoveDialog, SnapshotDialog } from "./cluster_actions";
 import { ClusterCharts } from "./cluster_charts";
 import { connection } from "../connection/connection";
-import { figures, lagOf } from "./figures";
+import { lagOf } from "./figures";
 import { clock, counted } from "../base/format";
 import { changes } from "./history_log";
 import { Incidents } from "./incident_view";
@@ -13,9 +13,11 @@ import { LinksView } from "./links_view";
 import { MemberCard } from "./member_card";
 import { quorumOf, silentMembers } from "../connection/members";
 import { Menu } from "../parts/menu";
+import { usePresent, type Present } from "./present";
 import { mayAdminister } from "../connection/rights";
 import { useGrants } from "../connection/session";
-import { useNow, useStore } from "../base/store";
+import { StoragePanel } from "./storage_panel";
+import { useStore } from "../base/store";
 
 type Asked = { what: "add" | "snapshot" | "backup" } | { what: "lead" | "remove"; member: Member };
 
@@ -39,18 +41,19 @@ function Changes() {
 interface HeadlineProps {
   cluster: Cluster;
   silent: Member[];
-  /** Nobody answers any more. */
-  is_old: boolean;
+  /** When a node last responded; null: just now. */
+  old_since_ms: number | null;
   managed: boolean;
   onAsk(asked: Asked): void;
 }
 
-function Headline({ cluster, silent, is_old, managed, onAsk }: HeadlineProps) {
+function Headline({ cluster, silent, old_since_ms, managed, onAsk }: HeadlineProps) {
+  const is_old = old_since_ms !== null;
   const { voters, up, needed } = quorumOf(cluster.members, silent);
   return (
     <div class="bar">
       <p class="headline">
-        {is_old ? "Last known state" : `${up} of ${counted(voters, "voter")} up`}
+        {is_old ? `Last known state, from ${clock(old_since_ms)}` : `${up} of ${counted(voters, "voter")} up`}
         <span class="note">
           {up >= needed && !is_old && `tolerates ${up === needed ? "no failure" : counted(up - needed, "failure")} · `}term {cluster.term} · cluster{" "}
           {cluster.cluster_id}
@@ -72,44 +75,48 @@ function Headline({ cluster, silent, is_old, managed, onAsk }: HeadlineProps) {
   );
 }
 
+/** Without a leader there is nobody to be behind. */
+function lagNow(present: Present, member: Member): number | undefined {
+  if (present.leader === 0) return undefined;
+  // What a follower knows of the others is a second old.
+  return member.id === present.leader ? 0 : (lagOf(present, member.id) ?? member.lag);
+}
+
 export function ClusterView() {
-  const { cluster, views, base, status, answered_at_ms } = useStore(connection);
-  const points = useStore(figures);
-  const now_ms = useNow(1000);
+  const { cluster, views, base, answered_at_ms } = useStore(connection);
+  const present = usePresent();
   const managed = mayAdminister(useGrants());
   const [asked, setAsked] = useState<Asked | null>(null);
   if (!cluster) return <Incidents />;
-  const newest = points[points.length - 1]?.nodes ?? new Map();
-  // What is old doesn't go on.
-  const is_old = status !== "connected";
-  const then_ms = is_old ? answered_at_ms : now_ms;
+  const { is_old } = present;
   const silent = silentMembers(cluster, views);
   const common = { base, cluster, onClose: () => setAsked(null) };
   return (
     <section aria-label="Cluster" class={is_old ? "old" : ""}>
       <Incidents />
-      <Headline cluster={cluster} silent={silent} is_old={is_old} managed={managed} onAsk={setAsked} />
+      <Headline cluster={cluster} silent={silent} old_since_ms={is_old ? answered_at_ms : null} managed={managed} onAsk={setAsked} />
       <div class="cards">
         {cluster.members.map((member) => (
           <MemberCard
             key={member.id}
             member={member}
             cluster={cluster}
-            own={views.get(member.id)}
+            own={present.views.get(member.id)}
             silent={silent.includes(member)}
-            // What a follower knows of the others is a second old.
-            lag={member.id === cluster.leader ? 0 : (lagOf(newest, member.id) ?? member.lag)}
-            figures={newest.get(member.id)}
-            now_ms={then_ms}
+            is_old={is_old}
+            lag={lagNow(present, member)}
+            figures={present.nodes.get(member.id)}
+            now_ms={present.at_s * 1000}
             managed={managed}
             onLead={() => setAsked({ what: "lead", member })}
             onRemove={() => setAsked({ what: "remove", member })}
           />
         ))}
       </div>
-      <ClusterCharts cluster={cluster} />
+      <ClusterCharts cluster={cluster} present={present} />
+      <StoragePanel cluster={cluster} is_old={is_old} />
       <div class="columns">
-        {cluster.members.length > 1 && <LinksView cluster={cluster} views={views} />}
+        {cluster.members.length > 1 && <LinksView cluster={cluster} views={present.views} silent={silent} />}
         <Changes />
       </div>
       {asked?.what === "add" && <AddDialog {...common} />}

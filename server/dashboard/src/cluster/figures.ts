@@ -36,6 +36,8 @@ const interval_ms = 5000;
 const first_interval_ms = 1000;
 const timeout_ms = 1500;
 const points_max = 120; // ten minutes
+/** After a longer pause, a figure says nothing about now, and two looks give no current rate. */
+export const figure_age_max_ms = 3 * interval_ms;
 
 export const figures = new Store<Point[]>([]);
 
@@ -48,16 +50,6 @@ interface Look {
 export function alone(row: (number | null | undefined)[]): number[] {
   const known = (position: number) => typeof row[position] === "number";
   return [...row.keys()].filter((position) => known(position) && !known(position - 1) && !known(position + 1));
-}
-
-/** The newest figure that is known, if it isn't older than that. Pure. */
-export function lastKnown(times_s: (number | null)[], row: (number | null)[], age_max_s: number): number | null {
-  const newest_s = times_s[times_s.length - 1] ?? 0;
-  for (let i = row.length - 1; i >= 0 && newest_s - (times_s[i] ?? 0) <= age_max_s; i -= 1) {
-    const figure = row[i];
-    if (figure !== null && figure !== undefined) return figure;
-  }
-  return null;
 }
 
 const names = {
@@ -107,10 +99,10 @@ export function failuresPerSecond({ failed_writes_per_s, failed_reads_per_s }: N
   return Object.values(failed_writes_per_s).reduce((total, per_s) => total + per_s, failed_reads_per_s);
 }
 
-/** Log entries behind the node that is farthest; null: not known. Pure. */
-export function lagOf(nodes: Point["nodes"], id: number): number | null {
+/** Log entries behind the node that is farthest; null: not known, as without the leader's figures. Pure. */
+export function lagOf({ nodes, leader }: Omit<Point, "at_s">, id: number): number | null {
   const node = nodes.get(id);
-  return node ? Math.max(...[...nodes.values()].map((other) => other.applied_index)) - node.applied_index : null;
+  return node && nodes.has(leader) ? Math.max(...[...nodes.values()].map((other) => other.applied_index)) - node.applied_index : null;
 }
 
 const no_nodes: ReadonlyMap<number, NodeFigures> = new Map();
@@ -118,7 +110,7 @@ const no_nodes: ReadonlyMap<number, NodeFigures> = new Map();
 /** With one more; where nobody was asked for a while a point without figures stands, so that no line leads over it. Pure. */
 export function withPoint(points: Point[], point: Point): Point[] {
   const last = points[points.length - 1];
-  const pause = last && point.at_s - last.at_s > (3 * interval_ms) / 1000;
+  const pause = last && point.at_s - last.at_s > figure_age_max_ms / 1000;
   const between = pause ? [{ ...last, at_s: last.at_s + interval_ms / 1000, nodes: no_nodes }] : [];
   return [...points, ...between, point].slice(-points_max);
 }
@@ -145,10 +137,14 @@ function baseOf(cluster: Cluster, id: number): string | null {
 
 export function startFigures(): () => void {
   const last = new Map<number, Look>();
+  let collected_ms = 0;
   const collect = async () => {
     const { cluster, status } = connection.get();
     if (!cluster || status !== "connected" || document.visibilityState !== "visible") return;
     const nodes = new Map<number, NodeFigures>();
+    const is_first = Date.now() - collected_ms > figure_age_max_ms;
+    collected_ms = Date.now();
+    if (is_first) last.clear();
     await Promise.all(
       cluster.members.map(async ({ id }) => {
         const base = baseOf(cluster, id);
@@ -162,13 +158,16 @@ export function startFigures(): () => void {
       }),
     );
     figures.set(withPoint(figures.get(), { at_s: Date.now() / 1000, leader: cluster.leader, nodes }));
+    // Figures are between two looks: the first ones shouldn't need the whole interval.
+    if (is_first) setTimeout(() => void collect(), first_interval_ms);
   };
   let timer: ReturnType<typeof setInterval> | undefined;
+  // Also after a pause: the page was hidden, or no node responded.
   const begin = () => {
-    if (timer !== undefined || connection.get().status !== "connected") return;
+    if (Date.now() - collected_ms <= figure_age_max_ms || connection.get().status !== "connected") return;
+    clearInterval(timer);
     timer = setInterval(() => void collect(), interval_ms);
-    // Figures are between two looks: the first ones shouldn't need the whole interval.
-    void collect().then(() => setTimeout(() => void collect(), first_interval_ms));
+    void collect();
   };
   const unsubscribe = connection.subscribe(begin);
   begin();

@@ -2,18 +2,17 @@
 import { connection } from "../connection/connection";
 import { CopyButton } from "../parts/copy";
 import type { Step } from "./commands";
-import { figures } from "./figures";
 import { span } from "../base/format";
 import { findIncidents, type Incident } from "./incidents";
 import { formatPlace } from "../shell/place";
+import { usePresent } from "./present";
 import { session } from "../connection/session";
 import { useNow, useStore } from "../base/store";
 
 function useIncidents(): Incident[] {
   const state = useStore(connection);
-  const points = useStore(figures);
+  const { nodes } = usePresent();
   const { status } = useStore(session);
-  const nodes = points[points.length - 1]?.nodes ?? new Map();
   const found = findIncidents({ ...state, nodes, with_token: status !== "open", now_ms: Date.now() });
   noteSeen(found);
   return found;

@@ -2,6 +2,9 @@
 import type { Cluster, Member } from "../connection/api";
 import { clientLine, dataDirectory, startStep, type Step } from "./commands";
 import type { ConnectionState } from "../connection/connection";
+import { shellWord } from "../connection/curl";
+import { sizeText } from "../base/bytes";
+import { nearly_full_share, percentText, storeUsage } from "../folders/limits";
 import { lagOf, type NodeFigures } from "./figures";
 import { count, counted, rate, span } from "../base/format";
 import { lostWays, type LostWay } from "./links";
@@ -203,7 +206,7 @@ function findCutLinks({ cluster, views }: Told): Incident[] {
 
 function findSlowFollowers({ cluster, nodes }: Told): Incident[] {
   return cluster.members
-    .map(({ id, role }) => ({ id, lag: role === "voter" ? (lagOf(nodes, id) ?? 0) : 0 }))
+    .map(({ id, role }) => ({ id, lag: role === "voter" ? (lagOf({ nodes, leader: cluster.leader }, id) ?? 0) : 0 }))
     .filter(({ lag }) => lag > behind_max)
     .map(({ id, lag }) => ({
       severity: "warning",
@@ -213,25 +216,51 @@ function findSlowFollowers({ cluster, nodes }: Told): Incident[] {
     }));
 }
 
+/** A node reports only the first expiry of its certificates and their CAs. A CA gives all nodes the same one. */
 function findCertificates({ cluster, nodes, now_ms }: Told): Incident[] {
-  return [...nodes].flatMap(([id, { certificate_expires_ms }]): Incident[] => {
-    const left_ms = certificate_expires_ms - now_ms;
+  const times_ms = new Set([...nodes.values()].map((node) => node.certificate_expires_ms));
+  return [...times_ms].flatMap((expires_ms): Incident[] => {
+    const left_ms = expires_ms - now_ms;
     if (!(left_ms < certificate_warning_ms)) return [];
-    const host = cluster.members.find((member) => member.id === id)?.raft.replace(/:\d+$/, "") ?? "HOST";
+    const members = cluster.members.filter(({ id }) => nodes.get(id)?.certificate_expires_ms === expires_ms);
+    const hosts = new Set(members.map(({ raft }) => shellWord(raft.replace(/:\d+$/, ""))));
     const expired = left_ms <= 0;
     return [
       {
         severity: expired ? "outage" : "warning",
-        title: `The certificate of node ${id} ${expired ? "has expired" : `expires in ${span(left_ms)}`}`,
-        since_ms: expired ? certificate_expires_ms : null,
-        effect: `${expired ? "Clients and other nodes" : "After that, clients and other nodes"} refuse to connect to this node.`,
+        title: `The certificate or CA of ${nodesText(members)} ${expired ? "has expired" : `expires in ${span(left_ms)}`}`,
+        since_ms: expired ? expires_ms : null,
+        effect: `${expired ? "Clients and other nodes" : "After that, clients and other nodes"} refuse to connect. The node's log says which one it is.`,
         steps: [
-          { text: "Where you keep the certificates, create a new one:", command: `cairn certs certs --renew ${host}` },
-          { text: "Copy both files to the server. The node reads them within seconds." },
+          { text: "Where you keep the certificates, see when the CA expires:", command: "openssl x509 -noout -enddate -in certs/ca.crt" },
+          { text: "If it is the CA, a new certificate doesn't help. Follow “Replace the CA” on the manual's page “Certificates”." },
+          { text: "Otherwise, renew the certificate:", command: `cairn certs certs --renew ${[...hosts].join(" ")}` },
+          { text: "Copy the certificate and its key to the server. The node reads them within seconds." },
         ],
       },
     ];
   });
+}
+
+/** With less room, hardly any new value fits. */
+const full_within_bytes = 1024;
+
+function findFullStore({ cluster }: Told): Incident[] {
+  const { bytes = 0, maxBytes } = storeUsage(cluster) ?? {};
+  if (!maxBytes || bytes < nearly_full_share * maxBytes) return [];
+  const is_full = maxBytes - bytes < full_within_bytes;
+  return [
+    {
+      severity: is_full ? "outage" : "warning",
+      title: is_full ? "The store is full" : `The store is ${percentText(bytes / maxBytes)} full`,
+      since_ms: null,
+      effect: `Values take ${sizeText(bytes)} of ${sizeText(maxBytes)}. ${is_full ? "Writes" : "At the limit, writes"} that add data fail. Reads and deletes still work.`,
+      steps: [
+        { text: "Delete what you don't need. Storage, below, links to the largest folders." },
+        { text: "Or give every voter more memory and restart it. If you have set --max-data-bytes, raise it too." },
+      ],
+    },
+  ];
 }
 
 function findNotReady({ cluster }: Told): Incident[] {
@@ -281,7 +310,7 @@ export function findIncidents(situation: Situation): Incident[] {
     quorum.up < quorum.needed
       ? [findNoQuorum(told, silent, quorum)]
       : [...findNoLeader(told, quorum), ...findMissing(told, silent, quorum), ...findExpected(told, silent), ...findNotReady(told)];
-  found.push(...findDisks(told), ...findCutLinks(told), ...findSlowFollowers(told), ...findCertificates(told));
+  found.push(...findDisks(told), ...findFullStore(told), ...findCutLinks(told), ...findSlowFollowers(told), ...findCertificates(told));
   const failures = failuresText(nodes);
   const [worst] = found.sort((a, b) => severities.indexOf(a.severity) - severities.indexOf(b.severity));
   if (failures && worst && worst.severity !== "waiting") worst.effect = `${failures} ${worst.effect}`;

@@ -9,14 +9,16 @@ export interface LinkCell {
   text: string;
 }
 
-/** What `row` says of its link with `column`; `views` are the members' own answers. */
-export function linkCell(views: Views, row: number, column: number): LinkCell {
+/** What `row` says of its link with `column`; `views` are the members' own answers. `is_gone`: `column` has fallen silent. */
+export function linkCell(views: Views, row: number, column: number, is_gone = false): LinkCell {
   if (row === column) return { kind: "self", text: "" };
   const heard = views.get(row)?.members.find((member) => member.id === column);
   if (!heard || heard.hears === undefined) return { kind: "unknown", text: "?" };
   if (!heard.hears) {
     return heard.reaches ? { kind: "one-way", text: "send only" } : { kind: "cut", text: "disconnected" };
   }
+  // The answer is from before that.
+  if (is_gone) return { kind: "unknown", text: "?" };
   if (heard.reaches === false) return { kind: "one-way", text: "receive only" };
   return { kind: "good", text: heard.rtt_ms === undefined ? "connected" : milliseconds(heard.rtt_ms) };
 }

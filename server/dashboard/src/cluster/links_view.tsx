@@ -1,9 +1,15 @@
 // Who hears whom: a table of the links between members.
-import type { Cluster } from "../connection/api";
+import type { Cluster, Member } from "../connection/api";
 import { linkCell } from "./links";
 import { isSilent, neverStarted } from "../connection/members";
 
-export function LinksView({ cluster, views }: { cluster: Cluster; views: ReadonlyMap<number, Cluster> }) {
+interface Props {
+  cluster: Cluster;
+  views: ReadonlyMap<number, Cluster>;
+  silent: Member[];
+}
+
+export function LinksView({ cluster, views, silent }: Props) {
   // Who never ran has no connections that could be missing.
   const ids = cluster.members.filter((member) => !(isSilent(member) && neverStarted(member))).map(({ id }) => id);
   return (
@@ -26,7 +32,7 @@ export function LinksView({ cluster, views }: { cluster: Cluster; views: Readonl
               <tr key={row}>
                 <th scope="row">node {row}</th>
                 {ids.map((column) => {
-                  const { kind, text } = linkCell(views, row, column);
+                  const { kind, text } = linkCell(views, row, column, silent.some(({ id }) => id === column));
                   return (
                     <td key={column} class={`link ${kind}`}>
                       {text}

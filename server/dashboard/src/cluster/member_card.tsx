@@ -13,6 +13,8 @@ interface Props {
   own: Cluster | undefined;
   /** Nobody whom this page could ask hears of it. */
   silent: boolean;
+  /** No node has responded lately. */
+  is_old: boolean;
   /** Log entries behind the leader. */
   lag: number | undefined;
   figures: NodeFigures | undefined;
@@ -24,7 +26,7 @@ interface Props {
 }
 
 export interface MemberState {
-  dot: "live" | "connecting" | "broken";
+  dot: "live" | "connecting" | "broken" | "unknown";
   text: string;
 }
 
@@ -32,7 +34,8 @@ export interface MemberState {
 const in_sync_max = 1000;
 
 /** Pure. */
-export function memberState({ member, cluster, own, silent, lag = 0, now_ms }: Omit<Props, "figures" | "managed" | "onLead" | "onRemove">): MemberState {
+export function memberState({ member, cluster, own, silent, is_old, lag, now_ms }: Omit<Props, "figures" | "managed" | "onLead" | "onRemove">): MemberState {
+  if (is_old) return { dot: "unknown", text: "Unknown" };
   if (silent && neverStarted(member)) return { dot: "connecting", text: "Waiting for its first start" };
   if (silent) {
     const gone = member.last_contact_ms === undefined ? "" : ` for ${span(member.last_contact_ms)}`;
@@ -46,6 +49,7 @@ export function memberState({ member, cluster, own, silent, lag = 0, now_ms }: O
     const since = cluster.leader_since ? ` for ${span(now_ms - Date.parse(cluster.leader_since))}` : "";
     return { dot: "live", text: `Leads${since}` };
   }
+  if (lag === undefined) return { dot: "connecting", text: "Reachable" };
   if (lag <= in_sync_max) return { dot: "live", text: "In sync" };
   return { dot: "connecting", text: `${member.role === "learner" ? "Copies data: " : ""}${count(lag)} entries behind` };
 }
@@ -65,7 +69,7 @@ function Fact({ name, value, title }: { name: string; value: string; title: stri
   );
 }
 
-function Facts({ member, cluster, own, silent, lag, figures, now_ms }: Props) {
+function Facts({ member, cluster, own, silent, is_old, lag, figures, now_ms }: Props) {
   const disk_ms = Number.isFinite(figures?.disk_ms) ? figures?.disk_ms : own?.disk_ms;
   return (
     <dl>
@@ -73,7 +77,7 @@ function Facts({ member, cluster, own, silent, lag, figures, now_ms }: Props) {
       <Fact name="Disk" value={milliseconds(disk_ms)} title="Median time to write and sync to disk" />
       <Fact
         name="Round trip"
-        value={member.id === cluster.node ? "self" : milliseconds(silent ? undefined : member.rtt_ms)}
+        value={member.id === cluster.node ? "self" : milliseconds(silent || is_old ? undefined : member.rtt_ms)}
         title={`Time for a message from node ${cluster.node} and back`}
       />
       <Fact

@@ -1,6 +1,6 @@
 // Reads what `cairn export` prints, by the rules of server/docs/import.md. Pure.
 import { bytesOf, isText, nameOf } from "cairn-client/names";
-import { toBytes, type Bytes } from "cairn-client/values";
+import type { Bytes } from "cairn-client/values";
 import { decodeFile, formatOf, type Fault, type Format } from "./import_text";
 
 export interface Entry {
@@ -24,8 +24,6 @@ export interface ImportFile {
 
 export const faults_max = 100;
 export const ttl_max_ms = 100 * 365 * 86_400_000;
-// No cluster takes more.
-const value_bytes_max = 16 << 20;
 
 type Members = Record<string, unknown>;
 
@@ -90,7 +88,6 @@ function entryOf(members: Members, keys: string[], line: number): Entry {
   const lease = bytesMember(members, "lease", nameOf);
   if (name === undefined || value === undefined) throw new Mistake(`"${name === undefined ? "name" : "value"}" is missing`);
   if (name === "") throw new Mistake("the name is empty");
-  if (value.length > value_bytes_max / 3 && toBytes(value).length > value_bytes_max) throw new Mistake("no cluster takes a value of this size");
   if (lease === "" || lease === name) throw new Mistake('"lease" must be the name of another value');
   const [expire, ttl] = [members.expire ?? undefined, members.ttl ?? undefined];
   if (expire !== undefined && ttl !== undefined) throw new Mistake('use only one of "expire" and "ttl"');
