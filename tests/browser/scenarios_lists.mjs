@@ -22,7 +22,7 @@ scenario("unit: values and figures as a list and a chart show them", async () =>
   equal(previewOf(new Uint8Array(3)), "binary, 3 B", "bytes");
   const { milliseconds } = await load("base/format.ts");
   equal(milliseconds(7090), "7.1 s", "over a second");
-  const { alone, lastKnown, withPoint } = await load("cluster/figures.ts");
+  const { alone, withPoint } = await load("cluster/figures.ts");
   const at = (at_s) => ({ at_s, leader: 1, nodes: new Map([[1, {}]]) });
   const shown = (points) => points.map(({ at_s, nodes }) => [at_s, nodes.size]);
   same(shown(withPoint([at(0), at(2)], at(4.5))), [[0, 1], [2, 1], [4.5, 1]], "one after the other");
@@ -30,8 +30,6 @@ scenario("unit: values and figures as a list and a chart show them", async () =>
   same(shown(withPoint([], at(9))), [[9, 1]], "the first");
   same(alone([1, null, 2, 3, null, 4, null, null, 5]), [0, 5, 8], "figures without neighbours");
   same(alone([]), [], "no figures");
-  equal(lastKnown([0, 2, 4], [7, 8, null], 60), 8, "the last known");
-  equal(lastKnown([0, 2, 100], [7, 8, null], 60), null, "of long ago");
   const { findNear } = await load("parts/virtual_list.tsx");
   equal(findNear(100, 3, (position) => position === 90), 90, "further on");
   equal(findNear(4, 90, (position) => position === 0), 0, "in a list that is shorter now");
@@ -298,7 +296,8 @@ scenario("charts stay where they are, whatever their legends say", async (browse
 scenario("the commit times of before an election stay", async (browser) => {
   const cluster = await startCluster();
   const { page, close } = await open(browser, cluster);
-  const commit = page.locator(".chart", { hasText: "Write latency" }).locator(".legend b").first();
+  const chart = page.locator(".chart", { hasText: "Write latency" });
+  const commit = chart.locator(".legend b").first();
   await until("a commit time", async () => {
     await put(cluster.base, "c/one", "1");
     return /\d/.test(await commit.textContent());
@@ -308,6 +307,13 @@ scenario("the commit times of before an election stay", async (browser) => {
   const asked = await fetch(`${cluster.base}/v1/cluster/leader`, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify({ id: next }) });
   good(asked.ok, `handing over: ${asked.status}`);
   await page.locator(`.card.leads[aria-label="Node ${next}"]`).waitFor();
-  good(/\d/.test(await commit.textContent()), "the last known commit time");
+  const plot = chart.locator(".u-over");
+  const { width } = await plot.boundingBox();
+  let x = 0;
+  await until("pointing finds the earlier commit time", async () => {
+    x = (x + 7) % (width / 2);
+    await plot.hover({ position: { x: width - 1 - x, y: 20 } });
+    return /\d/.test(await commit.textContent());
+  });
   await close();
 });

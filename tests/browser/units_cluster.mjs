@@ -100,7 +100,10 @@ scenario("unit: full and stalled disks, certificates and requests that fail", as
   equal(found(2, { disk_full: true })[0].severity, "warning", "a follower's disk");
   equal(found(2, { disk_stalled: true })[0].title, "The disk of node 2 doesn't respond", "stalled");
   const [soon] = found(3, { certificate_expires_ms: now_ms + 5 * 86_400_000 });
-  equal(soon.title, "The certificate of node 3 expires in 5 d 0 h", "a certificate");
+  equal(soon.title, "The certificate or CA of node 3 expires in 5 d 0 h", "a certificate");
+  const ending = { ...figures, certificate_expires_ms: now_ms + 1000 };
+  const [ca, ...others] = findIncidents(situation(three, {}, { nodes: new Map([[1, ending], [2, ending], [3, ending]]) }));
+  good(others.length === 0 && ca.steps.some(({ text }) => text.includes("Replace the CA")), "a CA is one incident, with its own advice");
   equal(found(3, { certificate_expires_ms: now_ms - 1 })[0].severity, "outage", "an expired one");
   equal(found(3, { applied_index: 5000 })[0].title, "Node 3 lags behind", "a slow node");
   const [failing] = found(1, { failed_writes_per_s: { overloaded: 2 } });

@@ -5,11 +5,12 @@ import { sizeText, visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { problemText } from "../connection/api";
 import { cairn } from "../connection/connection";
+import { EndsWith } from "../leases/ends_with";
 import { CopyButton } from "../parts/copy";
 import { Dialog } from "../parts/dialog";
 import { deleted_together_max, Deletion } from "./deletion";
 import type { FolderDialogProps } from "./folder_parts";
-import { commandLine, nameWord, TaskStatus, useObstacle, useTask } from "./task";
+import { commandLine, TaskStatus, useObstacle, useTask } from "./task";
 
 /** For more values, the person has to type the folder's name. */
 const clicked_away_max = 20;
@@ -40,6 +41,7 @@ function Consequences({ prefix, usage: { values, bytes } }: { prefix: string; us
 export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
   const [usage, setUsage] = useState<Usage | null>(null);
   const [typed, setTyped] = useState("");
+  const [has_looked, setLooked] = useState(false);
   const task = useTask();
   const obstacle = useObstacle();
   const countNow = async () => {
@@ -67,7 +69,7 @@ export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
   };
   const is_done = task.result?.is_bad === false && task.result.text !== "";
   const must_type = usage !== null && usage.values > clicked_away_max;
-  const is_ready = Boolean(usage?.values) && (is_typed || !must_type) && !task.is_busy && !obstacle;
+  const is_ready = Boolean(usage?.values) && has_looked && (is_typed || !must_type) && !task.is_busy && !obstacle;
   return (
     <Dialog title={`Delete folder ${visibleName(prefix)}?`} onClose={task.progress ? task.stop : onClose}>
       <form
@@ -79,9 +81,10 @@ export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
         {!is_done && (
           <div class="dialog-body">
             {usage ? <Consequences prefix={prefix} usage={usage} /> : task.is_busy && <p class="note">Counting…</p>}
+            {Boolean(usage?.values) && !task.progress && <EndsWith prefix={prefix} onShown={() => setLooked(true)} />}
             {obstacle && <p class="warn">{obstacle} Nothing can be deleted now.</p>}
             {must_type && <Password word={passwordOf(prefix)} typed={typed} onType={setTyped} />}
-            <CopyButton label="Copy as command" text={() => commandLine(`delete --prefix ${nameWord(prefix)} --batches`)} />
+            <CopyButton label="Copy as command" text={() => commandLine("delete", prefix, " --prefix --batches")} />
           </div>
         )}
         <TaskStatus task={task} verb="Deleted" />

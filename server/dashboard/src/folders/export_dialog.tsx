@@ -14,12 +14,12 @@ import { commandLine, nameWord, TaskStatus, useTask } from "./task";
 import { useUsage } from "./usage";
 
 const part_characters = 1 << 18;
-const file_name_max = 100;
+const file_name_max = 50;
 
 /** Pure. */
 export function exportFileName(prefix: string): string {
   const words = prefix.match(/[\p{L}\p{N}_]+/gu) ?? ["values"];
-  return `cairn-${[...words.join("-")].slice(0, file_name_max / 2).join("")}.ndjson`;
+  return `cairn-${[...words.join("-")].slice(0, file_name_max).join("")}.ndjson`;
 }
 
 async function exportFolder(prefix: string, is_local: boolean, signal: AbortSignal, show: (done: number) => void) {
@@ -62,7 +62,7 @@ export function ExportDialog({ prefix, onClose }: FolderDialogProps) {
         </p>
         {is_local && <p class="warn">There is no quorum. You get what node {cluster.node} has, which may be out of date.</p>}
         {cluster && !storeUsage(cluster) && <p class="warn">Node {cluster.node} is too old to export leases.</p>}
-        <CopyButton label="Copy as command" text={() => `${commandLine(`export ${nameWord(prefix)}`)} > ${nameWord(exportFileName(prefix))}`} />
+        <CopyButton label="Copy as command" text={() => `${commandLine("export", prefix)} > ${nameWord(exportFileName(prefix))}`} />
       </div>
       <TaskStatus task={task} verb="Exported" />
       <footer class="dialog-foot">

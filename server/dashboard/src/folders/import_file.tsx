@@ -33,12 +33,12 @@ const kinds = {
 /** For a file that the page doesn't read. */
 export function OtherFormat({ file: { name, format }, prefix }: { file: Chosen; prefix: string }) {
   if (format === "cairn") return null;
-  const path = nameWord(name.startsWith("-") ? `./${name}` : name);
+  const path = name.startsWith("-") ? `./${name}` : name;
   if (format === "document") {
     return (
       <>
         <p>This is not an export of Cairn, Consul or etcd. To store the whole file as one value:</p>
-        <Command text={commandLine(`set ${nameWord(prefix + name)} --file ${path}`)} />
+        <Command text={commandLine("set", prefix + name, ` --file ${nameWord(path)}`)} />
       </>
     );
   }
@@ -51,7 +51,7 @@ export function OtherFormat({ file: { name, format }, prefix }: { file: Chosen; 
         {kinds[format]} Import it with the command line. This shows what would change; run it again without{" "}
         <code>--dry-run</code>:
       </p>
-      <Command text={commandLine(`import ${path}${options} --dry-run`)} />
+      <Command text={commandLine("import", path, `${options} --dry-run`)} />
     </>
   );
 }

@@ -23,7 +23,7 @@ export interface ImportFile {
 }
 
 export const faults_max = 100;
-export const ttl_max_ms = 100 * 365 * 86_400_000;
+export const ttl_max_ms = 36_525 * 86_400_000;
 
 type Members = Record<string, unknown>;
 

@@ -74,7 +74,8 @@ export function nameWord(name: string): string {
   return `$'${binaryOf(name).replace(/[^\w./-]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`)}'`;
 }
 
-/** `cairn` with these words, for the node in use. */
-export function commandLine(words: string): string {
-  return `cairn ${words} --endpoint ${shellWord(connection.get().base)}`;
+/** `cairn` for the node in use. `name` is a file, name or prefix; `options` are quoted already. */
+export function commandLine(verb: string, name: string, options = ""): string {
+  const all = `${options} --endpoint ${shellWord(connection.get().base)}`;
+  return name.startsWith("-") ? `cairn ${verb}${all} -- ${nameWord(name)}` : `cairn ${verb} ${nameWord(name)}${all}`;
 }

@@ -1,0 +1,103 @@
+// What the page decides about folders without a browser: reading a file, planning its import, and what fills the store.
+import { equal, good, scenario } from "./harness.mjs";
+import { load, same } from "./units.mjs";
+
+let loaded;
+const modules = () => (loaded ??= load("folders/import_reader.ts", "folders/import_plan.ts", "cluster/largest_folders.ts"));
+
+scenario("unit: an import reads an export however it was saved", async () => {
+  const { readImport } = await modules();
+  const objects = [{ name: "ä", value: "{\"\\", index: 7, lease: null }, { name_base64: "/w==", value_base64: "w6Q=", expire: "2030-01-31 13:00:00.25+01:00" }];
+  const text = objects.map((object) => `${JSON.stringify(object)}\n`).join("");
+  const utf16 = (content) => Buffer.from(content, "utf16le");
+  const forms = {
+    plain: text,
+    "BOM and CRLF": `\ufeff${text.replaceAll("\n", "\r\n")}`,
+    joined: text.replaceAll(/^\{/gm, "\ufeff{"),
+    "CR only": text.replaceAll("\n", "\r"),
+    "UTF-16": utf16(`\ufeff${text}`),
+    "UTF-16 without a mark": utf16(text).swap16(),
+    indented: objects.map((object) => JSON.stringify(object, null, 2)).join("\n"),
+    array: JSON.stringify(objects, null, 2),
+  };
+  for (const [form, content] of Object.entries(forms)) {
+    const { entries, faults } = readImport("export.txt", Buffer.from(content));
+    const read = entries.map(({ name, value, expire_ms }) => [name, value, expire_ms ?? 0]);
+    same([faults, read], [[], [["ä", "{\"\\", 0], ["\udcff", "ä", Date.parse("2030-01-31T12:00:00.250Z")]]], form);
+  }
+});
+
+scenario("unit: an import names the line of every error, and knows other formats", async () => {
+  const { readImport } = await modules();
+  const start = '{"name":"a","value":"1"';
+  const mistakes = [
+    [`${start},"expires":"x"}`, 'unknown member "expires"'],
+    [`${start},"value":"2"}`, "repeated"],
+    [`${start},"expire":"2030-02-30T00:00:00Z"}`, "RFC 3339"],
+    [`${start},"expire":"2030-01-30T00:00:00"}`, "RFC 3339"],
+    [`${start},"ttl":30}`, "duration"],
+    [`${start},"ttl":"0s"}`, "duration"],
+    [`${start},"ttl":"1h","expire":"2030-01-30T00:00:00Z"}`, "only one"],
+    [`${start},"lease":"a"}`, "another value"],
+    [`${start},}`, "not valid JSON"],
+    [start, "no closing }"],
+    ['{"name":"a","value":"1', "no closing quote"],
+    ['{"name":"a","value":1}', "must be a string"],
+    ['{"name":"a","value":"\\ud800"}', "surrogate"],
+    ['{"name":"a","value_base64":"YQ"}', "base64"],
+    ['{"name":"a"}', '"value" is missing'],
+    ['{"name":"","value":""}', "empty"],
+    ["# comment", "expected an object"],
+  ];
+  const { entries, faults } = readImport("a", Buffer.from([`${start}}`, ...mistakes.map(([line]) => line)].join("\n")));
+  same([entries, faults.map(({ line }) => line)], [[], mistakes.map((_, i) => i + 2)], "lines");
+  for (const [i, [line, words]] of mistakes.entries()) good(faults[i].text.includes(words), `${line}: ${faults[i].text}`);
+  equal(readImport("a", Buffer.from(`${start}}\n\n{"name":"\xe4"}`, "latin1")).faults[0].line, 3, "not UTF-8");
+  const others = [
+    ["a.json", '[\n\t{\n\t\t"key": "a",\n\t\t"flags": 0,\n\t\t"value": "MQ=="\n\t}\n]', "consul"],
+    ["a.json", '{"header":{"cluster_id":1,"revision":2},"kvs":[{"key":"YQ==","value":"MQ=="}]}', "etcd"],
+    [".env.local", "A=1", "env"],
+    ["a.properties", "a.b: \xe4", "properties"],
+    ["settings", "# shop\nexport A=1", "lines"],
+    ["package.json", '{\n  "name": "shop",\n  "private": true\n}', "document"],
+    ["a.conf", "[db]\nhost=a", "document"],
+  ];
+  for (const [name, content, format] of others) equal(readImport(name, Buffer.from(content, "latin1")).format, format, content);
+});
+
+scenario("unit: an import moves names and leases, and makes nothing permanent", async () => {
+  const { batchesOf, placeEntries, planImport, sourcesOf } = await modules();
+  const entriesOf = (...all) => all.map(([name, more], i) => ({ line: i + 1, name, value: "v", ...more }));
+  const file = entriesOf(["prod/db/a", { lease: "prod/db/s" }], ["prod/db/s"], ["prod/db/b", { lease: "prod/x" }], [".etcd-leases/1"]);
+  same(sourcesOf(file, "prod/"), [null], "all inside");
+  same(sourcesOf(file, "stage/"), ["prod/", "prod/db/", "", null], "all outside");
+  const placed = placeEntries(file, "stage/", "prod/").map(({ name, lease }) => `${name} ${lease ?? ""}`);
+  same(placed, ["stage/db/a stage/db/s", "stage/db/s ", "stage/db/b prod/x", ".etcd-leases/1 "], "moved");
+
+  const current = (more) => ({ index: 5, value: "v", stored_bytes: 200, ...more });
+  const currents = new Map([["a/ends", current({ expire: "2030-01-01T00:00:00Z" })], ["a/same", current()], ["tied", current({ lease: "x" })]]);
+  const entries = entriesOf(
+    ["a/t", { lease: "a/lease" }], ["a/lease", { ttl: "1h" }], ["a/ends"], ["a/same"], ["a2/out"],
+    ["a/u", { lease: "gone" }], ["a/w", { lease: "tied" }], ["a/twice"], ["a/twice"], ["a/twice", { expire_ms: 1 }],
+  );
+  const plan = (replaces) => planImport(placeEntries(entries, "a/", null), currents, replaces, 1000);
+  equal(plan(false).map(({ action }) => action).join(" "), "create create keep unchanged skip skip skip create skip skip", "keeping");
+  equal(plan(true).map(({ action }) => action).join(" "), "create create change unchanged skip skip skip skip create skip", "replacing");
+  same(batchesOf(plan(true)).map((batch) => batch.map(({ entry }) => entry.name)), [["a/lease", "a/ends", "a/twice", "a/t"]], "the lease first");
+});
+
+scenario("unit: the largest of many folders are found with few requests", async () => {
+  const { largestFolders } = await modules();
+  const sizes = new Map(Array.from({ length: 2000 }, (_, i) => [`team-${i}/v`, i === 1777 ? 9000 : 10]));
+  let requests = 0;
+  const counter = {
+    foldersIn: async (prefix) => (prefix === "" ? [...sizes.keys()].map((name) => name.slice(0, -1)) : []),
+    async usageOf(prefix) {
+      requests += 1;
+      const found = [...sizes].filter(([name]) => name.startsWith(prefix));
+      return { values: found.length, bytes: found.reduce((sum, [, bytes]) => sum + bytes, 0) };
+    },
+  };
+  equal((await largestFolders(counter, [""], 28_990))[0].prefix, "team-1777/", "the largest");
+  good(requests <= 100, `${requests} requests`);
+});
