@@ -65,12 +65,12 @@ export interface NewToken extends Token {
 export function problemText(error: unknown): string {
   if (error instanceof ArgumentError) return error.message;
   const status = error instanceof CairnError ? error.status : null;
-  if (status === 401) return "You are signed out. Sign in, then try again.";
+  const is_open = error instanceof CairnError && error.outcome === "unknown";
+  if (status === 401) return `You are signed out. Sign in, then ${is_open ? "check whether the change was applied" : "try again"}.`;
   // fetch() throws these two where no answer came; a frame's (reach.ts) has its own TypeError.
   const unanswered = status === 0 || error instanceof DOMException || (error as Error | null)?.name === "TypeError";
   if (unanswered) return "The node did not respond. If this was a change, check whether it was applied.";
-  if (error instanceof CairnError && error.outcome === "unknown")
-    return `${error.message} Check whether the change was applied.`;
+  if (is_open) return `${error.message} Check whether the change was applied.`;
   return error instanceof Error ? error.message : String(error);
 }
 

@@ -5,6 +5,7 @@
 import type { ComponentChildren } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { problemText } from "../connection/api";
+import { mayBeApplied, useLacksLeader, waiting_text, withLeader } from "../connection/leader";
 import { Sign } from "./sign";
 
 interface DialogProps {
@@ -77,19 +78,25 @@ interface ConfirmProps {
   dangerous?: boolean;
   /** It can't be done now. */
   disabled?: boolean;
+  /** It can be done while the cluster has no leader. Other actions fail at once then, and say why. */
+  leaderless?: boolean;
   /** Does it; what it returns is told, what it throws is shown. */
   run(): Promise<string>;
   onClose(): void;
 }
 
-export function Confirm({ title, children, action, dangerous, disabled, run, onClose }: ConfirmProps) {
+export function Confirm({ title, children, action, dangerous, disabled, leaderless, run, onClose }: ConfirmProps) {
   const [busy, setBusy] = useState(false);
   const [result, setResult] = useState<{ text: string; bad: boolean } | null>(null);
+  const is_uncertain = useRef(false);
+  const is_waiting = useLacksLeader() && busy && !leaderless;
   const go = async () => {
     setBusy(true);
+    setResult(null);
     try {
-      setResult({ text: await run(), bad: false });
+      setResult({ text: await (leaderless ? run() : withLeader(run, is_uncertain.current)), bad: false });
     } catch (error) {
+      is_uncertain.current ||= mayBeApplied(error);
       setResult({ text: problemText(error), bad: true });
     }
     setBusy(false);
@@ -98,8 +105,8 @@ export function Confirm({ title, children, action, dangerous, disabled, run, onC
   return (
     <Dialog title={title} onClose={onClose}>
       <div class="dialog-body">{children}</div>
-      <p role="status" class={result?.bad ? "bad" : "good"}>
-        {result?.text}
+      <p role="status" class={result?.bad || is_waiting ? "bad" : "good"}>
+        {is_waiting ? waiting_text : result?.text}
       </p>
       <footer class="dialog-foot">
         {!done && (
