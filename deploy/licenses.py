@@ -12,7 +12,7 @@ DEBIAN_PACKAGES = {
     "spdlog": "libspdlog-dev",
     "toml++": "libtomlplusplus-dev",
 }
-DASHBOARD_PACKAGES = {"Inter": "@fontsource-variable/inter", "Preact": "preact", "uPlot": "uplot"}
+DASHBOARD_PACKAGES = {"Inter": "@fontsource-variable/inter", "Preact": "preact", "uPlot": "uplot", "yaml": "yaml"}
 INTRODUCTION = """\
 Cairn contains the following libraries. It also contains parts of Boost (Boost
 Software License 1.0) and of GCC's libstdc++ and libgcc (GPL 3 with the GCC

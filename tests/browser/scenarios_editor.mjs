@@ -17,19 +17,6 @@ scenario("unit: JSON is only given white space", async () => {
   equal(prettyJson("[".repeat(5000) + "]".repeat(5000)), null, "too deep to be read");
 });
 
-scenario("unit: line ends that a text field can't hold", async () => {
-  const { bytesOfDraft, draftOf, hexAsText, hex_bytes_max } = await load("editor/value_text.ts");
-  const windows = draftOf("one\r\ntwo\r\n");
-  equal(windows.text, "one\ntwo\n", "shown");
-  equal(bytesOfDraft(windows), "one\r\ntwo\r\n", "and back");
-  for (const mixed of ["a\r\nb\rc", "a\nb\r\n", "a\r"]) equal(draftOf(mixed).format, "hex", JSON.stringify(mixed));
-  equal(draftOf("plain\n").crlf, false, "no \\r");
-  equal(hexAsText("61 0d 62"), null, "from digits");
-  equal(hexAsText("61 0d 0a").crlf, true, "from digits, CR LF");
-  equal(draftOf(new Uint8Array([0, 255])).text, "00 ff", "bytes");
-  equal(draftOf("\r".repeat(hex_bytes_max + 1)).format, "large", "too long for digits");
-});
-
 scenario("unit: where two texts differ", async () => {
   const { changedPart, changedParts, diffLines, lineCount } = await load("base/line_diff.ts");
   const show = (one, other) => diffLines(one, other).map((s) => (s.same ? s.other : `<${s.one}|${s.other}>`)).join("");
@@ -80,19 +67,15 @@ scenario("unit: what is said before members are added and removed", async () => 
   good(of(voter(1), voter(2, true), voter(3, true), voter(4, false)).includes("tolerate no more failures"), "one of three is silent");
 });
 
-scenario("editor: CR LF line ends stay, other CRs are edited as digits", async (browser) => {
+scenario("editor: CR LF line ends stay", async (browser) => {
   const cluster = await startCluster(1);
   await put(cluster.base, "crlf", "one\r\ntwo");
-  await put(cluster.base, "mixed", "one\r\ntwo\rthree");
   const { page, close } = await open(browser, cluster, "#/values?name=crlf");
   await page.getByText("CRLF line endings").waitFor();
   await field(page).fill("one\ntwo\nthree");
   await button(page, "Save").click();
   await page.getByText(/^Saved\. The index is now/).waitFor();
   equal(await valueOf(cluster, "crlf"), "one\r\ntwo\r\nthree", "written");
-  await page.keyboard.press("Escape");
-  await row(page, "mixed").click();
-  equal(await field(page).inputValue(), "6f 6e 65 0d 0a 74 77 6f 0d 74 68 72 65 65", "digits");
   await close();
 });
 

@@ -1,26 +1,13 @@
 // Somebody else was faster: both versions side by side, what differs marked, and the person chooses.
 import { useEffect, useMemo, useRef } from "preact/hooks";
-import { toBytes, type Bytes, type Value } from "cairn-client/values";
-import { prettyJson, sizeText, toHex, visibleName, visibleText } from "../base/bytes";
+import type { Bytes, Value } from "cairn-client/values";
+import { visibleName } from "../base/bytes";
 import { Dialog } from "../parts/dialog";
 import { Countdown } from "../parts/countdown";
 import { expiryOptions, type ExpiryInput } from "./expiry";
 import { changedParts, diffLines, lineCount, type Stretch } from "../base/line_diff";
-import { hex_bytes_max } from "./value_text";
-
-function textOf(value: Bytes): string {
-  // A line end that differs shows as well.
-  if (typeof value === "string") return visibleText(value).replace(/\r/g, "\u240d");
-  const bytes = toBytes(value);
-  return bytes.length > hex_bytes_max ? `binary, ${sizeText(bytes.length)}` : toHex(bytes);
-}
-
-/** Two versions as texts to compare. JSON in both is laid out alike, so that only what it says can differ. */
-export function shownPair(one: Bytes, other: Bytes): [string, string] {
-  const [one_text, other_text] = [textOf(one), textOf(other)];
-  const [one_json, other_json] = [prettyJson(one_text), prettyJson(other_text)];
-  return one_json !== null && other_json !== null ? [one_json, other_json] : [one_text, other_text];
-}
+import { shownPair } from "./difference";
+import { sameBytes } from "./value_text";
 
 export interface Clash {
   /** What was refused. */
@@ -39,6 +26,8 @@ interface Props extends Clash {
   /** What is typed for this save. */
   input: ExpiryInput;
   busy: boolean;
+  /** An earlier save may have been applied. */
+  is_uncertain: boolean;
   /** Saves or deletes, whatever is there by now. */
   onForce(): void;
   onTakeTheirs(): void;
@@ -69,11 +58,11 @@ export function Side({ stretches, side }: { stretches: Stretch[]; side: "one" | 
   return <pre tabIndex={0}>{stretches.map(text)}</pre>;
 }
 
-function marksText(stretches: Stretch[]): string {
+function marksText(stretches: Stretch[], is_same: boolean): string {
   const lines = (side: "one" | "other") =>
     stretches.reduce((sum, stretch) => sum + (stretch.same ? 0 : lineCount(stretch[side])), 0);
   const [theirs, yours] = [lines("one"), lines("other")];
-  if (theirs + yours === 0) return " The versions are identical.";
+  if (theirs + yours === 0) return is_same ? " The versions are identical." : " The bytes differ in a way that can't be shown.";
   return ` Different lines are highlighted: ${theirs} in the current version, ${yours} in yours.`;
 }
 
@@ -114,7 +103,8 @@ export function Conflict(props: Props) {
   const sides = useRef<HTMLDivElement>(null);
   const look = () => showFirstDifference(sides.current);
   useEffect(look, [stretches]);
-  const nothing_done = wanted === "delete" ? "The value was not deleted." : "Your changes were not saved.";
+  const not_saved = props.is_uncertain ? "Your earlier attempt may have been applied; this one was not." : "Your changes were not saved.";
+  const nothing_done = wanted === "delete" ? "The value was not deleted." : not_saved;
   return (
     <Dialog title={`Conflict: ${visibleName(name)} has changed`} wide onClose={props.onEditOn} onShown={look}>
       {unread !== null ? (
@@ -124,7 +114,7 @@ export function Conflict(props: Props) {
       ) : (
         <p>
           {nothing_done} {currentText(basis, theirs)}
-          {theirs ? marksText(stretches) : ""}
+          {theirs ? marksText(stretches, sameBytes(theirs.value, mine)) : ""}
         </p>
       )}
       {theirs && <Ending theirs={theirs} input={wanted === "save" ? input : null} />}

@@ -4,14 +4,16 @@
 // current one.
 import { hasStatus } from "cairn-client/error";
 import { setRequest, type Request, type SetOptions } from "cairn-client/requests";
-import { expiryOf, type Bytes, type Expiry, type Value } from "cairn-client/values";
+import { expiryOf, toBytes, type Bytes, type Expiry, type Value } from "cairn-client/values";
+import { sizeText } from "../base/bytes";
 import { problemText } from "../connection/api";
 import type { Clash } from "./conflict";
 import { cairn } from "../connection/connection";
+import { mayBeApplied, withLeader } from "../connection/leader";
 import { expiryOptions, isPermanent, lastExpiry, no_input, type ExpiryInput } from "./expiry";
 import type { AskedExpiry } from "./expiry_question";
 import { Store } from "../base/store";
-import { bytesOfDraft, draftOf, empty_draft, sameBytes, type Draft } from "./value_text";
+import { bytesOfDraft, draftOf, empty_draft, sameBytes, textDraft, type Draft } from "./value_text";
 
 export interface EditState extends ExpiryInput {
   name: string;
@@ -23,6 +25,8 @@ export interface EditState extends ExpiryInput {
   /** Null: the draft isn't what its format says. */
   bytes: Bytes | null;
   busy: boolean;
+  /** What a save sent that may or may not have been applied; null: there is none. */
+  unconfirmed: Bytes | null;
   note: { text: string; bad: boolean } | null;
   clash: Clash | null;
   asked: AskedExpiry | null;
@@ -43,9 +47,8 @@ function lacksKeepExpiry(error: unknown): boolean {
   return hasStatus(error, 400, 503) && error.outcome !== "unknown" && error.message.includes("keep_expiry");
 }
 
-function hasNewText({ draft, bytes, basis }: EditState): boolean {
-  if (draft.format === "large") return false;
-  if (!basis) return draft.text !== "";
+export function hasNewText({ draft, bytes, basis }: EditState): boolean {
+  if (!basis) return draft.format === "large" || draft.text !== "";
   return bytes === null || !sameBytes(bytes, basis.value);
 }
 
@@ -54,8 +57,6 @@ export class ValueEdit {
   private is_created = false;
   /** The last version that follow() got. */
   private seen: Value | null = null;
-  /** What the draft was made of. */
-  private shown: Bytes | null;
 
   /** `prefix`: what a new name begins with; null: the value has its name. */
   constructor(
@@ -63,7 +64,6 @@ export class ValueEdit {
     loaded: Value | null,
     readonly prefix: string | null = null,
   ) {
-    this.shown = loaded?.value ?? null;
     const draft = loaded ? draftOf(loaded.value) : empty_draft;
     this.state = new Store<EditState>({
       name,
@@ -73,6 +73,7 @@ export class ValueEdit {
       bytes: bytesOfDraft(draft),
       ...no_input,
       busy: false,
+      unconfirmed: null,
       note: null,
       clash: null,
       asked: null,
@@ -86,14 +87,26 @@ export class ValueEdit {
     return hasNewText(state) || state.ttl !== "" || state.drops_expiry || is_renamed;
   }
 
-  /** What a write would store, also if it is too large for the editor. Null: the text isn't what its format says. */
-  get value(): Bytes | null {
-    const { draft, bytes } = this.state.get();
-    return draft.format === "large" ? this.shown : bytes;
+  /** The text that the edit began with, as a text field holds it; empty: there was none. */
+  get text_before(): string {
+    return textDraft(this.state.get().basis?.value ?? "")?.text ?? "";
   }
 
   setDraft(draft: Draft): void {
     this.state.update({ draft, bytes: bytesOfDraft(draft) });
+  }
+
+  /** Replaces what is in the text field. */
+  type(text: string): void {
+    const { draft } = this.state.get();
+    if (draft.format !== "large") this.setDraft({ ...draft, text });
+    this.state.update({ note: null });
+  }
+
+  /** Drops what was typed or uploaded. */
+  revert(): void {
+    this.setDraft(draftOf(this.state.get().basis?.value ?? ""));
+    this.state.update({ ...no_input, note: null });
   }
 
   /** The value as it is now: an edit in which nothing is typed goes along. */
@@ -102,9 +115,21 @@ export class ValueEdit {
     this.seen = value;
     const { basis, is_foreign, busy, clash } = this.state.get();
     if (basis?.index === value.index && !is_foreign) return this.state.update({ basis: value });
+    if (!busy && !clash && this.confirm(value)) return;
     // After a save, the stream can be behind.
     const is_newer = !basis || is_foreign || basis.index < value.index;
     if (is_newer && !busy && !clash && !this.is_dirty) this.beginWith(value);
+  }
+
+  /** Whether `value` is what an unconfirmed save has sent. The edit then goes on from there. */
+  private confirm(value: Value): boolean {
+    const { unconfirmed, basis } = this.state.get();
+    if (unconfirmed === null || value.index <= (basis?.index ?? 0) || !sameBytes(unconfirmed, value.value)) return false;
+    // It was a restore.
+    if (!hasNewText(this.state.get())) this.show(value.value);
+    const note = { text: `Your earlier save was applied. The index is now ${value.index}.`, bad: false };
+    this.state.update({ basis: value, unconfirmed: null, clash: null, note });
+    return true;
   }
 
   private beginWith(value: Value): void {
@@ -113,15 +138,16 @@ export class ValueEdit {
   }
 
   private show(value: Bytes): void {
-    this.shown = value;
-    this.setDraft(draftOf(value, this.state.get().draft.format === "hex"));
+    const { draft, bytes } = this.state.get();
+    // Only if the person has chosen digits, not if the value needed them.
+    const prefers_hex = draft.format === "hex" && bytes !== null && draftOf(bytes).format === "text";
+    this.setDraft(draftOf(value, prefers_hex));
   }
 
   /** Null while the text isn't what its format says. */
   saveRequest(): Request | null {
     const state = this.state.get();
-    const { name, basis } = state;
-    const { value } = this;
+    const { name, basis, bytes: value } = state;
     return value === null ? null : setRequest(name, value, { ...expiryOptions(basis, state), ...conditionOf(basis) });
   }
 
@@ -140,7 +166,7 @@ export class ValueEdit {
   overwrite(): Promise<boolean> {
     const state = this.state.get();
     const theirs = state.clash?.theirs;
-    return this.write(this.value, async () => {
+    return this.write(state.bytes, async () => {
       if (!theirs) return this.recreation();
       const expiry = expiryOptions(theirs, state);
       if (expiry.keepExpiry) return { ...expiry, index: "*" };
@@ -180,18 +206,26 @@ export class ValueEdit {
 
   /** `plan` gives the options of the write; null: there is none. */
   private async write(value: Bytes | null, plan: () => Promise<SetOptions | null>): Promise<boolean> {
-    const { name, busy } = this.state.get();
+    const { name, busy, unconfirmed } = this.state.get();
     // The field begins with the folder, which is a valid name but rarely the intended one.
     const is_unnamed = name === "" || name === this.prefix;
     if (is_unnamed) this.state.update({ note: { text: "Enter a name.", bad: true } });
     if (is_unnamed || busy || value === null) return false;
     this.state.update({ busy: true, note: null });
     try {
-      const options = await plan();
-      return options !== null && (await this.send(value, options));
+      return await withLeader(async () => {
+        const options = await plan();
+        return options !== null && (await this.send(value, options));
+      }, unconfirmed !== null);
     } catch (error) {
-      await this.explain(error, "save");
-      return false;
+      if (mayBeApplied(error)) this.state.update({ unconfirmed: value });
+      const size = hasStatus(error, 413) ? `This value has ${sizeText(toBytes(value).length)} and was not saved. ` : "";
+      await this.explain(error, "save", size);
+      const theirs = this.state.get().clash?.theirs;
+      // The conflict may be with this edit's own earlier attempt.
+      if (!theirs || !sameBytes(theirs.value, value) || !this.confirm(theirs)) return false;
+      this.is_created = true;
+      return true;
     } finally {
       this.state.update({ busy: false });
     }
@@ -211,7 +245,7 @@ export class ValueEdit {
     // The stream brings the new deadline.
     const saved = { name, value, index, ...expiryOf(options.keepExpiry ? (before ?? {}) : { lease: options.lease }) };
     const note = { text: `Saved. The index is now ${index}.`, bad: false };
-    this.state.update({ basis: saved, is_foreign: false, ...no_input, clash: null, note });
+    this.state.update({ basis: saved, is_foreign: false, ...no_input, unconfirmed: null, clash: null, note });
     this.is_created = true;
     return true;
   }
@@ -220,7 +254,7 @@ export class ValueEdit {
   async remove(): Promise<boolean> {
     this.state.update({ busy: true });
     try {
-      await cairn.delete(this.state.get().name);
+      await withLeader(() => cairn.delete(this.state.get().name));
       return true;
     } catch (error) {
       await this.explain(error, "delete");
@@ -230,11 +264,11 @@ export class ValueEdit {
     }
   }
 
-  private async explain(error: unknown, wanted: Clash["wanted"]): Promise<void> {
+  private async explain(error: unknown, wanted: Clash["wanted"], preface = ""): Promise<void> {
     if (hasStatus(error, 412)) return this.readTheirs(wanted);
     // The editor tells it.
     if (this.state.get().clash) this.editOn();
-    return this.state.update({ note: { text: problemText(error), bad: true } });
+    return this.state.update({ note: { text: preface + problemText(error), bad: true } });
   }
 
   async readTheirs(wanted: Clash["wanted"]): Promise<void> {
@@ -252,6 +286,6 @@ export class ValueEdit {
 
   takeTheirs(theirs: Value): void {
     this.beginWith(theirs);
-    this.state.update({ clash: null, note: null });
+    this.state.update({ unconfirmed: null, clash: null, note: null });
   }
 }

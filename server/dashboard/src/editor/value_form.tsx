@@ -1,15 +1,19 @@
 // The form of an edit: the text of the value, how long it lasts, and what is wrong with it.
-import { useMemo, useState } from "preact/hooks";
-import { toBytes, type Value } from "cairn-client/values";
-import { prettyJson, sizeText, visibleName } from "../base/bytes";
+import { useEffect, useRef, useState } from "preact/hooks";
+import type { Bytes, Value } from "cairn-client/values";
+import { visibleName } from "../base/bytes";
 import { Question } from "../parts/dialog";
-import { jsonProblem, looksLikeJson } from "../base/json_text";
+import { useLacksLeader, waiting_text } from "../connection/leader";
 import { mayWrite, writablePrefixes } from "../connection/rights";
 import { useGrants } from "../connection/session";
 import { useStore } from "../base/store";
-import { TextField } from "./text_field";
-import type { EditState, ValueEdit } from "./value_edit";
-import { bytesOfDraft, hex_bytes_max, hexAsText, hexDraft, jsonFault } from "./value_text";
+import { checkContent, type Finding } from "./content_check";
+import { ContentField, showPlace } from "./content_field";
+import { Difference } from "./difference";
+import { hasNewText, type ValueEdit } from "./value_edit";
+import { upload } from "./value_file";
+import { textDraft } from "./value_text";
+import "./content.css";
 
 interface Props {
   edit: ValueEdit;
@@ -47,53 +51,78 @@ function Changed({ edit, live }: { edit: ValueEdit; live: Value | null }) {
   );
 }
 
-/** Other ways to look at the text. */
-function Formats({ edit }: { edit: ValueEdit }) {
-  const { draft } = useStore(edit.state);
-  const { format, text, crlf } = draft;
-  const as_text = useMemo(() => (format === "hex" ? hexAsText(text) : null), [format, text]);
-  const json = useMemo(() => (format === "text" ? prettyJson(text) : null), [format, text]);
-  const [too_long, setTooLong] = useState<string | null>(null);
-  const toggle = () => {
-    if (format === "hex") {
-      if (as_text) edit.setDraft(as_text);
-      return;
-    }
-    const as_hex = hexDraft(toBytes(bytesOfDraft(draft) ?? ""));
-    if (as_hex.format === "hex") edit.setDraft(as_hex);
-    else setTooLong(text);
-  };
+// Comparing more with each key would slow down typing.
+const compared_at_once_bytes_max = 20_000;
+const typing_pause_ms = 400;
+
+/** What saving would change. It is in sight while somebody types, so that saving takes no extra step. */
+function Changes({ old, now }: { old: Bytes; now: Bytes }) {
+  const [settled, setSettled] = useState<Bytes | null>(null);
+  const is_small = old.length + now.length <= compared_at_once_bytes_max;
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(now), typing_pause_ms);
+    return () => clearTimeout(timer);
+  }, [now]);
+  const shown = is_small ? now : settled;
   return (
-    <>
-      {crlf && <span class="note">CRLF line endings are preserved.</span>}
-      {too_long === text && <span class="note">Values over {sizeText(hex_bytes_max)} cannot be shown as hex.</span>}
-      {json !== null && json !== text && (
-        <button type="button" class="quiet" onClick={() => edit.setDraft({ ...draft, text: json })}>
-          Format JSON
-        </button>
-      )}
-      {format !== "large" && (format === "text" || as_text) && (
-        <button type="button" class="quiet" onClick={toggle}>
-          {format === "text" ? "Show as hex" : "Show as text"}
-        </button>
-      )}
-    </>
+    <details class="changes" open>
+      <summary>Your changes</summary>
+      {shown === null ? <p class="note">Comparing…</p> : <Difference old={old} now={shown} />}
+    </details>
   );
 }
 
-/** Whether the text is what it should be, or what became of the last save. */
-function Verdict({ state: { draft, bytes, note } }: { state: EditState }) {
-  const problem = useMemo(() => (draft.format === "text" ? jsonProblem(draft.text) : null), [draft]);
-  const is_json = draft.format === "text" && looksLikeJson(draft.text);
-  return (
-    <p role="status" class={`verdict ${note?.bad || bytes === null || problem ? "bad" : note ? "good" : ""}`}>
-      {draft.format === "large"
-        ? ""
-        : bytes === null
-          ? "Enter pairs of hexadecimal digits, such as 00 ff."
-          : (note?.text ?? (problem ? `Not valid JSON: ${problem}` : is_json ? "Valid JSON" : ""))}
-    </p>
+/** Handlers for an element on which a file can be dropped. `edit` null: it takes none. */
+function useFileDrop(edit: ValueEdit | null) {
+  const [is_over, setOver] = useState(false);
+  const follow = (event: DragEvent) => {
+    if (!edit || !event.dataTransfer?.types.includes("Files")) return;
+    event.preventDefault();
+    setOver(event.type === "dragover");
+    const [file, second] = event.type === "drop" ? event.dataTransfer.files : [];
+    if (second) edit.state.update({ note: { text: "Drop one file at a time.", bad: true } });
+    else if (file) void upload(edit, file);
+  };
+  return { is_over, handlers: { onDragOver: follow, onDragLeave: follow, onDrop: follow } };
+}
+
+/** Saves, after a question if the content isn't what it is meant to be. */
+function useCheckedSave(edit: ValueEdit, onSaved: Props["onSaved"]) {
+  const [doubt, setDoubt] = useState<Finding | null>(null);
+  const [is_checking, setChecking] = useState(false);
+  const is_shown = useRef(true);
+  useEffect(() => () => (is_shown.current = false), []);
+  const save = async () => {
+    setDoubt(null);
+    if (await edit.save()) onSaved(edit.state.get().name);
+  };
+  const submit = async (): Promise<void> => {
+    const state = edit.state.get();
+    const { name, basis, bytes } = state;
+    if (is_checking || state.busy || bytes === null) return;
+    // A new TTL alone needs no check.
+    const text = basis && !hasNewText(state) ? undefined : textDraft(bytes)?.text;
+    if (text === undefined) return save();
+    setChecking(true);
+    const finding = await checkContent(name, edit.text_before, text).finally(() => setChecking(false));
+    // Loading a check takes time, in which the person may have discarded the text or typed on.
+    if (!is_shown.current) return;
+    if (edit.state.get().bytes !== bytes || edit.state.get().name !== name) await submit();
+    else if (finding.question) setDoubt(finding);
+    else await save();
+  };
+  const keep = () => {
+    const offset = edit.state.get().draft.format === "text" ? doubt?.offset : undefined;
+    setDoubt(null);
+    // After the dialog has given the focus back.
+    if (offset !== undefined) setTimeout(() => showPlace(offset));
+  };
+  const question = doubt?.question && (
+    <Question title={doubt.question} action="Save anyway" onAct={() => void save()} onKeep={keep}>
+      {doubt.text}
+    </Question>
   );
+  return { submit, is_checking, question };
 }
 
 function Expiry({ edit }: { edit: ValueEdit }) {
@@ -132,7 +161,7 @@ function NameField({ edit }: { edit: ValueEdit }) {
         autocapitalize="off"
         value={name}
         // What was read was read of another name.
-        onInput={(event) => edit.state.update({ name: event.currentTarget.value, basis: null })}
+        onInput={(event) => edit.state.update({ name: event.currentTarget.value, basis: null, unconfirmed: null })}
       />
     </label>
   );
@@ -150,67 +179,53 @@ function Refusal({ is_new }: { is_new: boolean }) {
 
 export function ValueForm({ edit, live, onSaved }: Props) {
   const state = useStore(edit.state);
-  const { name, basis, draft, bytes, busy } = state;
-  const [asked, setAsked] = useState(false);
+  const { name, basis, bytes, busy } = state;
   const is_new = edit.prefix !== null;
   const may_write = mayWrite(useGrants(), name);
   const fixed = !is_new && !may_write;
-  const fault = useMemo(() => (bytes !== null && basis ? jsonFault(bytes, basis.value) : null), [bytes, basis]);
-  const save = async () => {
-    setAsked(false);
-    if (may_write && (await edit.save())) onSaved(edit.state.get().name);
+  const is_waiting = useLacksLeader() && busy;
+  const { submit, is_checking, question } = useCheckedSave(edit, onSaved);
+  const drop = useFileDrop(fixed ? null : edit);
+  const is_changed = basis !== null && hasNewText(state);
+  const can_save = !busy && bytes !== null && may_write && edit.is_dirty;
+  const revert = (event: Event) => {
+    // The button goes away with the changes.
+    (event.currentTarget as HTMLButtonElement).form?.querySelector<HTMLElement>("textarea, .tools button")?.focus();
+    edit.revert();
   };
   return (
     <form
-      class="editor"
+      class={drop.is_over ? "editor dropping" : "editor"}
+      {...drop.handlers}
       onSubmit={(event) => {
         event.preventDefault();
-        if (fault !== null) setAsked(true);
-        else void save();
+        if (may_write) void submit();
       }}
     >
       {is_new && <NameField edit={edit} />}
       <Changed edit={edit} live={live} />
-      {!may_write && <Refusal is_new={is_new} />}
-      {draft.format === "large" ? (
-        <p class="note">
-          This value is not plain text and is too large to edit here (limit: {sizeText(hex_bytes_max)}). Use the HTTP API
-          or the command line instead.
+      {is_waiting && (
+        <p class="warn" role="status">
+          {waiting_text}
         </p>
-      ) : (
-        <TextField
-          text={draft.text}
-          invalid={bytes === null}
-          fixed={fixed}
-          onText={(text) => {
-            edit.setDraft({ ...edit.state.get().draft, text });
-            edit.state.update({ note: null });
-          }}
-        />
       )}
-      <div class="bar">
-        <Verdict state={state} />
-        <span class="spacer" />
-        <Formats edit={edit} />
-      </div>
+      {!may_write && <Refusal is_new={is_new} />}
+      <ContentField edit={edit} fixed={fixed} />
+      {is_changed && bytes !== null && <Changes old={basis.value} now={bytes} />}
       {!fixed && (
         <footer class="bar">
-          <button type="submit" class="primary" disabled={busy || bytes === null || !may_write || !edit.is_dirty} title="Ctrl+S">
-            {busy ? "Saving…" : basis && !is_new ? "Save" : "Create"}
+          <button type="submit" class="primary" disabled={!can_save} title="Ctrl+S">
+            {busy ? "Saving…" : is_checking ? "Checking…" : basis && !is_new ? "Save" : "Create"}
           </button>
           <Expiry edit={edit} />
+          {is_changed && (
+            <button type="button" class="quiet revert" disabled={busy} onClick={revert}>
+              Revert
+            </button>
+          )}
         </footer>
       )}
-      {asked && (
-        <Question
-          title="Save text that isn't valid JSON?"
-          action="Save anyway"
-          onAct={() => void save()}
-          onKeep={() => setAsked(false)}
-        >
-          {`The value was valid JSON before. Now it isn't: ${fault}`}
-        </Question>
-      )}
+      {question}
     </form>
   );
 }

@@ -1,15 +1,11 @@
 // The versions of a value, newest first: what happened, when and by whom. One that is chosen shows what it changed.
-import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { pause } from "cairn-client/attempt";
 import type { History, Version } from "cairn-client/client";
-import { hasStatus } from "cairn-client/error";
-import type { Bytes } from "cairn-client/values";
+import { hasStatus, maySucceedLater } from "cairn-client/error";
 import { problemText } from "../connection/api";
-import { shownPair } from "./conflict";
 import { cairn, connection } from "../connection/connection";
-import { diffRows, type DiffRow } from "../base/diff_rows";
 import { moment } from "../base/format";
-import { diffLines } from "../base/line_diff";
 
 export interface Versions extends History {
   /** Not read yet. */
@@ -36,7 +32,8 @@ export function useVersions(name: string, index: number): Versions {
         if (signal.aborted) return false;
         const failure = hasStatus(error, 404) ? "" : problemText(error);
         setVersions((before) => ({ ...before, loading: false, failure }));
-        return failure === "";
+        // A refusal would only be repeated, until somebody has signed in.
+        return !maySucceedLater(error) && !hasStatus(error, 401);
       }
       return true;
     };
@@ -114,47 +111,5 @@ export function Timeline({ history, shown, exists, onShow }: TimelineProps) {
         </p>
       )}
     </section>
-  );
-}
-
-const sign = { same: " ", removed: "−", added: "+", skipped: "" };
-const spoken = { same: "", removed: "removed: ", added: "added: ", skipped: "" };
-
-function Line({ kind, parts: [begin, changed, end] }: DiffRow) {
-  return (
-    <div class={kind}>
-      {spoken[kind] && <span class="sr">{spoken[kind]}</span>}
-      <span class="gutter" aria-hidden="true">
-        {sign[kind]}
-      </span>
-      <span>
-        {begin}
-        {changed && <b>{changed}</b>}
-        {end}
-      </span>
-    </div>
-  );
-}
-
-/** What became of the older text. */
-export function Difference({ old, now }: { old: Bytes | null; now: Bytes | null }) {
-  const rows = useMemo(() => {
-    // Nothing is not an empty text.
-    if (old === null || now === null) {
-      const [text] = shownPair(old ?? now ?? "", old ?? now ?? "");
-      return diffRows([{ same: false, one: old === null ? "" : text, other: now === null ? "" : text }]);
-    }
-    return diffRows(diffLines(...shownPair(old, now)));
-  }, [old, now]);
-  const is_same = rows.every(({ kind }) => kind === "same" || kind === "skipped");
-  return (
-    <>
-      {is_same && <p class="note">No difference.</p>}
-      <div class="difference" role="group" aria-label="Difference" tabIndex={0}>
-        {rows.map((row, i) => (
-          <Line key={i} {...row} />
-        ))}
-      </div>
-    </>
   );
 }

@@ -2,7 +2,7 @@
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { Version } from "cairn-client/client";
 import { getRequest } from "cairn-client/requests";
-import { toBytes, type Value } from "cairn-client/values";
+import { toBytes, type Bytes, type Value } from "cairn-client/values";
 import { sizeText, visibleName } from "../base/bytes";
 import { Conflict } from "./conflict";
 import { connection } from "../connection/connection";
@@ -11,6 +11,7 @@ import { Countdown } from "../parts/countdown";
 import { curlLine } from "../connection/curl";
 import { DeleteValue } from "./delete_value";
 import { Question } from "../parts/dialog";
+import { Difference } from "./difference";
 import { ExpiryQuestion } from "./expiry_question";
 import { moment } from "../base/format";
 import { useKey } from "../base/keys";
@@ -23,8 +24,9 @@ import { useStore } from "../base/store";
 import { tell } from "../parts/toast";
 import { ValueEdit } from "./value_edit";
 import { useValueFeed } from "./value_feed";
+import { downloadValue } from "./value_file";
 import { ValueForm } from "./value_form";
-import { changeText, Difference, Timeline, useVersions, type Versions } from "./value_history";
+import { changeText, Timeline, useVersions, type Versions } from "./value_history";
 
 /** Asks before what is typed is lost: by leaving for another place, or by closing. */
 function useDraftGuard(edit: ValueEdit) {
@@ -42,7 +44,7 @@ function useDraftGuard(edit: ValueEdit) {
 }
 
 function Clashes({ edit }: { edit: ValueEdit }) {
-  const { clash, name, basis, ttl, drops_expiry, busy } = useStore(edit.state);
+  const { clash, name, basis, bytes, ttl, drops_expiry, busy, unconfirmed } = useStore(edit.state);
   if (!clash) return null;
   const force = async () => {
     if (clash.wanted === "save") await edit.overwrite();
@@ -52,10 +54,11 @@ function Clashes({ edit }: { edit: ValueEdit }) {
     <Conflict
       {...clash}
       name={name}
-      mine={edit.value ?? basis?.value ?? ""}
+      mine={bytes ?? basis?.value ?? ""}
       basis={basis}
       input={{ ttl, drops_expiry }}
       busy={busy}
+      is_uncertain={unconfirmed !== null}
       onForce={() => void force()}
       onTakeTheirs={() => (clash.theirs ? edit.takeTheirs(clash.theirs) : closeValue())}
       onReadAgain={() => void edit.readTheirs(clash.wanted)}
@@ -112,14 +115,19 @@ interface VersionProps {
   edit: ValueEdit;
 }
 
+/** Of a deletion, what it took away: that is what one wants back. */
+function contentOf({ versions }: Versions, version: Version): Bytes | null {
+  return version.value ?? versions[versions.indexOf(version) + 1]?.value ?? null;
+}
+
 /** What a version changed, or what restoring it would change. */
-function VersionView({ history: { versions, truncated }, version, live, fixed, edit }: VersionProps) {
+function VersionView({ history, version, live, fixed, edit }: VersionProps) {
+  const { versions, truncated } = history;
   const [with_now, setWithNow] = useState(false);
   const { busy, note } = useStore(edit.state);
   const before = versions[versions.indexOf(version) + 1];
   const kind = changeText(version, before, truncated);
-  // What a deletion took away is what one wants back.
-  const restored = version.value ?? before?.value ?? null;
+  const restored = contentOf(history, version);
   const is_current = live?.index === version.index;
   const restore = async () => {
     if (restored === null || !(await edit.restore(restored, live))) return;
@@ -202,7 +210,7 @@ interface OpenProps {
   takes_focus: boolean;
 }
 
-function OpenValue({ name, version: wanted, takes_focus, live }: OpenProps & { live: Value | null }) {
+function OpenValue({ name, version: wanted, takes_focus, live, failure }: OpenProps & { live: Value | null; failure: string }) {
   const edit = useMemo(() => new ValueEdit(name, live), []);
   useEffect(() => {
     if (takes_focus) document.querySelector<HTMLElement>(".side-panel textarea")?.focus();
@@ -227,10 +235,16 @@ function OpenValue({ name, version: wanted, takes_focus, live }: OpenProps & { l
     if (request) void copyAndTell(curlLine(base, request));
     else tell("Nothing was copied: the text is not valid hex.");
   };
+  const content = version ? contentOf(history, version) : (live?.value ?? null);
   const actions = [
     { label: "Copy name", onSelect: () => void copyAndTell(name) },
     { label: "Copy GET as curl", onSelect: () => void copyAndTell(curlLine(base, getRequest(name))) },
     { label: "Copy PUT as curl", onSelect: copyPut },
+    {
+      label: version ? "Download this version" : "Download",
+      disabled: content === null,
+      onSelect: () => content !== null && downloadValue(name, content),
+    },
     { label: "Delete…", danger: true, disabled: !may_write || !live, onSelect: () => setDeleting(basis) },
   ];
   return (
@@ -241,6 +255,11 @@ function OpenValue({ name, version: wanted, takes_focus, live }: OpenProps & { l
       onClose={close}
     >
       {live && <Facts value={live} />}
+      {failure && (
+        <p class="warn" role="status">
+          {failure} What you see may be out of date.
+        </p>
+      )}
       <div class="panel-body beside">
         {version ? (
           <VersionView key={version.index} {...{ history, version, live, fixed, edit }} />
@@ -248,7 +267,7 @@ function OpenValue({ name, version: wanted, takes_focus, live }: OpenProps & { l
           <p class="note">Loading…</p>
         ) : (
           <div>
-            {shown !== null && <p class="note">Version {shown} is no longer kept.</p>}
+            {shown !== null && !history.failure && <p class="note">Version {shown} is no longer kept.</p>}
             <ValueForm edit={edit} live={live} onSaved={() => {}} />
           </div>
         )}
@@ -279,7 +298,7 @@ function OpenValue({ name, version: wanted, takes_focus, live }: OpenProps & { l
 
 function LoadValue(props: OpenProps) {
   const { value, failure } = useValueFeed(props.name);
-  if (value !== undefined) return <OpenValue {...props} live={value} />;
+  if (value !== undefined) return <OpenValue {...props} live={value} failure={failure} />;
   return <NoValue name={props.name} problem={failure} />;
 }
 

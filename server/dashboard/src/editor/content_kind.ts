@@ -1,0 +1,45 @@
+// What a text is meant to be, by the value's name and by what the value was. Pure.
+import { isJson, looksLikeJson } from "../base/json_text";
+
+/** `yaml?`: only if the text before was YAML, which takes the parser to find out. */
+export type Kind = "boolean" | "json" | "yaml" | "yaml?" | "text";
+
+const boolean_pattern = /^(true|false|True|False|TRUE|FALSE)(\n?)$/;
+const opposites: Record<string, string> = {
+  true: "false",
+  false: "true",
+  True: "False",
+  False: "True",
+  TRUE: "FALSE",
+  FALSE: "TRUE",
+};
+// Names such as app.db.host or example.com have dots too, so only known extensions count.
+const other_extensions =
+  /\.(cfg|conf|csv|env|hcl|html?|ini|j2|js|json[5cl]|log|md|ndjson|properties|py|sh|te?mpl|toml|tpl|txt|xml)$/i;
+
+/** Null: it is neither. */
+export function booleanOf(text: string): boolean | null {
+  const word = boolean_pattern.exec(text)?.[1];
+  return word === undefined ? null : word.toLowerCase() === "true";
+}
+
+/** The other of true and false, spelled and ended alike. */
+export function flipped(text: string): string {
+  return text.replace(boolean_pattern, (_, word: string, end: string) => opposites[word] + end);
+}
+
+/** One line such as "Note: closed on Monday" is YAML by accident. */
+function looksLikeYaml(text: string): boolean {
+  return /^(---|%YAML)\s/.test(text) || (text.match(/^ *(- )?[\w./-]+:( |$)/gm)?.length ?? 0) >= 2;
+}
+
+/** `before`: the text that `text` replaces; empty: there is none. */
+export function kindOf(name: string, before: string, text: string): Kind {
+  if (booleanOf(before) !== null) return "boolean";
+  if (/\.json$/i.test(name)) return "json";
+  if (/\.ya?ml$/i.test(name)) return "yaml";
+  if (other_extensions.test(name)) return "text";
+  if (/^\s*[{[]/.test(before) && isJson(before)) return "json";
+  if (looksLikeYaml(before)) return "yaml?";
+  return looksLikeJson(text) && (!looksLikeJson(before) || isJson(text)) ? "json" : "text";
+}
