@@ -101,9 +101,9 @@ export function tokensRequest(): Request {
   return { method: "GET", path: "/v1/tokens" };
 }
 
-/** `ttl` empty: the token doesn't expire. */
-export function createTokenRequest(name: string, grants: Grant[], ttl: string): Request {
-  return jsonRequest("POST", "/v1/tokens", { name, grants, ...(ttl ? { ttl } : {}) });
+/** `ttl` empty: the token doesn't expire. `certificate` empty: no client certificate has its rights. */
+export function createTokenRequest(name: string, grants: Grant[], ttl: string, certificate = ""): Request {
+  return jsonRequest("POST", "/v1/tokens", { name, grants, ...(ttl ? { ttl } : {}), ...(certificate ? { certificate } : {}) });
 }
 
 export function revokeTokenRequest(id: string): Request {

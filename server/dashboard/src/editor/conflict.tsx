@@ -4,6 +4,7 @@ import type { Bytes, Value } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
 import { Dialog } from "../parts/dialog";
 import { Countdown } from "../parts/countdown";
+import { EndsWith } from "../leases/ends_with";
 import { expiryOptions, type ExpiryInput } from "./expiry";
 import { changedParts, diffLines, lineCount, type Stretch } from "../base/line_diff";
 import { shownPair } from "./difference";
@@ -82,7 +83,7 @@ function Ending({ theirs, input }: { theirs: Value; input: ExpiryInput | null })
     <>
       {theirs.expire && (
         <p class="warn">
-          The current version expires in <Countdown expire={theirs.expire} />.
+          The current version expires in <Countdown expire={theirs.expire} name={theirs.name} index={theirs.index} />.
           {after && ` If you overwrite it, it ${deadline}.`}
         </p>
       )}
@@ -118,6 +119,7 @@ export function Conflict(props: Props) {
         </p>
       )}
       {theirs && <Ending theirs={theirs} input={wanted === "save" ? input : null} />}
+      {theirs && wanted === "delete" && <EndsWith names={[name]} />}
       <div class="sides" ref={sides}>
         <figure>
           <figcaption>

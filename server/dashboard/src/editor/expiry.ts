@@ -1,5 +1,5 @@
-// What a write does with the expiry and the lease of a value. A TTL is only ever sent as somebody typed it: this page
-// doesn't hear of renewals, and the browser's clock may be wrong.
+// What a write does with the expiry and the lease of a value. A TTL is only ever sent as somebody typed it: the
+// deadline that this page knows may have been renewed since.
 import { withQuery, type SetOptions } from "cairn-client/requests";
 import { expiryOf, type Expiry } from "cairn-client/values";
 import { cairn } from "../connection/connection";

@@ -4,6 +4,7 @@ import { pause } from "cairn-client/attempt";
 import type { History, Version } from "cairn-client/client";
 import { hasStatus, maySucceedLater } from "cairn-client/error";
 import { problemText } from "../connection/api";
+import { serverNow } from "../connection/clock";
 import { cairn, connection } from "../connection/connection";
 import { moment } from "../base/format";
 
@@ -97,7 +98,7 @@ export function Timeline({ history, shown, exists, onShow }: TimelineProps) {
           return (
             <li key={version.index} class={kind}>
               <button type="button" aria-pressed={shown === version.index} onClick={() => onShow(version.index)}>
-                <b>{kind}</b> <time title={version.time}>{moment(version.time, Date.now())}</time>
+                <b>{kind}</b> <time title={version.time}>{moment(version.time, serverNow())}</time>
                 <small>{version.index}</small>
                 {version.by && <span class="cut">by {version.by}</span>}
               </button>

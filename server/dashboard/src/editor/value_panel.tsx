@@ -5,9 +5,9 @@ import { getRequest } from "cairn-client/requests";
 import { toBytes, type Bytes, type Value } from "cairn-client/values";
 import { sizeText, visibleName } from "../base/bytes";
 import { Conflict } from "./conflict";
+import { serverNow } from "../connection/clock";
 import { connection } from "../connection/connection";
 import { copyAndTell } from "../parts/copy";
-import { Countdown } from "../parts/countdown";
 import { curlLine } from "../connection/curl";
 import { DeleteValue } from "./delete_value";
 import { Question } from "../parts/dialog";
@@ -15,6 +15,7 @@ import { Difference } from "./difference";
 import { ExpiryQuestion } from "./expiry_question";
 import { moment } from "../base/format";
 import { useKey } from "../base/keys";
+import { LeaseFacts } from "../leases/lease_facts";
 import { Menu } from "../parts/menu";
 import { closeValue, openValue, useQuestionOnLeaving, type Place } from "../shell/place";
 import { mayWrite } from "../connection/rights";
@@ -137,7 +138,7 @@ function VersionView({ history, version, live, fixed, edit }: VersionProps) {
   return (
     <div class="version">
       <p class="note">
-        <b>{kind}</b> {moment(version.time, Date.now())}
+        <b>{kind}</b> {moment(version.time, serverNow())}
         {version.by && ` by ${version.by}`} · index {version.index}
       </p>
       <div class="bar">
@@ -183,12 +184,7 @@ function Facts({ value }: { value: Value }) {
     <p class="facts">
       <span>index {value.index}</span>
       <span>{sizeText(size)}</span>
-      {value.expire && (
-        <span>
-          expires in <Countdown expire={value.expire} />
-        </span>
-      )}
-      {value.lease && <span class="lease">lease {visibleName(value.lease)}</span>}
+      <LeaseFacts value={value} />
     </p>
   );
 }

@@ -5,6 +5,7 @@ const paths = {
   file: "M4 2.5h5l3 3v8H4zM9 2.5v3h3",
   folder: "M2 4.5h4l1.5 1.5H14v7H2z",
   light: "M8 5.2a2.8 2.8 0 1 0 0 5.6 2.8 2.8 0 0 0 0-5.6M8 1v1.5M8 13.5V15M1 8h1.5M13.5 8H15M3 3l1 1M12 12l1 1M13 3l-1 1M4 12l-1 1",
+  lock: "M3.5 7h9v6.5h-9zM5.5 7V5a2.5 2.5 0 0 1 5 0v2",
   more: "M3.5 8h.01M8 8h.01M12.5 8h.01",
   node: "M2.5 3h11v4h-11zM2.5 9h11v4h-11zM5 5h.01M5 11h.01",
   plus: "M8 3v10M3 8h10",
