@@ -148,7 +148,7 @@ def play_in_parts(options):
 def play(options, part, parts):
     """Runs a part of the scenarios, with a cluster of its own; yields what they print, a line at a time."""
     environment = dict(os.environ, FILTER=options.filter, SLOWNESS=str(options.slowness),
-                       LONG="true" if options.long else "",
+                       LONG="true" if options.long else "", CAIRN=clusters.binary,
                        PART=str(part), PARTS=str(parts), DASHBOARD=bundled(clusters.binary),
                        SCREENSHOTS=os.path.abspath(options.screenshots) if options.screenshots else "")
     nodes = Nodes()

@@ -1,14 +1,12 @@
 // Folders in the dashboard: their size and limit, export, import and deletion, and what the Cluster view says of the store.
 import { execFile } from "node:child_process";
 import { readFile } from "node:fs/promises";
-import { join } from "node:path";
 import { connect } from "cairn-client";
 import { ask, checkAccess, choose, equal, good, longScenario, open, row, scenario, startCluster, until, watchCopies } from "./harness.mjs";
 import { same } from "./units.mjs";
 import "./units_folders.mjs";
 
-// The build puts the page's sources into dashboard/work, beside the program.
-const program = join(process.env.DASHBOARD, "../../cairn");
+const program = process.env.CAIRN;
 
 const dialog = (page) => page.getByRole("dialog");
 const button = (page, name) => dialog(page).getByRole("button", { name, exact: true });
