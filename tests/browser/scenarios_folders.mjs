@@ -317,6 +317,30 @@ scenario("folders: the Cluster view says what fills the store, and warns when it
   await close();
 });
 
+longScenario("folders: without a quorum an export says what it has, and import and deletion say why they wait", async (browser) => {
+  const cluster = await startCluster();
+  await connect(cluster.base).set("app/a", "1");
+  const { page, close } = await open(browser, cluster, "#/values?prefix=app/");
+  await row(page, "app/a").waitFor();
+  for (const node of [2, 3]) await ask({ do: "kill", node });
+  await page.getByText("Connected to node 1 · no leader").waitFor();
+  await act(page, "Export folder…");
+  await dialog(page).getByText("There is no quorum.").waitFor();
+  const saved = await exported(page);
+  equal(JSON.parse(saved).value, "1", "the node's value");
+  await page.keyboard.press("Escape");
+  await act(page, "Import…");
+  await offer(page, saved);
+  await dialog(page).getByText("The cluster has no leader. The file can't be compared now.").waitFor();
+  await page.keyboard.press("Escape");
+  await act(page, "Delete folder…");
+  await dialog(page).getByText("The cluster has no leader. Nothing can be deleted now.").waitFor();
+  await ask({ do: "start", node: 2 });
+  await button(page, "Delete 1 value").click();
+  await dialog(page).getByText("Deleted 1 value.").waitFor();
+  await close();
+});
+
 const legends = (page, chart = "") => texts(page.locator(".chart", { hasText: chart }).locator(".legend b"));
 const facts = (page, id) => texts(page.locator(`[aria-label="Node ${id}"] dd`));
 

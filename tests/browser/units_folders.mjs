@@ -53,6 +53,7 @@ scenario("unit: an import names the line of every error, and knows other formats
   same([entries, faults.map(({ line }) => line)], [[], mistakes.map((_, i) => i + 2)], "lines");
   for (const [i, [line, words]] of mistakes.entries()) good(faults[i].text.includes(words), `${line}: ${faults[i].text}`);
   equal(readImport("a", Buffer.from(`${start}}\n\n{"name":"\xe4"}`, "latin1")).faults[0].line, 3, "not UTF-8");
+  equal(readImport("a.json", Buffer.from(`// copied\n[\n${start}}\n]`)).faults.map(({ line }) => line).join(), "1", "text before an array");
   const others = [
     ["a.json", '[\n\t{\n\t\t"key": "a",\n\t\t"flags": 0,\n\t\t"value": "MQ=="\n\t}\n]', "consul"],
     ["a.json", '{"header":{"cluster_id":1,"revision":2},"kvs":[{"key":"YQ==","value":"MQ=="}]}', "etcd"],

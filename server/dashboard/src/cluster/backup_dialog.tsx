@@ -43,6 +43,7 @@ export function BackupDialog({ base, cluster, onClose }: Common) {
     <Confirm
       title="Download backup"
       action="Download"
+      leaderless
       onClose={onClose}
       run={() => (session.get().status === "open" ? openLink() : save())}
     >

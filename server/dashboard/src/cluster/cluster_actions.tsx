@@ -216,6 +216,7 @@ export function SnapshotDialog({ base, cluster, onClose }: Common) {
     <Confirm
       title={`Take a snapshot on node ${asked.node}?`}
       action="Take snapshot"
+      leaderless
       onClose={onClose}
       run={async () => {
         const answer = (await cairn.request(request)) as { index?: number; snapshot_index?: number };

@@ -81,7 +81,7 @@ interface Progress {
 }
 
 /** The steps from a file to its comparison with the cluster. */
-function useComparison(prefix: string, task: Task) {
+function useComparison(prefix: string, task: Task, obstacle: string) {
   const [state, setState] = useState<Progress>({});
   const compareIn = async (file: Chosen, wanted: Source | undefined, stop: AbortSignal, show: Show) => {
     const sources = sourcesOf(file.entries, prefix);
@@ -91,6 +91,7 @@ function useComparison(prefix: string, task: Task) {
     stop.throwIfAborted();
     setState({ file, sources, source, faults });
     if (faults.length > 0 || entries.length === 0) return "";
+    if (obstacle) throw new Error(`${obstacle} The file can't be compared now.`);
     const currents = await readCurrents(cairn, entries, stop, show);
     const rooms = await readRooms(stop);
     stop.throwIfAborted();
@@ -160,10 +161,11 @@ function usePlan(comparison: Comparison | undefined, replaces: boolean) {
 
 export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
   const task = useTask();
-  const { file, sources = [], source = null, faults = [], comparison, is_used, choose, compare, markUsed } = useComparison(prefix, task);
+  const obstacle = useObstacle();
+  const { file, sources = [], source = null, faults = [], comparison, is_used, choose, compare, markUsed } = useComparison(prefix, task, obstacle);
   const [replaces, setReplaces] = useState(false);
   const { items, batches, differs, total, shortage } = usePlan(comparison, replaces);
-  const hindrance = useObstacle() || shortage;
+  const hindrance = obstacle || shortage;
   const is_writing = Boolean(is_used && task.is_busy);
   const is_done = is_used && task.result?.is_bad === false;
   const has_failed = task.result?.is_bad === true && file !== undefined;

@@ -3,7 +3,7 @@ import { useMemo, useState } from "preact/hooks";
 import { visibleName } from "../base/bytes";
 import { count, span } from "../base/format";
 import { previewOf } from "../base/preview";
-import { Difference } from "../editor/value_history";
+import { Difference } from "../editor/difference";
 import { hasSameEnding, isSameValue, type Item } from "./import_plan";
 
 const page_rows = 100;

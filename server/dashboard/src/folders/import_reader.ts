@@ -148,8 +148,9 @@ class Reader {
         // Nobody can tell where the next object of a broken array begins.
         if (!this.readArray()) return;
       } else if (!this.readObject()) {
-        const next = this.text.indexOf("\n{", this.at);
-        this.moveTo(next < 0 ? this.text.length : next);
+        const next_start = /\n[{[]/g;
+        next_start.lastIndex = this.at;
+        this.moveTo(next_start.exec(this.text)?.index ?? this.text.length);
       }
     }
   }
@@ -186,7 +187,8 @@ class Reader {
     const is_object = this.peek() === "{";
     const { at: start, line } = this;
     try {
-      if (!is_object) throw new Mistake('expected an object such as {"name":"a","value":"1"}');
+      if (this.peek() === "]") throw new Mistake("expected an object before ]; is there a comma after the last one?");
+      if (!is_object) throw new Mistake('expected an object such as {"name":"a","value":"1"}, without comments or other text');
       const { end, keys } = scanObject(this.text, start);
       this.moveTo(end);
       const members = parsed(this.text.slice(start, end));

@@ -87,6 +87,8 @@ export function formatOf(file_name: string, text: string): Format {
   if (/\.(ya?ml|toml|ini|xml)$/i.test(file_name)) return "document";
   if (/\.properties$/i.test(file_name)) return "properties";
   if (/\.env$|^\.env\./i.test(file_name)) return "env";
-  if (is_named_export || /^\{"(name|value|index)/m.test(start)) return "cairn";
+  // As after a copy from a web page. The reader names the lines that don't belong there.
+  const [, after_text] = /^(?:[^=\n]*\n){1,10}?([{[][^]*)/.exec(start) ?? [];
+  if (is_named_export || (after_text && jsonFormat(after_text) === "cairn")) return "cairn";
   return /^\s*(export\s+)?[\w.-]+\s*=/m.test(start) && !/^(\[.*\]\s*$|<|---)/m.test(start) ? "lines" : "document";
 }

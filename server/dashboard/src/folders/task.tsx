@@ -6,6 +6,7 @@ import { useStore } from "../base/store";
 import { problemText } from "../connection/api";
 import { connection } from "../connection/connection";
 import { shellWord } from "../connection/curl";
+import { useLacksLeader } from "../connection/leader";
 
 export interface Task {
   is_busy: boolean;
@@ -63,9 +64,9 @@ export function TaskStatus({ task: { progress, result }, verb }: { task: Task; v
 
 /** Why nothing can be written now; empty: it can. */
 export function useObstacle(): string {
-  const { status, cluster } = useStore(connection);
-  if (status === "lost") return "No node is responding.";
-  return status === "connected" && cluster?.leader === 0 ? "The cluster has no leader." : "";
+  const lacks_leader = useLacksLeader();
+  if (useStore(connection).status === "lost") return "No node is responding.";
+  return lacks_leader ? "The cluster has no leader." : "";
 }
 
 /** A name as a word for a shell, also one with control characters or bytes that aren't UTF-8. */
