@@ -2,20 +2,6 @@
 import { ask, clusterOf, equal, good, open, panel, put, remove, row, scenario, startCluster, until } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
-scenario("unit: an event is kept without its values", async () => {
-  const { entryOf } = await load("events/events_model.ts");
-  const long = "x".repeat(20_000);
-  const change = { type: "updated", cursor: "7.1", name: "n", index: 7, value: long, previous: { value: long, index: 6 } };
-  same(
-    entryOf(change, 3, 5),
-    { key: 3, at_ms: 5, kind: "updated", name: "n", index: 7, text: "x".repeat(160) },
-    "an entry",
-  );
-  equal(entryOf({ type: "deleted", expired: true, value: "x", index: 8 }, 0, 0).kind, "expired", "expired");
-  equal(entryOf({ type: "gap", value: null }, 0, 0).kind, "gap", "a gap");
-  equal(entryOf({ type: "value", value: "x", index: 9 }, 0, 0), null, "what follows a gap");
-});
-
 scenario("unit: values and figures as a list and a chart show them", async () => {
   const { previewOf } = await load("base/preview.ts");
   equal(previewOf(`a\n\u0000${"b".repeat(500)}`).length, 160, "a preview");
@@ -91,9 +77,11 @@ scenario("the timeline and its pause are kept while a value is looked at, and en
   await row(page, "t/c").waitFor();
   await row(page, "t/b").click();
   await panel(page, "t/b").getByLabel("Difference").waitFor();
+  await page.mouse.move(0, 0);
   await put(cluster.base, "t/meanwhile", "1");
   await page.keyboard.press("Escape");
   await panel(page).waitFor({ state: "detached" });
+  await page.getByLabel("Search").focus();
   const names = () => page.locator(".virtual-row .cell-name").allTextContents();
   await row(page, "t/meanwhile").waitFor();
   equal((await names()).join(), "t/meanwhile,t/c,t/b,t/a", "newest first");
@@ -121,6 +109,7 @@ scenario("what is selected and what is read stay as other rows come", async (bro
   await list.focus();
   await page.keyboard.press("ArrowDown");
   await page.keyboard.press("ArrowDown");
+  await list.blur();
   await put(cluster.base, "s/new", "1");
   await row(page, "s/new").waitFor();
   await page.locator('.virtual-row[aria-selected="true"]', { hasText: "s/158" }).waitFor();
@@ -131,7 +120,7 @@ scenario("what is selected and what is read stay as other rows come", async (bro
   await put(cluster.base, "s/newer", "1");
   await page.getByText("62 events").waitFor();
   await until("the row is where it was", async () => (await at()) === before);
-  await page.keyboard.press("Enter");
+  await list.press("Enter");
   await panel(page, "s/158").waitFor();
   await close();
 });
@@ -184,7 +173,7 @@ for (const width of [1280, 390]) {
     equal(await list.getAttribute("aria-rowcount"), "61", "rows and the headings");
     // On a phone they are only read aloud.
     const is_wide = width > 700;
-    const headings = ["Selected", "Name", "Value", "Expires in", "Index"].slice(is_wide ? 0 : 1);
+    const headings = ["Selected", "Name", "Value", "Expires in", "Changed"].slice(is_wide ? 0 : 1);
     equal((await list.getByRole("columnheader").allTextContents()).join(), headings.join(), "headings");
     equal(await row(page, "c/100").getByRole("gridcell").count(), headings.length, "cells");
     await list.focus();
@@ -195,10 +184,10 @@ for (const width of [1280, 390]) {
     const box = async (what) => what.boundingBox();
     const bottom = async (what) => (await box(what)).y + (await box(what)).height;
     await until("the last row in sight", async () => (await bottom(last)) <= (await bottom(list)) + 1);
-    for (const name of is_wide ? ["Name", "Value", "Index"] : []) {
+    for (const name of is_wide ? ["Name", "Value", "Changed"] : []) {
       const heading = await box(list.getByRole("columnheader", { name, exact: true }));
       const cell = await box(last.locator(`.cell-${name.toLowerCase()}`));
-      const side = name === "Index" ? (each) => each.x + each.width : (each) => each.x;
+      const side = name === "Changed" ? (each) => each.x + each.width : (each) => each.x;
       good(Math.abs(side(heading) - side(cell)) <= 1, `${name}: ${side(heading)} over ${side(cell)}`);
     }
     for (let i = 0; i < 30; i += 1) await page.keyboard.press("ArrowUp");

@@ -90,7 +90,7 @@ scenario("values: the first of 20,000 are there at once, and the node finds the 
   await row(page, "many/").click();
   await row(page, "many/00000").waitFor();
   const shown_ms = Date.now() - began;
-  await page.getByText("200+ entries").waitFor();
+  await page.locator(".list-foot", { hasText: "20,000 values" }).waitFor();
   good(bytes < 200_000, `${bytes} bytes for the first rows`);
   const searched = Date.now();
   await page.getByLabel("Search").fill("19999 many");
@@ -161,27 +161,5 @@ scenario("values: Ctrl+K loses no key, however slowly the page is drawn", async 
   await page.keyboard.press("Control+k");
   await page.keyboard.type("port");
   equal(await page.getByRole("combobox").inputValue(), "port", "what was typed");
-  await close();
-});
-
-longScenario("events: at 50 a second each click opens the value that was clicked", async (browser) => {
-  const cluster = await startCluster(1);
-  const { page, close } = await open(browser, cluster, "#/events?prefix=e/");
-  let written = 0;
-  const writing = setInterval(() => void put(cluster.base, `e/${(written += 1)}`, "x").catch(() => {}), 20);
-  await page.locator(".virtual-row").nth(10).waitFor();
-  await page.evaluate(() => {
-    const note = ({ target }) => (window.pressed = target.closest(".virtual-row")?.querySelector(".cell-name").title);
-    addEventListener("pointerdown", note, { capture: true });
-  });
-  for (let i = 0; i < 8; i += 1) {
-    const { x, y } = await page.locator(".virtual").boundingBox();
-    await page.mouse.move(x + 200, y + 100 + i * 28);
-    await page.mouse.down();
-    await page.waitForTimeout(80);
-    await page.mouse.up();
-    await panel(page, await page.evaluate(() => window.pressed)).waitFor();
-  }
-  clearInterval(writing);
   await close();
 });

@@ -33,6 +33,15 @@ export function span(duration_ms: number): string {
   return `${Math.floor(hours / 24)} d ${hours % 24} h`;
 }
 
+/** How long ago, in one unit. */
+export function ago(time_ms: number, now_ms: number): string {
+  const minutes = Math.floor((now_ms - time_ms) / 60_000);
+  if (minutes < 1) return "just now";
+  if (minutes < 60) return `${minutes} min ago`;
+  const hours = Math.floor(minutes / 60);
+  return hours < 48 ? `${hours} h ago` : `${Math.floor(hours / 24)} d ago`;
+}
+
 export function clock(time_ms: number): string {
   return new Date(time_ms).toLocaleTimeString("en-GB");
 }

@@ -7,6 +7,7 @@ import { withToken } from "cairn-client/attempt";
 import { connect } from "cairn-client/client";
 import { CairnError, errorOf, hasStatus } from "cairn-client/error";
 import { memberBase, type Cluster } from "./api";
+import { noteServerTime } from "./clock";
 import { isSilent } from "./members";
 import { fetchThere, openSocket, watchPolicy } from "./reach";
 import { fetchNode, renewOrStrand, session, sessionToken } from "./session";
@@ -30,6 +31,7 @@ export interface ConnectionState {
 }
 
 const poll_interval_ms = 1000;
+const slow_poll_interval_ms = 2000;
 const poll_timeout_ms = 1500;
 const others_interval_ms = 10_000;
 const known_members_key = "cairn-members";
@@ -48,6 +50,14 @@ export const connection = new Store<ConnectionState>({
 /** Ends the pause between two polls. */
 let pollNow = () => {};
 
+let slow_count = 0;
+
+/** Polls less often until `work` is done, which leaves it more of the page's traffic. */
+export async function withSlowPolling(work: Promise<void>): Promise<void> {
+  slow_count += 1;
+  await work.finally(() => (slow_count -= 1));
+}
+
 /** A stream that breaks is the first sign of a node that has failed. */
 function openWatchedSocket(url: string, protocols: string[]): WebSocket {
   const socket = openSocket(url, protocols);
@@ -55,8 +65,18 @@ function openWatchedSocket(url: string, protocols: string[]): WebSocket {
   return socket;
 }
 
+/** Counts the changes that this page has made. Lists show those at once, even while they hold others back. */
+export const own_writes = new Store(0);
+
+async function fetchCounted(url: string, init: RequestInit): Promise<Response> {
+  const response = await fetchThere(url, init);
+  noteServerTime(response);
+  if (response.ok && (init.method ?? "GET") !== "GET") own_writes.set(own_writes.get() + 1);
+  return response;
+}
+
 /** For all requests except those that must go to a certain node. */
-export const cairn = connect(location.origin, { token: sessionToken, fetch: fetchThere, openSocket: openWatchedSocket });
+export const cairn = connect(location.origin, { token: sessionToken, fetch: fetchCounted, openSocket: openWatchedSocket });
 
 watchPolicy((host) => connection.update({ barred: new Set([...connection.get().barred, host]) }));
 
@@ -102,6 +122,7 @@ function fetchCluster(base: string): Promise<Response> {
 
 async function readCluster(answer: Promise<Response>): Promise<Cluster> {
   const response = await answer;
+  noteServerTime(response);
   if (!response.ok) throw await errorOf(response);
   return (await response.json()) as Cluster;
 }
@@ -113,9 +134,9 @@ interface Answer {
 
 /**
  * Goes over to the first of the known nodes that is ready, or to one that answers at least. `own`: what the present one
- * said; `failure`: why it didn't.
+ * said; `failure`: why it didn't. `is_final`: if none answers, the page says that none is responding.
  */
-async function findNode(own: Answer | null, failure?: unknown): Promise<void> {
+async function findNode(own: Answer | null, failure?: unknown, is_final = true): Promise<void> {
   const { base: present } = connection.get();
   const asked = known
     .filter((base) => base !== present && !isBarred(base))
@@ -138,7 +159,7 @@ async function findNode(own: Answer | null, failure?: unknown): Promise<void> {
   const refused = failures.filter((error) => error instanceof CairnError);
   if (found) accept(found);
   else if (refused.some((error) => hasStatus(error, 401))) await renewOrStrand();
-  else connection.update({ status: "lost", refusal: refused[0]?.message ?? "" });
+  else if (is_final) connection.update({ status: "lost", refusal: refused[0]?.message ?? "" });
 }
 
 let disks: string[] = [];
@@ -217,8 +238,10 @@ async function poll(): Promise<void> {
     else await findNode({ base, cluster });
   } catch (error) {
     if (isSignedOut()) return;
-    if (connection.get().status === "connected") connection.update({ status: "connecting" });
-    await findNode(null, error);
+    const was_connected = connection.get().status === "connected";
+    if (was_connected) connection.update({ status: "connecting" });
+    // One late answer proves nothing: this computer may have been too busy to read it.
+    await findNode(null, error, !was_connected || (error as Error | null)?.name !== "TimeoutError");
   }
   // It may have ended while a node still answered.
   if (isSignedOut()) connection.update({ status: "signed-out" });
@@ -238,9 +261,10 @@ export function startPolling(): () => void {
     while (!stopped) {
       const began = Date.now();
       if (document.visibilityState === "visible" && !isSignedOut()) await poll();
+      const interval_ms = slow_count > 0 && connection.get().status === "connected" ? slow_poll_interval_ms : poll_interval_ms;
       await new Promise<void>((done) => {
         pollNow = done;
-        setTimeout(done, Math.max(100, poll_interval_ms - (Date.now() - began)));
+        setTimeout(done, Math.max(100, interval_ms - (Date.now() - began)));
       });
     }
   };

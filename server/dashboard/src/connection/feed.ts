@@ -1,18 +1,21 @@
-// A stream for a view: its status, and when to draw again.
+// A stream for a view: its status, and when to draw again. It is open only while somebody can see it.
+import { useEffect } from "preact/hooks";
 import { pause } from "cairn-client/attempt";
 import { hasStatus } from "cairn-client/error";
-import type { StreamOptions } from "cairn-client/stream";
-import type { Cluster } from "./api";
-import { cairn } from "./connection";
+import type { Change, StreamOptions } from "cairn-client/stream";
+import { problemText, type Cluster } from "./api";
+import { cairn, connection } from "./connection";
 import { mayRead } from "./rights";
 import { session, signedIn } from "./session";
-import { Store } from "../base/store";
+import { Store, useStore } from "../base/store";
 
 /** forbidden: the person's token can't read these names. */
 export type FeedStatus = "connecting" | "live" | "broken" | "forbidden";
 
 export interface FeedState {
   status: FeedStatus;
+  /** Why a node has refused the stream for good. */
+  problem?: string;
   /** Grows when something came, so that views know when to draw. */
   version: number;
 }
@@ -26,18 +29,37 @@ const busy_items_min = 20;
 
 const retry_after_ms = 1000;
 
+const poll_age_ms_max = 2000;
+/** The members of a message, or the headers of a response, that every one has. */
+const message_bytes = 100;
+export const response_bytes = 500;
+
+/** About what it took on the wire. */
+export function bytesOfChange({ name, value, previous }: Change): number {
+  return message_bytes + name.length + (value?.length ?? 0) + (previous?.value?.length ?? 0);
+}
+
+/** A moment old, but usually there at once. */
+export async function recentIndex(signal: AbortSignal): Promise<number> {
+  const { cluster, answered_at_ms } = connection.get();
+  return cluster && Date.now() - answered_at_ms < poll_age_ms_max ? cluster.applied_index : newestIndex(signal);
+}
+
 /** Asks a node from where on streams have everything that comes. */
-export async function newestCursor(signal?: AbortSignal): Promise<string> {
+export async function newestIndex(signal: AbortSignal): Promise<number> {
   while (true) {
     try {
       const { applied_index } = (await cairn.request({ method: "GET", path: "/v1/cluster" }, { signal })) as Cluster;
-      return String(applied_index);
+      return applied_index;
     } catch {
-      signal?.throwIfAborted();
+      signal.throwIfAborted();
+      await signedIn();
       await pause(retry_after_ms, signal);
     }
   }
 }
+
+export type FeedOptions = StreamOptions & { signal: AbortSignal };
 
 export class Feed<Item> {
   readonly state = new Store<FeedState>({ status: "connecting", version: 0 });
@@ -46,26 +68,46 @@ export class Feed<Item> {
   private interval_ms = draw_interval_ms;
   /** That came since then. */
   private items = 0;
-  private readonly stopped = new AbortController();
+  /** Closes the stream; null: it is closed. */
+  private running: AbortController | null = null;
+  private is_shown = true;
   private failing_since_ms: number | null = null;
   private readonly unsubscribe: () => void;
 
-  /** `open` is a stream of the client for all names that start with the prefix. */
+  /**
+   * `open` is a stream of the client for all names that start with the prefix. Its signal aborts when nobody sees the
+   * feed. It is called again when somebody does, and has to make up for what it missed.
+   */
   constructor(
     private readonly prefix: string,
-    private readonly open: (options: StreamOptions) => AsyncIterable<Item>,
+    private readonly open: (options: FeedOptions) => AsyncIterable<Item>,
     private readonly take: (item: Item) => void,
   ) {
     this.unsubscribe = session.subscribe(() => {
-      if (this.state.get().status === "forbidden") void this.run();
+      if (this.state.get().status === "forbidden") this.reopen();
     });
-    void this.run();
+    document.addEventListener("visibilitychange", this.reopen);
+    this.reopen();
   }
+
+  /** Whether a view shows it. */
+  setShown(is_shown: boolean): void {
+    if (is_shown === this.is_shown) return;
+    this.is_shown = is_shown;
+    this.reopen();
+  }
+
+  private readonly reopen = (): void => {
+    this.running?.abort();
+    this.running = this.is_shown && document.visibilityState === "visible" ? new AbortController() : null;
+    if (this.running) void this.run(this.running.signal);
+  };
 
   stop(): void {
     clearTimeout(this.timer);
     this.unsubscribe();
-    this.stopped.abort();
+    document.removeEventListener("visibilitychange", this.reopen);
+    this.setShown(false);
   }
 
   draw(): void {
@@ -82,27 +124,23 @@ export class Feed<Item> {
     );
   }
 
-  /** Ends when it is stopped or refused. */
-  private async run(): Promise<void> {
-    let status: FeedStatus = "forbidden";
+  /** Ends when it is closed or refused. */
+  private async run(signal: AbortSignal): Promise<void> {
+    let end: Partial<FeedState> = { status: "forbidden" };
     if (mayRead(session.get().session?.grants ?? null, this.prefix)) {
       this.show("connecting");
-      const options = {
-        prefix: true,
-        signal: this.stopped.signal,
-        onConnection: (failure: unknown) => this.follow(failure),
-      };
+      const options = { prefix: true, signal, onConnection: (failure: unknown) => this.follow(failure) };
       try {
         for await (const item of this.open(options)) {
+          if (signal.aborted) return;
           this.take(item);
           this.draw();
         }
       } catch (error) {
-        if (this.stopped.signal.aborted) return;
-        if (!hasStatus(error, 403)) status = "broken";
+        if (!hasStatus(error, 403)) end = { status: "broken", problem: problemText(error) };
       }
     }
-    this.show(status);
+    if (!signal.aborted) this.state.update(end);
   }
 
   private follow(failure: unknown): Promise<void> | undefined {
@@ -117,11 +155,20 @@ export class Feed<Item> {
   }
 
   private show(status: FeedStatus): void {
-    if (status !== this.state.get().status) this.state.update({ status });
+    if (status !== this.state.get().status) this.state.update({ status, problem: undefined });
   }
 }
 
-/** The model of a list goes on while other views are shown, until another list is asked for. */
+/** The state of a kept model's feed, which is open while this component is there. */
+export function useFeed<Item>(feed: Feed<Item>): FeedState {
+  useEffect(() => {
+    feed.setShown(true);
+    return () => feed.setShown(false);
+  }, [feed]);
+  return useStore(feed.state);
+}
+
+/** The model of a list is kept while other views are shown, until another list is asked for. */
 export function keptModel<Model extends { stop(): void }>(make: (prefix: string, search: string) => Model) {
   let kept: { model: Model; prefix: string; search: string } | null = null;
   return (prefix: string, search = ""): Model => {

@@ -1,72 +1,45 @@
-// What happened under a prefix, newest last, at most so many: from before the page was opened on, as far as nodes still
-// have it. Pausing holds back what is drawn, not what is kept.
-import { hasStatus } from "cairn-client/error";
-import { withQuery } from "cairn-client/requests";
-import type { Change, StreamOptions } from "cairn-client/stream";
-import { cairn, connection } from "../connection/connection";
-import { Feed, keptModel, newestCursor } from "../connection/feed";
-import { previewOf } from "../base/preview";
+// What happened under a prefix, newest last. The list starts with the latest events, and continues with them after a
+// time in which nobody saw it or too much happened. What it leaves out is a hole, which is read when somebody asks.
+import { pause } from "cairn-client/attempt";
+import { namePath, withQuery } from "cairn-client/requests";
+import { changeOf, follow, type Change } from "cairn-client/stream";
+import { Allowance } from "../base/allowance";
 import { Store } from "../base/store";
-
-export const kinds = ["created", "updated", "deleted", "expired"] as const;
-export type Kind = (typeof kinds)[number];
-
-/** One event as the timeline shows it: its value stays with the cluster. */
-export interface TimelineEntry {
-  /** Of this page, for drawing. */
-  key: number;
-  /** Null: not known. */
-  at_ms: number | null;
-  kind: Kind | "gap";
-  name: string;
-  /** Of the change; 0 for a gap. */
-  index: number;
-  text: string;
-}
-
-/** What was there when it was paused. */
-export interface Held {
-  entries: TimelineEntry[];
-  total: number;
-}
+import { problemText } from "../connection/api";
+import { serverNow } from "../connection/clock";
+import { cairn, connection } from "../connection/connection";
+import { bytesOfChange, Feed, keptModel, newestIndex, response_bytes, type FeedOptions } from "../connection/feed";
+import { fillHole } from "./earlier_events";
+import { addChange, eventCount, type Entry, type Hole, type Write } from "./timeline";
 
 const entries_max = 5000;
-const gap_text = "Events are missing here because they are no longer in the history.";
-// Longer ones say more alone than beside each other.
-const both_characters_max = 32;
-// How far back to begin, in entries of the log. Nodes keep 100,000 changes, but fewer large ones.
-const spans = [1000, 50];
-
-/** What it was before and is now, where that is short. */
-function changeText({ value, previous }: Change): string {
-  const now = previewOf(value ?? "");
-  if (!previous || previous.value === null) return now;
-  const before = previewOf(previous.value);
-  return Math.max(now.length, before.length) > both_characters_max || now === before ? now : `${before} → ${now}`;
-}
-
-/** What is kept of a change; null when it is no event. Pure. */
-export function entryOf(change: Change, key: number, at_ms: number | null): TimelineEntry | null {
-  const { type, name, index } = change;
-  if (type === "gap") return { key, at_ms, kind: "gap", name: "", index: 0, text: gap_text };
-  // The present state is no event, either.
-  if (type === "value") return null;
-  return { key, at_ms, kind: change.expired ? "expired" : type, name, index, text: changeText(change) };
-}
+const events_max = 20_000;
+const trim_every_events = 1000;
+// More than this would keep the page from doing anything else. It then skips to the latest events.
+const flood_bytes_per_s = 100_000;
+const flood_burst_bytes = 500_000;
+const late_bytes_max = 200_000;
+const skip_pause_ms = 1000;
+const authors_bytes_per_s = 500;
+const authors_burst_bytes = 100_000;
+const retry_after_ms = 1000;
 
 export class EventsModel {
-  entries: TimelineEntry[] = [];
-  /** Of events, also of those that aren't kept any more. */
-  total = 0;
-  readonly held = new Store<Held | null>(null);
-  /** How often events were missing. */
-  gaps = 0;
+  entries: Entry[] = [];
+  /** The list is paused, and shows the entries up to this index. */
+  readonly paused_at = new Store<number | null>(null);
+  /** The hole that is being read, and why that fails. */
+  filling: Hole | null = null;
+  failure = "";
   readonly feed: Feed<Change>;
-  private next_key = 0;
-  /** Names whose history was read for the times of its events. */
-  private readonly timed = new Set<string>();
-  /** The newest index when this began: what came later happened before somebody's eyes. */
-  private began_at = 0;
+  /** The entries cover everything up to this index. */
+  private seen = 0;
+  /** Aborts when nobody sees the list. */
+  private shown = AbortSignal.abort();
+  private stop_filling = new AbortController();
+  private taken = 0;
+  private readonly asked = new WeakSet<Write>();
+  private readonly authors = new Allowance(authors_bytes_per_s, authors_burst_bytes);
 
   constructor(readonly prefix: string) {
     this.feed = new Feed(
@@ -80,69 +53,132 @@ export class EventsModel {
     this.feed.stop();
   }
 
-  pause(): void {
-    this.held.set({ entries: [...this.entries], total: this.total });
+  /** Whether it is still unknown if there are any events. */
+  get is_loading(): boolean {
+    return this.seen === 0 || this.filling !== null;
   }
 
-  goOn(): void {
-    this.held.set(null);
-  }
-
-  private async *follow(options: StreamOptions): AsyncGenerator<Change> {
-    this.began_at = connection.get().cluster?.applied_index ?? 0;
-    let cursor = await this.beginning();
+  private async *follow(options: FeedOptions): AsyncGenerator<Change> {
+    const { signal } = options;
+    this.shown = signal;
+    let is_gap = false;
     while (true) {
-      for await (const change of cairn.events(this.prefix, { ...options, cursor })) {
-        if (change.type === "gap") {
-          cursor = await newestCursor(options.signal);
-          // A cluster that was set up anew has lower indexes.
-          this.began_at = Number(cursor);
-        }
-        yield change;
-        // All current values would follow.
-        if (change.type === "gap") break;
-      }
+      const newest = await newestIndex(signal);
+      // A cluster that was set up anew has lower indexes.
+      if (is_gap && newest < this.seen) this.seen = 0;
+      this.skipTo(newest);
+      is_gap = yield* this.keepUp(options);
+      await pause(skip_pause_ms, signal);
+      signal.throwIfAborted();
     }
   }
 
-  /** A cursor from which nodes still have all events: a list of that time can only be had as long as they do. */
-  private async beginning(): Promise<string | undefined> {
-    for (const span of spans) {
-      const at_index = Math.max(1, this.began_at - span);
-      const query = { prefix: this.prefix, limit: 1, keys_only: "true", consistency: "local", at_index };
+  /** Follows the stream until it brings too much, falls far behind, or has a gap. True: it has a gap. */
+  private async *keepUp(options: FeedOptions): AsyncGenerator<Change, boolean> {
+    const flood = new Allowance(flood_bytes_per_s, flood_burst_bytes);
+    let late_bytes = 0;
+    // The client's events() leaves out `progress`, which says how far a quiet stream has come.
+    for await (const message of follow(cairn["nodes"], "events", this.prefix, options, String(this.seen))) {
+      options.signal.throwIfAborted();
+      // All current values would follow.
+      if (message.type === "gap") return true;
+      if (!message.cursor.includes(".")) this.seen = Math.max(this.seen, Number(message.cursor));
+      const change = changeOf(message);
+      if (!change) continue;
+      yield change;
+      const bytes = bytesOfChange(change);
+      flood.spend(bytes);
+      late_bytes = change.index <= (connection.get().cluster?.applied_index ?? 0) ? late_bytes + bytes : 0;
+      if (flood.left < 0 || late_bytes > late_bytes_max) break;
+    }
+    return false;
+  }
+
+  private skipTo(newest: number): void {
+    // A write that the stream left in the middle is read again. A node that only lags behind doesn't lower `seen`.
+    this.entries = this.entries.filter(({ index }) => index <= this.seen);
+    const last = this.entries.at(-1);
+    if (newest > this.seen) {
+      const after = last?.type === "unread" && last.index === this.seen ? last.after : this.seen;
+      if (after !== this.seen) this.entries.pop();
+      this.entries.push({ type: "unread", after, index: newest });
+      this.seen = newest;
+    }
+    const hole = this.entries.at(-1);
+    if (hole?.type === "unread") void this.fill(hole);
+  }
+
+  /** Reads the latest events of this hole. Tries until it works, or nobody sees the list. */
+  async fill(hole: Hole): Promise<void> {
+    this.stop_filling.abort();
+    const stop = new AbortController();
+    const signal = AbortSignal.any([this.shown, stop.signal]);
+    this.stop_filling = stop;
+    this.filling = hole;
+    while (!signal.aborted) {
+      this.feed.draw();
       try {
-        await cairn.request({ method: "GET", path: withQuery("/v1/values", query) });
-        return String(at_index);
+        for await (const writes of fillHole(this.prefix, hole, signal)) {
+          const position = this.entries.indexOf(hole);
+          // The list has moved on.
+          if (position < 0) break;
+          this.entries.splice(position, 1, ...(hole.index > hole.after ? [hole] : []), ...writes);
+          this.feed.draw();
+        }
+        break;
       } catch (error) {
-        if (!hasStatus(error, 410)) return undefined;
+        if (!signal.aborted) this.failure = problemText(error);
+        await pause(retry_after_ms, signal);
       }
     }
-    return undefined;
-  }
-
-  /**
-   * When the earlier events of a name were. Streams don't say it, but its history does, as far as it goes back. To be
-   * called for what is in sight.
-   */
-  async readTimes(name: string): Promise<void> {
-    if (this.timed.has(name)) return;
-    this.timed.add(name);
-    const { versions } = await cairn.history(name, { consistency: "local" }).catch(() => ({ versions: [] }));
-    const times = new Map(versions.map(({ index, time }) => [index, Date.parse(time) || null]));
-    this.entries = this.entries.map((entry) =>
-      entry.at_ms === null && entry.name === name ? { ...entry, at_ms: times.get(entry.index) ?? null } : entry,
-    );
+    if (stop.signal.aborted) return;
+    this.filling = null;
+    this.failure = "";
     this.feed.draw();
   }
 
+  /** When a write was, and with which token. Streams don't say it, but a name's history does. False: ask again later. */
+  readAuthor(write: Write): boolean {
+    const [event] = write.events;
+    if (this.asked.has(write) || !event) return true;
+    if (this.shown.aborted || this.authors.left < 0) return false;
+    this.asked.add(write);
+    this.authors.spend(response_bytes);
+    const path = withQuery(namePath("/v1/history/", event.name), { after: write.index + 1, limit: 1, consistency: "local" });
+    const take = (answer: unknown) => {
+      this.authors.spend(JSON.stringify(answer).length);
+      const [version] = (answer as { versions: { index: number; time?: string; by?: string }[] }).versions;
+      if (version?.index !== write.index) return;
+      write.at_ms = Date.parse(version.time ?? "") || write.at_ms;
+      write.by = version.by;
+      this.feed.draw();
+    };
+    // The row then shows its index, and asks again when it next comes into sight.
+    cairn.request({ method: "GET", path }, { signal: this.shown }).then(take, () => this.asked.delete(write));
+    return true;
+  }
+
   private take(change: Change): void {
-    const entry = entryOf(change, this.next_key, change.index > this.began_at ? Date.now() : null);
-    if (!entry) return;
-    this.next_key += 1;
-    if (entry.kind === "gap") this.gaps += 1;
-    else this.total += 1;
-    this.entries.push(entry);
-    if (this.entries.length > entries_max * 1.2) this.entries = this.entries.slice(-entries_max);
+    addChange(this.entries, change, serverNow());
+    this.taken += 1;
+    if (this.taken % trim_every_events === 0) this.trim();
+  }
+
+  /** The oldest entries become a hole. What a paused list shows stays. */
+  private trim(): void {
+    const { entries } = this;
+    const paused_at = this.paused_at.get() ?? -1;
+    const from = entries.findIndex(({ index }) => index > paused_at);
+    if (from < 0) return;
+    let to = from;
+    let events = eventCount(entries.slice(from));
+    while (to < entries.length - 1 && (entries.length - to > entries_max || events > events_max)) {
+      events -= eventCount(entries.slice(to, to + 1));
+      to += 1;
+    }
+    const last = entries[to - 1];
+    if (to === from || !last) return;
+    entries.splice(from, to - from, { type: "unread", after: entries[from - 1]?.index ?? 0, index: last.index });
   }
 }
 

@@ -20,14 +20,20 @@ export function crumbsOf(prefix: string): { prefix: string; text: string }[] {
   }));
 }
 
+const crumbs_max = 7;
+
 function Crumbs({ place }: { place: Place }) {
   const crumbs = [{ prefix: "", text: "All names" }, ...crumbsOf(place.prefix)];
+  // One link stands for the folders in the middle, and leads to the last of them.
+  const hidden_count = crumbs.length - crumbs_max + 1;
+  if (hidden_count > 1) crumbs.splice(1, hidden_count, { prefix: crumbs[hidden_count]?.prefix ?? "", text: "…" });
   return (
     <nav class="crumbs" aria-label="Folder">
       {crumbs.map(({ prefix, text }, i) => (
         <a
           key={prefix}
           class="cut"
+          title={visibleName(prefix) || undefined}
           href={formatPlace({ ...place, prefix, search: "" })}
           aria-current={i === crumbs.length - 1 ? "location" : undefined}
         >
@@ -105,18 +111,23 @@ const status_texts = {
 
 interface NoteProps {
   state: FeedState;
+  /** In place of "Live". */
+  pace?: string;
   children: ComponentChildren;
 }
 
-export function FeedNote({ state: { status }, children }: NoteProps) {
+export function FeedNote({ state, pace, children }: NoteProps) {
   const { cluster, status: connected } = useStore(connection);
+  // A list that has no stream open doesn't notice it.
+  const status = connected === "lost" && state.status !== "forbidden" ? "broken" : state.status;
   // Then lists are what this node has itself.
   const cut_off = connected === "connected" && cluster?.ready === false;
-  const text = cut_off ? `No quorum · as node ${cluster.node} has it, maybe out of date` : status_texts[status];
+  const usual = (status === "live" && pace) || status_texts[status];
+  const text = cut_off ? `No quorum · as node ${cluster.node} has it, maybe out of date` : usual;
   return (
     <p class="note" role="status">
       <span class={`dot ${cut_off ? "connecting" : status}`} aria-hidden="true" /> {text}
-      {status !== "forbidden" && <> · {children}</>}
+      {status !== "forbidden" && children && <> · {children}</>}
     </p>
   );
 }

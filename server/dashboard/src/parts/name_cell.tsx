@@ -1,8 +1,9 @@
 // A value's name in a list. Where it is too long its middle is cut: names under one prefix differ at their end.
+import type { ComponentChildren } from "preact";
 import { visibleName } from "../base/bytes";
 import { Sign, type SignName } from "./sign";
 
-const tail_characters = 12;
+const tail = /[^]{0,12}$/u;
 
 interface Props {
   name: string;
@@ -10,13 +11,17 @@ interface Props {
   folder_length?: number;
   /** What it is; none: the list says it. */
   sign?: SignName;
+  /** Before the name. */
+  children?: ComponentChildren;
 }
 
-export function NameCell({ name, folder_length = 0, sign }: Props) {
+export function NameCell({ name, folder_length = 0, sign, children }: Props) {
   const text = visibleName(name.slice(folder_length));
-  const cut = Math.max(0, text.length - tail_characters);
+  // Not between the two halves of a character.
+  const cut = text.search(tail);
   return (
     <span class="cell-name" role="gridcell" title={visibleName(name)}>
+      {children}
       {sign && <Sign name={sign} />}
       {folder_length > 0 && <span class="sr">{visibleName(name.slice(0, folder_length))}</span>}
       <span class="head">{text.slice(0, cut)}</span>

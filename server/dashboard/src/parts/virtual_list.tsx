@@ -2,6 +2,7 @@
 // End, Enter; where rows can be marked, Space.
 import type { ComponentChildren } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import type { Hold } from "./hold";
 
 export interface Column {
   /** The class of its heading and of its cells. */
@@ -28,6 +29,10 @@ interface Props {
   };
   /** The last rows are in sight. */
   onEnd?(): void;
+  /** Called after each drawing with the first row in sight, and how many rows fit. */
+  onSight?(first: number, rows: number): void;
+  /** For a list whose rows come and go. */
+  hold?: Hold;
   /** More keys. True: it was one of them. */
   onKey?(key: string): boolean;
   /** Its cells, with role="gridcell". */
@@ -172,7 +177,7 @@ function useKeys(props: Props, box: { current: Element | null }, { height, row_p
 }
 
 export function VirtualList(props: Props) {
-  const { count, selected, marks } = props;
+  const { count, selected, marks, hold } = props;
   const box = useRef<HTMLDivElement>(null);
   const [sight, updateSight] = useSight(box);
   const { top, height, row_px } = sight;
@@ -186,6 +191,7 @@ export function VirtualList(props: Props) {
   useEffect(() => {
     if (last >= count) props.onEnd?.();
   }, [last, count]);
+  useLayoutEffect(() => props.onSight?.(Math.floor(top / row_px), Math.ceil(height / row_px)));
 
   const pointer = usePointer(props);
   const onKeyDown = useKeys(props, box, sight, last_selected.current);
@@ -204,6 +210,7 @@ export function VirtualList(props: Props) {
       onScroll={({ currentTarget: { scrollTop, clientHeight } }) => updateSight({ top: scrollTop, height: clientHeight })}
       onKeyDown={onKeyDown}
       onPointerUp={pointer.onUp}
+      {...hold?.list}
     >
       <div class="virtual-head" role="row" aria-rowindex={1} style={{ height: `${head_px}px` }}>
         {props.columns.map(({ cell, heading }) => (
@@ -212,7 +219,7 @@ export function VirtualList(props: Props) {
           </span>
         ))}
       </div>
-      <div class="virtual-all" role="rowgroup" style={{ height: `${count * row_px}px` }}>
+      <div class="virtual-all" role="rowgroup" style={{ height: `${count * row_px}px` }} {...hold?.rows}>
         {Array.from({ length: Math.max(0, last - first) }, (_, i) => first + i).map((position) => (
           <div
             key={props.rowKey(position)}

@@ -1,23 +1,40 @@
 // The rows of a list of values, in name order: values, and folders of those whose names go on. Pure.
+import { binaryOf } from "cairn-client/names";
 import type { Bytes, Expiry, Value } from "cairn-client/values";
+import { visibleName } from "../base/bytes";
 import { previewOf } from "../base/preview";
 
 export interface Row extends Expiry {
   /** Of a folder: with the slash at its end. A value with the same name is listed inside the folder. */
   name: string;
+  /** orderOf(name) */
+  order: string;
   /** Of its last write; 0: it is a folder. */
   index: number;
   /** The beginning of the value: the rest stays with the cluster. */
   text: string;
   is_binary: boolean;
+  /** When and with which token it was written, if that is known. */
+  at_ms?: number;
+  by?: string;
+  /** The stream left a question open: who wrote this value, or whether this folder is empty now. */
+  is_unsure?: boolean;
+  /** It was deleted, and only keeps its place while the list holds still. */
+  is_gone?: boolean;
 }
 
-export function rowOf({ name, value, index, expire, lease }: Value): Row {
-  return { name, index, text: previewOf(value), is_binary: typeof value !== "string", expire, lease };
+/** These strings sort as the names do on a node. */
+export function orderOf(name: string): string {
+  return /^[\0-\x7f]*$/.test(name) ? name : binaryOf(name);
+}
+
+export function rowOf({ name, value, index, expire, lease }: Value, more: Partial<Row> = {}): Row {
+  const is_binary = typeof value !== "string";
+  return { name, order: orderOf(name), index, text: previewOf(value), is_binary, expire, lease, ...more };
 }
 
 export function folderRow(name: string): Row {
-  return { name, index: 0, text: "", is_binary: false };
+  return { name, order: orderOf(name), index: 0, text: "", is_binary: false };
 }
 
 /** The row under which a value is found in a folder: its own, or that of a folder in it. */
@@ -26,17 +43,26 @@ export function levelName(prefix: string, name: string): string {
   return end < 0 ? name : name.slice(0, end + 1);
 }
 
-/** Whether name or text contain every word, as a node finds them. */
+/** Whether name or text contain every word, as a node finds them. A name also matches as it is shown. */
 export function containsWords(search: string, name: string, value: Bytes): boolean {
-  const text = `${name}\n${typeof value === "string" ? value : ""}`.toLowerCase();
+  const text = `${name}\n${visibleName(name)}\n${typeof value === "string" ? value : ""}`.toLowerCase();
   return search
     .toLowerCase()
     .split(" ")
     .every((word) => text.includes(word));
 }
 
+const search_bytes_max = 512;
+
+/** What a node can search for: UTF-8 of a limited length, and not the symbols of visibleName(). It may find more. */
+export function nodeSearch(search: string): string {
+  const text = search.replace(/\\x[89a-f][0-9a-f]|[\u2400-\u241f\ufffd\p{Surrogate}]/giu, " ").trim();
+  // Long names differ at their end.
+  return orderOf(text).length <= search_bytes_max ? text : [...text].slice(-search_bytes_max / 4).join("");
+}
+
 export class RowList {
-  private rows: Row[] = [];
+  constructor(private rows: Row[] = []) {}
 
   get count(): number {
     return this.rows.length;
@@ -46,12 +72,17 @@ export class RowList {
     return this.rows[position];
   }
 
-  /** Where it is, or would be. */
-  private place(name: string): number {
+  slice(from: number, to: number): Row[] {
+    return this.rows.slice(from, to);
+  }
+
+  /** The position of the first row behind this name. */
+  after(name: string): number {
+    const order = orderOf(name);
     let [from, to] = [0, this.rows.length];
     while (from < to) {
       const middle = (from + to) >> 1;
-      if ((this.rows[middle] as Row).name < name) from = middle + 1;
+      if ((this.rows[middle] as Row).order <= order) from = middle + 1;
       else to = middle;
     }
     return from;
@@ -59,21 +90,43 @@ export class RowList {
 
   /** -1: it isn't there. */
   find(name: string): number {
-    const position = this.place(name);
+    const position = this.after(name) - 1;
     return this.rows[position]?.name === name ? position : -1;
   }
 
-  /** Unless it is older than what is there. */
+  /** Unless it is no newer than the value that is there. */
   put(row: Row): void {
-    const position = this.place(row.name);
-    const before = this.rows[position];
+    const position = this.after(row.name);
+    const before = this.rows[position - 1];
     if (before?.name !== row.name) this.rows.splice(position, 0, row);
-    else if (before.index <= row.index) this.rows[position] = row;
+    else if (before.index < row.index || row.index === 0) this.rows[position - 1] = row;
   }
 
   /** Unless it was written after that index. */
   remove(name: string, index = Infinity): void {
     const position = this.find(name);
     if (position >= 0 && (this.rows[position] as Row).index <= index) this.rows.splice(position, 1);
+  }
+
+  /** A page takes the place of the rows behind `after`, up to and including `last`; null: up to the end. */
+  replace(after: string, last: string | null, page: readonly Row[]): void {
+    const from = this.after(after);
+    const sorted = [...page].sort((one, other) => (one.order < other.order ? -1 : 1));
+    this.rows.splice(from, (last === null ? this.count : this.after(last)) - from, ...sorted);
+  }
+
+  /**
+   * A copy to draw, in which no row comes or goes among the neighbours `still`. With `is_top`, none comes before them
+   * either. `waiting` counts the rows that would have.
+   */
+  heldAt(still: readonly Row[], is_top: boolean): { rows: RowList; waiting: number } {
+    const [first, last] = [still[0], still.at(-1)];
+    if (!first || !last) return { rows: new RowList(this.rows.slice()), waiting: 0 };
+    const from = is_top ? 0 : this.after(first.name) - (this.find(first.name) < 0 ? 0 : 1);
+    const to = this.after(last.name);
+    const held = still.map((row) => this.rows[this.find(row.name)] ?? (row.is_gone ? row : { ...row, is_gone: true }));
+    const gone = held.filter((row) => row.is_gone).length;
+    const added = to - from - (held.length - gone);
+    return { rows: new RowList(this.rows.slice(0, from).concat(held, this.rows.slice(to))), waiting: added + gone };
   }
 }

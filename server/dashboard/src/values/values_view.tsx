@@ -2,12 +2,16 @@
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { setRequest, streamPath, withQuery } from "cairn-client/requests";
 import { visibleName } from "../base/bytes";
+import { ChangedCell } from "../parts/changed_cell";
 import { connection } from "../connection/connection";
 import { copyAndTell } from "../parts/copy";
 import { Countdown } from "../parts/countdown";
 import { curlLine, curlStreamLine } from "../connection/curl";
+import { useFeed } from "../connection/feed";
 import { FeedNote, PlaceBar, ReadablePrefixes } from "../parts/feed_view";
-import { count } from "../base/format";
+import { FolderFacts, FolderSize, useFolderActions } from "../folders/folder_parts";
+import { count, counted } from "../base/format";
+import { HoldNote, useHold, type Hold } from "../parts/hold";
 import { MarkBar, useMarks, type Marks } from "./marks";
 import { Menu } from "../parts/menu";
 import { NameCell } from "../parts/name_cell";
@@ -17,7 +21,7 @@ import { useGrants } from "../connection/session";
 import { Sign } from "../parts/sign";
 import { useStore } from "../base/store";
 import { ValuePanel } from "../editor/value_panel";
-import type { Row } from "./value_rows";
+import { levelName, RowList, type Row } from "./value_rows";
 import { valuesOf, type ValuesModel } from "./values_model";
 import { VirtualList, type Column } from "../parts/virtual_list";
 
@@ -26,7 +30,7 @@ const columns: Column[] = [
   { cell: "cell-name", heading: "Name" },
   { cell: "cell-value", heading: "Value" },
   { cell: "cell-expire", heading: "Expires in" },
-  { cell: "cell-index", heading: "Index" },
+  { cell: "cell-changed", heading: "Changed" },
 ];
 
 interface CellsProps {
@@ -52,19 +56,17 @@ function Cells({ row, folder_length, marked, onMark }: CellsProps) {
           )}
         </span>
         <NameCell name={row.name} folder_length={hidden_length} sign={is_folder ? "folder" : "file"} />
-        <span class={row.is_binary ? "cell-value bytes" : "cell-value"} role="gridcell">
-          {row.text}
+        <span class={`cell-value ${row.is_gone ? "gone" : row.is_binary ? "bytes" : ""}`} role="gridcell">
+          {row.is_gone ? "no longer in this list" : is_folder ? <FolderSize prefix={row.name} /> : row.text}
         </span>
         <span class="cell-expire" role="gridcell">
-          {row.expire ? (
-            <Countdown expire={row.expire} />
+          {row.is_gone ? null : row.expire ? (
+            <Countdown expire={row.expire} name={row.name} index={row.index} />
           ) : (
             row.lease && <span title={`Tied to ${visibleName(row.lease)}`}>with lease</span>
           )}
         </span>
-        <span class="cell-index" role="gridcell">
-          {row.index || ""}
-        </span>
+        <ChangedCell index={row.is_gone ? 0 : row.index} at_ms={row.at_ms} by={row.by} />
       </>
     ),
     [row, folder_length, marked],
@@ -74,7 +76,8 @@ function Cells({ row, folder_length, marked, onMark }: CellsProps) {
 function NoValues({ place, model }: { place: Place; model: ValuesModel }) {
   const { base } = useStore(connection);
   const may_write = mayWriteBelow(useGrants(), place.prefix);
-  if (model.next !== null) return <p class="empty">{model.failure || (place.search ? "Searching…" : "Loading…")}</p>;
+  const problem = model.failure || model.feed.state.get().problem;
+  if (model.next !== null) return <p class="empty">{problem || (place.search ? "Searching…" : "Loading…")}</p>;
   if (place.search) return <p class="empty">No values match your search.</p>;
   return (
     <div class="empty">
@@ -92,22 +95,37 @@ function NoValues({ place, model }: { place: Place; model: ValuesModel }) {
   );
 }
 
-function countText({ rows, next, search }: ValuesModel): string {
+/** Empty for a folder that isn't read completely: its facts say how large it is. */
+function countText({ rows, is_complete, search }: ValuesModel): string {
+  if (!is_complete && !search) return "";
   const [one, many] = search ? ["match", "matches"] : ["entry", "entries"];
-  return `${count(rows.count)}${next === null ? "" : "+"} ${rows.count === 1 ? one : many}`;
+  return `${count(rows.count)}${is_complete ? "" : "+"} ${rows.count === 1 ? one : many}`;
+}
+
+/** The rows to draw. While the list holds still, none comes or goes in sight. */
+function useRows(model: ValuesModel, version: number, is_held: boolean) {
+  const drawn = useMemo(() => ({ rows: new RowList(), first: 0, room: 0 }), [model]);
+  const { rows, waiting } = useMemo(() => {
+    const still = is_held ? drawn.rows.slice(drawn.first, drawn.first + drawn.room + 1) : [];
+    return model.rows.heldAt(still, drawn.first === 0);
+  }, [model, version, is_held]);
+  const onSight = (first: number, room: number) => {
+    Object.assign(drawn, { rows, first, room });
+    model.look(rows.at(first - 1)?.name ?? "", room);
+  };
+  return { rows, waiting, onSight };
 }
 
 const follow_after_ms = 120;
 
 /** Folders are entered, values opened. While one is open, the keys that select another open that. */
-function useOpening(place: Place, model: ValuesModel) {
+function useOpening(place: Place, rows: RowList) {
   const [selected, setSelected] = useState<string | null>(place.name);
   const [takes_focus, setTakesFocus] = useState(false);
   const timer = useRef<ReturnType<typeof setTimeout>>();
   /** The next list goes on with the keys. */
   const entered = useRef(false);
   useEffect(() => () => clearTimeout(timer.current), []);
-  const { rows } = model;
   const enter = (prefix: string, from: string | null) => {
     setSelected(from);
     entered.current = true;
@@ -138,22 +156,24 @@ function useOpening(place: Place, model: ValuesModel) {
     enter(prefix.slice(0, prefix.slice(0, -1).lastIndexOf("/") + 1), prefix);
     return true;
   };
-  // The first, until one was chosen.
-  const selected_at = selected === null ? 0 : rows.find(selected);
+  // The first, until one was chosen in this folder. A link to a folder further up selects the way back.
+  const is_below = selected !== null && selected.startsWith(place.prefix);
+  const selected_at = is_below ? rows.find(place.search ? selected : levelName(place.prefix, selected)) : 0;
   return { open, select, onKey, entered, takes_focus, selected_at };
 }
 
 interface ListProps {
   place: Place;
-  model: ValuesModel;
+  rows: RowList;
+  hold: Hold;
+  onSight(first: number, room: number): void;
   marks: Marks;
   /** A click marks a value: fingers have no other keys. */
   marking: boolean;
   opening: ReturnType<typeof useOpening>;
 }
 
-function ValueList({ place, model, marks, marking, opening }: ListProps) {
-  const { rows } = model;
+function ValueList({ place, rows, hold, onSight, marks, marking, opening }: ListProps) {
   useEffect(() => {
     if (opening.entered.current) document.querySelector<HTMLElement>(".virtual")?.focus();
     opening.entered.current = false;
@@ -170,7 +190,8 @@ function ValueList({ place, model, marks, marking, opening }: ListProps) {
       onSelect={opening.select}
       onOpen={opening.open}
       onKey={opening.onKey}
-      onEnd={() => model.readOn()}
+      hold={hold}
+      onSight={onSight}
       rowKey={(position) => rows.at(position)?.name ?? ""}
       row={(position) => {
         const row = rows.at(position);
@@ -184,12 +205,15 @@ function ValueList({ place, model, marks, marking, opening }: ListProps) {
 export function ValuesView({ place }: { place: Place }) {
   const { prefix, search } = place;
   const model = valuesOf(prefix, search);
-  const state = useStore(model.feed.state);
+  const state = useFeed(model.feed);
+  const hold = useHold(model);
+  const { rows, waiting, onSight } = useRows(model, state.version, hold.is_held);
   const { base } = useStore(connection);
   const grants = useGrants();
-  const marks = useMarks(model.rows);
+  const marks = useMarks(rows);
   const [marking, setMarking] = useState(false);
-  const opening = useOpening(place, model);
+  const opening = useOpening(place, rows);
+  const folder = useFolderActions(prefix);
   const list_path = withQuery("/v1/values", { prefix, search: search || undefined });
   const actions = [
     { label: marking ? "Stop selecting" : "Select values", onSelect: () => setMarking(!marking) },
@@ -201,35 +225,41 @@ export function ValuesView({ place }: { place: Place }) {
       label: "Copy watch as curl",
       onSelect: () => void copyAndTell(curlStreamLine(base, streamPath("watch", prefix, true))),
     },
+    ...folder.items,
   ];
   return (
     <section aria-label="Values" class={marking || marks.names.size > 0 ? "marking" : ""}>
       <PlaceBar
         place={place}
         note={
-          <FeedNote state={state}>
+          <FeedNote state={state} pace={model.is_busy ? "Busy, updated at intervals" : undefined}>
             {countText(model)}
           </FeedNote>
         }
       >
         {/* An empty list has a button of its own. */}
-        {mayWriteBelow(grants, prefix) && (model.rows.count > 0 || search) && (
+        {mayWriteBelow(grants, prefix) && (rows.count > 0 || search) && (
           <button type="button" class="primary" aria-label="Create value" onClick={() => openValue("")}>
             <Sign name="plus" /> <span>Create value</span>
           </button>
         )}
         <Menu label="Actions for this list" items={actions} />
       </PlaceBar>
+      <HoldNote waiting={waiting > 0 ? `${counted(waiting, "change")} to show` : ""} />
       <div class="split">
         {state.status === "forbidden" ? (
           <ReadablePrefixes place={place} />
-        ) : model.rows.count === 0 ? (
+        ) : rows.count === 0 ? (
           <NoValues place={place} model={model} />
         ) : (
-          <ValueList key={`${prefix}?${search}`} {...{ place, model, marks, marking, opening }} />
+          <ValueList key={`${prefix}?${search}`} {...{ place, rows, hold, onSight, marks, marking, opening }} />
         )}
         <ValuePanel place={place} takes_focus={opening.takes_focus} />
       </div>
+      <p class="list-foot">
+        <FolderFacts prefix={prefix} />
+      </p>
+      {folder.dialog}
       <MarkBar marks={marks} may_delete={[...marks.names].every((name) => mayWrite(grants, name))} />
     </section>
   );

@@ -1,0 +1,27 @@
+// When a row was written, and with which token. Its index is shown if the nodes no longer know.
+import { ago } from "../base/format";
+import { useNow } from "../base/store";
+import { serverNow } from "../connection/clock";
+
+export interface Written {
+  index: number;
+  /** By the cluster's clock. */
+  at_ms?: number;
+  /** Name of the token. */
+  by?: string;
+}
+
+export function ChangedCell({ index, at_ms, by }: Written) {
+  useNow(10_000);
+  const who = by ? ` by ${by}` : "";
+  const when = at_ms ? ago(at_ms, serverNow()) : `index ${index}`;
+  return (
+    <span
+      class="cell-changed"
+      role="gridcell"
+      title={at_ms ? `${new Date(at_ms).toLocaleString("en-GB")}${who}, index ${index}` : undefined}
+    >
+      {index > 0 && when + who}
+    </span>
+  );
+}

@@ -1,0 +1,56 @@
+// Reads one page of a list of values.
+import { hasStatus } from "cairn-client/error";
+import { withQuery } from "cairn-client/requests";
+import { decodeValue, type Expiry, type JsonBytes } from "cairn-client/values";
+import { cairn, connection } from "../connection/connection";
+import { response_bytes } from "../connection/feed";
+import { containsWords, folderRow, nodeSearch, rowOf, type Row } from "./value_rows";
+
+interface Listed {
+  values: (JsonBytes & Expiry & { name: string; index: number; time?: string; by?: string })[];
+  folders?: string[];
+  next?: string;
+}
+
+export interface PageQuery {
+  prefix: string;
+  search: string;
+  after: string;
+  limit: number;
+}
+
+export interface Page {
+  rows: Row[];
+  /** The next page begins after this name; null: there is none. */
+  next: string | null;
+  /** Read without a quorum: what the node has itself, which may be old. */
+  is_local: boolean;
+  /** About what it took on the wire. */
+  bytes: number;
+}
+
+// Then what the node has itself is better than nothing.
+const patience = "3s";
+
+async function list({ prefix, search, after, limit }: PageQuery, signal: AbortSignal, consistency?: "local") {
+  const kind = search ? { search: nodeSearch(search) || undefined } : { delimiter: "/" };
+  const path = withQuery("/v1/values", { prefix, ...kind, after: after || undefined, limit, consistency });
+  const ask = async (details?: "true") =>
+    (await cairn.request({ method: "GET", path: withQuery(path, { details }) }, { signal, timeout: patience })) as Listed;
+  // Older nodes reject `details`.
+  return ask("true").catch((error: unknown) => (hasStatus(error, 400) ? ask() : Promise.reject(error)));
+}
+
+export async function readPage(query: PageQuery, signal: AbortSignal): Promise<Page> {
+  const agreed = connection.get().cluster?.ready ? await list(query, signal).catch(() => null) : null;
+  const listed = agreed ?? (await list(query, signal, "local"));
+  const { search } = query;
+  const is_exact = nodeSearch(search) === search;
+  const rows = (listed.folders ?? []).map(folderRow);
+  for (const item of listed.values) {
+    const value = decodeValue(item) ?? "";
+    if (!is_exact && !containsWords(search, item.name, value)) continue;
+    rows.push(rowOf({ ...item, value }, { at_ms: item.time ? Date.parse(item.time) : undefined, by: item.by }));
+  }
+  return { rows, next: listed.next ?? null, is_local: !agreed, bytes: response_bytes + JSON.stringify(listed).length };
+}
