@@ -178,18 +178,23 @@ scenario("editing: a check asks before broken JSON, YAML or a typo for false is 
   await close();
 });
 
-scenario("editing: an INI file with mixed line ends is text, and files keep their bytes", async (browser) => {
+scenario("editing: an INI file with mixed line ends is text, and keeps them", async (browser) => {
   const cluster = await startCluster(1);
   await put(cluster.base, "ini", "[db]\r\nhost=a\nport=1\r\n");
   const { page, close } = await open(browser, cluster, "#/values?name=ini");
   equal(await field(page).inputValue(), "[db]\nhost=a\nport=1\n", "as text");
-  await page.getByText("Mixed line endings are preserved.").waitFor();
+  await page.getByText("Saving keeps mixed line endings.").waitFor();
   equal(await page.locator(".verdict").textContent(), "", "no verdict");
   await field(page).fill("[db]\nhost=b\nport=1\n");
   await button(page, "Save").click();
   await saved(page);
   equal(String(await stored(cluster, "ini")), "[db]\r\nhost=b\nport=1\r\n", "each line keeps its end");
+  await close();
+});
 
+longScenario("editing: a file becomes a new value, and is downloaded with the same bytes", async (browser) => {
+  const cluster = await startCluster(1);
+  const { page, close } = await open(browser, cluster, "#/values");
   await create(page, "files/");
   await upload(page, "logo", png());
   await page.getByText("PNG image, 1 × 1 pixels").waitFor();
@@ -224,11 +229,30 @@ scenario("editing: a link to a value that can't be read says why", async (browse
   await close();
 });
 
-longScenario("editing: INI sections aren't taken for JSON", async (browser) => {
+longScenario("editing: the panel follows renewals and the cluster's clock", async (browser) => {
   const cluster = await startCluster(1);
-  await put(cluster.base, "ini", "[db]\nport=1\n");
-  const { page, close } = await open(browser, cluster, "#/values?name=ini");
-  equal(await page.locator(".verdict").textContent(), "", "no verdict");
+  const { index } = await put(cluster.base, "session", "x", { ttl: "10m" });
+  const { page, close } = await open(browser, cluster, "#/values");
+  await page.clock.setSystemTime(Date.now() + 3 * 86_400_000);
+  await page.reload();
+  await show(page, "session");
+  await page.locator(".facts", { hasText: /expires in \d+ min/ }).waitFor();
+  await page.locator(".timeline time", { hasText: /^\d\d:\d\d:\d\d$/ }).waitFor();
+  const headers = { "Content-Type": "application/json", "If-Match": `"${index}"` };
+  good((await fetch(`${cluster.base}/v1/values/session`, { method: "PATCH", headers, body: '{"ttl":"5h"}' })).ok, "renewed");
+  await page.locator(".facts", { hasText: "expires in 4 h" }).waitFor();
+  await close();
+});
+
+longScenario("editing: the place of an error comes into sight", async (browser) => {
+  const cluster = await startCluster(1);
+  await put(cluster.base, "long.json", `[\n${"1,\n".repeat(200)}x,\n${"1,\n".repeat(200)}1]`);
+  const { page, close } = await open(browser, cluster, "#/values?name=long.json");
+  await verdict(page, "line 202, column 1");
+  await button(page, "Go there").click();
+  const line_top_px = 201 * 20;
+  const isInSight = (box, top) => box.scrollTop <= top + 8 && top < box.scrollTop + box.clientHeight;
+  await until("scrolled", () => page.locator(".text-field").evaluate(isInSight, line_top_px));
   await close();
 });
 
@@ -286,7 +310,7 @@ longScenario("editing: files in other encodings, large files, and files that are
   await store(cluster, "wide.json", utf16('{"a":1}\r\n'));
   await store(cluster, "marked", "\ufefftrue\r\n");
   const { page, close } = await open(browser, cluster, "#/values?name=wide.json");
-  await page.getByText("The encoding, UTF-16LE, is preserved. CRLF line endings are preserved.").waitFor();
+  await page.getByText("Saving keeps UTF-16LE and CRLF line endings.").waitFor();
   equal(await button(page, "Save").isDisabled(), true, "opening changes nothing");
   await field(page).fill('{"a":2}\n');
   await button(page, "Save").click();
@@ -314,7 +338,7 @@ longScenario("editing: files in other encodings, large files, and files that are
     await upload(page, "big", Buffer.alloc(mebibytes * 2 ** 20, 0x80));
     await page.getByText(`${mebibytes} MiB and is too large to edit`).waitFor();
     await button(page, "Save").click();
-    await verdict(page, new RegExp(`This value has ${mebibytes} MiB and was not saved.*1048576`));
+    await verdict(page, new RegExp(`This value has ${mebibytes} MiB.*too large.*1048576`));
   }
   await page.locator(".editor").evaluate((form) => {
     const dataTransfer = new DataTransfer();

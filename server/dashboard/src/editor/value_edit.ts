@@ -47,6 +47,15 @@ function lacksKeepExpiry(error: unknown): boolean {
   return hasStatus(error, 400, 503) && error.outcome !== "unknown" && error.message.includes("keep_expiry");
 }
 
+const default_value_bytes_max = 1 << 20;
+
+/** Goes before the error of a save that may be due to the size. Sending too much can time out before the node refuses. */
+function sizeRemark(error: unknown, value: Bytes): string {
+  const size = toBytes(value).length;
+  if (hasStatus(error, 413)) return `This value has ${sizeText(size)}. `;
+  return hasStatus(error, 0) && size > default_value_bytes_max ? `This value has ${sizeText(size)}; the default limit is 1 MiB. ` : "";
+}
+
 export function hasNewText({ draft, bytes, basis }: EditState): boolean {
   if (!basis) return draft.format === "large" || draft.text !== "";
   return bytes === null || !sameBytes(bytes, basis.value);
@@ -219,8 +228,7 @@ export class ValueEdit {
       }, unconfirmed !== null);
     } catch (error) {
       if (mayBeApplied(error)) this.state.update({ unconfirmed: value });
-      const size = hasStatus(error, 413) ? `This value has ${sizeText(toBytes(value).length)} and was not saved. ` : "";
-      await this.explain(error, "save", size);
+      await this.explain(error, "save", sizeRemark(error, value));
       const theirs = this.state.get().clash?.theirs;
       // The conflict may be with this edit's own earlier attempt.
       if (!theirs || !sameBytes(theirs.value, value) || !this.confirm(theirs)) return false;

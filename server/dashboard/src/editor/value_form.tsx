@@ -56,7 +56,7 @@ const compared_at_once_bytes_max = 20_000;
 const typing_pause_ms = 400;
 
 /** What saving would change. It is in sight while somebody types, so that saving takes no extra step. */
-function Changes({ old, now }: { old: Bytes; now: Bytes }) {
+function Changes({ edit, old, now }: { edit: ValueEdit; old: Bytes; now: Bytes }) {
   const [settled, setSettled] = useState<Bytes | null>(null);
   const is_small = old.length + now.length <= compared_at_once_bytes_max;
   useEffect(() => {
@@ -64,11 +64,21 @@ function Changes({ old, now }: { old: Bytes; now: Bytes }) {
     return () => clearTimeout(timer);
   }, [now]);
   const shown = is_small ? now : settled;
+  const revert = (button: HTMLButtonElement) => {
+    // The button goes away with the changes.
+    button.form?.querySelector<HTMLElement>("textarea, .tools button")?.focus();
+    edit.revert();
+  };
   return (
-    <details class="changes" open>
-      <summary>Your changes</summary>
-      {shown === null ? <p class="note">Comparing…</p> : <Difference old={old} now={shown} />}
-    </details>
+    <div class="changes">
+      <details open>
+        <summary>Your changes</summary>
+        {shown === null ? <p class="note">Comparing…</p> : <Difference old={old} now={shown} />}
+      </details>
+      <button type="button" class="quiet" disabled={edit.state.get().busy} onClick={(event) => revert(event.currentTarget)}>
+        Revert
+      </button>
+    </div>
   );
 }
 
@@ -186,13 +196,7 @@ export function ValueForm({ edit, live, onSaved }: Props) {
   const is_waiting = useLacksLeader() && busy;
   const { submit, is_checking, question } = useCheckedSave(edit, onSaved);
   const drop = useFileDrop(fixed ? null : edit);
-  const is_changed = basis !== null && hasNewText(state);
   const can_save = !busy && bytes !== null && may_write && edit.is_dirty;
-  const revert = (event: Event) => {
-    // The button goes away with the changes.
-    (event.currentTarget as HTMLButtonElement).form?.querySelector<HTMLElement>("textarea, .tools button")?.focus();
-    edit.revert();
-  };
   return (
     <form
       class={drop.is_over ? "editor dropping" : "editor"}
@@ -211,18 +215,13 @@ export function ValueForm({ edit, live, onSaved }: Props) {
       )}
       {!may_write && <Refusal is_new={is_new} />}
       <ContentField edit={edit} fixed={fixed} />
-      {is_changed && bytes !== null && <Changes old={basis.value} now={bytes} />}
+      {basis && bytes !== null && hasNewText(state) && <Changes edit={edit} old={basis.value} now={bytes} />}
       {!fixed && (
         <footer class="bar">
           <button type="submit" class="primary" disabled={!can_save} title="Ctrl+S">
             {busy ? "Saving…" : is_checking ? "Checking…" : basis && !is_new ? "Save" : "Create"}
           </button>
           <Expiry edit={edit} />
-          {is_changed && (
-            <button type="button" class="quiet revert" disabled={busy} onClick={revert}>
-              Revert
-            </button>
-          )}
         </footer>
       )}
       {question}

@@ -121,10 +121,10 @@ export function formatNote(draft: Draft, bytes: Bytes | null): string {
   if (draft.format === "text") {
     const ends = lineEndsOf(draft.source);
     const kept = [
-      ...(draft.encoding === "UTF-8" ? [] : [`The encoding, ${draft.encoding}, is preserved.`]),
-      ...(ends === "LF" ? [] : [`${ends === "mixed" ? "Mixed" : ends} line endings are preserved.`]),
+      ...(draft.encoding === "UTF-8" ? [] : [draft.encoding]),
+      ...(ends === "LF" ? [] : [`${ends} line endings`]),
     ];
-    return kept.join(" ");
+    return kept.length > 0 ? `Saving keeps ${kept.join(" and ")}.` : "";
   }
   if (draft.format === "large" || bytes === null) return "";
   const text = decode(bytes)?.text;
@@ -133,7 +133,7 @@ export function formatNote(draft: Draft, bytes: Bytes | null): string {
 }
 
 export function sameBytes(one: Bytes, other: Bytes): boolean {
-  if (typeof one === "string" && typeof other === "string") return one === other;
+  if (one === other || (typeof one === "string" && typeof other === "string")) return one === other;
   const [these, those] = [toBytes(one), toBytes(other)];
   return these.length === those.length && these.every((byte, i) => byte === those[i]);
 }
