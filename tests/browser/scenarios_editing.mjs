@@ -334,7 +334,7 @@ longScenario("editing: files in other encodings, large files, and files that are
   await button(page, "Create").click();
   await saved(page);
   good(Buffer.alloc(1 << 20, 0x80).equals(await stored(cluster, "blob")), "dropped");
-  for (const mebibytes of [1.5, 20]) {
+  for (const mebibytes of ["1.5", "8.0"]) {
     await upload(page, "big", Buffer.alloc(mebibytes * 2 ** 20, 0x80));
     await page.getByText(`${mebibytes} MiB and is too large to edit`).waitFor();
     await button(page, "Save").click();
