@@ -10,10 +10,11 @@ import { curlLine } from "../connection/curl";
 import { Confirm } from "../parts/dialog";
 import { useQuestionOnLeaving } from "../shell/place";
 import { fetchThere } from "../connection/reach";
-import type { Grant } from "../connection/rights";
 import { session, signInWithFirst } from "../connection/session";
 import { Sign } from "../parts/sign";
 import { useStore } from "../base/store";
+import { grantsOf, type GrantDraft } from "./grant_drafts";
+import "./tokens.css";
 
 /** Also when the answer was lost, authentication may be on: then nobody has a token. */
 const lost_answer_text =
@@ -29,44 +30,71 @@ async function createFirst(request: Request): Promise<NewToken> {
   }
 }
 
-function GrantFields({ grants, onChange }: { grants: Grant[]; onChange(grants: Grant[]): void }) {
-  const change = (at: number, part: Partial<Grant>) =>
+const new_grant: GrantDraft = { prefix: "", access: "read", limit: "" };
+
+interface FieldProps {
+  label: string;
+  placeholder: string;
+  value: string;
+  /** With it, the field is short. */
+  example?: string;
+  onChange(value: string): void;
+}
+
+function Field({ label, placeholder, value, example, onChange }: FieldProps) {
+  return (
+    <label>
+      {label}{" "}
+      <input
+        class={example && "short"}
+        title={example && `Such as ${example}`}
+        placeholder={placeholder}
+        value={value}
+        onInput={(event) => onChange(event.currentTarget.value)}
+      />
+    </label>
+  );
+}
+
+function GrantFields({ grants, onChange }: { grants: GrantDraft[]; onChange(grants: GrantDraft[]): void }) {
+  const change = (at: number, part: Partial<GrantDraft>) =>
     onChange(grants.map((grant, i) => (i === at ? { ...grant, ...part } : grant)));
   return (
     <>
-      {grants.map(({ prefix, access }, at) => (
-        <div key={at} class="fields">
-          <label>
-            Prefix{" "}
-            <input
-              placeholder="all names"
-              value={prefix}
-              onInput={(event) => change(at, { prefix: event.currentTarget.value })}
-            />
-          </label>
+      {grants.map(({ prefix, access, limit }, at) => (
+        <div key={at} class="fields grant">
+          <Field label="Prefix" placeholder="all names" value={prefix} onChange={(text) => change(at, { prefix: text })} />
           <label>
             Access{" "}
             <select
               value={access}
-              onChange={(event) => change(at, { access: event.currentTarget.value as Grant["access"] })}
+              onChange={(event) => change(at, { access: event.currentTarget.value as GrantDraft["access"] })}
             >
               <option value="read">read</option>
               <option value="write">read and write</option>
             </select>
           </label>
-          {grants.length > 1 && (
-            <button
-              type="button"
-              class="quiet icon"
-              aria-label={`Remove prefix ${prefix}`}
-              onClick={() => onChange(grants.filter((_, i) => i !== at))}
-            >
-              <Sign name="close" />
-            </button>
+          {access === "write" && (
+            <Field
+              label="Size limit"
+              placeholder="none"
+              example="50MB or 1GiB"
+              value={limit}
+              onChange={(text) => change(at, { limit: text })}
+            />
           )}
+          <button
+            type="button"
+            class="quiet icon"
+            title="Remove"
+            aria-label={`Remove access to ${prefix || "all names"}`}
+            onClick={() => onChange(grants.filter((_, i) => i !== at))}
+          >
+            <Sign name="close" />
+          </button>
         </div>
       ))}
-      <button type="button" class="quiet" onClick={() => onChange([...grants, { prefix: "", access: "read" }])}>
+      <button type="button" class="quiet" onClick={() => onChange([...grants, new_grant])}>
         Add prefix
       </button>
     </>
@@ -76,8 +104,9 @@ function GrantFields({ grants, onChange }: { grants: Grant[]; onChange(grants: G
 function Created({ made, onCopied }: { made: NewToken; onCopied(): void }) {
   const { base } = useStore(connection);
   const prefix = made.grants.find((grant) => grant.prefix)?.prefix;
-  const path = withQuery("/v1/values", { prefix });
-  const example = () => curlLine(base, { method: "GET", path });
+  const is_for_backups = made.grants.every(({ access }) => access === "backup");
+  const path = is_for_backups ? "/v1/cluster/backup" : withQuery("/v1/values", { prefix });
+  const example = () => curlLine(base, { method: "GET", path }) + (is_for_backups ? " -o cairn.backup" : "");
   return (
     <>
       <p>
@@ -99,7 +128,9 @@ function Created({ made, onCopied }: { made: NewToken; onCopied(): void }) {
 export function CreateTokenDialog({ first, onClose }: { first: boolean; onClose(): void }) {
   const [name, setName] = useState(first ? "admin" : "");
   const [is_admin, setAdmin] = useState(first);
-  const [prefixes, setPrefixes] = useState<Grant[]>([{ prefix: "", access: "read" }]);
+  const [prefixes, setPrefixes] = useState([new_grant]);
+  const [may_back_up, setBackup] = useState(false);
+  const [certificate, setCertificate] = useState("");
   const [ttl, setTtl] = useState("");
   const [made, setMade] = useState<NewToken | null>(null);
   const [copied, setCopied] = useState(false);
@@ -108,7 +139,8 @@ export function CreateTokenDialog({ first, onClose }: { first: boolean; onClose(
 
   const create = async () => {
     if (!name.trim()) throw new Error("Enter a name.");
-    const request = createTokenRequest(name.trim(), is_admin ? [{ access: "admin" }] : prefixes, ttl.trim());
+    const grants = is_admin ? [{ access: "admin" as const }] : grantsOf(prefixes, may_back_up);
+    const request = createTokenRequest(name.trim(), grants, ttl.trim(), certificate.trim());
     setMade(first ? await createFirst(request) : ((await cairn.request(request)) as NewToken));
     if (!first) return "Token created.";
     return `Authentication is on. ${session.get().status === "active" ? "You are signed in with this token." : ""}`;
@@ -131,22 +163,8 @@ export function CreateTokenDialog({ first, onClose }: { first: boolean; onClose(
             </p>
           )}
           <div class="fields">
-            <label>
-              Name{" "}
-              <input placeholder="who uses it" value={name} onInput={(event) => setName(event.currentTarget.value)} />
-            </label>
-            {!first && (
-              <label>
-                Expires after{" "}
-                <input
-                  class="short"
-                  placeholder="never"
-                  title="Such as 12h or 90d"
-                  value={ttl}
-                  onInput={(event) => setTtl(event.currentTarget.value)}
-                />
-              </label>
-            )}
+            <Field label="Name" placeholder="who uses it" value={name} onChange={setName} />
+            {!first && <Field label="Expires after" placeholder="never" example="12h or 90d" value={ttl} onChange={setTtl} />}
           </div>
           {!first && (
             <label class="check">
@@ -154,7 +172,23 @@ export function CreateTokenDialog({ first, onClose }: { first: boolean; onClose(
               members, backups and tokens
             </label>
           )}
+          {!is_admin && (
+            <label class="check">
+              <input type="checkbox" checked={may_back_up} onChange={() => setBackup(!may_back_up)} /> Download backups,
+              which contain all values
+            </label>
+          )}
           {!is_admin && <GrantFields grants={prefixes} onChange={setPrefixes} />}
+          {!first && (
+            <div class="fields">
+              <Field
+                label="Client certificate (optional)"
+                placeholder="its common name"
+                value={certificate}
+                onChange={setCertificate}
+              />
+            </div>
+          )}
         </>
       )}
       {warned && !copied && (

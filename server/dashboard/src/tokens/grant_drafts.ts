@@ -1,0 +1,28 @@
+// The grants of a new token, from what was typed. Pure.
+import type { Grant } from "../connection/rights";
+
+export interface GrantDraft {
+  prefix: string;
+  access: "read" | "write";
+  /** Such as "50MB"; empty: none. It counts only for writing. */
+  limit: string;
+}
+
+/** With the units of the command line: KB is 1000 bytes, KiB 1024. Throws if it is no size. */
+export function parseSize(text: string): number {
+  const [, number = "", unit, binary] = /^(\d+(?:\.\d+)?) ?(?:([kmgt])(i)?)?b?$/i.exec(text) ?? [];
+  const power = unit ? "kmgt".indexOf(unit.toLowerCase()) + 1 : 0;
+  const bytes = Math.round(Number(number) * (binary ? 1024 : 1000) ** power);
+  if (bytes < 1 || !Number.isSafeInteger(bytes)) throw new Error(`The size limit must be a size such as 50MB, not "${text}".`);
+  return bytes;
+}
+
+export function grantsOf(drafts: readonly GrantDraft[], may_back_up: boolean): Grant[] {
+  const grants = drafts.map(({ prefix, access, limit }): Grant => {
+    const size = access === "write" ? limit.trim() : "";
+    return size ? { prefix, access, max_bytes: parseSize(size) } : { prefix, access };
+  });
+  if (may_back_up) grants.push({ access: "backup" });
+  if (grants.length === 0) throw new Error("Add a prefix, or allow backups.");
+  return grants;
+}
