@@ -13,18 +13,19 @@ import { SidePanel } from "../parts/side_panel";
 import { closeValue, formatPlace, type Place } from "../shell/place";
 import { readTied, restText } from "./ends_with";
 import { LeaseName } from "./lease_facts";
-import { contenders, etcdLeaseId, etcdQueueOf, holderText, lockRowOf, type LockRow } from "./lock_rows";
+import { contenders, etcdLeaseId, etcdQueueOf, holderText, lockRowOf, timeMeaning, type LockRow } from "./lock_rows";
 import { readDetails, readPage, usePolled } from "./reading";
 import { Release } from "./release";
 
 const interval_ms = 2000;
 const names_max = 50;
 const contenders_max = 1000;
+const time_names = { created: "Since", changed: "Last changed", queued: "Queued" };
 
 /** How long ago, by the cluster's clock. */
-export function Age({ time }: { time: string }) {
+export function Ago({ time }: { time: string }) {
   useNow(1000);
-  return <>{span(serverNow() - Date.parse(time))}</>;
+  return <>{span(serverNow() - Date.parse(time))} ago</>;
 }
 
 function Fact({ name, children }: { name: string; children: ComponentChildren }) {
@@ -43,16 +44,15 @@ interface PartProps {
 }
 
 function Facts({ row, addressOf }: PartProps) {
-  const { name, index, text, time, by, version, expire, lease } = row;
+  const { name, index, text, time, by, expire, lease } = row;
   const etcd_id = etcdLeaseId(name);
   return (
     <dl class="details">
       {text && <Fact name={etcd_id ? "Kind" : "Value"}>{etcd_id ? holderText(row) : <code>{text}</code>}</Fact>}
       {etcd_id && <Fact name="Lease id"><code>{etcd_id}</code></Fact>}
-      {/* Only the time of the last write is known. */}
       {time && (
-        <Fact name={version === 1 ? "Since" : "Last written"}>
-          {moment(time, serverNow())} (<Age time={time} /> ago)
+        <Fact name={time_names[timeMeaning(row)]}>
+          {moment(time, serverNow())} (<Ago time={time} />)
         </Fact>
       )}
       {by && <Fact name="Token">{by}</Fact>}
@@ -126,7 +126,7 @@ function useLock(name: string) {
   return { row: found && { ...lockRowOf(found), text }, is_read: result !== undefined, error };
 }
 
-export function LockPanel({ place, name, onReleased }: { place: Place; name: string; onReleased(): void }) {
+export function LockPanel({ place, name }: { place: Place; name: string }) {
   const grants = useGrants();
   const { row, is_read, error } = useLock(name);
   const [releasing, setReleasing] = useState<LockRow | null>(null);
@@ -135,16 +135,14 @@ export function LockPanel({ place, name, onReleased }: { place: Place; name: str
   const folder = name.slice(0, name.lastIndexOf("/") + 1);
   const close = (is_gone: boolean) => {
     setReleasing(null);
-    if (!is_gone) return;
-    onReleased();
-    closeValue();
+    if (is_gone) closeValue();
   };
   return (
     <SidePanel title={visibleName(name)} heading={visibleName(name)} onClose={closeValue}>
       <div class="panel-body lock">
         <Failure error={error} />
         {!row && error === undefined && (
-          <p class="note" role="status">{is_read ? "Nobody holds it: it was released, or has expired." : "Loading…"}</p>
+          <p class="note" role="status">{is_read ? "It was released, or has expired." : "Loading…"}</p>
         )}
         {row && <Facts row={row} addressOf={addressOf} />}
         <div class="bar">

@@ -7,6 +7,8 @@ import type { Listed } from "./reading";
 export interface LockRow extends Omit<Listed, "value" | "value_base64"> {
   /** The beginning of the value; undefined: it wasn't read. */
   text?: string;
+  /** It has ended, and only keeps its place while the list holds still. */
+  is_gone?: boolean;
 }
 
 export function lockRowOf({ value, value_base64, ...rest }: Listed): LockRow {
@@ -35,7 +37,7 @@ export function etcdHolders(rows: readonly LockRow[]): Map<string, LockRow> {
   const holders = new Map<string, LockRow>();
   for (const row of rows) {
     const queue = etcdQueueOf(row);
-    if (queue === null) continue;
+    if (queue === null || row.is_gone) continue;
     if ((row.create_index ?? 0) < (holders.get(queue)?.create_index ?? Infinity)) holders.set(queue, row);
   }
   return holders;
@@ -43,6 +45,12 @@ export function etcdHolders(rows: readonly LockRow[]): Map<string, LockRow> {
 
 export function holderText({ name, text = "" }: LockRow): string {
   return etcdLeaseId(name) !== null && /^\d+$/.test(text) ? `etcd lease, TTL ${text} s` : text;
+}
+
+/** Only the time of the last write is known, and an etcd contender may have waited before it got the lock. */
+export function timeMeaning(row: LockRow): "created" | "changed" | "queued" {
+  if (row.version !== 1) return "changed";
+  return etcdQueueOf(row) === null ? "created" : "queued";
 }
 
 /** The position of the first row whose name is after this one. */

@@ -6,7 +6,7 @@ import { binaryOf } from "cairn-client/names";
 import { Store } from "../base/store";
 import { problemText } from "../connection/api";
 import { etcdHolders, etcdQueueOf, lockRowOf, positionAfter, type LockRow } from "./lock_rows";
-import { Pace, readPage, repeat, type Page } from "./reading";
+import { Pace, readPage, repeat, retry_after_ms, type Page } from "./reading";
 
 export interface LocksState {
   rows: readonly LockRow[];
@@ -15,6 +15,8 @@ export interface LocksState {
   /** unsupported: the node is too old for this view. */
   status: "loading" | "read" | "failed" | "forbidden" | "unsupported";
   failure: string;
+  /** New rows that wait until the list no longer holds still. */
+  waiting: number;
 }
 
 const first_rows = 200;
@@ -23,14 +25,19 @@ const page_rows = 1000;
 const spare_rows = 8;
 const interval_ms = 1000;
 const tick_ms = 100;
-const retry_after_ms = 2000;
 /** Rows that are larger on average are read again without their contents. */
 const row_bytes_max = 1000;
 
+/** The same names as `old`, as `read` has them. */
+function inPlace(old: readonly LockRow[], read: readonly LockRow[]): LockRow[] {
+  const by_name = new Map(read.map((row) => [row.name, row]));
+  return old.map((row) => by_name.get(row.name) ?? { name: row.name, index: row.index, is_gone: true });
+}
+
 export class LocksModel {
-  readonly state = new Store<LocksState>({ rows: [], next: "", status: "loading", failure: "" });
-  /** The names of the rows that are drawn. */
-  readonly in_sight = new Set<string>();
+  readonly state = new Store<LocksState>({ rows: [], next: "", status: "loading", failure: "", waiting: 0 });
+  private sight = { first: 0, room: 0 };
+  private is_held = false;
   private readonly pace = new Pace();
   private holders = new Map<string, LockRow>();
   private wants_more = true;
@@ -64,7 +71,21 @@ export class LocksModel {
     this.wants_more = true;
   }
 
-  /** After somebody has changed something, or scrolled. */
+  /** Rows that come into sight may have been read long ago. */
+  see(first: number, room: number): void {
+    if (first !== this.sight.first) this.hurry();
+    this.sight = { first, room };
+  }
+
+  /** While it is held, no row comes or goes. */
+  hold(is_held: boolean): void {
+    this.is_held = is_held;
+    const { rows, waiting } = this.state.get();
+    if (is_held || (waiting === 0 && !rows.some((row) => row.is_gone))) return;
+    this.state.update({ rows: rows.filter((row) => !row.is_gone), waiting: 0 });
+    this.hurry();
+  }
+
   hurry(): void {
     this.due_at_ms = Math.min(this.due_at_ms, performance.now() + 3 * tick_ms);
   }
@@ -72,8 +93,8 @@ export class LocksModel {
   /** Of a key of an etcd lock or election; null: it is none, or not all contenders are known. */
   holds(row: LockRow): boolean | null {
     const queue = etcdQueueOf(row);
-    const { next } = this.state.get();
-    if (queue === null || this.search || !queue.startsWith(this.prefix)) return null;
+    const { next, waiting } = this.state.get();
+    if (queue === null || waiting > 0 || this.search || !queue.startsWith(this.prefix)) return null;
     if (next !== null && binaryOf(next) < binaryOf(`${queue}g`)) return null;
     return this.holders.get(queue)?.name === row.name;
   }
@@ -82,10 +103,9 @@ export class LocksModel {
     const { next, rows } = this.state.get();
     try {
       if (this.wants_more && next !== null) {
-        this.wants_more = false;
         await this.read(next, rows.length === 0 ? first_rows : page_rows, signal);
         // A page can end without a match.
-        this.wants_more ||= this.state.get().rows.length < Math.max(rows.length + 1, first_rows / 2);
+        this.wants_more = this.state.get().rows.length < Math.max(rows.length + 1, first_rows / 2);
         this.due_at_ms = performance.now() + interval_ms;
         return 0;
       }
@@ -95,7 +115,6 @@ export class LocksModel {
       }
       return tick_ms;
     } catch (error) {
-      this.wants_more ||= rows.length === 0;
       const is_old = hasStatus(error, 400) && error.message.includes("not supported");
       const status = hasStatus(error, 403) ? "forbidden" : is_old ? "unsupported" : "failed";
       if (!signal.aborted) this.state.update({ status, failure: problemText(error) });
@@ -106,20 +125,21 @@ export class LocksModel {
   /** Returns the bytes that it took. */
   private async readInSight(signal: AbortSignal): Promise<number> {
     const { rows } = this.state.get();
-    const positions = [...this.in_sight].map((name) => this.find(name)).filter((position) => position >= 0);
-    const [first, last] = positions.length > 0 ? [Math.min(...positions), Math.max(...positions)] : [0, 0];
+    const first = Math.min(this.sight.first, rows.length);
+    const last = first + this.sight.room;
     const end = rows[last + 1]?.name;
     let after: string | undefined = rows[first - 1]?.name ?? "";
     let [wanted, bytes] = [last - first + 1 + spare_rows, 0];
     while (after !== undefined && wanted > 0 && (end === undefined || binaryOf(after) < binaryOf(end))) {
-      const page: Page = await this.read(after, Math.min(page_rows, wanted), signal, this.is_heavy);
+      const page: Page = await this.read(after, Math.min(page_rows, wanted), signal, true);
       [after, wanted, bytes] = [page.next, wanted - page.values.length, bytes + page.bytes];
     }
     return bytes;
   }
 
   /** The page replaces all rows in its range of names. */
-  private async read(after: string, limit: number, signal: AbortSignal, keys_only = false): Promise<Page> {
+  private async read(after: string, limit: number, signal: AbortSignal, is_again = false): Promise<Page> {
+    const keys_only = is_again && this.is_heavy;
     const { prefix, search, only } = this;
     const query = { prefix, only, limit, details: "true", search: search || undefined, after: after || undefined };
     const page = await readPage({ ...query, keys_only: keys_only ? "true" : undefined }, signal);
@@ -130,10 +150,14 @@ export class LocksModel {
       return old?.index === row.index ? { ...row, text: old.text } : row;
     });
     const later = page.next === undefined ? [] : before.slice(positionAfter(before, page.next));
-    const rows = before.slice(0, positionAfter(before, after)).concat(read, later);
+    const earlier = before.slice(0, positionAfter(before, after));
+    const replaced = before.slice(earlier.length, before.length - later.length);
+    const shown = is_again && this.is_held ? inPlace(replaced, read) : read;
+    const waiting = read.length - shown.filter((row) => !row.is_gone).length;
+    const rows = earlier.concat(shown, later);
     const is_within = page.next !== undefined && (next === null || binaryOf(page.next) < binaryOf(next));
     this.holders = etcdHolders(rows);
-    this.state.set({ rows, next: is_within ? next : (page.next ?? null), status: "read", failure: "" });
+    this.state.set({ rows, next: is_within ? next : (page.next ?? null), status: "read", failure: "", waiting });
     return page;
   }
 }

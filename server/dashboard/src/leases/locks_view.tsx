@@ -1,20 +1,21 @@
 // The Locks view: all values that expire, are leases or are tied to one.
-import { useEffect, useMemo, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { visibleName } from "../base/bytes";
-import { count } from "../base/format";
+import { count, counted } from "../base/format";
 import { useStore } from "../base/store";
-import { connection } from "../connection/connection";
+import { own_writes } from "../connection/connection";
 import { mayRead, mayWrite } from "../connection/rights";
 import { useGrants } from "../connection/session";
 import { Countdown, TimeLeft } from "../parts/countdown";
-import { PlaceBar, ReadablePrefixes } from "../parts/feed_view";
+import { FeedNote, PlaceBar, ReadablePrefixes } from "../parts/feed_view";
+import { HoldNote, useHold, type Hold } from "../parts/hold";
 import { Menu } from "../parts/menu";
 import { NameCell } from "../parts/name_cell";
 import { VirtualList, type Column } from "../parts/virtual_list";
 import { filterBy, openValue, type Place } from "../shell/place";
 import { MarkBar, useMarks, type Marks } from "../values/marks";
-import { Age, LockPanel } from "./lock_panel";
-import { etcdLeaseId, holderText, type LockRow } from "./lock_rows";
+import { Ago, LockPanel } from "./lock_panel";
+import { etcdLeaseId, etcdQueueOf, holderText, timeMeaning, type LockRow } from "./lock_rows";
 import { LocksModel, type LocksState } from "./locks_model";
 import { useDeadline } from "./renewals";
 
@@ -23,7 +24,7 @@ const columns: Column[] = [
   { cell: "cell-name", heading: "Name" },
   { cell: "cell-value", heading: "Holder or value" },
   { cell: "cell-ties", heading: "Ties" },
-  { cell: "cell-since", heading: "Held for" },
+  { cell: "cell-since", heading: "Since" },
   { cell: "cell-expire", heading: "Expires in" },
 ];
 
@@ -46,55 +47,49 @@ function tiesText({ tied, lease }: LockRow): string {
 }
 
 function Cells({ row, model, marked, onMark }: { row: LockRow; model: LocksModel; marked: boolean; onMark(): void }) {
-  const { name, index, expire, lease, time, by, version } = row;
-  useEffect(() => {
-    model.in_sight.add(name);
-    return () => void model.in_sight.delete(name);
-  }, [model, name]);
+  const { name, index, expire, lease, time, by, is_gone } = row;
+  const meaning = timeMeaning(row);
   const holds = model.holds(row);
   return (
     <>
       <span class="cell-mark" role="gridcell">
         <input type="checkbox" tabIndex={-1} aria-label={`Select ${visibleName(name)}`} checked={marked} onChange={onMark} />
       </span>
-      <NameCell name={name} sign="file" />
-      <span class="cell-value" role="gridcell">
+      <NameCell name={name} sign={lease && !etcdQueueOf(row) ? "file" : "lock"} />
+      <span class={is_gone ? "cell-value gone" : "cell-value"} role="gridcell">
         {holds !== null && <span class={holds ? "badge good" : "badge"}>{holds ? "holds" : "waits"}</span>}
-        {holderText(row)}
+        {is_gone ? "no longer held" : holderText(row)}
       </span>
       <span class="cell-ties" role="gridcell" title={tiesText(row)}>
         {tiesText(row)}
       </span>
       <span class="cell-since" role="gridcell">
-        {/* Of a value that was written again, the beginning isn't known. */}
-        {time && version !== 1 && "at least "}
-        {time && <Age time={time} />}
+        {time && meaning !== "created" && `${meaning} `}
+        {time && <Ago time={time} />}
         {by && ` by ${by}`}
       </span>
       <span class="cell-expire" role="gridcell">
-        {expire ? <Countdown expire={expire} name={name} index={index} /> : lease ? <LeaseCountdown lease={lease} /> : "never"}
+        {expire && <Countdown expire={expire} name={name} index={index} />}
+        {!expire && !is_gone && (lease ? <LeaseCountdown lease={lease} /> : "never")}
       </span>
     </>
   );
 }
 
+const feed_statuses = {
+  loading: "connecting",
+  read: "live",
+  failed: "broken",
+  forbidden: "forbidden",
+  unsupported: "forbidden",
+} as const;
+
 function ListNote({ state: { status, rows, next } }: { state: LocksState }) {
-  const { cluster, status: connected } = useStore(connection);
-  const cut_off = connected === "connected" && cluster?.ready === false;
-  const texts = {
-    loading: "Loading…",
-    read: cut_off ? `No quorum · as node ${cluster.node} has it, maybe out of date` : "Refreshing",
-    failed: "Disconnected, reconnecting · may be out of date",
-    forbidden: "No access",
-    unsupported: "Not available",
-  };
-  const amount = `${count(rows.length)}${next === null ? "" : "+"} ${rows.length === 1 ? "value" : "values"}`;
-  const dot = status === "failed" ? "broken" : status === "read" && !cut_off ? "live" : "connecting";
+  if (status === "unsupported") return <p class="note" />;
   return (
-    <p class="note" role="status">
-      <span class={`dot ${dot}`} aria-hidden="true" /> {texts[status]}
-      {(status === "read" || status === "failed") && ` · ${amount}`}
-    </p>
+    <FeedNote state={{ status: feed_statuses[status], version: 0 }} pace="Auto-refresh">
+      {status !== "loading" && `${count(rows.length)}${next === null ? "" : "+"} ${rows.length === 1 ? "value" : "values"}`}
+    </FeedNote>
   );
 }
 
@@ -112,16 +107,19 @@ function NoLocks({ place, state: { status, next, failure } }: { place: Place; st
   );
 }
 
-function LockList({ place, model, marks, marking }: { place: Place; model: LocksModel; marks: Marks; marking: boolean }) {
+interface ListProps {
+  place: Place;
+  model: LocksModel;
+  hold: Hold;
+  marks: Marks;
+  /** A click marks a value: fingers have no other keys. */
+  marking: boolean;
+}
+
+function LockList({ place, model, hold, marks, marking }: ListProps) {
   const [selected, setSelected] = useState(place.name);
   const nameAt = (position: number) => model.at(position)?.name ?? "";
   useEffect(() => void (place.name && setSelected(place.name)), [place.name]);
-  // Rows that come into sight may have been read long ago.
-  useEffect(() => {
-    const hurry = () => model.hurry();
-    document.addEventListener("scroll", hurry, true);
-    return () => document.removeEventListener("scroll", hurry, true);
-  }, [model]);
   return (
     <VirtualList
       label="Locks and leases"
@@ -135,6 +133,8 @@ function LockList({ place, model, marks, marking }: { place: Place; model: Locks
         if (place.name) openValue(nameAt(position));
       }}
       onOpen={(position) => openValue(nameAt(position))}
+      hold={hold}
+      onSight={(first, room) => model.see(first, room)}
       onEnd={() => model.readOn()}
       rowKey={nameAt}
       row={(position) => {
@@ -155,7 +155,9 @@ export function LocksView({ place }: { place: Place }) {
   const grants = useGrants();
   const marks = useMarks(model);
   const [marking, setMarking] = useState(false);
-  useEffect(() => model.hurry(), [marks.names.size === 0]);
+  const hold = useHold(model);
+  useLayoutEffect(() => model.hold(hold.is_held), [model, hold.is_held]);
+  useEffect(() => own_writes.subscribe(() => model.hurry()), [model]);
   const actions = [{ label: marking ? "Stop selecting" : "Select values", onSelect: () => setMarking(!marking) }];
   return (
     <section aria-label="Locks" class={marking || marks.names.size > 0 ? "marking" : ""}>
@@ -169,13 +171,14 @@ export function LocksView({ place }: { place: Place }) {
         </span>
         <Menu label="Actions for this list" items={actions} />
       </PlaceBar>
+      <HoldNote waiting={state.waiting > 0 ? counted(state.waiting, "new value") : ""} />
       <div class="split">
         {state.rows.length === 0 || state.status === "forbidden" ? (
           <NoLocks place={place} state={state} />
         ) : (
-          <LockList key={`${prefix}?${search}?${only}`} {...{ place, model, marks, marking }} />
+          <LockList key={`${prefix}?${search}?${only}`} {...{ place, model, hold, marks, marking }} />
         )}
-        {name && <LockPanel key={name} place={place} name={name} onReleased={() => model.hurry()} />}
+        {name && <LockPanel key={name} place={place} name={name} />}
       </div>
       <MarkBar marks={marks} may_delete={[...marks.names].every((marked) => mayWrite(grants, marked))} />
     </section>

@@ -87,6 +87,7 @@ export class Pace {
 }
 
 const hidden_pause_ms = 500;
+export const retry_after_ms = 2000;
 
 /** Until the signal aborts, and only while the page is visible. `step` returns how long to wait, and never throws. */
 export async function repeat(signal: AbortSignal, step: () => Promise<number>): Promise<void> {
@@ -124,7 +125,7 @@ export function usePolled<T extends { bytes: number }>(
       }
       if (!left.signal.aborted) setState({ key, result, error });
       // This is beside a list, which polls, too.
-      return pace.waitAfter(2 * (result?.bytes ?? header_bytes), interval_ms);
+      return pace.waitAfter(2 * (result?.bytes ?? header_bytes), error === undefined ? interval_ms : retry_after_ms);
     });
     return () => left.abort();
   }, [key]);

@@ -3,7 +3,7 @@ import { hasStatus } from "cairn-client/error";
 import { useEffect, useState } from "preact/hooks";
 import { serverNow } from "../connection/clock";
 import { connection } from "../connection/connection";
-import { Pace, readFirstNames, repeat, sortedNames } from "./reading";
+import { Pace, readFirstNames, repeat, retry_after_ms, sortedNames } from "./reading";
 
 export interface Deadline {
   /** Missing: it is gone or permanent, or wasn't read yet. */
@@ -22,7 +22,6 @@ interface Followed extends Deadline {
 const tick_ms = 250;
 const interval_min_ms = 1000;
 const interval_max_ms = 30_000;
-const retry_after_ms = 2000;
 
 const followed = new Map<string, Followed>();
 const pace = new Pace();

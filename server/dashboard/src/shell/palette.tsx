@@ -100,7 +100,7 @@ function useItems({ views, onTheme }: Props, ask: (asked: Asked) => void): Palet
         kind: "view",
         label: title,
         detail: "",
-        sign: "folder",
+        sign: view === "locks" ? "lock" : "folder",
         run: () => goTo({ view, search: "", only: "", name: null, version: null }),
       }),
     ),

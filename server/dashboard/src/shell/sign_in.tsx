@@ -106,6 +106,7 @@ function SessionDialog({ name, rights, onClose }: { name: string; rights: string
     <Confirm
       title={`Signed in as ${name}`}
       action="Sign out"
+      leaderless
       onClose={onClose}
       run={async () => {
         await signOut();
