@@ -81,7 +81,8 @@ scenario("folders: export, delete and import make a round trip with the command 
   await act(page, "Delete folder…");
   await button(page, "Delete 4 values").click();
   await dialog(page).getByText("Deleted 4 values.").waitFor();
-  await page.keyboard.press("Escape");
+  await dialog(page).locator(":focus", { hasText: "Close" }).waitFor();
+  await page.keyboard.press("Enter");
   equal((await cairn.usage()).values, 1, "app2/ is left");
 
   await act(page, "Import…");
@@ -146,7 +147,11 @@ longScenario("folders: a file that can't be imported says why", async (browser) 
   await offer(page, `${lines({ name: "app/a", value: "1" })}{"name":"app/b","vaule":"1"}\n`);
   await dialog(page).getByText('Line 2: unknown member "vaule"').waitFor();
   await checkAccess(page, "errors");
-  await offer(page, "A=1\n", "my shop.env");
+  await page.evaluate(() => {
+    const dataTransfer = new DataTransfer();
+    dataTransfer.items.add(new File(["A=1\n"], "my shop.env"));
+    document.body.dispatchEvent(new DragEvent("drop", { dataTransfer, bubbles: true }));
+  });
   await dialog(page).getByText(`cairn import 'my shop.env' --format env --prefix app/ --dry-run --endpoint ${cluster.base}`).waitFor();
   await checkAccess(page, "another format");
   const many = (count, value) => numbered("app/", count).map((name) => ({ name, value }));
@@ -170,11 +175,12 @@ longScenario("folders: an import replaces more than one transaction can return",
   const cluster = await startCluster(1);
   const cairn = connect(cluster.base);
   const names = numbered("big/", 6);
-  for (const name of names) await cairn.set(name, "x".repeat(1 << 20));
+  for (const name of names) await cairn.set(name, "x".repeat(1 << 20), { ttl: "1h" });
   const { page, close } = await open(browser, cluster, "#/values?prefix=big/");
   await act(page, "Import…");
   await offer(page, lines(...names.map((name) => ({ name, value: "small" }))));
   await page.getByLabel("Replace values that differ").check();
+  await dialog(page).getByText("This makes 6 values permanent").waitFor();
   await button(page, "Import 6 values").click();
   await dialog(page).getByText("Imported 6 values.").waitFor();
   equal((await cairn.usage()).bytes, 6 * 210, "bytes");
@@ -203,7 +209,7 @@ longScenario("folders: a large one is exported at one moment, and deleted delibe
   let resume;
   const held = new Promise((done) => (resume = done));
   await page.route(/prefix=app\/n10&/, (route) => held.then(() => route.continue()), { times: 1 });
-  await page.getByLabel("Type app/ to confirm").fill("app/");
+  await page.keyboard.type("app/");
   await page.keyboard.press("Enter");
   await dialog(page).getByText(/Deleted [1-9][\d,]* of 25,002/).waitFor();
   await checkAccess(page, "during a deletion");
@@ -222,6 +228,21 @@ longScenario("folders: a large one is exported at one moment, and deleted delibe
   await page.getByRole("menuitem", { name: "Import…" }).waitFor();
   equal(await page.getByRole("menuitem", { name: "Delete folder…" }).count(), 0, "for a prefix that is no folder");
   await close(/409/);
+});
+
+longScenario("folders: one that has grown since its dialog opened isn't deleted with a click", async (browser) => {
+  const cluster = await startCluster(1);
+  const cairn = connect(cluster.base);
+  await cairn.set("app/a", "x");
+  const { page, close } = await open(browser, cluster, "#/values?prefix=app/");
+  await act(page, "Delete folder…");
+  await button(page, "Delete 1 value").waitFor();
+  await fill(cairn, numbered("app/", 100));
+  await button(page, "Delete 1 value").click();
+  await dialog(page).getByText("The folder has grown meanwhile. Nothing was deleted.").waitFor();
+  good(await button(page, "Delete 101 values").isDisabled(), "before the name is typed");
+  equal((await cairn.usage()).values, 101, "values");
+  await close();
 });
 
 longScenario("folders: only rows near the screen are counted, and only again after a change", async (browser) => {
@@ -276,7 +297,7 @@ longScenario("folders: a token sees its limit, and only the actions that it may 
   await page.keyboard.press("Escape");
   await page.getByRole("link", { name: "Cluster" }).click();
   await page.locator(".storage tbody").waitFor();
-  same(await texts(page.locator(".storage tbody th")), ["app/db/", "flags/", "Other values"], "folders");
+  same(await texts(page.locator(".storage tbody th")), ["app/", "flags/", "Other values"], "folders");
   await close(/401/);
 });
 
@@ -300,7 +321,7 @@ longScenario("folders: a part of the page that doesn't load says so", async (bro
   await close();
 });
 
-scenario("folders: the Cluster view says what fills the store, and warns when it is nearly full", async (browser) => {
+longScenario("folders: the Cluster view says what fills the store, and warns when it is nearly full", async (browser) => {
   const { bases } = await ask({ do: "cluster", nodes: 1, options: ["--max-data-bytes", "102400"] });
   const cluster = { bases, base: bases[1] };
   const cairn = connect(cluster.base);

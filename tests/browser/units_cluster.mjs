@@ -142,3 +142,20 @@ scenario("unit: a member's card leads with how it is", async () => {
   same(state(member(2, dead), { silent: true }), { dot: "broken", text: "Unreachable for 12 s" }, "dead");
   same(state(member(2, { disk_id: undefined, match_index: 0 }), { silent: true }).text, "Waiting for its first start", "expected");
 });
+
+scenario("unit: no figure is older than its source, and a full store is an incident", async () => {
+  const { findIncidents, presentOf } = await load("cluster/present.ts", "cluster/incidents.ts");
+  const newest = { at_s: now_ms / 1000, leader: 2, nodes: new Map([[1, figures], [2, figures]]) };
+  const known = (state, later_ms = 0) => {
+    const { is_old, leader, nodes, views } = presentOf(state, newest, () => now_ms, now_ms + later_ms);
+    return [is_old, leader, [...nodes.keys()], views.size];
+  };
+  const well = situation([member(1), member(2)], { leader: 2 });
+  same(known(well), [false, 2, [1, 2], 1], "all is well");
+  same(known(situation([member(1), member(2, dead)], { leader: 2 })), [false, 0, [1], 1], "the leader is dead");
+  same(known({ ...well, status: "lost" }), [true, 0, [], 0], "no node responds");
+  same(known(well, 60_000), [true, 0, [], 0], "the page was hidden");
+  same(known({ ...well, answered_at_ms: now_ms + 60_000 }, 60_000), [false, 2, [], 0], "only one node has been asked since");
+  const filled = (bytes) => findIncidents(situation([member(1)], { usage: { values: 1, bytes, max_bytes: 1e6 } })).map(({ title }) => title);
+  same([799_999, 800_000, 999_900].map(filled), [[], ["The store is 80% full"], ["The store is full"]], "the store");
+});

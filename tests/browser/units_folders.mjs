@@ -101,4 +101,6 @@ scenario("unit: the largest of many folders are found with few requests", async 
   };
   equal((await largestFolders(counter, [""], 28_990))[0].prefix, "team-1777/", "the largest");
   good(requests <= 100, `${requests} requests`);
+  const etcd = { foldersIn: async (prefix) => ({ "": ["/"], "/": ["/registry/"] })[prefix] ?? [], usageOf: async () => ({ values: 1, bytes: 10 }) };
+  same((await largestFolders(etcd, [""], 1000)).map(({ prefix }) => prefix), ["/registry/"], "in place of /");
 });

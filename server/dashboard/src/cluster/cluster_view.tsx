@@ -7,6 +7,7 @@ import { ClusterCharts } from "./cluster_charts";
 import { connection } from "../connection/connection";
 import { lagOf } from "./figures";
 import { clock, counted } from "../base/format";
+import { percentText, storeUsage } from "../folders/limits";
 import { changes } from "./history_log";
 import { Incidents } from "./incident_view";
 import { LinksView } from "./links_view";
@@ -49,14 +50,16 @@ interface HeadlineProps {
 
 function Headline({ cluster, silent, old_since_ms, managed, onAsk }: HeadlineProps) {
   const is_old = old_since_ms !== null;
+  const { bytes = 0, maxBytes } = storeUsage(cluster) ?? {};
   const { voters, up, needed } = quorumOf(cluster.members, silent);
   return (
     <div class="bar">
       <p class="headline">
         {is_old ? `Last known state, from ${clock(old_since_ms)}` : `${up} of ${counted(voters, "voter")} up`}
         <span class="note">
-          {up >= needed && !is_old && `tolerates ${up === needed ? "no failure" : counted(up - needed, "failure")} · `}term {cluster.term} · cluster{" "}
-          {cluster.cluster_id}
+          {up >= needed && !is_old && `tolerates ${up === needed ? "no failure" : counted(up - needed, "failure")} · `}
+          {maxBytes && !is_old && `store ${percentText(bytes / maxBytes)} full · `}
+          term {cluster.term} · cluster {cluster.cluster_id}
         </span>
       </p>
       <span class="spacer" />

@@ -134,7 +134,7 @@ function Fillers({ found: { stamp, total, fillers, is_partial, problem } }: { fo
             {stamp.totals !== stampNow().totals && `, at ${clock(stamp.at_ms)}`}
           </th>
           <td class="share" />
-          <th scope="col">Share</th>
+          <th scope="col">Of all data</th>
           <th scope="col">Values</th>
           <th scope="col">Size</th>
         </tr>

@@ -1,5 +1,5 @@
 // Asks before a folder is deleted, and shows how far that has come.
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import type { Usage } from "cairn-client/client";
 import { sizeText, visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
@@ -16,7 +16,7 @@ import { commandLine, TaskStatus, useObstacle, useTask } from "./task";
 const clicked_away_max = 20;
 
 /** A name that is hard to type is replaced by a word. */
-function passwordOf(prefix: string): string {
+function confirmationOf(prefix: string): string {
   return /^[!-~]{1,60}$/.test(prefix) ? prefix : "delete";
 }
 
@@ -49,12 +49,11 @@ export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
     setUsage(now);
     return now.values;
   };
-  const recount = () => task.start(() => countNow().then(() => ""));
   useEffect(() => {
-    if (!usage && !obstacle) void recount();
+    if (!usage && !obstacle) void task.start(() => countNow().then(() => ""));
   }, [obstacle]);
 
-  const is_typed = typed.trim() === passwordOf(prefix);
+  const is_typed = typed.trim() === confirmationOf(prefix);
   const run = async (stop: AbortSignal, show: (done: number, total: number) => void) => {
     const values = await countNow();
     if (values > clicked_away_max && !is_typed) throw new Error("The folder has grown meanwhile. Nothing was deleted.");
@@ -62,6 +61,8 @@ export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
     if (values > deleted_together_max) show(0, values);
     await deletion.run(values).catch((error: unknown) => {
       if (deletion.deleted === 0) throw error;
+      // Without a new count the old one stays, and the next attempt counts first.
+      countNow().catch(() => {});
       throw new Error(`${problemText(error)} Deleted ${count(deletion.deleted)} of ${counted(values, "value")}.`);
     });
     const others = values - deletion.deleted;
@@ -70,8 +71,9 @@ export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
   const is_done = task.result?.is_bad === false && task.result.text !== "";
   const must_type = usage !== null && usage.values > clicked_away_max;
   const is_ready = Boolean(usage?.values) && has_looked && (is_typed || !must_type) && !task.is_busy && !obstacle;
+  const close = task.progress ? task.stop : onClose;
   return (
-    <Dialog title={`Delete folder ${visibleName(prefix)}?`} onClose={task.progress ? task.stop : onClose}>
+    <Dialog title={`Delete folder ${visibleName(prefix)}?`} onClose={close}>
       <form
         onSubmit={(event) => {
           event.preventDefault();
@@ -83,7 +85,7 @@ export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
             {usage ? <Consequences prefix={prefix} usage={usage} /> : task.is_busy && <p class="note">Counting…</p>}
             {Boolean(usage?.values) && !task.progress && <EndsWith prefix={prefix} onShown={() => setLooked(true)} />}
             {obstacle && <p class="warn">{obstacle} Nothing can be deleted now.</p>}
-            {must_type && <Password word={passwordOf(prefix)} typed={typed} onType={setTyped} />}
+            {must_type && <Confirmation word={confirmationOf(prefix)} typed={typed} onType={setTyped} />}
             <CopyButton label="Copy as command" text={() => commandLine("delete", prefix, " --prefix --batches")} />
           </div>
         )}
@@ -94,7 +96,7 @@ export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
               {usage?.values ? `Delete ${counted(usage.values, "value")}` : "Delete"}
             </button>
           )}
-          <button type="button" autofocus onClick={task.progress ? task.stop : onClose}>
+          <button type="button" autofocus onClick={close}>
             {task.progress ? "Stop" : is_done ? "Close" : "Cancel"}
           </button>
         </footer>
@@ -103,14 +105,23 @@ export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
   );
 }
 
-function Password({ word, typed, onType }: { word: string; typed: string; onType(text: string): void }) {
+function Confirmation({ word, typed, onType }: { word: string; typed: string; onType(text: string): void }) {
+  const field = useRef<HTMLInputElement>(null);
+  useEffect(() => field.current?.focus(), []);
   return (
     <div class="fields">
       <label>
         <span>
           Type <code>{word}</code> to confirm
         </span>
-        <input value={typed} spellcheck={false} autocapitalize="off" autocomplete="off" onInput={(event) => onType(event.currentTarget.value)} />
+        <input
+          ref={field}
+          value={typed}
+          spellcheck={false}
+          autocapitalize="off"
+          autocomplete="off"
+          onInput={(event) => onType(event.currentTarget.value)}
+        />
       </label>
     </div>
   );

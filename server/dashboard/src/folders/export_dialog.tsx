@@ -55,7 +55,11 @@ export function ExportDialog({ prefix, onClose }: FolderDialogProps) {
   return (
     <Dialog title={prefix ? `Export ${visibleName(prefix)}` : "Export all values"} onClose={onClose}>
       <div class="dialog-body">
-        {usage && <p class="headline">{usageText(usage)}</p>}
+        {usage && (
+          <p>
+            <b>{usageText(usage)}</b>
+          </p>
+        )}
         <p>
           The file has the values as they are at one moment, with their expiry and lease. Load it with <b>Import…</b> or{" "}
           <code>cairn import</code>, and protect it as you protect the values.

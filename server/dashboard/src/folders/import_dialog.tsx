@@ -1,5 +1,5 @@
 // Imports a file into a folder: it compares first, and then writes only what the preview showed.
-import { useMemo, useState } from "preact/hooks";
+import { useEffect, useMemo, useState } from "preact/hooks";
 import { CairnError } from "cairn-client/error";
 import { sizeText, visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
@@ -10,7 +10,7 @@ import { session } from "../connection/session";
 import { Dialog } from "../parts/dialog";
 import type { FolderDialogProps } from "./folder_parts";
 import { Faults, FileField, OtherFormat, readChosen, type Chosen } from "./import_file";
-import { batchesOf, growthOf, nameFaults, placeEntries, planImport, sourcesOf } from "./import_plan";
+import { batchesOf, becomesPermanent, growthOf, nameFaults, placeEntries, planImport, sourcesOf } from "./import_plan";
 import type { Current, Item, Placed, Source } from "./import_plan";
 import { ImportPreview } from "./import_preview";
 import { ImportWriter, readCurrents } from "./import_run";
@@ -155,8 +155,23 @@ function usePlan(comparison: Comparison | undefined, replaces: boolean) {
     const batches = batchesOf(items);
     const written = batches.flat();
     const differs = items.some(({ action }) => action === "change" || action === "keep");
-    return { items, batches, differs, total: written.length, shortage: shortageOf(written, comparison?.rooms ?? []) };
+    const lasting = items.filter(becomesPermanent).length;
+    return { items, batches, differs, lasting, total: written.length, shortage: shortageOf(written, comparison?.rooms ?? []) };
   }, [comparison, replaces]);
+}
+
+/** Anywhere on the page: the browser would leave it for a file that misses the dialog. */
+function useDrop(onFile: (file: File) => void): void {
+  useEffect(() => {
+    const abort = new AbortController();
+    const take = (event: DragEvent) => {
+      event.preventDefault();
+      const file = event.type === "drop" ? event.dataTransfer?.files[0] : undefined;
+      if (file) onFile(file);
+    };
+    for (const type of ["dragover", "drop"] as const) addEventListener(type, take, { signal: abort.signal });
+    return () => abort.abort();
+  });
 }
 
 export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
@@ -164,24 +179,20 @@ export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
   const obstacle = useObstacle();
   const { file, sources = [], source = null, faults = [], comparison, is_used, choose, compare, markUsed } = useComparison(prefix, task, obstacle);
   const [replaces, setReplaces] = useState(false);
-  const { items, batches, differs, total, shortage } = usePlan(comparison, replaces);
+  const { items, batches, differs, lasting, total, shortage } = usePlan(comparison, replaces);
   const hindrance = obstacle || shortage;
   const is_writing = Boolean(is_used && task.is_busy);
   const is_done = is_used && task.result?.is_bad === false;
   const has_failed = task.result?.is_bad === true && file !== undefined;
   const close = is_writing && batches.length > 1 ? task.stop : onClose;
-  const drop = (event: DragEvent) => {
-    event.preventDefault();
-    const dropped = event.dataTransfer?.files[0];
-    if (dropped && !is_writing) choose(dropped);
-  };
+  useDrop((dropped) => !is_writing && choose(dropped));
   const start = () => {
     markUsed();
     void task.start((stop, show) => write(batches, stop, show));
   };
   return (
     <Dialog title={prefix ? `Import into ${visibleName(prefix)}` : "Import"} wide={items.length > 0 && !is_done} onClose={close}>
-      <div class="dialog-body import" onDragOver={(event) => event.preventDefault()} onDrop={drop}>
+      <div class="dialog-body import">
         {!is_done && <FileField name={file?.name} disabled={is_writing} onFile={choose} />}
         {file && <OtherFormat file={file} prefix={prefix} />}
         {sources.length > 1 && !is_done && <SourceField {...{ prefix, sources, source }} disabled={is_writing} onChoose={compare} />}
@@ -193,6 +204,7 @@ export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
             <input type="checkbox" checked={replaces} disabled={is_used} onChange={() => setReplaces(!replaces)} /> Replace values that differ
           </label>
         )}
+        {lasting > 0 && !is_used && <p class="warn">This makes {counted(lasting, "value")} permanent: the file has no expiry or lease for {lasting === 1 ? "it" : "them"}.</p>}
         {comparison && !is_used && <Outlook transactions={batches.length} hindrance={hindrance} />}
       </div>
       <TaskStatus task={task} verb={is_used ? "Wrote" : "Compared"} />

@@ -137,6 +137,12 @@ export function planImport(entries: readonly Placed[], currents: ReadonlyMap<str
   });
 }
 
+/** It replaces a value that has an expiry or a lease with one that has neither. */
+export function becomesPermanent({ entry, current, action }: Item): boolean {
+  const ends = entry.expire_ms !== undefined || entry.ttl !== undefined || entry.lease !== undefined;
+  return action === "change" && !ends && (current?.expire !== undefined || current?.lease !== undefined);
+}
+
 /** By how much writing it grows the store. */
 export function growthOf({ entry: { name, value, lease }, current }: Item): number {
   return storedBytes(name, value, lease) - (current?.stored_bytes ?? 0);

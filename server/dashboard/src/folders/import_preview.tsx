@@ -29,7 +29,7 @@ function remarkOf({ entry, current, reason }: Item, now_ms: number): string {
   if (reason) return reason;
   const after = endingText(entry.lease, entry.expire_ms === undefined ? entry.ttl : span(entry.expire_ms - now_ms));
   if (!current || hasSameEnding(entry, current)) return after === "permanent" ? "" : after;
-  return `now ${endingText(current.lease, current.expire && span(Date.parse(current.expire) - now_ms))}; in the file ${after}`;
+  return `cluster: ${endingText(current.lease, current.expire && span(Date.parse(current.expire) - now_ms))}; file: ${after}`;
 }
 
 function Content({ entry, current, action }: Item) {

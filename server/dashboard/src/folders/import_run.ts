@@ -1,6 +1,6 @@
 // The requests of an import: it reads the values that the file names, and later writes what the preview showed.
 import type { Client, OperationResult } from "cairn-client/client";
-import { hasStatus } from "cairn-client/error";
+import { CairnError, hasStatus } from "cairn-client/error";
 import type { Operation } from "cairn-client/requests";
 import { sizeText, visibleName } from "../base/bytes";
 import { isExpired, isSameValue, operations_max, storedBytes, type Current, type Item, type Placed } from "./import_plan";
@@ -99,10 +99,11 @@ export class ImportWriter {
     } catch (error) {
       if (hasStatus(error, 412) && error.failed?.[0]) {
         const others = error.failed.length > 1 ? ` and ${error.failed.length - 1} more have` : " has";
-        throw new Error(`${visibleName(error.failed[0].name)}${others} changed since the preview.`);
+        throw new CairnError(`${visibleName(error.failed[0].name)}${others} changed since the preview.`, error);
       }
       // A small --max-value-bytes, or a proxy, limits the size of a request.
-      if (!hasStatus(error, 413) || !may_split || alive.length === 1) throw error;
+      if (!hasStatus(error, 413) || alive.length === 1) throw error;
+      if (!may_split) throw new CairnError(`${error.message} If each value fits, import the file with cairn import.`, error);
       await this.send(alive.slice(0, alive.length >> 1), true);
       await this.send(alive.slice(alive.length >> 1), true);
       return;

@@ -17,7 +17,6 @@ export interface Task {
   /** `work` returns what to tell. It has to look at `stop`, which also aborts when the dialog closes. */
   start(work: (stop: AbortSignal, show: (done: number, total: number) => void) => Promise<string>): Promise<void>;
   stop(): void;
-  clear(): void;
 }
 
 type State = Pick<Task, "is_busy" | "progress" | "result">;
@@ -42,12 +41,20 @@ export function useTask(): Task {
       set({ result: { text: problemText(error), is_bad: true } });
     }
   };
-  return { ...state, start, stop, clear: () => setState(idle) };
+  return { ...state, start, stop };
 }
 
 /** `verb` is such as "Deleted". */
 export function TaskStatus({ task: { progress, result }, verb }: { task: Task; verb: string }) {
   const total = progress ? Math.max(progress.done, progress.total) : 0;
+  const status = useRef<HTMLParagraphElement>(null);
+  // The button that began the work is disabled or gone, and has lost the focus.
+  useEffect(() => {
+    const dialog = status.current?.closest("dialog");
+    const focused = document.activeElement;
+    if (!result || (dialog?.contains(focused) && !focused?.matches(":disabled"))) return;
+    dialog?.querySelector<HTMLElement>(".dialog-foot > :last-child")?.focus();
+  }, [result]);
   return (
     <>
       {progress && (
@@ -55,7 +62,7 @@ export function TaskStatus({ task: { progress, result }, verb }: { task: Task; v
           <progress value={progress.done} max={total} /> {verb} {count(progress.done)} of {count(total)}
         </label>
       )}
-      <p role="status" class={result?.is_bad ? "task-result bad" : "task-result good"}>
+      <p role="status" ref={status} class={result?.is_bad ? "task-result bad" : "task-result good"}>
         {result?.text}
       </p>
     </>
