@@ -333,7 +333,7 @@ longScenario("live: at 50 writes a second, Values and then Cluster load less tha
   await page.reload();
   await row(page, "b/000000").waitFor();
   let written = 0;
-  const stop = keepWriting(50, (i) => cairn.set(numbered("b/", i % 100), `changed ${(written = i)}`));
+  const stop = keepWriting(50, (i) => put(cluster.base, numbered("b/", i % 100), `changed ${(written = i)}`));
   const passes = (writes, from = written) => until(`${writes} writes`, () => written >= from + writes, writes * 100);
   // 10 MB an hour are 55 bytes for each of these writes.
   const measure = async (where, writes) => {
@@ -366,7 +366,7 @@ longScenario("live: 100,000 values scroll while 50 a second change, and are read
   const list = page.getByRole("grid");
   await until("all are read", () => list.press("End").then(() => row(page, "m/099999").count()), 100_000);
   await list.press("Home");
-  const stop = keepWriting(50, (i) => cairn.set(`${numbered("m/", (i * 37) % 8000)}+`, "new"));
+  const stop = keepWriting(50, (i) => put(cluster.base, `${numbered("m/", (i * 37) % 8000)}+`, "new"));
   const gaps = await list.evaluate(async (element) => {
     const times = [];
     while (times.length <= 600) {

@@ -100,7 +100,7 @@ export class Feed<Item> {
   private readonly reopen = (): void => {
     this.running?.abort();
     this.running = this.is_shown && document.visibilityState === "visible" ? new AbortController() : null;
-    if (this.running) void this.run(this.running.signal);
+    if (this.running) void this.run(this.running);
   };
 
   stop(): void {
@@ -125,7 +125,8 @@ export class Feed<Item> {
   }
 
   /** Ends when it is closed or refused. */
-  private async run(signal: AbortSignal): Promise<void> {
+  private async run(running: AbortController): Promise<void> {
+    const { signal } = running;
     let end: Partial<FeedState> = { status: "forbidden" };
     if (mayRead(session.get().session?.grants ?? null, this.prefix)) {
       this.show("connecting");
@@ -140,7 +141,10 @@ export class Feed<Item> {
         if (!hasStatus(error, 403)) end = { status: "broken", problem: problemText(error) };
       }
     }
-    if (!signal.aborted) this.state.update(end);
+    if (signal.aborted) return;
+    // What a model reads beside the stream would be refused, too.
+    running.abort();
+    this.state.update(end);
   }
 
   private follow(failure: unknown): Promise<void> | undefined {

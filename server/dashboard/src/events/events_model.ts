@@ -9,6 +9,7 @@ import { problemText } from "../connection/api";
 import { serverNow } from "../connection/clock";
 import { cairn, connection } from "../connection/connection";
 import { bytesOfChange, Feed, keptModel, newestIndex, response_bytes, type FeedOptions } from "../connection/feed";
+import { signedIn } from "../connection/session";
 import { fillHole } from "./earlier_events";
 import { addChange, eventCount, type Entry, type Hole, type Write } from "./timeline";
 
@@ -21,7 +22,8 @@ const flood_burst_bytes = 500_000;
 const late_bytes_max = 200_000;
 const skip_pause_ms = 1000;
 const authors_bytes_per_s = 500;
-const authors_burst_bytes = 100_000;
+const authors_burst_bytes = 300_000;
+const authors_reserve_bytes = 200_000;
 const retry_after_ms = 1000;
 
 export class EventsModel {
@@ -128,7 +130,8 @@ export class EventsModel {
         break;
       } catch (error) {
         if (!signal.aborted) this.failure = problemText(error);
-        await pause(retry_after_ms, signal);
+        this.feed.draw();
+        await Promise.all([pause(retry_after_ms, signal), signedIn()]);
       }
     }
     if (stop.signal.aborted) return;
@@ -141,7 +144,8 @@ export class EventsModel {
   readAuthor(write: Write): boolean {
     const [event] = write.events;
     if (this.asked.has(write) || !event) return true;
-    if (this.shown.aborted || this.authors.left < 0) return false;
+    // New events have a time already, and leave most of the allowance to those that people scroll to.
+    if (this.shown.aborted || this.authors.left < (write.at_ms ? authors_reserve_bytes : 0)) return false;
     this.asked.add(write);
     this.authors.spend(response_bytes);
     const path = withQuery(namePath("/v1/history/", event.name), { after: write.index + 1, limit: 1, consistency: "local" });

@@ -101,12 +101,12 @@ export function linesOf(entries: readonly Entry[], { search, hidden, toggled }: 
   return lines;
 }
 
-/** The folder that all are in, with "…" for the rest of their names. */
+/** The folder that all are in, with "…" for the rest of their names. Without one, the first name. */
 export function commonName(events: readonly ValueEvent[]): string {
   const up = (name: string) => name.slice(0, name.lastIndexOf("/") + 1);
   let folder = up(events[0]?.name ?? "");
   for (const { name } of events) while (!name.startsWith(folder)) folder = up(folder.slice(0, -1));
-  return `${folder}…`;
+  return folder ? `${folder}…` : `${events[0]?.name}, …`;
 }
 
 /** Such as "128 changes at once: 120 created, 8 deleted". */
