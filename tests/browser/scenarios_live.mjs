@@ -21,12 +21,15 @@ function keepWriting(per_second, write) {
   const began = Date.now();
   const writes = [];
   const timer = setInterval(() => {
-    while (writes.length < ((Date.now() - began) * per_second) / 1000) writes.push(write(writes.length));
+    while (writes.length < ((Date.now() - began) * per_second) / 1000) {
+      writes.push(write(writes.length));
+      // After a failed scenario, the writes end with its cluster.
+      writes.at(-1).catch(() => clearInterval(timer));
+    }
   }, 10);
-  timer.unref();
   return async () => {
     clearInterval(timer);
-    return (await Promise.all(writes)).length;
+    await Promise.all(writes);
   };
 }
 
