@@ -113,6 +113,8 @@ scenario("unit: editing knows what a text is meant to be, and where it is wrong"
     ...["[db]\nport=1", "[[db]]\n", "{{ name }}", "[2024-01-01] up", "[::1]:80"].map((text) => ["a", "", text, ""]),
     ["a", "false\n", "ture\n", "This value was true or false. Now it is neither."],
     ["a", "false\n", "true", ""],
+    ["a.json", "", null, "This value is meant to be text, but these bytes are not UTF-8."],
+    ["a", "text", null, ""],
     ["a.yml", "", "a: !Ref b\n---\n- !!binary x\n- &x {}\n- {<<: *x, <<: *x}\n", "Valid YAML"],
     ["a.yaml", "", `a0: &a0 x\n${laughs}`, "Valid YAML"],
     ["a.yaml", "", "a: 1\n---\nb: 1\nb: 2", "Not valid YAML at line 4, column 1: this key occurs twice."],
@@ -125,7 +127,7 @@ scenario("unit: editing knows what a text is meant to be, and where it is wrong"
   ];
   for (const [name, before, text, expected] of cases) {
     const finding = await checkContent(name, before, text);
-    const what = `${name} ${JSON.stringify(text.slice(0, 40))}`;
+    const what = `${name} ${JSON.stringify(text?.slice(0, 40))}`;
     if (expected instanceof RegExp) good(expected.test(finding.text), `${what}: ${finding.text}`);
     else equal(finding.text, expected, what);
     equal(finding.question === null, /^(Valid|$)/.test(finding.text), `${what} is saved without a question`);
@@ -259,7 +261,7 @@ longScenario("editing: the place of an error comes into sight", async (browser) 
 longScenario("editing: without a leader, saving and deleting say so and send nothing", async (browser) => {
   const cluster = await startCluster();
   await put(cluster.base, "k", "old");
-  const { page, close } = await open(browser, cluster, "#/values?name=k");
+  const { page, close } = await open(browser, cluster, "#/values?name=k", { bypassCSP: true });
   await field(page).fill("new");
   for (const node of [2, 3]) await ask({ do: "kill", node });
   await page.getByText("Connected to node 1 · no leader").waitFor();
@@ -270,6 +272,7 @@ longScenario("editing: without a leader, saving and deleting say so and send not
   await choose(page, "Actions for this value", "Delete…");
   await button(page, "Delete").click();
   await page.getByRole("dialog").getByText("The cluster has no leader. The change was not sent.").waitFor();
+  await checkAccess(page, "no leader");
   await button(page, "Cancel").click();
   same(writes, [], "what was sent");
   equal(await field(page).inputValue(), "new", "kept");

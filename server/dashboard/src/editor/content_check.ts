@@ -13,6 +13,10 @@ export interface Finding {
 }
 
 const nothing: Finding = { text: "", question: null };
+const no_text: Finding = {
+  text: "This value is meant to be text, but these bytes are not UTF-8.",
+  question: "Save bytes that aren't text?",
+};
 const typing_pause_ms = 300;
 const load_timeout_ms = 5000;
 // Parsing longer YAML would interrupt typing, so it waits for the save.
@@ -46,9 +50,10 @@ async function checkYaml(kind: Kind, before: string, text: string): Promise<Find
   return findingOf("YAML", text, parser.yamlFault(text));
 }
 
-/** `before`: the text that `text` replaces; empty: there is none. */
-export async function checkContent(name: string, before: string, text: string): Promise<Finding> {
-  const kind = kindOf(name, before, text);
+/** `before`: the text that `text` replaces; empty: there is none. `text` null: the new bytes are no text. */
+export async function checkContent(name: string, before: string, text: string | null): Promise<Finding> {
+  const kind = kindOf(name, before, text ?? "");
+  if (text === null) return kind === "text" ? nothing : no_text;
   return checkAtOnce(kind, text) ?? checkYaml(kind, before, text);
 }
 

@@ -111,8 +111,8 @@ function useCheckedSave(edit: ValueEdit, onSaved: Props["onSaved"]) {
     const { name, basis, bytes } = state;
     if (is_checking || state.busy || bytes === null) return;
     // A new TTL alone needs no check.
-    const text = basis && !hasNewText(state) ? undefined : textDraft(bytes)?.text;
-    if (text === undefined) return save();
+    if (basis && !hasNewText(state)) return save();
+    const text = textDraft(bytes)?.text ?? null;
     setChecking(true);
     const finding = await checkContent(name, edit.text_before, text).finally(() => setChecking(false));
     // Loading a check takes time, in which the person may have discarded the text or typed on.
