@@ -233,12 +233,12 @@ scenario("editing: a link to a value that can't be read says why", async (browse
 
 longScenario("editing: the panel follows renewals and the cluster's clock", async (browser) => {
   const cluster = await startCluster(1);
-  const { index } = await put(cluster.base, "session", "x", { ttl: "10m" });
+  const { index } = await put(cluster.base, "session", "x", { ttl: "40s" });
   const { page, close } = await open(browser, cluster, "#/values");
   await page.clock.setSystemTime(Date.now() + 3 * 86_400_000);
   await page.reload();
   await show(page, "session");
-  await page.locator(".facts", { hasText: /expires in \d+ min/ }).waitFor();
+  await page.locator(".facts", { hasText: /expires in [1-9]\d s/ }).waitFor();
   await page.locator(".timeline time", { hasText: /^\d\d:\d\d:\d\d$/ }).waitFor();
   const headers = { "Content-Type": "application/json", "If-Match": `"${index}"` };
   good((await fetch(`${cluster.base}/v1/values/session`, { method: "PATCH", headers, body: '{"ttl":"5h"}' })).ok, "renewed");
