@@ -56,7 +56,7 @@ function bmpSize(view: DataView): Size | null {
 }
 
 const formats: [ImageHeader["format"], RegExp, (view: DataView) => Size | null][] = [
-  ["PNG", /^\x89PNG\r\n\x1a\n[^]{4}IHDR/, (view) => [view.getUint32(16), view.getUint32(20)]],
+  ["PNG", /^\x89PNG\r\n.\n[^]{4}IHDR/, (view) => [view.getUint32(16), view.getUint32(20)]],
   ["JPEG", /^\xff\xd8\xff/, jpegSize],
   ["GIF", /^GIF8[79]a/, gifSize],
   ["WebP", /^RIFF[^]{4}WEBPVP8[ LX]/, webpSize],
