@@ -112,7 +112,10 @@ longScenario("locks: etcd's locks, search, kinds and the keyboard, wide and on a
   for (const options of [{ colorScheme: "light" }, { colorScheme: "dark", viewport: { width: 390, height: 800 } }]) {
     const { page, close } = await open(browser, cluster, "", { bypassCSP: true, ...options });
     await page.getByRole("button", { name: "Find anything" }).click();
+    await page.getByRole("combobox").fill("id\\xff");
+    await page.getByRole("option", { name: "id\\xff" }).waitFor();
     await page.getByRole("combobox").fill("locks");
+    await page.getByRole("option", { name: "id\\xff" }).waitFor({ state: "detached" });
     await page.keyboard.press("Enter");
     await rowOf(page, "/backup/b2").getByText("holds").waitFor();
     await rowOf(page, "/backup/a1").getByText("waits").waitFor();
@@ -132,7 +135,7 @@ longScenario("locks: etcd's locks, search, kinds and the keyboard, wide and on a
     await button(page, "Leases").click();
     await page.getByText("· 3 values").waitFor();
     await button(page, "All").click();
-    await page.getByRole("searchbox").fill("binary");
+    await page.getByRole("searchbox").fill("id\\xff");
     await page.getByText("· 1 value").waitFor();
     await row(page, "id\\xff").click();
     await panel(page).getByRole("link", { name: "release" }).click();

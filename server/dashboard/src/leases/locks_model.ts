@@ -5,6 +5,7 @@ import { hasStatus } from "cairn-client/error";
 import { binaryOf } from "cairn-client/names";
 import { Store } from "../base/store";
 import { problemText } from "../connection/api";
+import { containsWords, nodeSearch } from "../values/value_rows";
 import { etcdHolders, etcdQueueOf, lockRowOf, positionAfter, type LockRow } from "./lock_rows";
 import { Pace, readPage, repeat, retry_after_ms, type Page } from "./reading";
 
@@ -27,6 +28,8 @@ const interval_ms = 1000;
 const tick_ms = 100;
 /** Rows that are larger on average are read again without their contents. */
 const row_bytes_max = 1000;
+/** While nothing changes, only every fourth reading has contents and details. It finds new counts of tied values. */
+const rounds_per_full_reading = 4;
 
 /** The same names as `old`, as `read` has them. */
 function inPlace(old: readonly LockRow[], read: readonly LockRow[]): LockRow[] {
@@ -38,11 +41,13 @@ export class LocksModel {
   readonly state = new Store<LocksState>({ rows: [], next: "", status: "loading", failure: "", waiting: 0 });
   private sight = { first: 0, room: 0 };
   private is_held = false;
-  private readonly pace = new Pace();
+  private readonly pace = new Pace(1_300_000);
   private holders = new Map<string, LockRow>();
   private wants_more = true;
   private due_at_ms = 0;
   private is_heavy = false;
+  /** Readings since the last one that found a change. */
+  private calm_rounds = 0;
 
   constructor(
     readonly prefix: string,
@@ -86,7 +91,9 @@ export class LocksModel {
     this.hurry();
   }
 
+  /** Also with contents and details. */
   hurry(): void {
+    this.calm_rounds = -1;
     this.due_at_ms = Math.min(this.due_at_ms, performance.now() + 3 * tick_ms);
   }
 
@@ -110,11 +117,14 @@ export class LocksModel {
         return 0;
       }
       if (performance.now() >= this.due_at_ms) {
+        // A hurry() during the reading counts for the next one.
+        this.due_at_ms = Infinity;
         const bytes = await this.readInSight(signal);
-        this.due_at_ms = performance.now() + this.pace.waitAfter(bytes, interval_ms);
+        this.due_at_ms = Math.min(this.due_at_ms, performance.now() + this.pace.waitAfter(bytes, interval_ms));
       }
       return tick_ms;
     } catch (error) {
+      this.due_at_ms = 0;
       const is_old = hasStatus(error, 400) && error.message.includes("not supported");
       const status = hasStatus(error, 403) ? "forbidden" : is_old ? "unsupported" : "failed";
       if (!signal.aborted) this.state.update({ status, failure: problemText(error) });
@@ -130,6 +140,15 @@ export class LocksModel {
     const end = rows[last + 1]?.name;
     let after: string | undefined = rows[first - 1]?.name ?? "";
     let [wanted, bytes] = [last - first + 1 + spare_rows, 0];
+    this.calm_rounds += 1;
+    if (this.calm_rounds % rounds_per_full_reading !== 0 && !this.search) {
+      const { prefix, only } = this;
+      const limit = Math.min(page_rows, wanted);
+      const page = await readPage({ prefix, only, limit, keys_only: "true", after: after || undefined }, signal);
+      if (this.takeRenewals(first, page)) return page.bytes;
+      bytes = page.bytes;
+      this.calm_rounds = 0;
+    }
     while (after !== undefined && wanted > 0 && (end === undefined || binaryOf(after) < binaryOf(end))) {
       const page: Page = await this.read(after, Math.min(page_rows, wanted), signal, true);
       [after, wanted, bytes] = [page.next, wanted - page.values.length, bytes + page.bytes];
@@ -137,13 +156,29 @@ export class LocksModel {
     return bytes;
   }
 
+  /** False, and takes nothing, unless the page has just the rows from `first` on, with their indexes. */
+  private takeRenewals(first: number, { values, next }: Page): boolean {
+    const { rows, status } = this.state.get();
+    const end = first + values.length;
+    const is_same =
+      values.every(({ name, index }, i) => rows[first + i]?.name === name && rows[first + i]?.index === index) &&
+      (next === undefined ? end === rows.length : values.length > this.sight.room);
+    if (!is_same || status !== "read") return false;
+    const renewed = rows.slice(first, end).map((row, i) => ({ ...row, expire: values[i]?.expire }));
+    this.state.update({ rows: rows.slice(0, first).concat(renewed, rows.slice(end)) });
+    return true;
+  }
+
   /** The page replaces all rows in its range of names. */
   private async read(after: string, limit: number, signal: AbortSignal, is_again = false): Promise<Page> {
     const keys_only = is_again && this.is_heavy;
     const { prefix, search, only } = this;
-    const query = { prefix, only, limit, details: "true", search: search || undefined, after: after || undefined };
+    const words = nodeSearch(search);
+    const query = { prefix, only, limit, details: "true", search: words || undefined, after: after || undefined };
     const page = await readPage({ ...query, keys_only: keys_only ? "true" : undefined }, signal);
     if (!keys_only) this.is_heavy = page.bytes > row_bytes_max * (page.values.length + 1);
+    // What the node can't search for is compared here, with the names.
+    if (words !== search) page.values = page.values.filter(({ name }) => containsWords(search, name, ""));
     const { rows: before, next } = this.state.get();
     const read = page.values.map(lockRowOf).map((row) => {
       const old = keys_only ? this.at(this.find(row.name)) : undefined;

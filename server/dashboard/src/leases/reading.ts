@@ -72,16 +72,20 @@ export async function readFirstNames(
   return { ...page, covered: Math.max(1, near.filter((name) => end === null || binaryOf(name) <= end).length) };
 }
 
-/** Paces polling: quick at first, and then about 2 MB an hour, however large the responses are. */
+/** So much of a Pace's allowance can be spent at once. */
+const burst_ms = 300_000;
+const ms_per_hour = 3_600_000;
+
+/** Paces polling: quick at first, and then within an allowance, however large the responses are. */
 export class Pace {
-  private static readonly bytes_per_ms = 0.6;
-  private static readonly burst_ms = 200_000;
   private paid_until_ms = -Infinity;
+
+  constructor(private readonly bytes_per_hour: number) {}
 
   /** How long to wait after loading so much. */
   waitAfter(bytes: number, least_ms: number): number {
     const now_ms = performance.now();
-    this.paid_until_ms = Math.max(this.paid_until_ms, now_ms - Pace.burst_ms) + bytes / Pace.bytes_per_ms;
+    this.paid_until_ms = Math.max(this.paid_until_ms, now_ms - burst_ms) + (bytes / this.bytes_per_hour) * ms_per_hour;
     return Math.max(least_ms, this.paid_until_ms - now_ms);
   }
 }
@@ -114,7 +118,7 @@ export function usePolled<T extends { bytes: number }>(
   const [state, setState] = useState<Polled<T> & { key?: string }>({});
   useEffect(() => {
     const left = new AbortController();
-    const pace = new Pace();
+    const pace = new Pace(500_000);
     let result: T | undefined;
     void repeat(left.signal, async () => {
       let error: unknown;
@@ -124,8 +128,7 @@ export function usePolled<T extends { bytes: number }>(
         error = thrown;
       }
       if (!left.signal.aborted) setState({ key, result, error });
-      // This is beside a list, which polls, too.
-      return pace.waitAfter(2 * (result?.bytes ?? header_bytes), error === undefined ? interval_ms : retry_after_ms);
+      return pace.waitAfter(result?.bytes ?? header_bytes, error === undefined ? interval_ms : retry_after_ms);
     });
     return () => left.abort();
   }, [key]);

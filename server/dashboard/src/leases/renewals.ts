@@ -24,7 +24,7 @@ const interval_min_ms = 1000;
 const interval_max_ms = 30_000;
 
 const followed = new Map<string, Followed>();
-const pace = new Pace();
+const pace = new Pace(1_800_000);
 /** Nodes that can't select values by kind. They are asked for one name at a time. */
 const older_nodes = new Set<string>();
 let polling: AbortController | null = null;

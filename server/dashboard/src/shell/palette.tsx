@@ -12,24 +12,29 @@ import { mayAdminister, mayWriteBelow, readablePrefixes } from "../connection/ri
 import { useGrants } from "../connection/session";
 import { Sign, type SignName } from "../parts/sign";
 import { useStore } from "../base/store";
-import { containsWords } from "../values/value_rows";
+import { containsWords, nodeSearch } from "../values/value_rows";
 
 const names_max = 10;
 const page_names = 50;
+const page_names_max = 1000;
 const typing_pause_ms = 100;
 
 /** Pages of names of values that a node finds. */
 async function* findNames(prefixes: readonly string[], search: string, signal: AbortSignal): AsyncGenerator<string[]> {
   const consistency = connection.get().cluster?.ready ? undefined : "local";
+  // What the node can't search for is compared here, with the names.
+  const words = nodeSearch(search);
+  const is_exact = words === search;
+  const limit = is_exact ? page_names : page_names_max;
   for (const prefix of prefixes) {
     let after: string | undefined;
     do {
-      const query = { prefix, search, keys_only: "true", limit: page_names, after, consistency };
+      const query = { prefix, search: words || undefined, keys_only: "true", limit, after, consistency };
       const page = (await cairn.request({ method: "GET", path: withQuery("/v1/values", query) }, { signal })) as {
         values: { name: string }[];
         next?: string;
       };
-      yield page.values.map(({ name }) => name);
+      yield page.values.map(({ name }) => name).filter((name) => is_exact || containsWords(search, name, ""));
       after = page.next;
     } while (after !== undefined);
   }
