@@ -2,7 +2,7 @@
 import { execFile } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { connect } from "cairn-client";
-import { ask, checkAccess, choose, equal, good, longScenario, open, row, scenario, startCluster, until, watchCopies } from "./harness.mjs";
+import { ask, checkAccess, choose, equal, good, longScenario, open, row, scenario, slowness, startCluster, until, watchCopies } from "./harness.mjs";
 import { same } from "./units.mjs";
 import "./units_folders.mjs";
 
@@ -168,6 +168,11 @@ longScenario("folders: a file that can't be imported says why", async (browser) 
   await button(page, "Import 200 values").click();
   await dialog(page).getByText("Imported 200 values.").waitFor();
   equal((await cairn.usage()).values, 200, "values");
+  await page.keyboard.press("Escape");
+  await act(page, "Import…");
+  await offer(page, lines(...many(600, "x".repeat(1900)).reverse()));
+  await button(page, "200 unchanged").click();
+  equal((await texts(dialog(page).locator(".import-name")))[0], "app/199", "the first that exists");
   await close(/41[23]/);
 });
 
@@ -185,6 +190,21 @@ longScenario("folders: an import replaces more than one transaction can return",
   await dialog(page).getByText("Imported 6 values.").waitFor();
   equal((await cairn.usage()).bytes, 6 * 210, "bytes");
   await close(/400|412/);
+});
+
+longScenario("folders: what expires between the preview and the import is left out, with its tied values", async (browser) => {
+  const cluster = await startCluster(1);
+  const { page, close } = await open(browser, cluster, "#/values");
+  await act(page, "Import…");
+  const expire_ms = Date.now() + 3000 * slowness;
+  await offer(page, lines({ name: "s", value: "", expire: new Date(expire_ms).toISOString() }, { name: "t", value: "", lease: "s" }, { name: "u", value: "" }));
+  await button(page, "Import 3 values").waitFor();
+  // The page knows the cluster's clock to less than 2 s.
+  await until("it has expired", () => Date.now() > expire_ms + 2000);
+  await button(page, "Import 3 values").click();
+  await dialog(page).getByText("Imported 1 value. Skipped 2 that expired after the preview.").waitFor();
+  equal((await connect(cluster.base).usage()).values, 1, "values");
+  await close();
 });
 
 longScenario("folders: a large one is exported at one moment, and deleted deliberately in steps", async (browser) => {

@@ -92,7 +92,7 @@ function Facts({ member, cluster, own, silent, is_old, lag, figures, now_ms }: P
 export function MemberCard(props: Props) {
   const { member, cluster, silent, managed, onLead, onRemove } = props;
   const { id, http, raft } = member;
-  const role = roleOf(member, cluster, silent);
+  const role = roleOf(member, cluster, silent || props.is_old);
   const state = memberState(props);
   return (
     <article

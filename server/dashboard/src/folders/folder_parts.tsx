@@ -13,7 +13,7 @@ import type { MenuItem } from "../parts/menu";
 import { tell } from "../parts/toast";
 import { closestLimit, limitsOf, nearly_full_share, percentText, storeUsage, type Limit } from "./limits";
 import { Meter } from "./meter";
-import { recount, useUsage } from "./usage";
+import { useUsage } from "./usage";
 
 export function usageText({ values, bytes }: Usage): string {
   return `${counted(values, "value")} · ${sizeText(bytes)}`;
@@ -103,9 +103,5 @@ export function useFolderActions(prefix: string): { items: MenuItem[]; dialog: C
     // Without the slash, "app" would include "app2/".
     ...(prefix.endsWith("/") && mayWrite(grants, prefix) ? [item("Delete folder…", "DeleteDialog", true)] : []),
   ];
-  const close = () => {
-    setOpened(null);
-    recount();
-  };
-  return { items, dialog: opened && <opened.Shown prefix={opened.prefix} onClose={close} /> };
+  return { items, dialog: opened && <opened.Shown prefix={opened.prefix} onClose={() => setOpened(null)} /> };
 }

@@ -180,6 +180,8 @@ export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
   const { file, sources = [], source = null, faults = [], comparison, is_used, choose, compare, markUsed } = useComparison(prefix, task, obstacle);
   const [replaces, setReplaces] = useState(false);
   const { items, batches, differs, lasting, total, shortage } = usePlan(comparison, replaces);
+  // Not drawn again for each step of the progress.
+  const preview = useMemo(() => comparison && <ImportPreview items={items} now_ms={comparison.at_ms} />, [items]);
   const hindrance = obstacle || shortage;
   const is_writing = Boolean(is_used && task.is_busy);
   const is_done = is_used && task.result?.is_bad === false;
@@ -198,7 +200,7 @@ export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
         {sources.length > 1 && !is_done && <SourceField {...{ prefix, sources, source }} disabled={is_writing} onChoose={compare} />}
         {faults.length > 0 && <Faults faults={faults} />}
         {file?.format === "cairn" && file.entries.length + faults.length === 0 && <p>This file has no values.</p>}
-        {comparison && !is_done && <ImportPreview items={items} now_ms={comparison.at_ms} />}
+        {!is_done && preview}
         {differs && !is_done && (
           <label class="check">
             <input type="checkbox" checked={replaces} disabled={is_used} onChange={() => setReplaces(!replaces)} /> Replace values that differ

@@ -50,8 +50,15 @@ export function placeEntries(entries: readonly Entry[], folder: string, source: 
   });
 }
 
+// Most text is, and encoding it takes longer.
+const isAscii = (text: string) => !/[^\0-\x7f]/.test(text);
+
+export function valueBytes(value: Bytes): number {
+  return typeof value === "string" && isAscii(value) ? value.length : toBytes(value).length;
+}
+
 function nameBytes(name: string): number {
-  return /^[ -~]*$/.test(name) ? name.length : binaryOf(name).length;
+  return isAscii(name) ? name.length : binaryOf(name).length;
 }
 
 export function nameFaults(entries: readonly Placed[], grants: Grants): Fault[] {
@@ -68,7 +75,7 @@ export function nameFaults(entries: readonly Placed[], grants: Grants): Fault[] 
 
 /** As the limits count it. */
 export function storedBytes(name: string, value: Bytes, lease = ""): number {
-  return nameBytes(name) + toBytes(value).length + nameBytes(lease) + value_overhead_bytes;
+  return nameBytes(name) + valueBytes(value) + nameBytes(lease) + value_overhead_bytes;
 }
 
 /** A value of the cluster. */

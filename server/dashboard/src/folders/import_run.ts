@@ -3,14 +3,19 @@ import type { Client, OperationResult } from "cairn-client/client";
 import { CairnError, hasStatus } from "cairn-client/error";
 import type { Operation } from "cairn-client/requests";
 import { sizeText, visibleName } from "../base/bytes";
-import { isExpired, isSameValue, operations_max, storedBytes, type Current, type Item, type Placed } from "./import_plan";
+import { isExpired, isSameValue, operations_max, storedBytes, valueBytes, type Current, type Item, type Placed } from "./import_plan";
 import { ttl_max_ms, type Entry } from "./import_reader";
 
 // Of the values that differ from the file's; the preview has no lines for the rest.
 const kept_bytes_max = 64 << 20;
+const reads_at_once = 4;
 
 /** A transaction refuses to return more than 4 MiB, and a node with a small --max-value-bytes takes few long names. */
 async function readNames(client: Client, names: string[], signal: AbortSignal): Promise<OperationResult[]> {
+  if (names.length > operations_max) {
+    const parts = [names.slice(0, operations_max), names.slice(operations_max)];
+    return (await Promise.all(parts.map((part) => readNames(client, part, signal)))).flat();
+  }
   try {
     return (await client.txn(names.map((name) => ({ get: { name } })), { signal })).results;
   } catch (error) {
@@ -35,9 +40,9 @@ export async function readCurrents(
   const names = [...wanted.keys()];
   const currents = new Map<string, Current>();
   let kept_bytes = 0;
-  for (let done = 0; done < names.length; done += operations_max) {
+  for (let done = 0; done < names.length; done += reads_at_once * operations_max) {
     if (done > 0) show(done, names.length);
-    const part = names.slice(done, done + operations_max);
+    const part = names.slice(done, done + reads_at_once * operations_max);
     for (const [i, { value, index = 0, expire, lease }] of (await readNames(client, part, stop)).entries()) {
       if (value === null || value === undefined) continue;
       const name = part[i] as string;
@@ -75,7 +80,7 @@ export class ImportWriter {
 
   /** No request returns the limit for values, but a node checks it before a condition, and this one can't hold. */
   private async checkLargest(items: Item[]): Promise<void> {
-    const sizes = items.map(({ entry }) => storedBytes("", entry.value) - storedBytes("", ""));
+    const sizes = items.map(({ entry }) => valueBytes(entry.value));
     const size = sizes.reduce((a, b) => Math.max(a, b));
     const { name, line } = (items[sizes.indexOf(size)] as Item).entry;
     try {

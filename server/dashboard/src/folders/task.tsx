@@ -7,6 +7,7 @@ import { problemText } from "../connection/api";
 import { connection } from "../connection/connection";
 import { shellWord } from "../connection/curl";
 import { useLacksLeader } from "../connection/leader";
+import { recount } from "./usage";
 
 export interface Task {
   is_busy: boolean;
@@ -40,6 +41,7 @@ export function useTask(): Task {
     } catch (error) {
       set({ result: { text: problemText(error), is_bad: true } });
     }
+    recount();
   };
   return { ...state, start, stop };
 }
