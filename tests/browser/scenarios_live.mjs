@@ -59,6 +59,17 @@ async function watchTraffic(page) {
   return traffic;
 }
 
+/** Whether the page says from now on that no node responds. */
+async function watchLoss(page) {
+  await page.evaluate(() => {
+    const badge = document.querySelector(".connection");
+    window.was_lost = false;
+    const look = () => (window.was_lost ||= badge.textContent.includes("Disconnected"));
+    new MutationObserver(look).observe(badge, { childList: true, subtree: true, characterData: true });
+  });
+  return () => page.evaluate(() => window.was_lost);
+}
+
 function setVisibility(page, value) {
   return page.evaluate((state) => {
     Object.defineProperty(document, "visibilityState", { value: state, configurable: true });
@@ -298,12 +309,16 @@ longScenario("live: events begin with the latest, whatever was written before", 
   // While the list is open, it skips what it can't keep up with.
   traffic.messages = 0;
   await page.mouse.move(0, 0);
+  const processor = await page.context().newCDPSession(page);
+  await processor.send("Emulation.setCPUThrottlingRate", { rate: 2 });
+  const wasLost = await watchLoss(page);
   await putMany(cairn, "many/again/", 40_000);
   await cairn.set("many/last", "1");
   await row(page, "many/last").waitFor();
   console.log(`    ${traffic.messages} messages while 40,000 values were written`);
   good(traffic.messages < 30_000, `${traffic.messages} messages`);
-  await page.getByText("Connected to node 1").waitFor();
+  equal(await wasLost(), false, "said that the node is lost");
+  await processor.detach();
   await view(page, "Cluster");
   await cairn.deletePrefix("many/00");
   await opens("one deletion of 10,000", "", "10,000 changes at once", 3_000_000);
@@ -316,14 +331,11 @@ longScenario("live: events begin with the latest, whatever was written before", 
 longScenario("live: one late answer isn't a cluster that doesn't respond", async (browser) => {
   const { page, close } = await open(browser, await startCluster(1));
   await page.getByText("Connected to node 1").waitFor();
-  await page.evaluate(() => {
-    const look = () => (window.was_lost ||= document.body.textContent.includes("No node is responding"));
-    new MutationObserver(look).observe(document.body, { childList: true, subtree: true, characterData: true });
-  });
+  const wasLost = await watchLoss(page);
   await page.route("**/v1/cluster", () => {}, { times: 1 });
   await page.getByText("No response from node 1").waitFor();
   await page.getByText("Connected to node 1").waitFor();
-  equal(await page.evaluate(() => window.was_lost), false, "said that no node responds");
+  equal(await wasLost(), false, "said that no node responds");
   await close();
 });
 

@@ -58,10 +58,14 @@ export async function withSlowPolling(work: Promise<void>): Promise<void> {
   await work.finally(() => (slow_count -= 1));
 }
 
+/** Of all streams. */
+let message_count = 0;
+
 /** A stream that breaks is the first sign of a node that has failed. */
 function openWatchedSocket(url: string, protocols: string[]): WebSocket {
   const socket = openSocket(url, protocols);
   socket.addEventListener("close", () => pollNow());
+  socket.addEventListener("message", () => (message_count += 1));
   return socket;
 }
 
@@ -231,6 +235,7 @@ async function askOthers(cluster: Cluster): Promise<void> {
 
 async function poll(): Promise<void> {
   const { base } = connection.get();
+  const messages_before = message_count;
   try {
     const cluster = await readCluster(withToken(sessionToken, () => fetchCluster(base)));
     // A node that isn't ready can't say whether anybody else is.
@@ -240,8 +245,9 @@ async function poll(): Promise<void> {
     if (isSignedOut()) return;
     const was_connected = connection.get().status === "connected";
     if (was_connected) connection.update({ status: "connecting" });
-    // One late answer proves nothing: this computer may have been too busy to read it.
-    await findNode(null, error, !was_connected || (error as Error | null)?.name !== "TimeoutError");
+    // This computer may have been too busy to read the answer: once, or for as long as a stream delivers.
+    const may_be_busy = (error as Error | null)?.name === "TimeoutError" && (was_connected || message_count > messages_before);
+    await findNode(null, error, !may_be_busy);
   }
   // It may have ended while a node still answered.
   if (isSignedOut()) connection.update({ status: "signed-out" });

@@ -7,7 +7,7 @@ import { Allowance } from "../base/allowance";
 import { Store } from "../base/store";
 import { problemText } from "../connection/api";
 import { serverNow } from "../connection/clock";
-import { cairn, connection } from "../connection/connection";
+import { cairn } from "../connection/connection";
 import { bytesOfChange, Feed, keptModel, newestIndex, response_bytes, type FeedOptions } from "../connection/feed";
 import { signedIn } from "../connection/session";
 import { fillHole } from "./earlier_events";
@@ -16,10 +16,10 @@ import { addChange, eventCount, type Entry, type Hole, type Write } from "./time
 const entries_max = 5000;
 const events_max = 20_000;
 const trim_every_events = 1000;
-// More than this would keep the page from doing anything else. It then skips to the latest events.
-const flood_bytes_per_s = 100_000;
-const flood_burst_bytes = 500_000;
-const late_bytes_max = 200_000;
+// Beyond this the list skips to the latest events. It must be far less than a busy computer can take, or the stream
+// would never exceed it there, and delay all other responses.
+const flood_bytes_per_s = 25_000;
+const flood_burst_bytes = 150_000;
 const skip_pause_ms = 1000;
 const authors_bytes_per_s = 500;
 const authors_burst_bytes = 300_000;
@@ -75,10 +75,9 @@ export class EventsModel {
     }
   }
 
-  /** Follows the stream until it brings too much, falls far behind, or has a gap. True: it has a gap. */
+  /** Follows the stream until it brings too much or has a gap. True: it has a gap. */
   private async *keepUp(options: FeedOptions): AsyncGenerator<Change, boolean> {
     const flood = new Allowance(flood_bytes_per_s, flood_burst_bytes);
-    let late_bytes = 0;
     // The client's events() leaves out `progress`, which says how far a quiet stream has come.
     for await (const message of follow(cairn["nodes"], "events", this.prefix, options, String(this.seen))) {
       options.signal.throwIfAborted();
@@ -88,10 +87,8 @@ export class EventsModel {
       const change = changeOf(message);
       if (!change) continue;
       yield change;
-      const bytes = bytesOfChange(change);
-      flood.spend(bytes);
-      late_bytes = change.index <= (connection.get().cluster?.applied_index ?? 0) ? late_bytes + bytes : 0;
-      if (flood.left < 0 || late_bytes > late_bytes_max) break;
+      flood.spend(bytesOfChange(change));
+      if (flood.left < 0) break;
     }
     return false;
   }
