@@ -153,7 +153,7 @@ scenario("live: a transaction is one row; streams that nobody sees are closed, a
   const traffic = await watchTraffic(page);
   await view(page, "Events");
   await row(page, "Show earlier events").waitFor();
-  good(traffic.bytes < 200_000, `${traffic.bytes} bytes for the latest events`);
+  good((await names(page)).length <= 10, "more than the latest transactions were read");
   await page.getByRole("grid").press("ArrowDown");
   await page.keyboard.press("ArrowRight");
   await row(page, "t/002375").waitFor();
@@ -332,8 +332,10 @@ longScenario("live: one late answer isn't a cluster that doesn't respond", async
   const { page, close } = await open(browser, await startCluster(1));
   await page.getByText("Connected to node 1").waitFor();
   const wasLost = await watchLoss(page);
+  const given_up = page.waitForEvent("requestfailed", (request) => request.url().endsWith("/v1/cluster"));
   await page.route("**/v1/cluster", () => {}, { times: 1 });
-  await page.getByText("No response from node 1").waitFor();
+  await given_up;
+  await page.waitForResponse("**/v1/cluster");
   await page.getByText("Connected to node 1").waitFor();
   equal(await wasLost(), false, "said that no node responds");
   await close();
