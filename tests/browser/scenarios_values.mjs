@@ -34,7 +34,7 @@ async function putMany(base, count) {
 }
 
 scenario("unit: places, colours of JSON, and several values", async () => {
-  const { crumbsOf, exportLine, formatPlace, jsonParts, jsonProblem, matchingItems, parsePlace, partsOf } = await load(
+  const { crumbsOf, exportLine, formatPlace, jsonParts, matchingItems, parsePlace, partsOf } = await load(
     "shell/place.ts",
     "parts/feed_view.tsx",
     "base/json_text.ts",
@@ -50,7 +50,6 @@ scenario("unit: places, colours of JSON, and several values", async () => {
   equal(parts.map((part) => part.text).join(""), text, "nothing is lost");
   equal(parts.filter(({ kind }) => kind !== "other").map((part) => part.text).join(), '"a",1,-2.5e3,"b\\"c",true,"d",null', "its parts");
   equal(jsonParts("plain"), null, "no JSON");
-  same([jsonProblem('{"a":1}'), jsonProblem("x"), jsonProblem("{") !== null], [null, null, true], "what is wrong");
   same(partsOf([1, 2, 3], 2), [[1, 2], [3]], "parts");
   equal(exportLine({ name: "a", value: new Uint8Array([1]), index: 3 }), '{"name":"a","value_base64":"AQ==","index":3}\n', "a line");
   const item = (label, detail) => ({ kind: "node", label, detail });

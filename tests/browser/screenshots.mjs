@@ -115,7 +115,7 @@ export async function takeScreenshots(directory) {
   const spreadTimes = async (route) => {
     const response = await route.fetch();
     const { versions, ...rest } = await response.json();
-    const timeOf = (index) => new Date(Date.now() - (applied_index + 7 - index) ** 2 * 67_000).toISOString();
+    const timeOf = (index) => new Date(Date.now() - Math.max(0, applied_index + 15 - index) ** 2 * 7_000).toISOString();
     await route.fulfill({ response, json: { ...rest, versions: versions?.map((each) => ({ ...each, time: timeOf(each.index) })) } });
   };
   const browser = await openBrowser();
@@ -170,7 +170,7 @@ export async function takeScreenshots(directory) {
   await shoot("cluster", "", async (page) => {
     await page.locator(`.card.leads[aria-label="Node ${leader}"]`).waitFor();
     await page.waitForTimeout(45_000);
-  }, { viewport: { width: 1280, height: 1080 } });
+  }, { viewport: { width: 1280, height: 985 } });
   await shoot("trouble", "", async (page) => {
     await page.locator(".card.leads").waitFor();
     for (const node of cluster.ids.slice(1)) await ask({ do: "kill", node });
