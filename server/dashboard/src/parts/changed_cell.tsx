@@ -11,6 +11,8 @@ export interface Written {
   by?: string;
 }
 
+const exact = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
+
 export function ChangedCell({ index, at_ms, by }: Written) {
   useNow(10_000);
   const who = by ? ` by ${by}` : "";
@@ -19,7 +21,7 @@ export function ChangedCell({ index, at_ms, by }: Written) {
     <span
       class="cell-changed"
       role="gridcell"
-      title={at_ms ? `${new Date(at_ms).toLocaleString("en-GB")}${who}, index ${index}` : undefined}
+      title={at_ms ? `${exact.format(at_ms)}${who}, index ${index}` : undefined}
     >
       {index > 0 && when + who}
     </span>
