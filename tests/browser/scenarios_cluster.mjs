@@ -38,7 +38,7 @@ scenario("the members are shown, with who leads", async (browser) => {
   await page.locator(".card").nth(2).waitFor();
   equal(await page.locator(".card").count(), 3, "cards");
   await page.locator(`.card.leads[aria-label="Node ${leader}"]`).getByText(/^Leads for/).waitFor();
-  equal(await page.getByText("In sync").count(), 2, "followers");
+  await until("both followers", async () => (await page.getByText("In sync").count()) === 2);
   // What other members say of themselves arrives, too.
   for (const id of cluster.ids) {
     const uptime = card(page, id).locator("div", { hasText: /^Uptime/ }).locator("dd");

@@ -231,6 +231,11 @@ scenario("editing: a link to a value that can't be read says why", async (browse
   await close();
 });
 
+scenario("unit: a value that is full of control characters is compared as binary", async () => {
+  const { shownPair } = await load("editor/difference.tsx");
+  equal(shownPair("a\0", "\0".repeat(300_000)).join("|"), "a\u2400|binary, 293 KiB", "what is compared");
+});
+
 longScenario("editing: the panel follows renewals and the cluster's clock", async (browser) => {
   const cluster = await startCluster(1);
   const { index } = await put(cluster.base, "session", "x", { ttl: "40s" });

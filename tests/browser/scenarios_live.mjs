@@ -182,6 +182,18 @@ scenario("live: a transaction is one row; streams that nobody sees are closed, a
   await close();
 });
 
+longScenario("live: a transaction that ends outside the folder is counted exactly", async (browser) => {
+  const cluster = await startCluster(1);
+  const write = (...written) => connect(cluster.base).txn(written.map((name) => ({ put: { name, value: "x" } })));
+  await write("in/a", "in/b", "out");
+  const { page, close } = await open(browser, cluster, "#/events?prefix=in/");
+  await row(page, "2 changes at once").waitFor();
+  await write("in/c", "out");
+  await shows(page, "in/c,in/…");
+  equal(await row(page, "at least").count(), 0, "rows that seem incomplete");
+  await close();
+});
+
 longScenario("live: lists say when and by whom, by the cluster's clock", async (browser) => {
   const cluster = await startCluster(1, true);
   const admin = connect(cluster.base, { token: cluster.token });

@@ -26,7 +26,7 @@ function changedWords(line: string, other: string): DiffRow["parts"] {
   const cuts = (one: string, next: string) => isWord(one.slice(-1) + next.charAt(0));
   const cuts_begin = cuts(begin, changed + end) || cuts(begin, other_changed + end);
   const cuts_end = cuts(begin + changed, end) || cuts(begin + other_changed, end);
-  const head = cuts_begin ? begin.replace(/\w+$/, "") : begin;
+  const head = cuts_begin ? begin.replace(/\b\w+$/, "") : begin;
   const tail = cuts_end ? end.replace(/^\w+/, "") : end;
   return [head, line.slice(head.length, line.length - tail.length), tail];
 }

@@ -19,9 +19,20 @@ function textOf({ text, encoding }: Decoded, other: Decoded): string {
   return encoding === other.encoding ? lines : `(${encoding})\n${lines}`;
 }
 
+// A browser needs seconds to lay out some hundred thousand of their symbols.
+const control_characters_max = 1000;
+
+/** Null: it is compared as digits. */
+function readable(value: Bytes): Decoded | null {
+  const decoded = decode(value);
+  if (!decoded) return null;
+  const controls = decoded.text.length - decoded.text.replace(/[^\P{Cc}\t\n\r]+/gu, "").length;
+  return controls > control_characters_max ? null : decoded;
+}
+
 /** Two versions as texts to compare. JSON in both is laid out alike, unless the layout is all that differs. */
 export function shownPair(one: Bytes, other: Bytes): [string, string] {
-  const [these, those] = [decode(one), decode(other)];
+  const [these, those] = [readable(one), readable(other)];
   const one_text = these ? textOf(these, those ?? these) : digitsOf(one);
   const other_text = those ? textOf(those, these ?? those) : digitsOf(other);
   const [one_json, other_json] = [prettyJson(one_text), prettyJson(other_text)];
@@ -92,7 +103,7 @@ function Lines(props: Props) {
 export function Difference({ old, now }: Props) {
   return useMemo(() => {
     const [before, after] = [pictureOf(old), pictureOf(now)];
-    const has_pictures = (before || after) && (before || old === null) && (after || now === null);
+    const has_pictures = (before || after) && (before || !old?.length) && (after || !now?.length);
     if (!has_pictures) return <Lines old={old} now={now} />;
     return (
       <div class="pictures" role="group" aria-label="Difference" tabIndex={0}>

@@ -52,7 +52,7 @@ const default_value_bytes_max = 1 << 20;
 /** Goes before the error of a save that may be due to the size. Sending too much can time out before the node refuses. */
 function sizeRemark(error: unknown, value: Bytes): string {
   const size = toBytes(value).length;
-  if (hasStatus(error, 413)) return `This value has ${sizeText(size)}. `;
+  if (hasStatus(error, 413)) return `This value has ${sizeText(size)} (${size} bytes). `;
   return hasStatus(error, 0) && size > default_value_bytes_max ? `This value has ${sizeText(size)}; the default limit is 1 MiB. ` : "";
 }
 

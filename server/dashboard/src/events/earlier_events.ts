@@ -7,7 +7,7 @@ import { streamPath, withQuery, type StreamMessage } from "cairn-client/requests
 import { changeOf } from "cairn-client/stream";
 import { cairn, connection } from "../connection/connection";
 import { fetchNode, sessionToken } from "../connection/session";
-import { addChange, type Entry, type Hole } from "./timeline";
+import { addChange, isBehind, type Entry, type Hole } from "./timeline";
 
 // It stops at this many writes, or this many bytes: a screen or two.
 const wanted_writes = 100;
@@ -49,12 +49,14 @@ async function readSpan(prefix: string, after: number, last: number, signal: Abo
     for await (const line of linesAt(streamPath("events", prefix, true, String(after)), attempt)) {
       const message = parseJson(line) as StreamMessage;
       if (message.type === "gap") return null;
+      const open = writes.at(-1);
+      if (open?.type === "write" && isBehind(message.cursor, open.index)) open.is_whole = true;
       const change = changeOf(message);
       if (change && change.index <= last) {
         addChange(writes, change);
         bytes += line.length;
       }
-      if (parseInt(message.cursor) > last || message.cursor === String(last)) break;
+      if (isBehind(message.cursor, last)) break;
       if (is_single && bytes > write_bytes_max) break;
       if (!is_single && bytes > span_bytes_max) return null;
     }

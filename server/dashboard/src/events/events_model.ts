@@ -11,7 +11,7 @@ import { cairn } from "../connection/connection";
 import { bytesOfChange, Feed, keptModel, newestIndex, response_bytes, type FeedOptions } from "../connection/feed";
 import { signedIn } from "../connection/session";
 import { fillHole } from "./earlier_events";
-import { addChange, eventCount, type Entry, type Hole, type Write } from "./timeline";
+import { addChange, isBehind, eventCount, type Entry, type Hole, type Write } from "./timeline";
 
 const entries_max = 5000;
 const events_max = 20_000;
@@ -78,14 +78,22 @@ export class EventsModel {
   /** Follows the stream until it brings too much or has a gap. True: it has a gap. */
   private async *keepUp(options: FeedOptions): AsyncGenerator<Change, boolean> {
     const flood = new Allowance(flood_bytes_per_s, flood_burst_bytes);
+    /** The index of the last event of this stream. */
+    let open_index = 0;
     // The client's events() leaves out `progress`, which says how far a quiet stream has come.
     for await (const message of follow(cairn["nodes"], "events", this.prefix, options, String(this.seen))) {
       options.signal.throwIfAborted();
       // All current values would follow.
       if (message.type === "gap") return true;
       if (!message.cursor.includes(".")) this.seen = Math.max(this.seen, Number(message.cursor));
+      const open = this.entries.at(-1);
+      if (open?.type === "write" && open.index === open_index && !open.is_whole && isBehind(message.cursor, open_index)) {
+        open.is_whole = true;
+        this.feed.draw();
+      }
       const change = changeOf(message);
       if (!change) continue;
+      open_index = change.index;
       yield change;
       flood.spend(bytesOfChange(change));
       if (flood.left < 0) break;

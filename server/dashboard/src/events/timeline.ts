@@ -59,6 +59,11 @@ export function addChange(entries: Entry[], change: Change, at_ms?: number): voi
   write.is_whole = !cursor.includes(".");
 }
 
+/** A write can end with names that a stream doesn't follow. Then only a later cursor shows that it is complete. */
+export function isBehind(cursor: string, index: number): boolean {
+  return parseInt(cursor) > index || cursor === String(index);
+}
+
 export function eventCount(entries: readonly Entry[]): number {
   return entries.reduce((sum, entry) => sum + (entry.type === "write" ? entry.events.length : 0), 0);
 }

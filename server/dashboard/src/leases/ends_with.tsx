@@ -112,7 +112,8 @@ export function EndsWith(props: Deleted & { onShown?(): void }) {
   return (
     <div class="ends-with">
       <p class="warn" role="status">
-        {total > 0 && `This also deletes ${counted(total, "tied value")}. `}
+        {total > 0 && names && `This also deletes ${counted(total, "tied value")}. `}
+        {total > 0 && !names && `Its leases end ${counted(total, "tied value")}. Those outside this folder aren't in its export. `}
         {!is_whole && "There are too many values to check them all: more may be tied to them."}
       </p>
       {shown.map((each) => (

@@ -1,4 +1,5 @@
 // A lock, lease or tied value beside the list: who has it, since when, and what ends with it.
+import { hasStatus } from "cairn-client/error";
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { visibleName } from "../base/bytes";
@@ -140,7 +141,7 @@ export function LockPanel({ place, name }: { place: Place; name: string }) {
   return (
     <SidePanel title={visibleName(name)} heading={visibleName(name)} onClose={closeValue}>
       <div class="panel-body lock">
-        <Failure error={error} />
+        {hasStatus(error, 403) ? <p class="bad" role="status">Your token can't read this value.</p> : <Failure error={error} />}
         {!row && error === undefined && (
           <p class="note" role="status">{is_read ? "It was released, or has expired." : "Loading…"}</p>
         )}

@@ -44,10 +44,12 @@ export function Release({ row, onClose }: Props) {
       run={run}
     >
       {row.text && <p class="mono cut">{holderText(row)}</p>}
-      <p>
-        This deletes the value if its index is still {index}. A program that holds it keeps running until it notices, while
-        another one can already take over.
-      </p>
+      {stage !== "gone" && (
+        <p>
+          This deletes the value if its index is still {index}. If a program holds it as a lock, that keeps running until it
+          notices, while another one can already take over.
+        </p>
+      )}
       {(stage === "looking" || stage === "asking") && <EndsWith names={[name]} onShown={() => setStage("asking")} />}
       <CopyButton text={() => curlLine(connection.get().base, deleteRequest(name, index))} />
     </Confirm>

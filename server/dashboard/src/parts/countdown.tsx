@@ -12,11 +12,11 @@ interface Props {
 }
 
 /** `is_final`: nothing can have renewed it. */
-export function TimeLeft({ expire, read_at_ms, is_final }: Deadline & { is_final?: boolean }) {
+export function TimeLeft({ expire, is_final }: Deadline & { is_final?: boolean }) {
   useNow(500);
   if (!expire) return <span title="It has ended, or no longer expires">–</span>;
-  const end_ms = Date.parse(expire);
-  if (!is_final && end_ms <= serverNow() && read_at_ms < end_ms) return <span title="Checking whether it was renewed">…</span>;
+  // Without a leader nothing expires, so a node can still have it.
+  if (!is_final && Date.parse(expire) <= serverNow()) return <span title="Its time is over, unless it was renewed">…</span>;
   return <span title={`Expires at ${expire}`}>{countdown(expire, serverNow())}</span>;
 }
 
