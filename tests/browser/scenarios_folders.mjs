@@ -56,8 +56,8 @@ async function signIn(page, token) {
 /** Without what an import can't keep: the index, and the expiry to the millisecond. */
 function contentOf(text) {
   return text.trim().split("\n").map((line) => {
-    const { index: _, expire, ...rest } = JSON.parse(line);
-    return { ...rest, hours_left: expire && Math.round((Date.parse(expire) - Date.now()) / 3_600_000) };
+    const { expire, ...rest } = JSON.parse(line);
+    return { ...rest, index: undefined, hours_left: expire && Math.round((Date.parse(expire) - Date.now()) / 3_600_000) };
   });
 }
 

@@ -6,12 +6,14 @@ export interface Fault {
   text: string;
 }
 
+/* eslint-disable no-control-regex -- binary files begin with such bytes */
 const signatures: [RegExp, string][] = [
   [/^CAIRNSNP/, "This is a backup of a whole cluster. Use cairn restore."],
   [/^(\x1f\x8b|\x28\xb5\x2f\xfd|\xfd7zXZ|[^]{4}1AY&SY|PK\x03\x04|[^]{257}ustar\0)/, "This file is compressed, or an archive. Unpack it first."],
   [/^[^]{16}\xed\xda\x0c\xed/, "This is a snapshot of etcd. Use cairn backup --from-etcd on its server."],
   [/^(\xff\xfe\0\0|\0\0\xfe\xff)/, "This file is UTF-32 text. Save it as UTF-8."],
 ];
+/* eslint-enable no-control-regex */
 const head_bytes = 300;
 
 /** Without a byte order mark, UTF-16 shows in the first two characters: every format starts with ASCII. */
