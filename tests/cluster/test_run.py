@@ -18,7 +18,7 @@ from test_sync import prepare, refused
 # Prints its settings and the signals that it gets. SIGTERM ends it with status 7.
 SERVICE = """
 trap 'exit 7' TERM
-for name in HUP USR1 USR2 INT; do trap "echo $name" $name; done
+for name in HUP USR1 USR2 ALRM WINCH; do trap "echo $name" $name; done
 echo "$HOST:$PORT"
 while :; do sleep 1000 & wait $!; done
 """
@@ -88,7 +88,7 @@ def test_one_restart_for_a_transaction(cluster, name):
         client.put(f"{name}/host", "b")
         transact(ports, name, host="c", path="/tmp")
         assert "--allow PATH" in process.stderr.readline() and "keeps its last" in process.stderr.readline()
-        for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
+        for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2, signal.SIGALRM, signal.SIGWINCH):
             process.send_signal(number)
             assert process.stdout.readline() == f"{number.name[3:]}\n"
         transact(ports, name, path=None, port=None)
@@ -165,6 +165,19 @@ def test_the_command_outlasts_the_cluster(make_cluster):
         transact(ports, "app", host="b", port=None)
         process.send_signal(signal.SIGCONT)
         assert process.stdout.readline() == "b:\n" and "again" in process.stderr.readline()
+
+
+def test_the_command_outlasts_its_token(make_cluster):
+    cluster = make_cluster(1)
+    _, ports = prepare(cluster)
+    transact(ports, "app", host="a", port="1")
+    token, token_id = cluster.require_tokens().create_token("read app/")
+    with started(ports, "run", "app", "--restart", "--", "sh", "-c", SERVICE, token=token) as process:
+        assert process.stdout.readline() == "a:1\n"
+        assert cluster.nodes[0].client().request("DELETE", f"/v1/tokens/{token_id}").status == 200
+        assert "will keep trying" in process.stderr.readline()
+        process.terminate()
+        assert process.wait() == 7
 
 
 def test_exec_once_for_a_transaction(cluster, name):
