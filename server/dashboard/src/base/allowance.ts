@@ -4,10 +4,14 @@ export class Allowance {
   private amount: number;
   private at_ms = performance.now();
 
-  /** It starts with `max`, and grows back to it by `per_second`. */
+  /**
+   * It starts with `max`, and grows back to it by `per_second`. A debt lasts at most `debt_s_max`, so that one large value
+   * doesn't stop a list for hours.
+   */
   constructor(
     private readonly per_second: number,
     private readonly max: number,
+    private readonly debt_s_max = 60,
   ) {
     this.amount = max;
   }
@@ -20,9 +24,8 @@ export class Allowance {
     return this.amount;
   }
 
-  /** A debt lasts at most a minute, so one large value doesn't stop a list for hours. */
   spend(amount: number): void {
-    this.amount = Math.max(-60 * this.per_second, this.left - amount);
+    this.amount = Math.max(-this.debt_s_max * this.per_second, this.left - amount);
   }
 
   /** Until there is no debt. */

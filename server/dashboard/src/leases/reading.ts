@@ -4,6 +4,7 @@ import { binaryOf, nameOf } from "cairn-client/names";
 import { withQuery } from "cairn-client/requests";
 import type { Expiry, JsonBytes } from "cairn-client/values";
 import { useEffect, useState } from "preact/hooks";
+import { Allowance } from "../base/allowance";
 import { cairn, connection } from "../connection/connection";
 import { readablePrefixes } from "../connection/rights";
 import { session } from "../connection/session";
@@ -78,15 +79,17 @@ const ms_per_hour = 3_600_000;
 
 /** Paces polling: quick at first, and then within an allowance, however large the responses are. */
 export class Pace {
-  private paid_until_ms = -Infinity;
+  private readonly allowance: Allowance;
 
-  constructor(private readonly bytes_per_hour: number) {}
+  constructor(bytes_per_hour: number) {
+    const bytes_per_ms = bytes_per_hour / ms_per_hour;
+    this.allowance = new Allowance(bytes_per_ms * 1000, bytes_per_ms * burst_ms, Infinity);
+  }
 
   /** How long to wait after loading so much. */
   waitAfter(bytes: number, least_ms: number): number {
-    const now_ms = performance.now();
-    this.paid_until_ms = Math.max(this.paid_until_ms, now_ms - burst_ms) + (bytes / this.bytes_per_hour) * ms_per_hour;
-    return Math.max(least_ms, this.paid_until_ms - now_ms);
+    this.allowance.spend(bytes);
+    return Math.max(least_ms, this.allowance.wait_ms);
   }
 }
 
