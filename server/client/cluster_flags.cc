@@ -88,19 +88,6 @@ void add_cluster(CLI::App& app, Options& options) {
     added.add_flag("--learner", options.learner, "Never give it a vote");
 }
 
-// Names that start with this. Can be repeated; commas belong to the name.
-void add_prefixes(CLI::App& command, const std::string& option, std::vector<std::string>& prefixes,
-                  const std::string& help) {
-    CLI::callback_t read = [&prefixes](const CLI::results_t& texts) {
-        prefixes = texts;
-        return true;
-    };
-    command.add_option(option, std::move(read), help)
-        ->type_name("PREFIX")
-        ->allow_extra_args(false)
-        ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
-}
-
 void add_tokens(CLI::App& app, Options& options) {
     CLI::App& tokens =
         *app.add_subcommand("token", "Create, list or revoke access tokens")->group("Cluster");
@@ -115,9 +102,10 @@ void add_tokens(CLI::App& app, Options& options) {
     add_option(create, "TOKEN-NAME", "", options.token_name, parse_token_name,
                "For people, such as the name of its user")
         .required();
-    add_prefixes(create, "--read", options.readable,
+    add_repeated(create, "--read", "PREFIX", options.readable,
                  "Allow reading names that start with PREFIX; '' allows all.\nCan be repeated");
-    add_prefixes(create, "--write", options.writable, "Also allow changing them, as above");
+    add_repeated(create, "--write", "PREFIX", options.writable,
+                 "Also allow changing them, as above");
     add_option(create, "--max-bytes", "SIZE", options.max_bytes, server::parse_byte_size,
                "Don't let the token grow the data under each --write prefix beyond\n"
                "this size, such as 50MB\n[default no limit]")

@@ -233,6 +233,18 @@ void add_prefix(CLI::App& command, Options& options, const std::string& help) {
                      "PREFIX is in base64, for example because it has a NUL byte");
 }
 
+void add_repeated(CLI::App& command, const std::string& option, const std::string& type_name,
+                  std::vector<std::string>& texts, const std::string& help) {
+    CLI::callback_t read = [&texts](const CLI::results_t& given) {
+        texts = given;
+        return true;
+    };
+    command.add_option(option, std::move(read), help)
+        ->type_name(type_name)
+        ->allow_extra_args(false)
+        ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
+}
+
 void add_read(CLI::App& command, Options& options) {
     add_choice(command, "--consistency", "linearizable|local|lease", options.consistency,
                "Read consistency\n[default linearizable]");

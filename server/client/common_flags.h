@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "server/base/parse_result.h"
 #include "server/client/options.h"
@@ -36,6 +37,9 @@ CLI::App& add(Verb verb, CLI::App& parent, const std::string& name, const std::s
               Options& options);
 void add_name(CLI::App& command, Options& options);
 void add_prefix(CLI::App& command, Options& options, const std::string& help);
+// An option that can be repeated. Unlike server::add_list, it keeps commas and spaces.
+void add_repeated(CLI::App& command, const std::string& option, const std::string& type_name,
+                  std::vector<std::string>& texts, const std::string& help);
 // --consistency and --min-index.
 void add_read(CLI::App& command, Options& options);
 

@@ -77,6 +77,9 @@ void add_sync(CLI::App& app, Options& options) {
         .required();
     add_prefix(command, options, "Folder of the values, such as app/");
     command.get_option("PREFIX")->required();
+    add_repeated(command, "--exclude", "PATTERN", options.excluded,
+                 "Skip the files that match this pattern, as in .gitignore or\n"
+                 "DIR/.cairnignore. Can be repeated");
     command.add_flag("--prune", options.prune, "Also delete values that have no file");
     command.add_flag("--allow-empty", options.allow_empty, "Prune even if DIR has no files")
         ->needs("--prune");
@@ -117,6 +120,8 @@ void add_run(CLI::App& app, Options& options) {
     command.get_option("PREFIX")->required();
     command.add_option("COMMAND", options.command, "Command with its arguments, after --")
         ->required();
+    command.add_flag("--keep-case", options.keep_case,
+                     "Don't turn names into capitals, for variables such as TF_VAR_region");
     command.add_flag("--restart", options.restart,
                      "Stop the command and start it again when a variable changes, once\n"
                      "for a whole transaction");
@@ -141,6 +146,8 @@ void add_import(CLI::App& app, Options& options) {
                "Format of the file\n[default found from the content]");
     add_option(command, "--prefix", "PREFIX", options.name, any_text,
                "Put the values into this folder, such as app/");
+    add_option(command, "--strip-prefix", "PREFIX", options.stripped_prefix, any_text,
+               "Remove this from the start of the names in the file, such as /app/");
     command.add_flag("--replace", options.replace,
                      "Also replace values that exist\n[default keep them]");
     command.add_flag("--dry-run", options.dry_run,

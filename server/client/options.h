@@ -78,16 +78,16 @@ struct Options {
 
     std::uint64_t restored_index = 0;  // history: write this version again; 0: only list
 
-    std::string directory;     // sync, export
-    std::string format;        // import; empty: found from the content
-    bool dry_run = false;      // sync, export, import, remove
-    bool prune = false;        // sync, export: also delete what the other side lacks
-    bool allow_empty = false;  // with prune: even if that deletes everything
-    bool atomic = false;       // sync: refuse a change that needs several transactions
+    std::string directory;              // sync, export
+    std::string format;                 // import; empty: found from the content
+    bool dry_run = false;               // sync, export, import, remove
+    bool prune = false;                 // sync, export: also delete what the other side lacks
+    bool allow_empty = false;           // with prune: even if that deletes everything
+    bool atomic = false;                // sync: refuse a change that needs several transactions
     std::vector<std::string> excluded;  // sync: patterns as in .gitignore
     std::string stripped_prefix;        // import: removed from the names in the file
 
-    bool keep_case = false;  // run
+    bool keep_case = false;                          // run
     bool restart = false;                            // run
     std::vector<std::string> allowed_variables;      // run
     std::chrono::milliseconds stop_timeout{10'000};  // run: from SIGTERM to SIGKILL in a restart
