@@ -210,6 +210,7 @@ client_sources = files(
   'client/import/etcd_format.cc',
   'client/import/import.cc',
   'client/import/json_reader.cc',
+  'client/import/path_hints.cc',
   'client/import/plan.cc',
   'client/import/preview.cc',
   'client/import/properties_format.cc',

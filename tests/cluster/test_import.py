@@ -4,11 +4,13 @@ import codecs
 import gzip
 import json
 import os
+import resource
 import subprocess
 import time
 
 import cluster as harness
 import etcd
+import greedy
 from audit_log import AuditLog
 from client import parse_time
 from stand_in import StandIn
@@ -105,6 +107,149 @@ def test_other_files_get_advice(cluster: harness.Cluster, directory: str) -> Non
         refused(load(cluster, "", path), advice)
 
 
+def etcd_json(*keys: str) -> str:
+    return json.dumps({"header": {"revision": 3}, "kvs": [{"key": b64(key), "value": b64("x")} for key in keys]})
+
+
+def test_the_output_of_other_commands_is_named(cluster: harness.Cluster, name: str) -> None:
+    for text, cause in (
+            ('{"header":{"revision":4}}', "etcdctl get found nothing"),
+            ('{"header":{"revision":4},"kvs":null}', "etcdctl get found nothing"),
+            ('{"header":{"revision":4},"count":3}', "--count-only"),
+            ('{"header":{"cluster_id":1},"members":[]}', "another command"),
+            ('{"cluster_id":1,"leases":[]}', "another etcd command"),
+            ('{"error":"etcdserver: user name is empty","code":3}', "error message, not an export: \"etcdserver: user"),
+            ('{"code":16,"message":"invalid auth token"}', "error message, not an export: \"invalid auth token"),
+            ('{"action":"get","node":{}}', "v2 API"),
+            ("Error: context deadline exceeded\n", "error message, not an export: Error: context"),
+            ("/app/conf\na.b=1\nc.d=2\n", "plain output of etcdctl get"),
+            ("app/conf\na.b=1\nc.d=2\n", "add -w json"),
+            ('"ClusterID" : 1\n"Key" : "a.b"\n', "-w fields"),
+            ("\n\x04\x08\x01\x18\x02", "-w protobuf"),
+            ("+----+\n| ID |\n", "is a table"),
+            ("<!DOCTYPE html>\n<p>a.b=1\n", "HTML page"),
+            ("HTTP/1.1 200 OK\nx.y: 1\n", "HTTP headers"),
+            ("See the wiki\nfor all settings\ndb.host=a\n", "--format properties"),
+            ("app.motd: |\n  Hello\n", "YAML")):
+        refused(load(cluster, text, "--prefix", name), cause)
+    for text, cause in (("<html>\n", "HTML page"), ('{"a": 1}', "JSON")):
+        refused(load(cluster, text, "--prefix", name, "--format", "properties"), cause)
+    assert not stored(cluster, name)
+    done(load(cluster, '{"header":{"revision":4}}' + etcd_json("a"), "--prefix", name))
+    assert b"decoded from base64" in load(cluster, '[{"key":"env","value":"prod"}]', "--dry-run").stderr
+
+
+def test_env_warns_where_parsers_disagree(cluster: harness.Cluster, name: str) -> None:
+    agreed = {"one two # c": "one two", r'"a\nb"': "a\nb", '"a\r\nb"': "a\nb", '"a#b" # c': "a#b", r"C:\new": r"C:\new",
+              r"'C:\new $B'": r"C:\new $B", '{"a":1}': '{"a":1}', "it's": "it's", "5$": "5$", "": ""}
+    done(load(cluster, "".join(f"K{i}={text}\n" for i, text in enumerate(agreed)), "--format", "env", "--prefix", name))
+    wanted = {f"K{i}": value for i, value in enumerate(agreed.values())}
+    for i, (line, value, warning) in enumerate((
+            ("A=one#two", "one#two", "starts a comment"), ("A=#fff", "#fff", "starts a comment"),
+            ("A= # c", "", "starts a comment"), ("A=`a b`", "`a b`", "backticks"), ("A: b", "b", "NAME: VALUE"),
+            (r'A="a\tb\"\\"', 'a\tb"\\', "backslashes in double quotes"), (r'A="C:\new"', "C:\new", "Windows path"),
+            (r"A='\\host\share'", r"\\host\share", "in single quotes"), (r"A='it\'s'", "it's", "in single quotes"),
+            (r"A='C:\dir\'", "C:\\dir\\", "before the closing quote"),
+            (r'A="C:\temp\" # c', "C:\\temp\\", "before the closing quote"),
+            ('A="a\\"\nb"', 'a"\nb', "backslashes in double quotes"), ("A=$2y$10", "$2y$10", "not expanded"),
+            ("A=a\u00a0", "a\u00a0", "invisible space"), ("export A=1 C=2", "1 C=2", "a shell"))):
+        result = load(cluster, f"{line}\nB='b'\n", "--format", "env", "--prefix", f"{name}/{i}")
+        assert result.returncode == 0 and result.stderr.count(b"\n") == 1, (line, result)
+        assert warning.encode() in result.stderr, (line, result)
+        wanted |= {f"{i}/A": value, f"{i}/B": "b"}
+    assert contents(cluster, f"{name}/") == wanted
+
+
+def test_strip_prefix(cluster: harness.Cluster, name: str, directory: str) -> None:
+    text = etcd_json("/app/db/host", "/app/port")
+    for keys, more, hint in (
+            (text, (), "--strip-prefix / removes"), (text, ("--strip-prefix", "/app"), "add a slash"),
+            (etcd_json("a", "a-b", "a/b"), (), 'a/b": cairn export --dir refuses this name: one of its folders'),
+            (etcd_json("a/../b"), (), 'it has the part ".."')):
+        result = load(cluster, keys, "--prefix", name, "--dry-run", *more)
+        assert result.returncode == 0 and hint.encode() in result.stderr, result
+    done(load(cluster, text, "--dry-run"))
+    for key, cause in (("/other", 'doesn\'t start with "/app/"'), ("/app/", "nothing is left"),
+                       ("/app/.etcd-leases/1", "reserved")):
+        refused(load(cluster, etcd_json("/app/a", key), "--strip-prefix", "/app/"), cause, "nothing was imported")
+    done(load(cluster, text, "--prefix", name, "--strip-prefix", "/app/"))
+    assert cairn(ports_of(cluster), "export", name + "/", "--dir", directory).returncode == 0
+    assert os.path.isfile(os.path.join(directory, "db/host"))
+
+    etcd_lease = ".etcd-leases/00000000000000cd"
+    leases = {"a": "old/lease", "b": f"{name}/port", "c": etcd_lease}
+    text = lines_of(*({"name": f"old/{key}", "value": "", "lease": lease} for key, lease in leases.items()),
+                    *({"name": key, "value": "", "ttl": "1h"} for key in ("old/lease", etcd_lease)))
+    done(load(cluster, text, "--prefix", f"{name}/new", "--strip-prefix", "old/"))
+    assert {key: value.get("lease") for key, value in stored(cluster, f"{name}/new/").items()} == {
+        **leases, "a": f"{name}/new/lease", "lease": None}
+
+
+def both_runs(cluster: harness.Cluster, text: bytes | str, status: int, *arguments: str, **environment: str) -> None:
+    for more in (("--dry-run",), ()):
+        result = load(cluster, text, *arguments, *more, **environment)
+        assert result.returncode == status, (more, result.stderr)
+
+
+def test_a_dry_run_knows_that_a_lease_can_have_no_lease(cluster: harness.Cluster, name: str) -> None:
+    def line(key: str, lease: str = "") -> dict:
+        return {"name": f"{name}/{key}", "value": "", **({"lease": f"{name}/{lease}"} if lease else {})}
+
+    done(load(cluster, lines_of(line("one"), line("two"), line("tied", "one"))))
+    both_runs(cluster, lines_of(line("one", "two")), 1, "--replace")
+    both_runs(cluster, lines_of(line("one", "two"), line("tied")), 0, "--replace")
+    both_runs(cluster, lines_of({"name": "two", "value": "", "lease": f"{name}/two"}), 1, "--prefix", name)
+
+
+@harness.long
+def test_a_dry_run_knows_that_a_lease_is_full(make_cluster) -> None:
+    cluster = make_cluster(1)
+    values = [{"name": f"k{number}", "value": "", "lease": "lease"} for number in range(10_001)]
+    lease = {"name": "lease", "value": ""}
+    refused(load(cluster, lines_of(lease, *values), "--dry-run"), "is full")
+    both_runs(cluster, lines_of(lease, *values[1:]), 0)
+    both_runs(cluster, lines_of(values[0]), 1)
+    both_runs(cluster, lines_of(values[1]), 0, "--replace")
+
+
+def test_a_dry_run_knows_the_quotas_of_store_and_token(make_cluster) -> None:
+    cluster = limited(make_cluster, 400_000)
+    large, small = "x" * 300_000, ""
+    done(load(cluster, f"B={large}\n"))
+    both_runs(cluster, f"A={large}\nB={small}\n", 1, "--replace")
+    both_runs(cluster, f"B={small}\nA={large}\n", 0, "--replace")
+    cluster.require_tokens()
+    grants = [{"access": "write", "prefix": "a/", "max_bytes": 1000}, {"access": "write", "prefix": "b/"}]
+    token = cluster.nodes[0].client().request("POST", "/v1/tokens", {"name": "team", "grants": grants}).json["token"]
+    both_runs(cluster, f"a/1={'x' * 798}\n", 1, CAIRN_TOKEN=token)
+    both_runs(cluster, f"a/1={'x' * 797}\nb/1={'x' * 2000}\n", 0, CAIRN_TOKEN=token)
+    refused(load(cluster, "a/2=\n", "--dry-run", CAIRN_TOKEN=token), 'quota under "a/" has only 0 B free')
+    both_runs(cluster, '{"name":"b/2","value":"","lease":"b/1"}', 0, CAIRN_TOKEN=token)
+
+
+def import_with_little_memory(start: bytes, filler: bytes, end: bytes, *arguments: str) -> None:
+    """Pipes 300 MiB into an import with 512 MiB of address space."""
+    def limit() -> None:
+        harness.die_with_parent()
+        resource.setrlimit(resource.RLIMIT_AS, (512 << 20, 512 << 20))
+
+    text = b"".join((start, filler * ((300 << 20) // len(filler)), end))
+    refused(subprocess.run([harness.binary, "import", *arguments], input=text, capture_output=True, check=False,
+                           preexec_fn=limit, env=harness.clean_environment(), timeout=120 * harness.slowness),
+            "line 1: the value is too large")
+
+
+@harness.long
+def test_a_huge_value_is_refused() -> None:
+    greedy.skip_with_sanitizer()
+    line = b"x" * 4000
+    import_with_little_memory(b"A=", line, b"\n")
+    import_with_little_memory(b'A="', line + b"\n", b'"\n', "--format", "env")
+    import_with_little_memory(b"a=", line + b"\\\n", b"\n", "--format", "properties")
+    import_with_little_memory(b'{"name":"a","value":"', b"\\u0001", b'"}\n')
+    import_with_little_memory(b'[{"key":"a","value":', b"[", b"")
+
+
 def test_consul_folders_flags_and_repeated_keys(cluster: harness.Cluster, name: str) -> None:
     entries = [("app/", 0, ""), ("app/db", 42, "old"), ("app/notes/", 0, "text"), ("app/db", 7, "new")]
     text = json.dumps([{"key": key, "flags": flags, "value": b64(value)} for key, flags, value in entries])
@@ -198,15 +343,19 @@ def test_the_output_of_etcdctl(cluster: harness.Cluster, name: str) -> None:
         for words in (("/a/empty", ""), ("/a/text", "grün\n"), ("/a/tied", "x", "--lease", lease)):
             etcdctl("put", *words)
         get = ("get", "--prefix", "-w", "json")
-        assert done(load(cluster, etcdctl(*get, "/none/"))) == b"imported 0 values\n"
+        refused(load(cluster, etcdctl(*get, "/none/")), "etcdctl get found nothing")
+        for form in ("simple", "fields", "protobuf"):
+            refused(load(cluster, etcdctl("get", "--prefix", "/a/", "-w", form)), "-w json")
+        for words in (("member", "list"), ("endpoint", "status"), ("lease", "list")):
+            refused(load(cluster, etcdctl(*words, "-w", "json")), "etcdctl get -w json")
         refused(load(cluster, etcdctl(*get, "/a/", "--limit", "2")), "incomplete, with 2 of 3 keys")
         refused(load(cluster, etcdctl(*get, "/a/", "--keys-only")), "without --keys-only")
         text = etcdctl(*get, "/a/")
     refused(load(cluster, text, "--prefix", name), f'left out "{name}//a/tied": etcdctl doesn\'t export leases')
     assert contents(cluster, f"{name}/") == {"/a/empty": "", "/a/text": "grün\n"}
     done(cairn(ports_of(cluster), "set", f".etcd-leases/{lease}", "600", "--ttl", "10m"))
-    done(load(cluster, text, "--prefix", name))
-    assert stored(cluster, f"{name}/")["/a/tied"]["lease"] == f".etcd-leases/{lease}"
+    done(load(cluster, text, "--prefix", name, "--strip-prefix", "/a/"))
+    assert stored(cluster, f"{name}/")["tied"]["lease"] == f".etcd-leases/{lease}"
 
 
 @harness.long

@@ -47,6 +47,22 @@ Asked try_puts(std::span<const Use> uses, std::size_t value_bytes, Target& targe
     return asked;
 }
 
+// Tries larger and larger values up to `value_bytes`, so that a huge one isn't sent in vain.
+// Lowers `value_bytes` to the size that the response is for.
+Asked try_size(std::span<const Use> uses, std::size_t& value_bytes, Target& target) {
+    for (std::size_t tried_bytes = std::size_t{2} << 20U; tried_bytes < value_bytes;
+         tried_bytes *= 4) {
+        Asked asked = try_puts(uses, tried_bytes, target);
+        if (asked.reply.status == too_large) {
+            value_bytes = tried_bytes;
+        }
+        if (asked.reply.status == too_large || asked.reply.status == forbidden) {
+            return asked;
+        }
+    }
+    return try_puts(uses, value_bytes, target);
+}
+
 // Halves `uses` until it has the names that are forbidden.
 void report_forbidden(std::span<const Use> uses, Target& target, Report& report) {
     if (uses.empty() || report.error_count() >= forbidden_names_max) {
@@ -103,9 +119,10 @@ std::optional<std::size_t> stated_limit_bytes(std::string_view reason) {
     return result.ec == std::errc() ? std::optional(limit_bytes) : std::nullopt;
 }
 
-void report_too_large(const Plan& plan, const Asked& asked, const Target& target, Report& report) {
+void report_too_large(const Plan& plan, const Asked& asked, std::size_t refused_bytes,
+                      const Target& target, Report& report) {
     const std::optional<std::size_t> limit_bytes = stated_limit_bytes(asked.verdict.reason);
-    const std::size_t allowed_bytes = limit_bytes.value_or(plan.totals().largest_value_bytes - 1);
+    const std::size_t allowed_bytes = limit_bytes.value_or(refused_bytes - 1);
     const std::string why = limit_bytes
                                 ? fmt::format("the limit is {} (--max-value-bytes)", *limit_bytes)
                                 : asked.verdict.reason;
@@ -126,18 +143,18 @@ std::string check_with_cluster(const Plan& plan, Target& target, Report& report)
     std::string common = plan.totals().common_prefix.substr(0, fsm::name_bytes_max - 1);
     common.resize(fsm::valid_utf8_prefix(common));
     std::vector<Use> sample{{{}, common + "~"}};
-    const std::size_t value_bytes = plan.totals().largest_value_bytes;
-    Asked asked = try_puts(sample, value_bytes, target);
+    std::size_t value_bytes = plan.totals().largest_value_bytes;
+    Asked asked = try_size(sample, value_bytes, target);
     // A body that is too large can be refused before the token is looked at.
     const Asked rights = asked.reply.status == too_large ? try_puts(sample, 0, target) : asked;
     if (rights.reply.status == forbidden) {
         sample[0].name = check_each_name(plan, target, report);
         if (report.error_count() == 0 && !sample[0].name.empty()) {
-            asked = try_puts(sample, value_bytes, target);
+            asked = try_size(sample, value_bytes, target);
         }
     }
     if (asked.reply.status == too_large) {
-        report_too_large(plan, asked, target, report);
+        report_too_large(plan, asked, value_bytes, target, report);
     }
     return asked.reply.body;
 }

@@ -1,6 +1,7 @@
 #include <cctype>
 #include <utility>
 
+#include "fsm/text.h"
 #include "server/base/base64.h"
 #include "server/client/import/formats.h"
 #include "server/client/import/json_reader.h"
@@ -77,6 +78,12 @@ void ConsulReader::take(JsonObject& object) {
     }
     if (text_or(object, "flags", "0") != "0") {
         report_.warn(entry.place, entry.name, "Consul's flags are not imported; Cairn has none");
+    }
+    // Other programs also write "key" and "value", and a word such as "prod" is valid base64.
+    if (object.find("flags") == nullptr && !fsm::is_valid_utf8(entry.value)) {
+        report_.warn(entry.place, entry.name,
+                     R"(the value is decoded from base64 to binary data, but an export of Consul )"
+                     R"(would have "flags"; for plain text, use the members "name" and "value")");
     }
     if (!text_or(object, "session", "").empty()) {
         report_.warn(entry.place, entry.name,

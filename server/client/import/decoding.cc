@@ -9,6 +9,9 @@
 #include <spdlog/fmt/fmt.h>
 #include <unistd.h>
 
+#include "fsm/types.h"
+#include "server/base/byte_size.h"
+#include "server/base/machine.h"
 #include "server/client/output.h"
 
 namespace cairn::client::importing {
@@ -68,6 +71,11 @@ void refuse_other_files(std::string_view head, const Report& report) {
         if (head.substr(std::min(offset, head.size())).starts_with(bytes)) {
             throw Failure(report.source() + " " + meaning);
         }
+    }
+    // The tag and the length of a response's header, and the tag of its cluster id.
+    if (head.size() > 2 && head[0] == '\n' && head[2] == '\x08') {
+        throw Failure(report.source() +
+                      " looks like the output of etcdctl -w protobuf; use etcdctl get -w json");
     }
 }
 
@@ -152,6 +160,28 @@ Spool decode_file(int descriptor, const Report& report) {
     }
 }
 
+void PieceLimit::check_now(std::string_view piece) {
+    // Parsing holds several copies, each in a buffer that grows by doubling.
+    constexpr std::uint64_t memory_share = 8;
+    static const std::uint64_t memory_bytes = server::usable_memory_bytes();
+    for (std::size_t at = piece.find('\\', checked_bytes_); at != std::string_view::npos;
+         at = piece.find('\\', at + 1)) {
+        ++backslash_count_;
+    }
+    checked_bytes_ = piece.size();
+    // Base64 adds a third to a value, and an escape such as \u0001 five bytes.
+    if (piece.size() > fsm::value_bytes_max / 3 * 4 + 5 * backslash_count_ + step_bytes) {
+        throw Failure(fmt::format("line {}: the value is too large; no cluster takes more than {}",
+                                  start_.line, server::byte_size_text(fsm::value_bytes_max)));
+    }
+    if (piece.size() > memory_bytes / memory_share) {
+        throw Failure(
+            fmt::format("line {}: the value is too large; with {} of memory, the limit is {}",
+                        start_.line, server::byte_size_text(memory_bytes),
+                        server::byte_size_text(memory_bytes / memory_share)));
+    }
+}
+
 void append_utf8(char32_t code_point, std::string& out) {
     constexpr std::array<unsigned, 4> first_bits{0, 0xc0, 0xe0, 0xf0};
     unsigned following = code_point < 0x80      ? 0
@@ -182,12 +212,11 @@ bool Utf16Decoder::take(char16_t unit, std::string& out) {
 
 bool TextCursor::take_line(std::string& line) {
     line.clear();
+    PieceLimit limit(place_);
     for (std::string_view bytes = reader_.ahead(); !bytes.empty(); bytes = reader_.ahead()) {
         const std::string_view part = bytes.substr(0, bytes.find('\n'));
         line += part;
-        if (line.size() > piece_bytes_max) {
-            throw Failure(fmt::format("line {} is too long for a value", place_.line));
-        }
+        limit.check(line);
         reader_.skip(part.size());
         if (part.size() < bytes.size()) {
             pass('\n');

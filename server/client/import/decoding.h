@@ -5,14 +5,34 @@
 #include <string>
 #include <string_view>
 
-#include "fsm/types.h"
 #include "server/client/import/report.h"
 #include "server/client/import/spool.h"
 
 namespace cairn::client::importing {
 
-// Of a line or a JSON object. JSON can take six bytes for one byte of a value.
-constexpr std::size_t piece_bytes_max = 6 * fsm::value_bytes_max + (std::size_t{64} << 10U);
+// Bounds a line or a JSON object while it is collected, so that one huge value can't exhaust the
+// memory.
+class PieceLimit {
+ public:
+    explicit PieceLimit(Place start) : start_(start) {}
+
+    // `piece` must have only grown since the last call. Throws Failure if it is too long for any
+    // cluster, or for the memory of this process.
+    void check(std::string_view piece) {
+        if (piece.size() > checked_bytes_ + step_bytes) {
+            check_now(piece);
+        }
+    }
+
+ private:
+    static constexpr std::size_t step_bytes = std::size_t{1} << 20U;
+
+    void check_now(std::string_view piece);
+
+    Place start_;
+    std::size_t checked_bytes_ = 0;
+    std::size_t backslash_count_ = 0;  // in those
+};
 
 // Reads `descriptor` to its end. UTF-16 becomes UTF-8, and every line end "\n"; other bytes stay.
 // Throws Failure, with the name that `report` has for the file, if it isn't text.
@@ -59,7 +79,7 @@ class TextCursor {
     }
 
     // Replaces `line` with the rest of the line, without its end. False at the end of the text.
-    // Throws Failure if it exceeds piece_bytes_max.
+    // Throws Failure if it exceeds the PieceLimit.
     bool take_line(std::string& line);
 
  private:

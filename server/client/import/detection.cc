@@ -37,6 +37,24 @@ std::string in_lower_case(std::string text) {
                               report.source(), kind, whole_file_advice));
 }
 
+// `key` is in lower case. Both texts are JSON.
+void refuse_other_response(std::string_view key, std::string_view value, const Report& report) {
+    if (is_one_of(key, {"\"error\"", "\"errors\"", "\"errorcode\"", "\"detail\""})) {
+        constexpr std::size_t shown_bytes_max = 300;
+        throw Failure(fmt::format("{} is an error message, not an export: {}", report.source(),
+                                  server::printable(value.substr(0, shown_bytes_max))));
+    }
+    if (is_one_of(key, {"\"cluster_id\"", "\"raft_term\""}) ||
+        (key == "\"status\"" && value.find("\"cluster_id\"") != std::string_view::npos)) {
+        throw Failure(report.source() +
+                      " is the output of another etcd command; use etcdctl get -w json");
+    }
+    if (key == "\"action\"" && value == "\"get\"") {
+        throw Failure(report.source() +
+                      " is a response of etcd's v2 API; use etcdctl get -w json with the v3 API");
+    }
+}
+
 // Goes by the members of the first object, as far as that is valid.
 Format json_format(const Spool& text, const Report& report) {
     constexpr int members_max = 32;
@@ -51,6 +69,7 @@ Format json_format(const Spool& text, const Report& report) {
     }
     bool has_name = false;
     bool has_value = false;
+    bool has_code = false;
     int count = 0;
     do {
         const std::string key = in_lower_case(json.take_text());
@@ -58,7 +77,12 @@ Format json_format(const Spool& text, const Report& report) {
             break;
         }
         if (!is_array && (key == "\"kvs\"" || (key == "\"header\"" && json.peek() == '{'))) {
-            if (key == "\"kvs\"" || json.take_text().find("\"revision\"") != std::string::npos) {
+            if (key == "\"kvs\"") {
+                return Format::etcd;
+            }
+            const std::string& header = json.take_text();
+            if (header.find("\"revision\"") != std::string::npos ||
+                header.find("\"cluster_id\"") != std::string::npos) {
                 return Format::etcd;
             }
             continue;
@@ -69,7 +93,12 @@ Format json_format(const Spool& text, const Report& report) {
         has_name = has_name || is_one_of(key, {"\"name\"", "\"name_base64\""});
         has_value = has_value || is_one_of(key, {"\"value_base64\"", "\"index\""}) ||
                     !server::nearest_word(key.substr(0, 20), {"\"value\""}).empty();
-        json.take_text();
+        if (const std::string& value = json.take_text(); !has_name) {
+            // gRPC gateways write "code" and "message".
+            refuse_other_response(has_code && key == "\"message\"" ? "\"error\"" : key, value,
+                                  report);
+            has_code = has_code || key == "\"code\"";
+        }
     } while (++count < members_max && json.take(','));
     // The errors of the reader help more with a line of an export that has a mistake.
     const bool is_broken = count < members_max && !json.take('}');
@@ -97,6 +126,45 @@ void refuse_text_before_json(const Spool& text, const Report& report) {
     }
 }
 
+// Goes by the first line that isn't empty. Any line is valid in Java properties, so these would
+// become values. `may_be_properties`: the user or the name of the file says so.
+void refuse_other_output(const Spool& text, bool may_be_properties, const Report& report) {
+    TextCursor cursor(text);
+    std::string line;
+    while (cursor.take_line(line) && without_indent(line).empty()) {
+    }
+    constexpr std::size_t shown_bytes_max = 200;
+    const std::string_view start = without_indent(line).substr(0, shown_bytes_max);
+    const std::string lower = in_lower_case(std::string(start));
+    const auto starts_with_any = [&lower](std::initializer_list<std::string_view> texts) {
+        return std::ranges::any_of(texts, [&](auto text) { return lower.starts_with(text); });
+    };
+    std::string meaning;
+    if (starts_with_any({"<!doctype html", "<html"})) {
+        meaning = "is an HTML page, such as an error or a login page, not an export";
+    } else if (starts_with_any({"<?xml"})) {
+        refuse_application_file(report, "XML");
+    } else if (starts_with_any({"http/1.1 ", "http/1.0 ", "http/2 "})) {
+        meaning = "starts with HTTP headers; run curl without -i";
+    } else if (starts_with_any({"\"clusterid\" : "})) {
+        meaning = "is the output of etcdctl -w fields; use etcdctl get -w json";
+    } else if (starts_with_any({"+---"})) {
+        meaning = "is a table, not an export; for etcd, use etcdctl get -w json";
+    } else if (!may_be_properties &&
+               (start.starts_with("Error: ") ||
+                starts_with_any({"error! ", "curl: (", "cairn: ", "error querying consul"}))) {
+        meaning = "is an error message, not an export: " + server::printable(start);
+    } else if (!may_be_properties && lower.size() > 1 && lower[0] == '/' && lower[1] != '/' &&
+               lower[1] != '*' && line.find_first_of("=: \t") == std::string::npos) {
+        meaning =
+            "is not an export: it looks like the plain output of etcdctl get, which doesn't "
+            "show where a value ends; add -w json to etcdctl get";
+    } else {
+        return;
+    }
+    throw Failure(report.source() + " " + meaning);
+}
+
 // What the lines of a file show of its format.
 struct Signs {
     bool has_export = false;
@@ -107,6 +175,9 @@ struct Signs {
     bool has_java_comment = false;
     bool has_colon = false;             // after a name
     std::string_view application_kind;  // empty: none
+    std::uint64_t assignment_count = 0;
+    std::uint64_t other_count = 0;  // of lines that aren't comments either
+    bool starts_with_lone_name = false;
 
     bool suggests_env() const {
         return !has_dotted_name && !has_java_comment &&
@@ -124,8 +195,12 @@ std::string_view note_assignment(std::string_view line, Signs& signs) {
     const std::string_view name = line.substr(0, line.find_first_of("=: \t"));
     const std::string_view rest = without_indent(line.substr(name.size()));
     if (name.empty() || !(rest.starts_with('=') || rest.starts_with(':'))) {
+        if (signs.other_count++ == 0 && signs.assignment_count == 0) {
+            signs.starts_with_lone_name = rest.empty();
+        }
         return {};
     }
+    ++signs.assignment_count;
     const bool is_upper_case =
         name.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == std::string_view::npos;
     signs.has_export = signs.has_export || is_exported;
@@ -141,7 +216,7 @@ Signs signs_of(const Spool& text) {
     TextCursor cursor(text);
     char open_quote = '\0';
     bool is_continued = false;
-    bool is_after_heading = false;  // "name:" without a value
+    bool is_after_heading = false;  // "name:" without a value in its line
     for (std::string whole; signs.application_kind.empty() && cursor.take_line(whole);) {
         std::string_view line = without_indent(whole);
         const bool is_indented = line.size() < whole.size();
@@ -166,7 +241,9 @@ Signs signs_of(const Spool& text) {
                 open_quote = value.find(value[0], 1) == std::string_view::npos ? value[0] : '\0';
             }
             is_continued = line.ends_with('\\');
-            is_after_heading = line.ends_with(':') && value.empty();
+            is_after_heading = (line.ends_with(':') && value.empty()) || line.ends_with(": |") ||
+                               line.ends_with(": |-") || line.ends_with(": >") ||
+                               line.ends_with(": >-");
         }
     }
     return signs;
@@ -197,10 +274,13 @@ Detected line_format(const Spool& text, const Report& report) {
     if (!signs.application_kind.empty()) {
         refuse_application_file(report, signs.application_kind);
     }
-    if (!signs.has_upper_case_name && !signs.has_other_name && first_difference(text)) {
+    // Such a file isn't valid as .env, and nearly any text is valid as properties.
+    if (!signs.suggests_env() &&
+        (signs.starts_with_lone_name || signs.other_count > signs.assignment_count)) {
         throw Failure(fmt::format(
-            "{} is not an export of Cairn, Consul or etcd (with -w json), and has no NAME=VALUE "
-            "lines; name its format with --format; {}",
+            "{} is not an export of Cairn, Consul or etcd, and has lines that aren't NAME=VALUE; "
+            "for the output of etcdctl get, add -w json to that command; for Java properties, add "
+            "--format properties; {}",
             report.source(), whole_file_advice));
     }
     if (signs.has_colon && !signs.suggests_env() && !signs.suggests_properties()) {
@@ -229,22 +309,30 @@ Detected line_format(const Spool& text, const Report& report) {
 
 Detected detect_format(std::string_view named, const Spool& text, const Report& report) {
     constexpr std::array<std::string_view, 5> names{"cairn", "consul", "etcd", "env", "properties"};
-    if (const auto* const found = std::ranges::find(names, named); found != names.end()) {
-        return {static_cast<Format>(found - names.begin())};
-    }
-    if (!named.empty()) {
+    const auto* const found = std::ranges::find(names, named);
+    if (!named.empty() && found == names.end()) {
         throw Failure("--format: unknown format " + server::in_quotes(named));
-    }
-    Report ignored;
-    const int first = JsonReader(text, ignored).peek();
-    if (first == TextCursor::end) {
-        return {};
-    }
-    if (first == '{' || first == '[') {
-        return {json_format(text, report)};
     }
     const std::string file = in_lower_case(report.path().substr(report.path().rfind('/') + 1));
     const std::string extension = file.substr(std::min(file.rfind('.'), file.size()));
+    Report ignored;
+    const int first = JsonReader(text, ignored).peek();
+    const bool is_json = first == '{' || first == '[';
+    if (!is_json) {  // JSON can be one line of any length
+        refuse_other_output(text, named == "properties" || extension == ".properties", report);
+    }
+    if (!named.empty()) {
+        if (first == '{' && named == "properties") {
+            refuse_application_file(report, "JSON");
+        }
+        return {static_cast<Format>(found - names.begin())};
+    }
+    if (first == TextCursor::end) {
+        return {};
+    }
+    if (is_json) {
+        return {json_format(text, report)};
+    }
     if (is_one_of(extension, {".yaml", ".yml", ".toml", ".ini", ".xml"})) {
         refuse_application_file(report, extension);
     }

@@ -65,6 +65,7 @@ class EtcdResponse {
 
     // False if its end wasn't found.
     bool read();
+    bool has_keys() const { return key_count_ > 0; }
 
  private:
     bool read_member();
@@ -104,14 +105,19 @@ bool EtcdResponse::read_member() {
         return false;
     }
     if (key == "\"kvs\"") {
+        if (json_.peek() == 'n' && json_.take_text() == "null") {  // as jq can leave it
+            return true;
+        }
         return json_.take_array([this](const JsonObject& object) { take_key(object); });
     }
     if (key == "\"header\"") {
         return json_.take_object().has_value();
     }
     if (key != "\"more\"" && key != "\"count\"") {
-        report_.error(place, "unknown member " + server::printable(key.substr(0, 100)) +
-                                 "; expected the output of etcdctl get -w json");
+        report_.error(
+            place,
+            "unknown member " + server::printable(key.substr(0, 100)) +
+                "; this is an error or the output of another command, not of etcdctl get -w json");
         return false;
     }
     const std::string& text = json_.take_text();
@@ -155,7 +161,18 @@ void EtcdResponse::check_complete() {
 void read_etcd(const Spool& text, const EntrySink& sink, Report& report) {
     JsonReader json(text, report);
     // An empty file is an error: only an export that has failed leaves one.
-    while (EtcdResponse(json, sink, report).read() && json.peek() != TextCursor::end) {
+    bool has_keys = false;
+    do {
+        EtcdResponse response(json, sink, report);
+        if (!response.read()) {
+            return;
+        }
+        has_keys = has_keys || response.has_keys();
+    } while (json.peek() != TextCursor::end);
+    if (!has_keys && report.error_count() == 0) {
+        report.error({},
+                     R"(etcd's response has no keys in "kvs": etcdctl get found nothing, or )"
+                     "another command wrote it; check the key, and pass --prefix to etcdctl get");
     }
 }
 

@@ -36,7 +36,7 @@ std::uint64_t read_consul(const Spool& text, const EntrySink& sink, Report& repo
 // `etcdctl get -w json`.
 void read_etcd(const Spool& text, const EntrySink& sink, Report& report);
 
-// The syntax of Docker Compose, without interpolation.
+// The syntax of Docker Compose, without interpolation. Warns where other parsers differ.
 void read_env(const Spool& text, const EntrySink& sink, Report& report);
 
 // The syntax of java.util.Properties.load().

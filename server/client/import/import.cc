@@ -1,7 +1,10 @@
 #include "server/client/import/import.h"
 
+#include <algorithm>
+#include <new>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include <fcntl.h>
 #include <nlohmann/json.hpp>
@@ -9,10 +12,12 @@
 #include <unistd.h>
 
 #include "server/base/byte_size.h"
+#include "server/base/printable.h"
 #include "server/client/failure.h"
 #include "server/client/import/check.h"
 #include "server/client/import/decoding.h"
 #include "server/client/import/detection.h"
+#include "server/client/import/path_hints.h"
 #include "server/client/import/preview.h"
 #include "server/client/import/writer.h"
 #include "server/client/output.h"
@@ -61,6 +66,9 @@ int Import::run() {
         exit_status = exit_refused;
     } catch (const RequestFailure& failure) {
         exit_status = fail_request(failure);
+    } catch (const std::bad_alloc&) {  // under a limit for the address space
+        complain(report_.source() + " has a value that is too large for the available memory");
+        exit_status = exit_refused;
     }
     return options_.dry_run && exit_status != exit_done ? exit_status
                                                         : tally_->print_summary(exit_status);
@@ -99,10 +107,13 @@ Plan Import::read_plan() {
         complain(note);
     }
     tally_.emplace(options_, format);
-    Plan plan(options_.name, format != Format::cairn || options_.replace);
+    Plan plan(options_.name, format != Format::cairn || options_.replace, options_.stripped_prefix);
+    PathHints hints(options_, format);
     Progress progress("checked", 0);
     const EntrySink sink = [&](Entry& entry) {
+        const std::string name_in_file = entry.name;
         plan.add(entry, report_);
+        hints.check(name_in_file, entry, report_);
         progress.advance(1, entry.value.size());
     };
     std::uint64_t folders = 0;
@@ -144,22 +155,29 @@ void Import::apply(Plan& plan) {
 // This is also the dry run.
 void Import::check_room(const Plan& plan, Target& target) {
     const Plan::Totals& totals = plan.totals();
-    const std::uint64_t free_bytes = target.free_bytes().value_or(UINT64_MAX);
+    const std::optional<Quota>& store = target.store_quota();
     // The cluster itself refuses a single transaction as a whole.
-    if (!options_.dry_run && (totals.stored_bytes <= free_bytes || is_one_transaction(totals))) {
+    if (!options_.dry_run &&
+        (!store || totals.stored_bytes <= store->free_bytes() || is_one_transaction(totals))) {
         return;
+    }
+    std::vector<Quota> quotas = options_.dry_run ? target.token_quotas() : std::vector<Quota>();
+    if (store) {
+        quotas.push_back(*store);
     }
     Tally unused = *tally_;
-    const std::int64_t growth_bytes =
-        preview(plan, options_, target, options_.dry_run ? *tally_ : unused);
-    if (std::cmp_less_equal(growth_bytes, free_bytes)) {
+    const std::optional<Excess> excess =
+        preview(plan, options_, quotas, target, options_.dry_run ? *tally_ : unused);
+    if (!excess) {
         return;
     }
+    const Quota& quota = excess->quota;
     const std::string reason = fmt::format(
-        "the values need {}, but the store has only {} free; delete values, or raise "
-        "--max-data-bytes; nothing was imported",
-        server::byte_size_text(static_cast<std::uint64_t>(growth_bytes)),
-        server::byte_size_text(free_bytes));
+        "the values need {}, but {} has only {} free; delete values, or {}; nothing was imported",
+        server::byte_size_text(excess->needed_bytes - std::min(quota.used_bytes, quota.max_bytes)),
+        quota.prefix ? "the token's quota under " + server::in_quotes(*quota.prefix) : "the store",
+        server::byte_size_text(quota.free_bytes()),
+        quota.prefix ? "use a token with a higher --max-bytes" : "raise --max-data-bytes");
     if (options_.json) {  // as the node would have said later
         const Json problem{{"status", 507},
                            {"detail", reason},

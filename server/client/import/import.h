@@ -6,8 +6,8 @@
 
 namespace cairn::client {
 
-// Reads the file options.value, or standard input, and puts options.name before each name. For the
-// main thread; blocks. Returns the exit status.
+// Reads the file options.value, or standard input, and replaces options.stripped_prefix in each
+// name by options.name. For the main thread; blocks. Returns the exit status.
 int import_values(const Options& options, Endpoints& endpoints);
 
 }  // namespace cairn::client

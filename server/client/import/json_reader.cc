@@ -143,7 +143,7 @@ bool JsonReader::expect(char byte, const char* expected) {
 }
 
 const std::string& JsonReader::take_text() {
-    const Place start = place();
+    PieceLimit limit(place());
     text_.clear();
     std::int64_t depth = 0;
     bool is_in_string = false;
@@ -158,9 +158,7 @@ const std::string& JsonReader::take_text() {
         }
         cursor_.pass(byte);
         text_ += static_cast<char>(byte);
-        if (text_.size() > piece_bytes_max) {
-            throw Failure(report_.place_text(start) + ": this is too long for a value");
-        }
+        limit.check(text_);
         if (is_in_string) {
             is_in_string = is_escaped || byte != '"';
             is_escaped = !is_escaped && byte == '\\';

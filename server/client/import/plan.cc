@@ -7,6 +7,7 @@
 #include "fsm/limits.h"
 #include "fsm/name_range.h"
 #include "fsm/text.h"
+#include "server/base/printable.h"
 #include "server/client/import/entry_file.h"
 
 namespace cairn::client::importing {
@@ -22,25 +23,55 @@ std::uint64_t stored_bytes(std::string_view name, std::string_view value, std::s
     return name.size() + value.size() + lease.size() + fsm::value_overhead_bytes;
 }
 
-// The etcd API finds its leases only under their own names.
-std::string Plan::with_prefix(const std::string& name) const {
-    return name.starts_with(fsm::reserved_prefix) ? name : prefix_ + name;
+std::optional<std::string> Plan::new_name(const std::string& name) const {
+    if (fsm::is_reserved(name)) {  // the etcd API finds its leases only under their own names
+        return name;
+    }
+    return name.starts_with(stripped_prefix_)
+               ? std::optional(prefix_ + name.substr(stripped_prefix_.size()))
+               : std::nullopt;
+}
+
+// Every name must have the stripped prefix, so two names never become the same.
+std::string Plan::rename(Entry& entry) const {
+    if (entry.name.empty()) {
+        return "the name is empty";
+    }
+    std::optional<std::string> name = new_name(entry.name);
+    if (!name) {
+        return fmt::format(
+            "the name doesn't start with {}; shorten --strip-prefix, or leave the "
+            "value out of the file",
+            server::in_quotes(stripped_prefix_));
+    }
+    if (!fsm::is_reserved(entry.name) && !stripped_prefix_.empty()) {
+        if (entry.name == stripped_prefix_) {
+            return "nothing is left of the name; shorten --strip-prefix, or leave the value out of "
+                   "the file";
+        }
+        if (fsm::is_reserved(*name)) {
+            return fmt::format("the name would start with {}, which is reserved",
+                               fsm::reserved_prefix);
+        }
+    }
+    entry.name = std::move(*name);
+    return {};
 }
 
 void Plan::add(Entry& entry, Report& report) {
-    if (entry.name.empty()) {
-        report.error(entry.place, "the name is empty");
+    if (const std::string fault = rename(entry); !fault.empty()) {
+        report.error(entry.place, entry.name, fault);
         return;
     }
-    entry.name = with_prefix(entry.name);
     if (entry.name.size() > fsm::any_name_bytes_max) {
         report.error(entry.place, entry.name,
                      fmt::format("the name has {} bytes; the limit is {}", entry.name.size(),
                                  fsm::any_name_bytes_max));
     } else if (entry.value.size() > fsm::value_bytes_max) {
-        report.error(entry.place, entry.name,
-                     fmt::format("the value has {} bytes; no cluster takes more than {}",
-                                 entry.value.size(), fsm::value_bytes_max));
+        report.error(
+            entry.place, entry.name,
+            fmt::format("the value is too large: it has {} bytes; no cluster takes more than {}",
+                        entry.value.size(), fsm::value_bytes_max));
     }
     if (report.error_count() > 0) {  // nothing will be written
         return;
@@ -117,8 +148,10 @@ void Plan::visit(const Visitor& visitor) const {
             if (entry->lease.empty() == wants_tied) {
                 continue;
             }
-            if (wants_tied && !prefix_.empty() && find(with_prefix(entry->lease))) {
-                entry->lease = with_prefix(entry->lease);
+            if (wants_tied && prefix_ != stripped_prefix_) {
+                if (const auto lease = new_name(entry->lease); lease && find(*lease)) {
+                    entry->lease = *lease;
+                }
             }
             const bool is_overruled =
                 has_repeats_ && find_slot(entry->name).first.end_offset != offset + 1;

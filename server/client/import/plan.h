@@ -29,9 +29,13 @@ class Plan {
     using Visitor = std::function<bool(Entry&, bool is_overruled)>;
 
     // Of several entries with one name the first counts, unless `last_wins`.
-    Plan(std::string prefix, bool last_wins) : prefix_(std::move(prefix)), last_wins_(last_wins) {}
+    Plan(std::string prefix, bool last_wins, std::string stripped_prefix = {})
+        : prefix_(std::move(prefix)),
+          stripped_prefix_(std::move(stripped_prefix)),
+          last_wins_(last_wins) {}
 
-    // Puts the prefix before the name. Reports what no cluster can store.
+    // Replaces the stripped prefix of the name by the prefix. Reports a name for which that isn't
+    // possible, and what no cluster can store.
     void add(Entry& entry, Report& report);
     // Call it once, after add() and before the functions below. An entry that has expired never
     // overrules one that hasn't.
@@ -39,7 +43,7 @@ class Plan {
 
     const Totals& totals() const { return totals_; }
     // First the entries without a lease, then the others, each in the order of the file. A lease
-    // that is in the file has its prefix.
+    // that is in the file has its new name.
     void visit(const Visitor& visitor) const;
     // The entry that counts for a name, without its value. Only if some entry has a lease.
     std::optional<Entry> find(std::string_view name) const;
@@ -50,11 +54,15 @@ class Plan {
         std::uint64_t end_offset = 0;  // the entry's offset in `entries_`, plus 1; 0: free
     };
 
-    std::string with_prefix(const std::string& name) const;
+    // None: it lacks the stripped prefix.
+    std::optional<std::string> new_name(const std::string& name) const;
+    // Returns an empty string, or what is wrong.
+    std::string rename(Entry& entry) const;
     // The slot of this name, or else the free one for it, and its offset in `slots_`.
     std::pair<Slot, std::uint64_t> find_slot(std::string_view name) const;
 
     std::string prefix_;
+    std::string stripped_prefix_;
     bool last_wins_;
     Totals totals_;
     Spool entries_;

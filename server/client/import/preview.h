@@ -2,6 +2,8 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
+#include <vector>
 
 #include "server/client/import/plan.h"
 #include "server/client/import/tally.h"
@@ -9,8 +11,14 @@
 
 namespace cairn::client::importing {
 
+struct Excess {
+    Quota quota;
+    std::uint64_t needed_bytes = 0;  // the most after any transaction, with what is there now
+};
+
 // With options.dry_run, prints a line for each value that would be created, replaced or kept.
-// Returns by how many bytes the store would grow. Throws RequestFailure and Failure.
-std::int64_t preview(const Plan& plan, const Options& options, Target& target, Tally& tally);
+// Returns the first of `quotas` that would be exceeded. Throws RequestFailure and Failure.
+std::optional<Excess> preview(const Plan& plan, const Options& options,
+                              const std::vector<Quota>& quotas, Target& target, Tally& tally);
 
 }  // namespace cairn::client::importing

@@ -13,6 +13,7 @@ namespace {
 bool take_logical_line(TextCursor& cursor, Place& place, std::string& joined) {
     joined.clear();
     std::string line;
+    PieceLimit limit(place);
     for (Place next = cursor.place(); cursor.take_line(line); next = cursor.place()) {
         const std::string_view part = without_indent(line);
         if (joined.empty()) {
@@ -20,11 +21,10 @@ bool take_logical_line(TextCursor& cursor, Place& place, std::string& joined) {
                 continue;
             }
             place = {next.line};
+            limit = PieceLimit(place);
         }
         joined += part;
-        if (joined.size() > piece_bytes_max) {
-            throw Failure("line " + std::to_string(place.line) + " is too long for a value");
-        }
+        limit.check(joined);
         const std::size_t backslashes = part.size() - (part.find_last_not_of('\\') + 1);
         if (backslashes % 2 == 0) {
             return true;
@@ -135,6 +135,11 @@ void read_properties(const Spool& text, const EntrySink& sink, Report& report) {
         if (entry.value.size() >= 2 && entry.value.front() == entry.value.back() &&
             (entry.value.front() == '"' || entry.value.front() == '\'')) {
             report.warn(place, entry.name, "the quotes are part of the value, as in Java");
+        }
+        if ((line.starts_with('/') || line.starts_with('[')) && line == entry.name) {
+            report.warn(place, entry.name,
+                        "the line has no = and becomes an empty value, as in Java; is this an INI "
+                        "file, or the output of etcdctl get without -w json?");
         }
         sink(entry);
     }

@@ -46,25 +46,22 @@ class Writer {
 void Writer::run() {
     Progress progress("wrote", plan_.totals().count);
     Batch batch;
+    Batching batching;
     std::size_t batch_bytes = 0;
     plan_.visit([&](Entry& entry, bool is_overruled) {
-        const std::size_t size_bytes = entry.name.size() + entry.value.size() + entry.lease.size();
-        // A lease must exist before the transaction that uses it.
-        if (!batch.empty() && (batch.size() == fsm::transaction_operations_max ||
-                               batch_bytes + size_bytes > batch_bytes_max ||
-                               batch.back().lease.empty() != entry.lease.empty())) {
-            const std::size_t count = batch.size();
-            send(std::exchange(batch, {}));
-            progress.advance(count, std::exchange(batch_bytes, 0));
-        }
-        if (is_overruled && !target_.is_expired(entry)) {
-            tally_.count_overruled();
-        } else if (is_overruled) {
+        if (target_.is_expired(entry)) {
             ++tally_.expired;
+        } else if (is_overruled) {
+            tally_.count_overruled();
         } else if (entry.lease == entry.name) {  // through the prefix
             tally_.leave_out(entry, true, plan_);
         } else {
-            batch_bytes += size_bytes;
+            if (batching.starts_next(entry)) {
+                const std::size_t count = batch.size();
+                send(std::exchange(batch, {}));
+                progress.advance(count, std::exchange(batch_bytes, 0));
+            }
+            batch_bytes += entry.value.size();
             batch.push_back(std::move(entry));
         }
         return true;
@@ -163,6 +160,18 @@ std::string Writer::stop_text(const Batch& batch, bool is_unknown) const {
 }
 
 }  // namespace
+
+bool Batching::starts_next(const Entry& entry) {
+    const std::size_t entry_bytes = entry.name.size() + entry.value.size() + entry.lease.size();
+    // A lease must exist before the transaction that uses it.
+    const bool is_next = count_ > 0 && (count_ == fsm::transaction_operations_max ||
+                                        size_bytes_ + entry_bytes > batch_bytes_max ||
+                                        is_tied_ == entry.lease.empty());
+    count_ = (is_next ? 0 : count_) + 1;
+    size_bytes_ = (is_next ? 0 : size_bytes_) + entry_bytes;
+    is_tied_ = !entry.lease.empty();
+    return is_next;
+}
 
 bool is_one_transaction(const Plan::Totals& totals) {
     return totals.count <= fsm::transaction_operations_max && totals.tied_count == 0 &&

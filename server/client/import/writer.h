@@ -7,6 +7,18 @@
 
 namespace cairn::client::importing {
 
+// Divides the entries that count into transactions, for the import and for its preview.
+class Batching {
+ public:
+    // Adds the entry. True: it starts a transaction, and isn't the first.
+    bool starts_next(const Entry& entry);
+
+ private:
+    std::size_t count_ = 0;
+    std::size_t size_bytes_ = 0;
+    bool is_tied_ = false;
+};
+
 // Whether write_plan() writes everything at once.
 bool is_one_transaction(const Plan::Totals& totals);
 

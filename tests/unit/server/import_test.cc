@@ -104,9 +104,9 @@ TEST_CASE("import: .env") {
     check_reader(
         read_env,
         {{"# c\n\n export\tA = one two # c\nB=one#two\nC= # c\nD=#x\nexport=1\nE: e",
-          "<A>one two|<B>one#two|<C>|<D>#x|<export>1|<E>e|"},
-         {R"(A="1\t\n\r\a\b\f\v\"\\\$X\q # 2"# c)", "<A>1\t\n\r\a\b\f\v\"\\$X\\q # 2|"},
-         {R"(A='it\'s \t ${B} "q"')", R"(<A>it's \t ${B} "q"|)"},
+          "<A>one two|<B>one#two|<C>|<D>#x|<export>1|<E>e|warning: f:4: \"B\" and 2 more: .env"},
+         {R"(A="1\t\n\r\a\b\f\v\"\\\$X\q # 2"# c)", "<A>1\t\n\r\a\b\f\v\"\\$X\\q # 2|warning: f:1"},
+         {R"(A='it\'s \t ${B} "q"')", R"(<A>it's \t ${B} "q"|warning: f:1)"},
          {"A=\"1\r\n\r\n# 2 \"\r\nB=C:\\new\\\nC=a=\"b\"", "<A>1\n\n# 2 |<B>C:\\new\\|<C>a=\"b\"|"},
          {"A=${B}/bin\nB=\"$(id)\"\nC=$$\nD=5$",
           "<A>${B}/bin|<B>$(id)|<C>$$|<D>5$|warning: f:1: \"A\" and 2 more: $ is stored"},
