@@ -11,6 +11,8 @@ import os
 import shutil
 import subprocess
 
+from watchdog import limited
+
 
 def install(source_directory, work_directory):
     """The packages in work_directory/node_modules, if they aren't there already, and the *.mjs and *.ts files beside them."""
@@ -27,7 +29,7 @@ def install_locked(source_directory, work_directory):
     if read_text(stamp) != wanted:
         for name in ("package.json", "package-lock.json"):
             shutil.copy(os.path.join(source_directory, name), work_directory)
-        subprocess.run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline"],
+        subprocess.run(limited(600, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline"),
                        cwd=work_directory, stdin=subprocess.DEVNULL, check=True)
         with open(stamp, "w", encoding="ascii") as file:
             file.write(wanted)

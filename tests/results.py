@@ -1,6 +1,5 @@
 """How many tests passed, failed or were skipped. Every runner ends with such a line; tests/run adds them up."""
 import dataclasses
-import re
 
 
 @dataclasses.dataclass
@@ -13,12 +12,6 @@ class Results:
     def of(verdict):
         """Of one test: PASS, FAIL or SKIP."""
         return Results(verdict == "PASS", verdict == "FAIL", verdict == "SKIP")
-
-    @staticmethod
-    def parse(line):
-        """None when the line is none of these."""
-        found = re.fullmatch(r"(\d+) passed, (\d+) failed(?:, (\d+) skipped)?", line)
-        return found and Results(*(int(number or 0) for number in found.groups()))
 
     def __add__(self, other):
         return Results(self.passed + other.passed, self.failed + other.failed, self.skipped + other.skipped)

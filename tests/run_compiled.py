@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 """Runs the test programs that Meson lists, on all cores, and counts their test cases.
 
-Ends with a line "N passed, N failed". doctest programs run in parts of some test cases; a part that crashes, hangs or
-reports nothing counts as one failure more. Any other program is one test, by its exit status.
+Ends with a line "N passed, N failed". doctest programs run in parts of some test cases. A case that crashes or hangs fails,
+and the rest of its part runs in a new process. A part that reports nothing counts as one failure. Any other program is one
+test, by its exit status.
 Programs and test cases in the suite "long" run only with --long or --filter.
 """
 import argparse
@@ -10,15 +11,15 @@ import concurrent.futures
 import json
 import os
 import re
-import signal
 import subprocess
 import sys
 import time
 
 from results import Results
+from watchdog import TIMED_OUT, limited
 
 COUNT = re.compile(r"\[doctest\] unskipped test cases passing the current filters: (\d+)")
-SUMMARY = re.compile(r"\[doctest\] test cases:\s*\d+\s*\|\s*\d+ passed\s*\|\s*(\d+) failed\s*\|\s*(\d+) skipped")
+SUMMARY = re.compile(r"\[doctest\] test cases:\s*(\d+)\s*\|\s*\d+ passed\s*\|\s*(\d+) failed\s*\|\s*(\d+) skipped")
 PARTS = 16  # of a program
 LIMIT_SECONDS = 600
 
@@ -34,7 +35,7 @@ def listed_tests(build_dir, with_long):
 
 
 def count_cases(command):
-    counted = subprocess.run([*command, "--count"], capture_output=True, text=True, check=True)
+    counted = subprocess.run(limited(LIMIT_SECONDS, *command, "--count"), capture_output=True, text=True, check=True)
     return int(COUNT.search(counted.stdout)[1])
 
 
@@ -53,34 +54,37 @@ class Part:
 
     def run(self, slowness):
         began = time.monotonic()
-        process = subprocess.Popen(self.command, cwd=self.directory, env=self.environment, stdin=subprocess.DEVNULL,
-                                   stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True)
-        try:
-            raw, _ = process.communicate(timeout=LIMIT_SECONDS * slowness)
-            verdict = f"exit status {process.returncode}"
-            if process.returncode < 0:
-                verdict = f"ended by {signal.Signals(-process.returncode).name}"
-        except subprocess.TimeoutExpired:
-            os.killpg(process.pid, signal.SIGKILL)
-            raw, _ = process.communicate()
-            verdict = f"still running after {LIMIT_SECONDS * slowness} s"
-        output = raw.decode("utf-8", "replace")
-        results = self._judge(process.returncode, output)
-        print(f"{output if results.failed else ''}{'FAIL' if results.failed else 'PASS'} {self.name}: {results},"
+        selection = [f"--first={self.cases[0]}", f"--last={self.cases[1]}"] if self.cases else []
+        ended = subprocess.run(limited(LIMIT_SECONDS * slowness, *self.command, *selection), cwd=self.directory,
+                               env=self.environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                               stderr=subprocess.STDOUT, check=False)
+        output = ended.stdout.decode("utf-8", "replace")
+        name = f"{self.name} {self.cases[0]} to {self.cases[1]}" if self.cases else self.name
+        results, rest = self._judge(ended.returncode, output)
+        verdict = "took too long" if ended.returncode == TIMED_OUT else f"exit status {ended.returncode}"
+        print(f"{output if results.failed else ''}{'FAIL' if results.failed else 'PASS'} {name}: {results},"
               f" {time.monotonic() - began:.1f} s" + (f" ({verdict}) {failed_cases(output)}" if results.failed else ""),
               flush=True)
+        if rest:
+            self.cases = rest
+            results += self.run(slowness)
         return results
 
     def _judge(self, status, output):
+        """Returns the results, and the first and last of the cases that haven't run, if any."""
         if self.cases is None:
-            return Results.of("PASS" if status == 0 else "FAIL")
+            return Results.of("PASS" if status == 0 else "FAIL"), None
         summaries = SUMMARY.findall(output)
         if not summaries:
-            return Results(failed=1)
-        failed, skipped = map(int, summaries[-1])
+            return Results(failed=1), None
+        first, last = self.cases
+        reached, failed, skipped = map(int, summaries[-1])
+        # After a crash, doctest has counted the program's cases up to the one that crashed.
+        if "test case CRASHED" in output and first <= reached <= last:
+            return Results(reached - first + 1 - failed, failed), (reached + 1, last) if reached < last else None
         # Each part reports as skipped what the whole program does; the first one counts it. A filter skips, too.
-        skipped = 0 if self.cases[0] > 1 else skipped - self.left_out
-        return Results(self.cases[1] - self.cases[0] + 1 - failed, max(failed, int(status != 0)), skipped)
+        skipped = 0 if first > 1 else skipped - self.left_out
+        return Results(last - first + 1 - failed, max(failed, int(status != 0)), skipped), None
 
 
 def parts_of(test, filter_text, with_long):
@@ -95,12 +99,8 @@ def parts_of(test, filter_text, with_long):
         command.append("--test-case=*" + filter_text.replace(",", "\\,") + "*")
     cases = count_cases(command)
     size = -(-cases // PARTS) or 1
-    parts = []
-    for first in range(1, cases + 1, size):
-        last = min(first + size - 1, cases)
-        parts.append(Part(test, [*command, f"--first={first}", f"--last={last}"], f"{test['name']} {first} to {last}",
-                          (first, last), all_cases - cases))
-    return parts
+    return [Part(test, command, test["name"], (first, min(first + size - 1, cases)), all_cases - cases)
+            for first in range(1, cases + 1, size)]
 
 
 def main():

@@ -170,10 +170,12 @@ export async function runScenarios() {
   const [part, parts] = [Number(process.env.PART ?? "0"), Number(process.env.PARTS ?? "1")];
   const wanted = cases
     .filter(({ name }) => name.includes(process.env.FILTER ?? ""))
-    .filter((_, position) => position % parts === part);
+    .filter((_, position) => position % parts === part)
+    .slice(Number(process.env.SKIP ?? "0"));
   if (wanted.length === 0) process.exit(0);
   const browser = await openBrowser();
   for (const { name, run } of wanted) {
+    await ask({ do: "begin", name });
     const began = Date.now();
     try {
       await within(run(browser), scenario_max_ms);

@@ -11,12 +11,12 @@ view is written instead.
 import argparse
 import contextlib
 import json
+import multiprocessing
 import os
-import queue
 import shutil
+import signal
 import subprocess
 import sys
-import threading
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 TOP = os.path.dirname(os.path.dirname(HERE))
@@ -26,7 +26,11 @@ sys.path[:0] = [os.path.dirname(HERE), os.path.join(os.path.dirname(HERE), "clus
 import cluster as clusters  # noqa: E402
 import npm_packages  # noqa: E402
 from relay import Relay  # noqa: E402
+from results import Results  # noqa: E402
 from test_secure_cluster import Secure  # noqa: E402
+from watchdog import Watchdog, end_with_parent, limited  # noqa: E402
+
+LIMIT_SECONDS = 180  # for a scenario or a type check; harness.mjs gives up earlier if it can
 
 
 def bundled(program):
@@ -40,8 +44,9 @@ def check_types(program, what, project, *options):
     if not os.path.exists(compiler):
         print("FAIL browser: the program was built without the dashboard")
         return False
-    checked = subprocess.run(["node", compiler, "-p", project, "--skipLibCheck", *options], stdin=subprocess.DEVNULL,
-                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+    command = limited(LIMIT_SECONDS * clusters.slowness, "node", compiler, "-p", project, "--skipLibCheck", *options)
+    checked = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                             check=False)
     print(checked.stdout + f"{'PASS' if checked.returncode == 0 else 'FAIL'} browser: the types of the {what}", flush=True)
     return checked.returncode == 0
 
@@ -128,52 +133,57 @@ PARTS = 3  # of the scenarios, beside each other: most of their time they wait
 
 
 def play_in_parts(options):
-    """The same as play() of all parts, in the order in which lines come."""
-    lines = queue.SimpleQueue()
-
-    def play_part(part, parts):
-        try:
-            for line in play(options, part, parts):
-                lines.put(line)
-        finally:
-            lines.put(None)
-
+    """Returns the Results of all parts, each of which runs in a process of its own."""
     parts = 1 if options.screenshots else PARTS
-    for part in range(parts):
-        threading.Thread(target=play_part, args=(part, parts)).start()
-    for _ in range(parts):
-        yield from iter(lines.get, None)
+    seconds = LIMIT_SECONDS * options.slowness * (10 if options.screenshots else 1)
+    watchdogs = [Watchdog("browser", seconds) for _ in range(parts)]
+
+    def watch(part):
+        end_with_parent(signal.SIGTERM)
+        watchdogs[part].run_tests(lambda: play(options, part, parts, watchdogs[part]))
+
+    processes = [multiprocessing.Process(target=watch, args=(part,), daemon=True) for part in range(parts)]
+    for process in processes:
+        process.start()
+    for process, watchdog in zip(processes, watchdogs):
+        process.join()
+        if process.exitcode != 0:
+            print(f"FAIL browser: a watchdog {watchdog.describe(process.exitcode)}", flush=True)
+            watchdog.end(Results(failed=1))
+    return sum((watchdog.results for watchdog in watchdogs), Results())
 
 
-def play(options, part, parts):
-    """Runs a part of the scenarios, with a cluster of its own; yields what they print, a line at a time."""
+def play(options, part, parts, watchdog):
+    """Runs a part of the scenarios, with a cluster of its own."""
     environment = dict(os.environ, FILTER=options.filter, SLOWNESS=str(options.slowness),
                        LONG="true" if options.long else "", CAIRN=clusters.binary,
-                       PART=str(part), PARTS=str(parts), DASHBOARD=bundled(clusters.binary),
+                       PART=str(part), PARTS=str(parts), SKIP=str(watchdog.begun), DASHBOARD=bundled(clusters.binary),
                        SCREENSHOTS=os.path.abspath(options.screenshots) if options.screenshots else "")
     nodes = Nodes()
-    with subprocess.Popen(["node", "scenarios.mjs"], cwd=options.work, env=environment, text=True,
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as script:
-        try:
-            for line in script.stdout:
-                if not line.startswith("{"):
-                    yield line
-                    continue
-                try:
-                    answer = nodes.obey(json.loads(line))
-                except Exception as error:  # the scenario is told, and fails
-                    answer = {"error": f"{type(error).__name__}: {error}"}
-                script.stdin.write(json.dumps(answer) + "\n")
-                script.stdin.flush()
-        finally:
-            if sys.exc_info()[0]:
-                script.kill()
-            try:
-                nodes.end()
-            except AssertionError as error:
-                yield f"FAIL browser: the last cluster: {error}\n"
-    if script.returncode != 0:
-        yield f"FAIL browser: the scenarios ended with status {script.returncode}\n"
+    script = subprocess.Popen(["node", "scenarios.mjs"], cwd=options.work, env=environment, text=True,
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    try:
+        for line in script.stdout:
+            if line.startswith("{"):
+                print(json.dumps(answer_to(json.loads(line), nodes, watchdog)), file=script.stdin, flush=True)
+                continue
+            print(line, end="", flush=True)
+            if line.startswith(("PASS ", "FAIL ")):
+                watchdog.end(Results.of(line[:4]))
+    finally:
+        nodes.end()
+    assert script.wait() == 0, f"the scenarios ended with status {script.returncode}"
+
+
+def answer_to(request, nodes, watchdog):
+    if request["do"] == "begin":
+        watchdog.begin(f"browser: {request['name']}")
+        watchdog.allow(watchdog.seconds)
+        return {}
+    try:
+        return nodes.obey(request)
+    except Exception as error:  # the scenario is told, and fails
+        return {"error": f"{type(error).__name__}: {error}"}
 
 
 def main():
@@ -194,13 +204,9 @@ def main():
     if not options.screenshots and options.filter in "the types":
         types.append(check_dashboard_types(clusters.binary, options.work))
         passed = types.count(True)
-    failed = types.count(False)
-    for line in play_in_parts(options):
-        print(line, end="", flush=True)
-        passed += line.startswith("PASS ")
-        failed += line.startswith("FAIL ")
-    print(f"{passed} passed, {failed} failed")
-    return 0 if passed > 0 and failed == 0 else 1
+    results = Results(passed, types.count(False)) + play_in_parts(options)
+    print(results)
+    return 0 if results.good else 1
 
 
 if __name__ == "__main__":

@@ -11,6 +11,7 @@ A test asks for what it needs by the names of its parameters:
 A test also fails when one of its nodes crashes, or does what its OpenAPI document doesn't say (contract.py). It can
 raise unittest.SkipTest. A test with the decorator @harness.long runs only with --long or --filter.
 
+A test that hangs or ends its process fails, and the rest of its file runs in a new process (watchdog.py).
 Several files run at the same time. Ends with a line "N passed, N failed".
 """
 import argparse
@@ -37,8 +38,10 @@ import contract  # noqa: E402
 import standstill  # noqa: E402
 from client import TRANSPORTS  # noqa: E402
 from results import Results  # noqa: E402
+from watchdog import Watchdog, end_with_parent  # noqa: E402
 
 DEADLINE_SECONDS = 60
+CLEAN_UP_SECONDS = 30  # after a test's deadline, or as long again if that is shorter; then the watchdog kills it
 LANES = min(max(5, os.cpu_count()), 8)  # files at the same time: they wait more than they compute
 LONGEST = (  # begin first
     "test_stream_conformance", "test_failover", "test_backup", "test_attacks_websocket", "test_partitions",
@@ -135,14 +138,18 @@ def variants(test, label):
     return [(f"{label}[{transport}]", transport) for transport in TRANSPORTS]
 
 
-def run_test(test, transport, label, fixtures, watch):
-    """Returns Results of this one test."""
-    return try_test(test, transport, label, fixtures, watch) or try_test(test, transport, label, fixtures, None)
-
-
-def try_test(test, transport, label, fixtures, watch):
-    """Returns None if it failed while the machine stood still, as far as there is a watch."""
+def run_test(test, transport, label, fixtures, watch, watchdog):
     limit = getattr(test, "deadline_seconds", DEADLINE_SECONDS) * harness.slowness
+    watchdog.begin(label)
+    for watch_of_try in (watch, None):
+        watchdog.allow(limit + min(limit, CLEAN_UP_SECONDS * harness.slowness))
+        if results := try_test(test, transport, label, fixtures, watch_of_try, limit):
+            watchdog.end(results)
+            return
+
+
+def try_test(test, transport, label, fixtures, watch, limit):
+    """Returns its Results, or None if it failed while the machine stood still, as far as there is a watch."""
     began = time.monotonic()
     problems, skipped = [], None
     signal.setitimer(signal.ITIMER_REAL, limit)
@@ -195,53 +202,53 @@ def wanted_tests(file_name, pattern):
             for label, transport in variants(test, f"{file_name}::{name}") if is_wanted(test, transport, label, pattern)]
 
 
-def run_file(file_name, pattern, watch):
-    results = Results()
+def run_file(file_name, pattern, watch, watchdog):
+    sys.stdout.reconfigure(line_buffering=True)  # the process may be killed
     fixtures = Fixtures()
     try:
-        for label, test, transport in wanted_tests(file_name, pattern):
-            results += run_test(test, transport, label, fixtures, watch)
+        for label, test, transport in wanted_tests(file_name, pattern)[watchdog.begun:]:
+            run_test(test, transport, label, fixtures, watch, watchdog)
         fixtures.end_file()
     except AssertionError as error:
         print(f"FAIL {file_name}: {error}")
-        results += Results(failed=1)
+        watchdog.end(Results(failed=1))
     finally:
         fixtures.end_test(passed=False)  # does nothing but after a signal
-    return results
 
 
 class FileProcess:
-    """Runs the tests of a file in a process of its own, and prints their output when all of them are done."""
+    """Runs the tests of a file in a process of its own. Unless it runs alone, their output is printed at the end."""
 
-    def __init__(self, file_name, pattern, watch):
-        self.file_name = file_name
-        self.output = tempfile.TemporaryFile("w+")
+    def __init__(self, file_name, pattern, watch, is_alone):
+        self.watchdog = Watchdog(file_name, DEADLINE_SECONDS * harness.slowness)
+        self.output = None if is_alone else tempfile.TemporaryFile()
         sys.stdout.flush()
-        self.process = multiprocessing.Process(target=self._run, args=(pattern, watch), daemon=True)
+        self.process = multiprocessing.Process(target=self._run, args=(file_name, pattern, watch), daemon=True)
         self.process.start()
 
-    def _run(self, pattern, watch):
-        os.dup2(self.output.fileno(), 1)
-        os.dup2(self.output.fileno(), 2)
-        print(run_file(self.file_name, pattern, watch), flush=True)
+    def _run(self, file_name, pattern, watch):
+        end_with_parent(signal.SIGTERM)
+        if self.output:
+            os.dup2(self.output.fileno(), 1)
+            os.dup2(self.output.fileno(), 2)
+        self.watchdog.run_tests(lambda: run_file(file_name, pattern, watch, self.watchdog))
 
     def finish(self):
         self.process.join()
-        self.output.seek(0)
-        *lines, last = self.output.read().splitlines() or [""]
-        print("\n".join(lines), flush=True)
-        results = Results.parse(last)
-        if results is None:
-            print(f"{last}\nFAIL {self.file_name}: ended with {self.process.exitcode} and without a result", flush=True)
-            return Results(failed=1)
-        return results
+        if self.output:
+            self.output.seek(0)
+            print(self.output.read().decode(errors="replace"), end="", flush=True)
+        if self.process.exitcode != 0:
+            print(f"FAIL {self.watchdog.name}: its watchdog {self.watchdog.describe(self.process.exitcode)}", flush=True)
+            self.watchdog.end(Results(failed=1))
+        return self.watchdog.results
 
 
-def run_files_in_lanes(file_names, pattern, watch):
+def run_files(file_names, lanes, pattern, watch):
     results, waiting, running = Results(), list(file_names), {}
     while waiting or running:
-        while waiting and len(running) < LANES:
-            started = FileProcess(waiting.pop(0), pattern, watch)
+        while waiting and len(running) < lanes:
+            started = FileProcess(waiting.pop(0), pattern, watch, is_alone=min(lanes, len(file_names)) == 1)
             running[started.process.sentinel] = started
         for sentinel in multiprocessing.connection.wait(running):
             results += running.pop(sentinel).finish()
@@ -268,14 +275,9 @@ def main():
 
     files = [name for name in test_files() if wanted_tests(name, arguments.filter)]
     files.sort(key=lambda name: LONGEST.index(name) if name in LONGEST else len(LONGEST))
-    together = [name for name in files if name not in ALONE]
-    if len(together) < 2:
-        together = []
     with standstill.Watch() as watch:
-        results = run_files_in_lanes(together, arguments.filter, watch)
-        for name in files:
-            if name not in together:
-                results += run_file(name, arguments.filter, watch)
+        results = run_files([name for name in files if name not in ALONE], LANES, arguments.filter, watch)
+        results += run_files([name for name in files if name in ALONE], 1, arguments.filter, watch)
     print(results, flush=True)
     sys.exit(0 if results.good else 1)
 

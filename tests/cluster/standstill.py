@@ -7,6 +7,8 @@ import os
 import tempfile
 import time
 
+import cluster as harness
+
 SHORTEST_SECONDS = 0.3  # the shortest election timeout
 PAUSE_SECONDS = 0.03
 
@@ -28,6 +30,7 @@ class Watch:
         self.notes.close()
 
     def _run(self):
+        harness.die_with_parent()
         with tempfile.TemporaryFile() as file, contextlib.suppress(KeyboardInterrupt):
             while True:
                 began = time.monotonic()

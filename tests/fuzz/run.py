@@ -16,6 +16,11 @@ import sys
 import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path.insert(0, os.path.dirname(HERE))
+from watchdog import limited  # noqa: E402
+
+LIMIT_SECONDS = 900  # for a target, beyond its share of --seconds
 INPUT_SECONDS = 20  # for one input
 ALLOCATION_MIB = 256  # at once; the largest input is a thousandth of it
 MEMORY_MIB = 1024
@@ -58,8 +63,8 @@ class Run:
             f"-artifact_prefix={self.directory}/", *([f"-dict={dictionary}"] if os.path.exists(dictionary) else [])]
         self.log_path = os.path.join(self.directory, "log")
         with open(self.log_path, "wb") as log:
-            self.process = subprocess.Popen(self.command, env=environment, stdin=subprocess.DEVNULL, stdout=log,
-                                            stderr=subprocess.STDOUT)
+            self.process = subprocess.Popen(limited(seconds + LIMIT_SECONDS, *self.command), env=environment,
+                                            stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT)
 
     def finish(self):
         status = self.process.wait()

@@ -21,7 +21,7 @@ import npm_packages  # noqa: E402
 from results import Results  # noqa: E402
 
 COPIED = (".clang-format", ".clang-tidy", ".gitignore", "tests/lint", "tests/npm_packages.py", "tests/results.py",
-          "tests/join_tests.py", "tests/linters/clang_tidy.py", "tests/linters/eslint.config.mjs",
+          "tests/watchdog.py", "tests/join_tests.py", "tests/linters/clang_tidy.py", "tests/linters/eslint.config.mjs",
           "tests/linters/package-lock.json")
 EXEMPT = ("tests/old.py", "before/moved.sh", *COPIED)
 MESON = "project('lint', 'cpp')\nstatic_library('new', 'tests/new.cc', extra_files: 'tests/new_test.cc')\n"

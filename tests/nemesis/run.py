@@ -34,8 +34,10 @@ import observer as observers  # noqa: E402
 import report as reports  # noqa: E402
 import workload as workloads  # noqa: E402
 from results import Results  # noqa: E402
+from watchdog import Watchdog  # noqa: E402
 
 ROUND_SECONDS = 60
+LIMIT_SECONDS = 600  # for a round, beyond its faults
 REST_SECONDS = 30.0  # how long it may take until everything is well again
 OUTAGE_SECONDS_MAX = 20.0  # without a leader although a majority was there
 SMALL_DISKS = {3: 1, 5: 2}
@@ -255,22 +257,28 @@ def parse_arguments():
     return parser.parse_args()
 
 
+def play_rounds(arguments, directory, watchdog):
+    run = Run(arguments, directory)
+    rounds = max(1 if arguments.nodes else 2, round(arguments.seconds / ROUND_SECONDS))
+    seconds = max(10, arguments.seconds // rounds - 10)  # what comes after the faults takes some seconds, too
+    for number in range(watchdog.begun, rounds):
+        size, seed = arguments.nodes or (3, 5)[number % 2], arguments.seed + number
+        watchdog.begin(f"nemesis: {size} nodes, seed {seed}")
+        watchdog.allow(seconds + watchdog.seconds)
+        watchdog.end(Results.of("PASS" if run.play(size, seed, seconds) else "FAIL"))
+    watchdog.end(Results(skipped=run.tell(arguments.report)))
+
+
 def main():
     arguments = parse_arguments()
     harness.binary = os.path.abspath(arguments.binary)
     harness.slowness = arguments.slowness
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by a signal"))
-    results = []
+    watchdog = Watchdog("nemesis", LIMIT_SECONDS * arguments.slowness)
     with tempfile.TemporaryDirectory(prefix="cairn-nemesis-") as directory:
-        run = Run(arguments, directory)
-        rounds = max(1 if arguments.nodes else 2, round(arguments.seconds / ROUND_SECONDS))
-        for number in range(rounds):
-            size = arguments.nodes or (3, 5)[number % 2]
-            # What comes after the faults takes some seconds too.
-            results.append(run.play(size, arguments.seed + number, max(10, arguments.seconds // rounds - 10)))
-        skipped = run.tell(arguments.report)
-    print(Results(results.count(True), results.count(False), skipped))
-    return 0 if all(results) else 1
+        watchdog.run_tests(lambda: play_rounds(arguments, directory, watchdog))
+    print(watchdog.results)
+    return 0 if watchdog.results.good else 1
 
 
 if __name__ == "__main__":

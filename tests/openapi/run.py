@@ -17,6 +17,9 @@ sys.path.insert(0, os.path.dirname(HERE))
 sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster"))
 import cluster as harness  # noqa: E402  pylint: disable=wrong-import-position
 import npm_packages  # noqa: E402  pylint: disable=wrong-import-position
+from watchdog import limited  # noqa: E402  pylint: disable=wrong-import-position
+
+LIMIT_SECONDS = 120
 
 
 def main():
@@ -30,7 +33,8 @@ def main():
     npm_packages.install(HERE, options.work)
     with open(os.path.join(options.work, "openapi.json"), "w", encoding="utf-8") as file:
         json.dump(harness.openapi_document(), file)
-    linted = subprocess.run(["node", "lint.mjs"], cwd=options.work, stdin=subprocess.DEVNULL, check=False)
+    linted = subprocess.run(limited(LIMIT_SECONDS * options.slowness, "node", "lint.mjs"), cwd=options.work,
+                            stdin=subprocess.DEVNULL, check=False)
     return linted.returncode
 
 

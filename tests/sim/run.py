@@ -16,9 +16,15 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path.insert(0, os.path.dirname(HERE))
+from watchdog import limited  # noqa: E402
+
+LIMIT_SECONDS = 900  # for a run, beyond its --seconds
 FAR = 10**9  # between the seeds that two cores begin with
 KEPT_FIXED = 60  # seeds 1 to this are run each time, so that a change that breaks something is seen with a known seed
 SHORT = 15  # seeds of each kind
+slowness = 1.0
 
 
 def kept_seeds():
@@ -26,10 +32,10 @@ def kept_seeds():
         return [int(found[1]) for line in file if (found := re.match(r"(\d+)\b", line))]
 
 
-def run(name, *arguments):
+def run(name, *arguments, seconds=0):
     """One test case: nothing is wrong in any of these seeds."""
     began = time.monotonic()
-    ended = subprocess.run(arguments, capture_output=True, text=True, check=False)
+    ended = subprocess.run(limited(seconds + LIMIT_SECONDS * slowness, *arguments), capture_output=True, text=True, check=False)
     print(re.sub(r"(?m)^", "    ", ended.stdout + ended.stderr).rstrip())
     good = ended.returncode == 0
     print(f"{'PASS' if good else 'FAIL'} simulation: {name} ({time.monotonic() - began:.1f} s)", flush=True)
@@ -47,18 +53,21 @@ def run_long(options):
     results += [run(f"seed {seed}, which found something once", options.binary, "--seed", str(seed)) for seed in seeds]
     with ThreadPoolExecutor() as pool:
         results += pool.map(lambda base: run(f"seeds from {base}", options.binary, "--seconds", str(options.seconds),
-                                             "--base", str(base)),
+                                             "--base", str(base), seconds=options.seconds),
                             [options.base + core * FAR for core in range(os.cpu_count() or 1)])
     return results
 
 
 def main():
+    global slowness
     parser = argparse.ArgumentParser()
     parser.add_argument("--binary", required=True)
     parser.add_argument("--seconds", type=int, default=90)
     parser.add_argument("--base", type=int, default=int(time.time()) * 1000)
     parser.add_argument("--short", action="store_true")
+    parser.add_argument("--slowness", type=float, default=1.0, help="factor for the time limit")
     options = parser.parse_args()
+    slowness = options.slowness
     results = run_short(options) if options.short else run_long(options)
     print(f"{results.count(True)} passed, {results.count(False)} failed")
     return 0 if all(results) else 1
