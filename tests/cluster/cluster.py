@@ -11,7 +11,6 @@ import http.client
 import os
 import random
 import re
-import resource
 import shutil
 import signal
 import socket
@@ -53,7 +52,17 @@ def check_time(seconds, seconds_max, what):
     assert not is_long_run or seconds < seconds_max, f"{what}: {seconds:.2f} s, more than {seconds_max:.2f} s"
 
 
+def dying_with_parent(command):
+    """The command line for a program that must not outlive this thread.
+
+    Use it instead of preexec_fn, which makes Python call fork(). On Debian 13, gRPC's handler for fork() waits for ever while
+    a channel is open, whatever GRPC_ENABLE_FORK_SUPPORT says.
+    """
+    return ["/usr/bin/setpriv", "--pdeathsig", "KILL", "--", *command]
+
+
 def die_with_parent():
+    """The same for a process that has been forked."""
     _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
@@ -143,16 +152,15 @@ class Node:
         with open(self.log_path, "ab") as log:
             log.write(f"--- {' '.join(command)}\n".encode())
             log.flush()
+            if self.files_max is not None:
+                command = ["/usr/bin/prlimit", f"--nofile={self.files_max}", "--", *command]
             self.process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment, preexec_fn=self._prepare,
-                start_new_session=True)
+                command if self.enter else dying_with_parent(command), stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                env=environment, preexec_fn=self._enter if self.enter else None, start_new_session=True)
 
-    def _prepare(self):
+    def _enter(self):
         die_with_parent()
-        if self.enter is not None:
-            self.enter()
-        if self.files_max is not None:
-            resource.setrlimit(resource.RLIMIT_NOFILE, (self.files_max, self.files_max))
+        self.enter()
 
     @property
     def raft_address(self):

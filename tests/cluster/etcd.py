@@ -241,9 +241,8 @@ class Reference:
         self.directory = tempfile.mkdtemp(prefix="cairn-test-")
         with open(os.path.join(self.directory, "log"), "wb") as log:
             self.process = subprocess.Popen(
-                command, cwd=self.directory, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
-                env={name: text for name, text in os.environ.items() if not name.startswith("ETCD_")},
-                preexec_fn=harness.die_with_parent)
+                harness.dying_with_parent(command), cwd=self.directory, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                start_new_session=True, env={name: text for name, text in os.environ.items() if not name.startswith("ETCD_")})
         try:
             wait_until(self._is_healthy, 20.0 * harness.slowness, "etcd is healthy")
             with Json(self.etcd_port) as gateway:

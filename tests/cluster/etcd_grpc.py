@@ -8,7 +8,7 @@ import threading
 import cluster as harness
 import etcd
 
-# The harness forks to start programs, and gRPC's handlers for that hang while streams are open.
+# gRPC's handlers for fork() hang while streams are open. This turns off only some: see harness.dying_with_parent().
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
 # pylint: disable=wrong-import-position
 import grpc  # noqa: E402

@@ -89,9 +89,8 @@ def running(command, directory, **variables):
             assert process.poll() is None, f"{command[0]} ended with {process.returncode}"
             return output()
 
-        process = subprocess.Popen(command, cwd=directory, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                   env={"PATH": os.environ["PATH"], "HOME": directory, **variables},
-                                   preexec_fn=harness.die_with_parent)
+        process = subprocess.Popen(harness.dying_with_parent(command), cwd=directory, stdin=subprocess.DEVNULL, stdout=log,
+                                   stderr=log, env={"PATH": os.environ["PATH"], "HOME": directory, **variables})
         try:
             yield checked_output
         except BaseException:
