@@ -253,11 +253,18 @@ def test_idle_hoards(make_cluster):
     """Whichever thread has them."""
     node = make_cluster(size=1, options=("--client-timeout-ms", "200", "--gateway-threads", "3")).nodes[0]
     hoard = []
+
+    def add_idle_connection():
+        """On a busy machine, the node may rightly close a new connection before its request comes."""
+        hoard.append(connection := connect(node))
+        connection.sendall(request("GET /livez"))
+        answered = statuses(connection.recv(1 << 16))
+        assert answered in ([200], []), answered
+        return answered
+
     try:
         for _ in range(100):
-            hoard.append(connection := connect(node))
-            connection.sendall(request("GET /livez"))
-            assert statuses(connection.recv(1 << 16)) == [200]
+            wait_until(add_idle_connection, 10.0 * harness.slowness, "a new connection is served")
         for connection in hoard:
             assert drain(connection, 10.0 * harness.slowness) == b""
     finally:

@@ -112,6 +112,7 @@ def test_a_lease_expires_unless_it_is_renewed(etcd_cluster, name):
             wait_until(has_expired, 20 * harness.slowness, "the lease expires")
             assert list(client.values(name)) == [f"{name}/c".encode()]
             assert len(watch.receive()["events"]) == 2
+        client.call("LeaseRevoke", ID=renewed)  # its expiry would change the revision in the middle of a later test
 
 
 def test_compaction_leaves_the_history_of_the_http_api(etcd_cluster, name):
