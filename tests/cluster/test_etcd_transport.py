@@ -1,4 +1,5 @@
 """The port of the etcd API: bad input, flow control and limits of gRPC and JSON, with clients on bare sockets."""
+import contextlib
 import json
 import os
 import signal
@@ -256,9 +257,10 @@ def test_slow_and_idle_clients(make_cluster):
 def test_both_ports_share_the_limit_of_connections(make_cluster):
     node = make_cluster(1, ["--max-connections=2"], etcd=True).nodes[0]
     wait_for_gauge(node, "connections", lambda count: count == 1)
-    with RawGrpc(node) as first, socket.create_connection((node.host, node.http_port)):
+    with RawGrpc(node) as first, contextlib.closing(node.client()) as second:
         assert first.call("Status").status == OK
-        wait_for_gauge(node, "connections", lambda count: count == 3)
+        # The node may not have noticed yet that the connection for the gauge is closed.
+        wait_until(lambda: second.get("missing").status == 404, 15 * harness.slowness, "the second connection is admitted")
         with RawGrpc(node) as surplus:
             code, message = surplus.call("Status").status
             assert code == etcd.UNAVAILABLE and "--max-connections" in message
