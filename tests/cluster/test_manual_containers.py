@@ -2,8 +2,10 @@
 import argparse
 import json
 import os
+import re
 import shlex
 import ssl
+import subprocess
 
 import cluster as harness
 import manual
@@ -18,6 +20,22 @@ DOMAIN = "cairn-nodes.default.svc.cluster.local"
 
 def load(path):
     return list(yaml.safe_load_all(manual.read(os.path.join(manual.ROOT, path))))
+
+
+def load_stateful_set():
+    (found,) = [item for item in load("deploy/kubernetes/cairn.yaml") if item["kind"] == "StatefulSet"]
+    return found
+
+
+def environment_of_pod(number):
+    fields = {"metadata.labels['apps.kubernetes.io/pod-index']": str(number), "metadata.namespace": "default"}
+    known = {}
+    for variable in load_stateful_set()["spec"]["template"]["spec"]["containers"][0]["env"]:
+        value = variable.get("value") or fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
+        for other, text in known.items():
+            value = value.replace(f"$({other})", text)
+        known[variable["name"]] = value
+    return known
 
 
 class Engine:
@@ -86,7 +104,7 @@ class Kubernetes(Engine):
     TOKEN = ("--token-file", "/etc/cairn/admin.token")
 
     def scale(self, first, replicas):
-        (stateful_set,) = [item for item in load("deploy/kubernetes/cairn.yaml") if item["kind"] == "StatefulSet"]
+        stateful_set = load_stateful_set()
         first, replicas = first or stateful_set["spec"]["ordinals"]["start"], replicas or stateful_set["spec"]["replicas"]
         wanted = {f"cairn-{number}": number for number in range(first, first + replicas)}
         for name in self.containers.keys() - wanted.keys():
@@ -95,14 +113,7 @@ class Kubernetes(Engine):
         for name, number in new.items():
             self.name(ADDRESSES[number - 1], f"{name}.{DOMAIN}", *(["cairn", "cairn.default.svc"] if number == 3 else []))
         for name, number in new.items():
-            fields = {"metadata.labels['apps.kubernetes.io/pod-index']": str(number), "metadata.namespace": "default"}
-            known = {}
-            for variable in stateful_set["spec"]["template"]["spec"]["containers"][0]["env"]:
-                value = variable.get("value") or fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
-                for other, text in known.items():
-                    value = value.replace(f"$({other})", text)
-                known[variable["name"]] = value
-            self.start(name, ADDRESSES[number - 1], known)
+            self.start(name, ADDRESSES[number - 1], environment_of_pod(number))
 
     def mount_secret(self, paths):
         assert not any(path.endswith("ca.key") for path in paths), "the CA's key is in the secret"
@@ -131,6 +142,20 @@ class Kubernetes(Engine):
             case _:
                 raise AssertionError(f"the stand-in for kubectl can't {arguments}")
         return ""
+
+
+def test_certificates_have_every_name_that_the_manifests_allow(directory):
+    (command,) = re.findall(r"cairn (certs certs cairn-.*)", manual.read("kubernetes.md"))
+    subprocess.run(["bash", "-c", f'"$0" {command}', harness.binary], cwd=directory, check=True)
+    for number in (1, 9):
+        pod = environment_of_pod(number)
+        urls = [pod[variable] for variable in ("CAIRN_JOIN", "CAIRN_ENDPOINT")]
+        names = {pod["HOST"], *pod["CAIRN_ALLOWED_HOST"].split(","), *(re.match("https://([^:]+)", url)[1] for url in urls)}
+        certificate = os.path.join(directory, "certs", os.path.basename(pod["CAIRN_TLS_CERT"]))
+        shown = subprocess.run(["openssl", "x509", "-in", certificate, "-noout", "-ext", "subjectAltName"],
+                               stdout=subprocess.PIPE, text=True, check=True).stdout
+        missing = names - set(re.findall(r"DNS:([^,\s]+)", shown))
+        assert not missing, f"the certificate of pod {number} lacks {missing}"
 
 
 @harness.long
