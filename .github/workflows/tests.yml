@@ -3,7 +3,7 @@ name: Tests and release
 on:
   push:
     branches: [main]
-    tags: ['v*']
+    tags: ['v[0-9]*']
   pull_request:
 
 permissions:
@@ -22,32 +22,50 @@ jobs:
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$PWD"
       - run: .ci/run
 
   build:
     if: startsWith(github.ref, 'refs/tags/v')
     runs-on: ubuntu-24.04
     container: 'debian:12'  # the oldest system that the programs run on
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0  # the version comes from the tag
       - run: git config --global --add safe.directory "$PWD"
+      - name: Ignore other tags of this commit, such as that of a release candidate
+        run: git tag --points-at HEAD | grep -vxF "$GITHUB_REF_NAME" | xargs -r git tag --delete
       - run: deploy/release release
       - uses: actions/upload-artifact@v4
-        with: {name: release, path: release}
+        with: {name: release, path: release, if-no-files-found: error}
 
   release:
     needs: [tests, build]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
+      packages: write
+    timeout-minutes: 20
+    env:
+      GH_REPO: ${{ github.repository }}
+      GH_TOKEN: ${{ github.token }}
+      PRERELEASE: ${{ contains(github.ref_name, '-') }}  # such as v0.2.0-rc1
     steps:
       - uses: actions/download-artifact@v4
         with: {name: release, path: release}
-      - run: gh release create "$GITHUB_REF_NAME" release/* --verify-tag --generate-notes
-        env:
-          GH_REPO: ${{ github.repository }}
-          GH_TOKEN: ${{ github.token }}
+      - run: cd release && sha256sum --check SHA256SUMS
+      # The image comes first: unlike the release, it can be published again if this job is repeated.
+      - name: Publish the image
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          archive=oci-archive:release/cairn-$version-image.tar
+          image=ghcr.io/${GITHUB_REPOSITORY,,}
+          skopeo login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          skopeo copy "$archive" "docker://$image:${version//+/_}"
+          [ "$PRERELEASE" = true ] || skopeo copy "$archive" "docker://$image:latest"
+          echo "Container image: \`$image:${version//+/_}\`" >notes.md
+      - name: Publish the files
+        run: gh release create "$GITHUB_REF_NAME" release/* --verify-tag --prerelease="$PRERELEASE" --notes-file notes.md --generate-notes

@@ -18,18 +18,15 @@ PROXY, TOOLS = "10.0.0.10", "10.0.0.20"
 NAME = "cairn.example.com"
 
 
-def hand_out(lab, kind, *machines):
-    """Builds a file of the release, and puts it into the home directories of the machines."""
-    made = make_package(f"{lab.shared}/release", "--format", kind)
-    for machine in machines:
-        lab.run(machine, f"ln -s '{made}' .")
-
-
 @contextlib.contextmanager
 def installed(directory, *others):
     needs("curl", "jq", "openssl")
     with Lab(directory, *SERVERS, *others) as lab:
-        hand_out(lab, "deb", READER)
+        release = f"{lab.shared}/releases/latest/download"
+        make_package(release)
+        lab.run(READER, f"cd {release}; echo > cairn-not-downloaded.tar.gz; sha256sum cairn* > SHA256SUMS")
+        lab.reader.run(f"REPOSITORY=file://{lab.shared}")
+        lab.follow("install.md#Download the package")
         lab.follow("install.md#Set up a cluster")
         yield lab
 
@@ -215,8 +212,8 @@ def replace_ca(lab):
 
 
 @harness.long
-@manual.covers("install.md#Set up a cluster", "monitoring.md", "proxy.md", "membership.md", "certificates.md",
-               "configuration.md", "backup.md#Schedule backups", "backup.md#Restore a backup")
+@manual.covers("install.md#Download the package", "install.md#Set up a cluster", "monitoring.md", "proxy.md", "membership.md",
+               "certificates.md", "configuration.md", "backup.md#Schedule backups", "backup.md#Restore a backup")
 def test_production_cluster(directory):
     needs("nginx", "prometheus", "promtool", "systemd-analyze")
     with installed(directory, PROXY, TOOLS) as lab:
@@ -296,8 +293,9 @@ def test_examples_on_the_secure_cluster(directory):
 def test_archive_instead_of_the_package(directory):
     with Lab(directory, *SERVERS[:3]) as lab:
         machines = (READER, *SERVERS[:3])
-        hand_out(lab, "tar", *machines)
+        archive = make_package(f"{lab.shared}/release", "--format", "tar")
         for machine in machines:
+            lab.run(machine, f"ln -s '{archive}' .")
             with lab.shell(machine) as shell:
                 manual.follow(manual.runnable("install.md#Install without the package"), shell)
         lab.follow("install.md#Set up a cluster",

@@ -253,6 +253,43 @@ def test_same_archive_again(directory):
     make_package_twice(directory, "--format", "tar")
 
 
+# In place of the scripts that download and compile. Both architectures get the tested program.
+STAND_INS = {
+    "install-packages": "",
+    "build": 'basename "$1" >>"$BUILDS"; mkdir -p "$1"; ln -sfn "$PROGRAM_DIRECTORY" "$1/server"',
+    "sysroot": 'mkdir -p "$2"; ln -sf /usr/bin/env "$2/run"'}
+
+
+@harness.long
+def test_release(directory):
+    """deploy/release builds each architecture once, and makes the files that the manual lists."""
+    skip_with_shared_libraries()
+    tree, output, builds = (os.path.join(directory, name) for name in ("tree", "release", "builds"))
+    for folder in ("deploy", "server/docs", "server/client/javascript"):
+        shutil.copytree(os.path.join(DEPLOY, "..", folder), os.path.join(tree, folder))
+    for name in ("LICENSE", ".gitattributes"):
+        shutil.copy(os.path.join(DEPLOY, "..", name), tree)
+    for name, script in STAND_INS.items():
+        with open(os.path.join(tree, "deploy", name), "w", encoding="ascii") as file:
+            file.write(f"#!/bin/sh -e\n{script}\n")
+    environment = harness.clean_environment(BUILDS=builds, PROGRAM_DIRECTORY=os.path.dirname(harness.binary),
+                                            DPKG_DEB_COMPRESSOR_TYPE="none", GIT_CONFIG_GLOBAL="/dev/null")
+    subprocess.run(["sh", "-ec", """git init -q; git add .; git -c user.name=test -c user.email=test@localhost commit -qm all
+                                    git tag v1.2.3; deploy/release "$0"; cd "$0"; sha256sum --check SHA256SUMS""", output],
+                   cwd=tree, env=environment, stdout=subprocess.DEVNULL, check=True)
+    with open(builds, encoding="ascii") as file:
+        built = file.read().split()
+    assert len(built) == len(set(built)) == 2, built
+    with open(os.path.join(tree, "server/docs/install.md"), encoding="utf-8") as file:
+        listed = re.findall(r"(?m)^\| `(cairn[-_].*?|SHA256SUMS)` ", file.read())
+    version = subprocess.run([harness.binary, "--version"], capture_output=True, text=True, check=True).stdout.split()[1]
+    made = {name.replace(version, "VERSION").replace("1.2.3", "VERSION") for name in os.listdir(output)}
+    assert made == {name.replace("ARCH", each) for name in listed for each in ("amd64", "arm64")}, made
+
+
+test_release.deadline_seconds = 300
+
+
 def test_meson_install(directory):
     build = os.path.dirname(os.path.dirname(harness.binary))
     if not os.path.exists(os.path.join(build, "build.ninja")):

@@ -7,6 +7,7 @@ import sys
 
 import cluster as harness
 from client import wait_until
+from test_package import needs
 from watchdog import TIMED_OUT, limited
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
@@ -116,6 +117,7 @@ run.main()"""
 
 
 def test_browser(directory):
+    needs("node")
     write(directory, "scenarios.mjs", """
 import { readSync } from "node:fs";
 for (const name of ["hangs", "crashes", "passes"].slice(Number(process.env.SKIP))) {
