@@ -240,9 +240,9 @@ class Reference:
                    "--heartbeat-interval", "20", "--election-timeout", "200", *self.options]
         self.directory = tempfile.mkdtemp(prefix="cairn-test-")
         with open(os.path.join(self.directory, "log"), "wb") as log:
-            self.process = subprocess.Popen(
-                harness.dying_with_parent(command), cwd=self.directory, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                start_new_session=True, env={name: text for name, text in os.environ.items() if not name.startswith("ETCD_")})
+            environment = {name: text for name, text in os.environ.items() if not name.startswith("ETCD_")}
+            self.process = subprocess.Popen(harness.dying_with_parent(command), cwd=self.directory, env=environment,
+                                            stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
         try:
             wait_until(self._is_healthy, 20.0 * harness.slowness, "etcd is healthy")
             with Json(self.etcd_port) as gateway:

@@ -212,8 +212,9 @@ def replace_ca(lab):
 
 
 @harness.long
-@manual.covers("install.md#Download the package", "install.md#Set up a cluster", "monitoring.md", "proxy.md", "membership.md",
-               "certificates.md", "configuration.md", "backup.md#Schedule backups", "backup.md#Restore a backup")
+@manual.covers("install.md#Download the package", "install.md#Set up a cluster", "monitoring.md", "proxy.md",
+               "membership.md", "certificates.md", "configuration.md",
+               "backup.md#Schedule backups", "backup.md#Restore a backup")
 def test_production_cluster(directory):
     needs("nginx", "prometheus", "promtool", "systemd-analyze")
     with installed(directory, PROXY, TOOLS) as lab:

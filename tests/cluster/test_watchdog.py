@@ -71,12 +71,14 @@ def test_cluster_tests(directory):
     code = f"run.HERE = {directory!r}; sys.path.append(run.HERE); run.main()"
     lines = run_runner("cluster", code, "--binary", harness.binary, "--slowness", str(harness.slowness))
     failed = re.findall(r"(?m)^FAIL test_hanging::(\w+)", "\n".join(lines))
-    assert failed == re.findall(r"def (\w+)", HANGING_TESTS)[:-1] and lines[-1] == "1 passed, 5 failed", "\n".join(lines)
+    assert failed == re.findall(r"def (\w+)", HANGING_TESTS)[:-1], "\n".join(lines)
+    assert lines[-1] == "1 passed, 5 failed", "\n".join(lines)
 
 
 def test_commands():
     def status(seconds, script):
-        return subprocess.run(limited(seconds, "sh", "-c", f"{DAEMON} {script}"), capture_output=True, check=False).returncode
+        command = limited(seconds, "sh", "-c", f"{DAEMON} {script}")
+        return subprocess.run(command, capture_output=True, check=False).returncode
 
     assert status(1000, "exit 3") == 3
     assert status(1000, "kill -KILL $$") == 128 + signal.SIGKILL
@@ -154,7 +156,9 @@ TEST_CASE("crashes") { abort(); }
 TEST_CASE("fails") { CHECK(false); }
 TEST_CASE("passes, too") {}""")
     subprocess.run(["clang++-19", source, "-o", f"{directory}/cases"], check=True)
-    code = (f"import run_compiled as run; run.LIMIT_SECONDS = 2; part = run.Part({{}}, ['{directory}/cases'], 'cases', (2, 6));"
-            f"print(part.run({harness.slowness}))")
-    output = subprocess.run([sys.executable, "-B", "-c", code], cwd=TESTS, stdout=subprocess.PIPE, text=True, check=True).stdout
+    code = f"""
+import run_compiled
+run_compiled.LIMIT_SECONDS = 2
+print(run_compiled.Part({{}}, ["{directory}/cases"], "cases", (2, 6)).run({harness.slowness}))"""
+    output = subprocess.check_output([sys.executable, "-B", "-c", code], cwd=TESTS, text=True)
     assert "(took too long) hangs\n" in output and output.endswith("2 passed, 3 failed\n"), output
