@@ -15,6 +15,7 @@
 
 #include "fsm/text.h"
 #include "server/base/printable.h"
+#include "server/client/delete_preview.h"
 #include "server/client/failure.h"
 #include "server/client/output.h"
 #include "server/client/request.h"
@@ -230,6 +231,9 @@ std::string BatchDelete::summary() const {
 }  // namespace
 
 int delete_in_batches(const Options& options, Endpoints& endpoints) {
+    if (options.dry_run) {
+        return preview_delete(options, endpoints);
+    }
     catch_stop_signals();
     const int status = BatchDelete(options, endpoints).run();
     if (stop_signal != 0) {

@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "server/base/clock.h"
+#include "server/base/duration.h"
 #include "server/client/descendants.h"
 #include "server/client/output.h"
 
@@ -51,10 +52,11 @@ ChildProcess::ChildProcess(std::vector<std::string> command, Role role)
     command_.inherits_input = role != Role::handler;
     command_.takes_terminal = is_job && ::tcgetpgrp(STDIN_FILENO) == ::getpgrp();
     command_.shared_group = !is_job && has_controlling_terminal() ? ::getpgrp() : 0;
-    block_signals();
+    const sigset_t signals = block_signals();
     if (has_children()) {
         inherited_ = find_descendants();
     }
+    witness_.emplace(signals, command_.shared_group != 0);
     std::array<int, 2> ends{-1, -1};
     const bool is_ready = signals_.is_open() && wakeups_.is_open() &&
                           ::prctl(PR_SET_CHILD_SUBREAPER, 1) == 0 &&
@@ -73,7 +75,7 @@ ChildProcess::ChildProcess(std::vector<std::string> command, Role role)
     socket_ = std::move(ours);
 }
 
-void ChildProcess::block_signals() {
+sigset_t ChildProcess::block_signals() {
     std::signal(SIGCHLD, SIG_DFL);  // if the parent ignored it, exit statuses would be lost
     sigset_t signals;
     ::sigemptyset(&signals);
@@ -93,6 +95,7 @@ void ChildProcess::block_signals() {
         ::sigaddset(&signals, SIGTTOU);  // or taking the terminal back would stop us
     }
     ::pthread_sigmask(SIG_BLOCK, &signals, &command_.signal_mask);
+    return signals;
 }
 
 ChildProcess::~ChildProcess() {
@@ -117,6 +120,7 @@ void ChildProcess::send(const GuardOrder& order, std::string_view variables,
 void ChildProcess::start(const std::vector<std::string>& variables, std::string_view input) {
     const std::string joined = join_variables(variables);
     is_running_ = true;
+    ended_ = {.status = 128 + SIGKILL};
     send({.kind = GuardOrder::Kind::start,
           .variables_bytes = joined.size(),
           .input_bytes = input.size()},
@@ -148,7 +152,12 @@ std::optional<ChildProcess::Ended> ChildProcess::wait(int timeout_ms) {
         take_signals();
         ended = sources[0].revents != 0 ? take_report() : std::nullopt;
     }
-    return ended && std::exchange(is_running_, false) ? ended : std::nullopt;
+    if (!ended || !std::exchange(is_running_, false)) {
+        return std::nullopt;
+    }
+    ended_ = *ended;
+    note_interrupt(ended->status);
+    return ended;
 }
 
 void ChildProcess::take_signals() {
@@ -156,31 +165,44 @@ void ChildProcess::take_signals() {
         const auto signal = static_cast<int>(taken.ssi_signo);
         if (signal == SIGCHLD) {
             reap_children();
-            continue;
-        }
-        if (role_ == Role::service) {
-            pass_to_service(signal, taken.ssi_code == SI_KERNEL);
-            continue;
-        }
-        stop_signal_ = signal;
-        ++stop_signals_;
-        if (role_ == Role::job) {
-            send({.kind = GuardOrder::Kind::signal, .signal = signal});
+        } else {
+            pass_on(signal);
         }
     }
 }
 
-void ChildProcess::pass_to_service(int signal, bool is_from_kernel) {
+void ChildProcess::pass_on(int signal) {
+    const bool has_arrived = witness_->has_seen(signal);
     // SIGHUP makes many services reload.
-    if (signal == SIGINT || signal == SIGTERM || signal == SIGQUIT) {
-        stop_signal_ = signal;
-        ++stop_signals_;
+    const bool asks_to_end = signal == SIGINT || signal == SIGTERM || signal == SIGQUIT ||
+                             (signal == SIGHUP && role_ != Role::service);
+    if (!asks_to_end) {
+        if (!has_arrived) {
+            send({.kind = GuardOrder::Kind::signal_first, .signal = signal});
+        }
+        return;
     }
-    // The terminal sends these to the whole process group.
-    const bool has_it = is_from_kernel && command_.shared_group != 0 &&
-                        (signal == SIGINT || signal == SIGQUIT || signal == SIGWINCH);
-    if (!has_it) {
-        send({.kind = GuardOrder::Kind::signal_first, .signal = signal});
+    const bool is_restarting = is_clearing_ && stop_signal_ == 0;  // so it has got SIGTERM
+    stop_signal_ = signal;
+    ++stop_signals_;
+    if (has_arrived) {
+        send({.kind = GuardOrder::Kind::note_signal,
+              .signal = signal,
+              .group = command_.shared_group});
+    } else if (!is_restarting) {
+        send({.kind = GuardOrder::Kind::signal, .signal = signal});
+    }
+}
+
+// The terminal of a job signals only the job's group, so its exit status is the only sign of that.
+void ChildProcess::note_interrupt(int status) {
+    const int signal = status - 128;
+    if (command_.takes_terminal && stop_signal_ != signal &&
+        (signal == SIGINT || signal == SIGQUIT || signal == SIGHUP)) {
+        stop_signal_ = signal;
+        send({.kind = GuardOrder::Kind::note_signal,
+              .signal = signal,
+              .group = ::tcgetpgrp(STDIN_FILENO)});
     }
 }
 
@@ -220,6 +242,7 @@ ChildProcess::Ended ChildProcess::bury_guard() {
     }
     if (WIFEXITED(status)) {  // with 0: the deadline came before the order to start
         has_survivor_ = false;
+        ended_.is_cut_short = WEXITSTATUS(status) == 0;  // for stop(): a deadline came first
         return {.status = 126, .is_cut_short = WEXITSTATUS(status) == 0};
     }
     Killed killed;
@@ -239,23 +262,22 @@ void ChildProcess::note_refusal(pid_t id) {
     complain(fmt::format("can't end process {} of the command: it runs as another user", id));
 }
 
-int ChildProcess::stop(std::int64_t kill_at_ns) {
+ChildProcess::Ended ChildProcess::stop(std::optional<std::chrono::milliseconds> timeout) {
     server::Clock& clock = server::system_clock();
-    send({.kind = GuardOrder::Kind::signal_first, .signal = SIGTERM});
-    std::optional<Ended> ended;
-    for (std::int64_t left_ns = 0; !ended && (left_ns = kill_at_ns - clock.steady_ns()) > 0;) {
-        ended = wait(static_cast<int>(left_ns / 1'000'000 + 1));
-    }
+    const std::int64_t begun_ns = clock.steady_ns();
+    const std::int64_t timeout_ns = timeout ? timeout->count() * server::ns_per_ms : 0;
+    const std::int64_t kill_at_ns = timeout ? begun_ns + timeout_ns : no_deadline_ns;
     is_clearing_ = true;
-    send({.kind = GuardOrder::Kind::clear,
-          .terminate_at_ns = clock.steady_ns() + leftovers_terminate_ns,
-          .kill_at_ns = kill_at_ns});
+    send({.kind = GuardOrder::Kind::clear, .terminate_at_ns = begun_ns, .kill_at_ns = kill_at_ns});
     // Even for a process of another user, so that two never run at once.
     while (is_clearing_ && has_guard() && !(has_survivor_ && stop_signal_ != 0)) {
-        const std::optional<Ended> killed = wait();
-        ended = killed ? killed : ended;
+        (void)wait();
     }
-    return ended ? ended->status : 128 + SIGKILL;
+    if (clock.steady_ns() >= kill_at_ns) {
+        complain("the command was killed, because it didn't end within the --stop-timeout of " +
+                 server::format_duration(timeout_ns));
+    }
+    return ended_;
 }
 
 bool ChildProcess::finish() {

@@ -1,10 +1,12 @@
 // Runs a command so that no process that it starts outlives this object or this process.
 //
 // A guard process (guard.h) does the work. If the guard is killed, this process inherits its tree
-// and ends it. For the main thread, one at a time, and before other threads start: the signals of
-// the process belong to it meanwhile. Times are those of Clock::steady_ns().
+// and ends it. A signal that asks this process to end reaches each process of the command once. For
+// the main thread, one at a time, and before other threads start: the signals of the process belong
+// to it meanwhile. Times are those of Clock::steady_ns().
 #pragma once
 
+#include <chrono>
 #include <csignal>
 #include <cstdint>
 #include <mutex>
@@ -18,19 +20,19 @@
 
 #include "server/client/descriptor.h"
 #include "server/client/guard.h"
+#include "server/client/signal_witness.h"
 
 namespace cairn::client {
 
 class ChildProcess {
  public:
     enum class Role : std::uint8_t {
-        // Runs once, in place of this process: it gets standard input, the terminal, and the
-        // signals with which people end programs.
+        // Runs once, in place of this process: it gets standard input and the terminal.
         job,
         // Runs many times, each with its own input, and shares the terminal with this process.
         handler,
         // Runs many times, as if in place of this process: it shares standard input and the
-        // terminal, and its first process gets the signals that this one gets.
+        // terminal, and its first process gets SIGHUP and other signals that needn't end it.
         service,
     };
 
@@ -60,9 +62,10 @@ class ChildProcess {
     // ended, once for each start(). The processes that it started may go on.
     std::optional<Ended> wait(int timeout_ms = -1);
 
-    // For a service that runs. Sends it SIGTERM, and once it has ended, to what it has left behind.
-    // At `kill_at_ns`, all get SIGKILL. Returns its exit status when it can be started again.
-    int stop(std::int64_t kill_at_ns);
+    // Sends SIGTERM to the processes that no signal has told to end, and SIGKILL to all after
+    // `timeout`, which it reports. Without one, only set_deadline() limits their time. Returns how
+    // the command ended, when it can be started again.
+    Ended stop(std::optional<std::chrono::milliseconds> timeout);
 
     // Ends all processes, first gently, and waits for that. False: one of another user goes on. A
     // job waits even for those, until another signal tells it to stop.
@@ -74,11 +77,12 @@ class ChildProcess {
     bool has_guard() const { return socket_.is_open() && !is_guard_gone_; }
 
  private:
-    void block_signals();
+    sigset_t block_signals();
     void send(const GuardOrder& order, std::string_view variables = {},
               std::string_view input = {});
     void take_signals();
-    void pass_to_service(int signal, bool is_from_kernel);
+    void pass_on(int signal);
+    void note_interrupt(int status);
     void reap_children();
     std::optional<Ended> take_report();
     Ended bury_guard();
@@ -87,12 +91,14 @@ class ChildProcess {
     const Role role_;
     GuardedCommand command_;
     Descriptor signals_;
+    std::optional<SignalWitness> witness_;
     Descriptor wakeups_;
     Descriptor socket_;
     std::mutex sending_;
     std::set<pid_t> inherited_;  // from the program that this process was before exec
     pid_t guard_ = -1;
-    std::optional<int> guard_status_;  // of waitpid()
+    std::optional<int> guard_status_;       // of waitpid()
+    Ended ended_{.status = 128 + SIGKILL};  // of the last start()
     bool is_guard_gone_ = false;
     bool is_running_ = false;
     bool is_clearing_ = false;

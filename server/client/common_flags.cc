@@ -11,7 +11,9 @@
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/client/flags.h"
+#include "server/client/programs/variables.h"
 #include "server/settings/cli_option.h"
+#include "server/settings/operand_list.h"
 #include "server/settings/options.h"
 
 namespace cairn::client {
@@ -35,21 +37,6 @@ ParseResult<std::string> parse_credentials_path(const std::string& text) {
         return parse_error("must be a file; for standard input, write /dev/stdin");
     }
     return server::parse_path(text);
-}
-
-// `cairn members --endpoint A remove 3`: the option counts as given to `remove`, so that the
-// environment doesn't override it.
-void inherit_options(CLI::App& command) {
-    for (const CLI::Option* given : command.get_parent()->get_options()) {
-        CLI::Option* const own = command.get_option_no_throw(given->get_name());
-        if (given->count() == 0 || own == nullptr) {
-            continue;
-        }
-        if (own->count() > 0) {
-            throw CLI::ValidationError(given->get_name(), "given more than once");
-        }
-        own->add_result(given->results());
-    }
 }
 
 void check_curl(const Options& options) {
@@ -81,15 +68,13 @@ void finish_name(const CLI::App& command, Options& options) {
     }
 }
 
-// Without "--", cairn would take the command's own --timeout or --json for itself.
-void check_command_is_last(const CLI::App& command) {
-    const std::vector<CLI::Option*>& order = command.parse_order();
-    const auto first = std::ranges::find(order, command.get_option("COMMAND"));
-    const auto option = std::find_if(first, order.end(), std::mem_fn(&CLI::Option::nonpositional));
-    if (option != order.end()) {
-        throw CLI::ValidationError((*option)->get_name(),
-                                   "follows COMMAND; write the options of cairn first, then -- and "
-                                   "the command with its own");
+void check_allowed_variables(const Options& options) {
+    for (const std::string& name : options.allowed_variables) {
+        if (name.empty() || variable_name(name, options.keep_case) != name) {
+            throw CLI::ValidationError(
+                "--allow", in_quotes(name) + " is not the name of a variable" +
+                               (options.keep_case ? "" : " in capitals") + ", such as PATH");
+        }
     }
 }
 
@@ -107,8 +92,12 @@ void finish(const CLI::App& command, Options& options) {
     if (is_folder && !options.name.empty() && !options.name.ends_with('/')) {
         options.name += '/';
     }
-    if (verb == Verb::run) {
-        check_command_is_last(command);
+    check_allowed_variables(options);
+    options.has_stop_timeout =
+        (verb == Verb::run || verb == Verb::watch) && command.count("--stop-timeout") > 0;
+    if (verb == Verb::remove && options.dry_run) {
+        options.atomic = !options.in_batches;
+        options.in_batches = true;
     }
     // Most likely a variable of the shell that isn't set.
     if (verb == Verb::sync && options.prune && options.name.empty()) {
@@ -214,7 +203,6 @@ CLI::App& add(Verb verb, CLI::App& parent, const std::string& name, const std::s
     command.callback([&command, &options, verb] {
         if (command.get_subcommands().empty()) {  // otherwise it's `members`, and theirs has run
             options.verb = verb;
-            inherit_options(command);
             finish(command, options);
         }
     });
@@ -235,14 +223,23 @@ void add_prefix(CLI::App& command, Options& options, const std::string& help) {
 
 void add_repeated(CLI::App& command, const std::string& option, const std::string& type_name,
                   std::vector<std::string>& texts, const std::string& help) {
-    CLI::callback_t read = [&texts](const CLI::results_t& given) {
-        texts = given;
+    // Not the texts that it is called with: newer versions of CLI11 add "%%" to a lone "{}".
+    CLI::callback_t read = [&command, option, &texts](const CLI::results_t&) {
+        texts = command.get_option(option)->results();
         return true;
     };
     command.add_option(option, std::move(read), help)
         ->type_name(type_name)
         ->allow_extra_args(false)
         ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
+}
+
+void add_program(CLI::App& command, Options& options) {
+    server::add_operand_list(
+        command, "COMMAND",
+        [&options](std::string word) { options.command.push_back(std::move(word)); },
+        "Command with its arguments, after --")
+        .required();
 }
 
 void add_read(CLI::App& command, Options& options) {

@@ -40,6 +40,8 @@ void add_prefix(CLI::App& command, Options& options, const std::string& help);
 // An option that can be repeated. Unlike server::add_list, it keeps commas and spaces.
 void add_repeated(CLI::App& command, const std::string& option, const std::string& type_name,
                   std::vector<std::string>& texts, const std::string& help);
+// COMMAND, which must be the last operand.
+void add_program(CLI::App& command, Options& options);
 // --consistency and --min-index.
 void add_read(CLI::App& command, Options& options);
 

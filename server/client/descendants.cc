@@ -22,30 +22,6 @@
 namespace cairn::client {
 namespace {
 
-struct ProcessEntry {
-    pid_t id = 0;
-    char state = 0;
-    pid_t parent = 0;
-    pid_t group = 0;
-    pid_t session = 0;
-};
-
-// None if `name` in /proc isn't a process, or isn't one any more.
-std::optional<ProcessEntry> read_process(const std::string& name) {
-    ProcessEntry process{.id = std::atoi(name.c_str())};
-    if (process.id <= 0) {
-        return std::nullopt;
-    }
-    const Descriptor file(::open(("/proc/" + name + "/stat").c_str(), O_RDONLY | O_CLOEXEC));
-    std::array<char, 256> bytes;
-    const ssize_t size = ::read(file.get(), bytes.data(), bytes.size());
-    const std::string line(bytes.data(), size < 0 ? 0 : static_cast<std::size_t>(size));
-    // The program's name, in parentheses, can contain anything.
-    std::istringstream fields(line.substr(line.rfind(')') + 1));
-    fields >> process.state >> process.parent >> process.group >> process.session;
-    return fields ? std::optional(process) : std::nullopt;
-}
-
 // Visits each as early as possible, which leaves it the least time to fork.
 void visit_descendants(const std::set<pid_t>& spared,
                        const std::function<void(const ProcessEntry&)>& visit) {
@@ -60,7 +36,7 @@ void visit_descendants(const std::set<pid_t>& spared,
     // By parent. Ids wrap around, so a child can be listed before its parent.
     std::multimap<pid_t, ProcessEntry> others;
     while (const dirent* const entry = ::readdir(directory.get())) {
-        const std::optional<ProcessEntry> listed = read_process(entry->d_name);
+        const std::optional<ProcessEntry> listed = read_process(std::atoi(entry->d_name));
         if (!listed || spared.contains(listed->id)) {
             continue;
         }
@@ -81,6 +57,37 @@ void visit_descendants(const std::set<pid_t>& spared,
 }
 
 }  // namespace
+
+std::optional<ProcessEntry> read_process(pid_t id) {
+    if (id <= 0) {
+        return std::nullopt;
+    }
+    const std::string path = "/proc/" + std::to_string(id) + "/stat";
+    const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    std::array<char, 1024> bytes;
+    const ssize_t size = ::read(file.get(), bytes.data(), bytes.size());
+    const std::string line(bytes.data(), size < 0 ? 0 : static_cast<std::size_t>(size));
+    // The program's name, in parentheses, can contain anything.
+    std::istringstream fields(line.substr(line.rfind(')') + 1));
+    const auto skip = [&fields](int count) {
+        for (std::string field; count > 0; --count) {
+            fields >> field;
+        }
+    };
+    ProcessEntry process{.id = id};
+    fields >> process.state >> process.parent >> process.group >> process.session;
+    skip(15);  // to field 22 in proc_pid_stat(5)
+    fields >> process.start_ticks;
+    skip(10);  // to field 33
+    fields >> process.ignored_signals;
+    return fields ? std::optional(process) : std::nullopt;
+}
+
+std::vector<ProcessEntry> list_descendants() {
+    std::vector<ProcessEntry> processes;
+    visit_descendants({}, [&](const ProcessEntry& process) { processes.push_back(process); });
+    return processes;
+}
 
 std::set<pid_t> find_descendants() {
     std::set<pid_t> ids;

@@ -237,9 +237,12 @@ std::optional<int> WatchExecutor::run_command(const Json& message) {
 }  // namespace
 
 int watch_and_exec(const Options& options, const Endpoints& endpoints) {
-    ChildProcess child({"/bin/sh", "-c", options.on_update}, ChildProcess::Role::handler);
+    ChildProcess child({"/bin/sh", "-c", "--", options.on_update}, ChildProcess::Role::handler);
     const int status = options.per_transaction ? exec_transactions(options, endpoints, child)
                                                : WatchExecutor(options, endpoints, child).run();
+    if (child.stop_signal() != 0) {
+        (void)child.stop(options.stop_timeout);
+    }
     (void)child.finish();
     if (child.stop_signal() != 0) {
         std::raise(child.stop_signal());  // blocked until `child` is gone

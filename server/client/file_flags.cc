@@ -1,8 +1,6 @@
 #include <CLI/CLI.hpp>
 
-#include "server/base/printable.h"
 #include "server/client/common_flags.h"
-#include "server/client/programs/variables.h"
 #include "server/settings/cli_option.h"
 #include "server/settings/options.h"
 
@@ -21,12 +19,11 @@ ParseResult<std::string> parse_shell_command(const std::string& text) {
     return ParseResult<std::string>(text);
 }
 
-ParseResult<std::string> parse_variable(const std::string& text) {
-    if (text.empty() || variable_name(text) != text) {
-        return parse_error(server::in_quotes(text) +
-                           " is not the name of a variable in capitals, such as PATH");
-    }
-    return ParseResult<std::string>(text);
+CLI::Option& add_stop_timeout(CLI::App& command, Options& options) {
+    return add_option(
+        command, "--stop-timeout", "DURATION", options.stop_timeout,
+        duration_up_to(std::chrono::hours(1)),
+        "How long the command has from the signal to end until SIGKILL\n[default 10s]");
 }
 
 void add_streams(CLI::App& app, Options& options) {
@@ -57,6 +54,7 @@ void add_streams(CLI::App& app, Options& options) {
                            "standard input")
                 ->needs("--exec", "--prefix")
                 ->excludes("--cursor");
+            add_stop_timeout(*stream, options).needs("--exec");
         }
         add_option(*stream, "--count", "N", options.limit,
                    server::whole_number<std::uint64_t>(0, UINT64_MAX),
@@ -118,18 +116,14 @@ void add_run(CLI::App& app, Options& options) {
         "Exit status: that of COMMAND; 125 if the values couldn't be read or can't be variables.");
     add_prefix(command, options, "Folder of the values, such as app/");
     command.get_option("PREFIX")->required();
-    command.add_option("COMMAND", options.command, "Command with its arguments, after --")
-        ->required();
+    add_program(command, options);
     command.add_flag("--keep-case", options.keep_case,
                      "Don't turn names into capitals, for variables such as TF_VAR_region");
     command.add_flag("--restart", options.restart,
                      "Stop the command and start it again when a variable changes, once\n"
                      "for a whole transaction");
-    add_option(command, "--stop-timeout", "DURATION", options.stop_timeout,
-               duration_up_to(std::chrono::hours(1)),
-               "How long a restart waits between SIGTERM and SIGKILL\n[default 10s]")
-        .needs("--restart");
-    server::add_list(command, "--allow", "VARIABLE", options.allowed_variables, parse_variable,
+    add_stop_timeout(command, options).needs("--restart");
+    server::add_list(command, "--allow", "VARIABLE", options.allowed_variables, any_text,
                      "Let a value set this variable, although it controls what programs\n"
                      "load or trust, such as PATH or LD_PRELOAD. Can be repeated");
 }

@@ -142,6 +142,8 @@ void add_writes(CLI::App& app, Options& options) {
                   "Delete any number of values, in several steps instead of at once")
         ->needs("--prefix")
         ->excludes("--idempotency-key");
+    remove.add_flag("--dry-run", options.dry_run, "Only show what --prefix would delete")
+        ->needs("--prefix");
     set.alias("put");
     remove.alias("del")->alias("rm");
 
@@ -179,8 +181,7 @@ void add_locks(CLI::App& app, Options& options) {
         add_option(*command, "--ttl", "DURATION", options.ttl, parse_lock_ttl,
                    "How long the lock stays if this process dies; it is renewed all\n"
                    "the time\n[default 15s]");
-        command->add_option("COMMAND", options.command, "Command with its arguments, after --")
-            ->required();
+        add_program(*command, options);
     }
 }
 

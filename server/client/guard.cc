@@ -8,9 +8,11 @@
 #include <cstring>
 #include <fstream>
 #include <iterator>
-#include <limits>
+#include <map>
+#include <optional>
 #include <set>
 #include <string_view>
+#include <utility>
 
 #include <fcntl.h>
 #include <poll.h>
@@ -24,26 +26,12 @@
 #include "server/base/clock.h"
 #include "server/client/descendants.h"
 #include "server/client/descriptor.h"
+#include "server/client/signal_round.h"
 
 namespace cairn::client {
 namespace {
 
-constexpr std::int64_t no_deadline_ns = std::numeric_limits<std::int64_t>::max();
 constexpr int cannot_run = 126;
-
-// Replaces what ps shows, so that `pkill cairn` and `pkill -f` don't match this process.
-void rename_process() {
-    constexpr const char* name = "command-guard";
-    ::prctl(PR_SET_NAME, name);
-    std::ifstream file("/proc/self/cmdline");
-    const std::string arguments(std::istreambuf_iterator<char>(file), {});
-    // The arguments lie in a row from argv[0] on, unless the loader was run by hand.
-    char* const first = program_invocation_name;
-    if (!arguments.empty() && std::strcmp(first, arguments.c_str()) == 0) {
-        std::memset(first, 0, arguments.size());
-        std::snprintf(first, arguments.size(), "%s", name);
-    }
-}
 
 struct Pipe {
     Pipe() {
@@ -76,6 +64,7 @@ class Guard {
     int run();
 
  private:
+    static constexpr std::int64_t round_max_ns = 2'000'000'000;
     static constexpr std::int64_t kill_pause_min_ns = 1'000'000;
     static constexpr std::int64_t kill_pause_max_ns = 500'000'000;
 
@@ -86,7 +75,13 @@ class Guard {
     void feed_input();
     // Returns when to call it again.
     std::int64_t enforce_deadlines();
-    void terminate_all() const;
+    void begin_round(int signal, SignalRound::Choose choose);
+    void note_signal(const ProcessEntry& process, int signal);
+    std::vector<ProcessEntry> list_processes() const;
+    // Those that no signal has told to end, except children of those that one has.
+    std::vector<ProcessEntry> list_untold() const;
+    void terminate_untold();
+    void note_refusal(pid_t id);
     void kill_all();
     // False: there are no children.
     bool reap();
@@ -105,10 +100,15 @@ class Guard {
     std::size_t input_sent_bytes_ = 0;
     std::int64_t terminate_at_ns_ = no_deadline_ns;
     std::int64_t kill_at_ns_ = no_deadline_ns;
+    std::int64_t clear_terminate_at_ns_ = no_deadline_ns;
+    std::int64_t clear_kill_at_ns_ = no_deadline_ns;
+    std::int64_t next_kill_at_ns_ = 0;  // 0: there was no SIGKILL yet
     std::int64_t kill_pause_ns_ = kill_pause_min_ns;
+    std::optional<SignalRound> round_;
+    // The last signal of each process, by its id and start.
+    std::map<std::pair<pid_t, std::uint64_t>, int> told_;
     bool is_ending_ = false;
     bool is_clearing_ = false;
-    bool has_terminated_ = false;
     bool has_reported_refusal_ = false;
 };
 
@@ -161,14 +161,21 @@ void Guard::take_order() {
         begin_end(0, 0);
     } else if (order.kind == GuardOrder::Kind::start) {
         start(variables);
-    } else if (order.kind == GuardOrder::Kind::signal && running_ != 0) {
-        ::kill(-running_, order.signal);
+    } else if (order.kind == GuardOrder::Kind::signal) {
+        begin_round(order.signal, [this] { return list_processes(); });
+    } else if (order.kind == GuardOrder::Kind::note_signal) {
+        for (const ProcessEntry& process : list_processes()) {
+            if (order.group == 0 || order.group == process.group) {
+                note_signal(process, order.signal);
+            }
+        }
     } else if (order.kind == GuardOrder::Kind::signal_first && running_ != 0) {
         ::kill(running_, order.signal);
-    } else if ((order.kind == GuardOrder::Kind::deadline ||
-                order.kind == GuardOrder::Kind::clear) &&
-               !is_ending_) {
-        is_clearing_ = order.kind == GuardOrder::Kind::clear;
+    } else if (order.kind == GuardOrder::Kind::clear) {
+        is_clearing_ = true;
+        clear_terminate_at_ns_ = order.terminate_at_ns;
+        clear_kill_at_ns_ = order.kill_at_ns;
+    } else if (order.kind == GuardOrder::Kind::deadline && !is_ending_) {
         terminate_at_ns_ = order.terminate_at_ns;
         kill_at_ns_ = order.kill_at_ns;
     } else if (order.kind == GuardOrder::Kind::end) {
@@ -183,8 +190,11 @@ void Guard::begin_end(std::int64_t terminate_at_ns, std::int64_t kill_at_ns) {
 }
 
 void Guard::finish_clearing() {
-    is_clearing_ = has_terminated_ = has_reported_refusal_ = false;
-    terminate_at_ns_ = kill_at_ns_ = no_deadline_ns;
+    is_clearing_ = has_reported_refusal_ = false;
+    clear_terminate_at_ns_ = clear_kill_at_ns_ = no_deadline_ns;
+    round_.reset();
+    told_.clear();
+    next_kill_at_ns_ = 0;
     kill_pause_ns_ = kill_pause_min_ns;
     tripwire_ = Pipe();
     report(GuardReport::Kind::cleared, 0);
@@ -247,28 +257,97 @@ void Guard::feed_input() {
 
 std::int64_t Guard::enforce_deadlines() {
     server::Clock& clock = server::system_clock();
-    if (clock.steady_ns() >= kill_at_ns_) {
-        has_terminated_ = true;
-        is_ending_ = is_ending_ || !is_clearing_;
-        kill_all();
-        kill_at_ns_ = clock.steady_ns() + kill_pause_ns_;
-        kill_pause_ns_ = std::min(kill_pause_ns_ / 4 * 5, kill_pause_max_ns);
-    } else if (!has_terminated_ && clock.steady_ns() >= terminate_at_ns_) {
-        has_terminated_ = true;
-        is_ending_ = is_ending_ || !is_clearing_;
-        terminate_all();
+    const std::int64_t now_ns = clock.steady_ns();
+    is_ending_ = is_ending_ || now_ns >= std::min(terminate_at_ns_, kill_at_ns_);
+    const std::int64_t kill_at_ns = std::min(kill_at_ns_, clear_kill_at_ns_);
+    if (now_ns >= kill_at_ns) {
+        round_.reset();
+        if (now_ns >= next_kill_at_ns_) {
+            kill_all();
+            next_kill_at_ns_ = clock.steady_ns() + kill_pause_ns_;
+            kill_pause_ns_ = std::min(kill_pause_ns_ / 4 * 5, kill_pause_max_ns);
+        }
+        return next_kill_at_ns_;
     }
-    return has_terminated_ ? kill_at_ns_ : std::min(terminate_at_ns_, kill_at_ns_);
+    if (round_ && !round_->advance(now_ns)) {
+        round_.reset();
+    }
+    // Again whenever a child ends, because it can leave others behind.
+    if (!round_ && now_ns >= std::min(terminate_at_ns_, clear_terminate_at_ns_)) {
+        terminate_untold();
+    }
+    std::int64_t wake_at_ns = round_ ? now_ns + SignalRound::step_ns : no_deadline_ns;
+    for (const std::int64_t at_ns : {terminate_at_ns_, clear_terminate_at_ns_, kill_at_ns}) {
+        wake_at_ns = at_ns > now_ns ? std::min(wake_at_ns, at_ns) : wake_at_ns;
+    }
+    return wake_at_ns;
 }
 
-void Guard::terminate_all() const {
-    std::set<pid_t> ids = find_descendants();
-    if (ids.empty() && running_ != 0) {  // there is no /proc
-        ids.insert(command_.shared_group == 0 ? -running_ : running_);
+void Guard::begin_round(int signal, SignalRound::Choose choose) {
+    if (round_) {
+        round_->finish();
     }
-    for (const pid_t id : ids) {
-        ::kill(id, SIGTERM);
-        ::kill(id, SIGCONT);
+    std::erase_if(told_, [](const auto& told) { return ::kill(told.first.first, 0) != 0; });
+    const std::int64_t now_ns = server::system_clock().steady_ns();
+    // Most of the time until SIGKILL belongs to the processes.
+    const std::int64_t left_ns = std::min(kill_at_ns_, clear_kill_at_ns_) - now_ns;
+    round_.emplace(
+        signal, std::move(choose),
+        [this, signal](const ProcessEntry& process) { note_signal(process, signal); }, now_ns,
+        now_ns + std::min(left_ns / 4, round_max_ns));
+}
+
+// A script's background processes ignore SIGINT and SIGQUIT, so they still need SIGTERM.
+void Guard::note_signal(const ProcessEntry& process, int signal) {
+    int& told = told_[{process.id, process.start_ticks}];
+    if (told != SIGTERM && (signal == SIGTERM || !process.ignores(signal))) {
+        told = signal;
+    }
+}
+
+std::vector<ProcessEntry> Guard::list_processes() const {
+    std::vector<ProcessEntry> processes = list_descendants();
+    if (processes.empty() && running_ != 0) {  // there is no /proc
+        processes.push_back({.id = command_.shared_group == 0 ? -running_ : running_,
+                             .state = 'T',
+                             .group = command_.shared_group});
+    }
+    return processes;
+}
+
+std::vector<ProcessEntry> Guard::list_untold() const {
+    std::set<pid_t> spared;
+    std::vector<ProcessEntry> untold;
+    for (const ProcessEntry& process : list_processes()) {
+        const auto found = told_.find({process.id, process.start_ticks});
+        const int signal = found == told_.end() ? 0 : found->second;
+        // Before a deadline, a signal that a process may have survived for days doesn't count.
+        if (signal == SIGTERM || (signal != 0 && !is_ending_) || spared.contains(process.parent)) {
+            spared.insert(process.id);
+        } else if (process.state != 'Z' && ::kill(process.id, 0) == 0) {
+            untold.push_back(process);
+        }
+    }
+    return untold;
+}
+
+void Guard::terminate_untold() {
+    if (!list_untold().empty()) {
+        begin_round(SIGTERM, [this] { return list_untold(); });
+        return;
+    }
+    const std::vector<ProcessEntry> left = list_descendants();
+    const auto is_foreign = [](const ProcessEntry& process) {
+        return process.state != 'Z' && ::kill(process.id, 0) != 0 && errno == EPERM;
+    };
+    if (running_ == 0 && !left.empty() && std::ranges::all_of(left, is_foreign)) {
+        note_refusal(left.front().id);
+    }
+}
+
+void Guard::note_refusal(pid_t id) {
+    if (!std::exchange(has_reported_refusal_, true)) {
+        report(GuardReport::Kind::refused, id);
     }
 }
 
@@ -277,9 +356,8 @@ void Guard::kill_all() {
     if (running_ != 0) {
         ::kill(running_, SIGKILL);
     }
-    const pid_t refused = kill_descendants(cairns_session_).refused;
-    if (refused != 0 && !std::exchange(has_reported_refusal_, true)) {
-        report(GuardReport::Kind::refused, refused);
+    if (const pid_t refused = kill_descendants(cairns_session_).refused; refused != 0) {
+        note_refusal(refused);
     }
 }
 
@@ -290,8 +368,11 @@ bool Guard::reap() {
     for (int i = 0; i < reaped_max; ++i) {
         int status = 0;
         const pid_t id = ::waitpid(-1, &status, WNOHANG | __WALL);
-        if (id <= 0) {
+        if (id < 0 || (id == 0 && i == 0)) {
             return id == 0;
+        }
+        if (id == 0) {
+            break;
         }
         if (id == running_) {
             running_ = 0;
@@ -299,7 +380,7 @@ bool Guard::reap() {
                    WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status));
         }
     }
-    ::kill(::getpid(), SIGCHLD);
+    ::kill(::getpid(), SIGCHLD);  // another turn, for what these have left behind
     return true;
 }
 
@@ -370,12 +451,24 @@ void execute(const std::vector<std::string>& words, std::string& joined_variable
     ::_exit(error == ENOENT ? 127 : cannot_run);
 }
 
+void rename_process(const char* name) {
+    ::prctl(PR_SET_NAME, name);
+    std::ifstream file("/proc/self/cmdline");
+    const std::string arguments(std::istreambuf_iterator<char>(file), {});
+    // The arguments lie in a row from argv[0] on, unless the loader was run by hand.
+    char* const first = program_invocation_name;
+    if (!arguments.empty() && std::strcmp(first, arguments.c_str()) == 0) {
+        std::memset(first, 0, arguments.size());
+        std::snprintf(first, arguments.size(), "%s", name);
+    }
+}
+
 void run_guard(const GuardedCommand& command, int socket) noexcept {
     sigset_t all;
     ::sigfillset(&all);
     ::sigprocmask(SIG_SETMASK, &all, nullptr);
     ::prctl(PR_SET_PDEATHSIG, SIGCONT);  // in case it is stopped when cairn dies
-    rename_process();
+    rename_process("command-guard");
     ::_exit(Guard(command, socket).run());
 }
 

@@ -9,12 +9,15 @@
 #include <csignal>
 #include <cstddef>
 #include <cstdint>
+#include <limits>
 #include <string>
 #include <vector>
 
 #include <sys/types.h>
 
 namespace cairn::client {
+
+constexpr std::int64_t no_deadline_ns = std::numeric_limits<std::int64_t>::max();
 
 struct GuardedCommand {
     std::vector<std::string> words;
@@ -28,14 +31,16 @@ struct GuardedCommand {
 struct GuardOrder {
     enum class Kind : std::int32_t {
         start,         // followed by the variables, each "NAME=value\0", and the input
-        signal,        // to the process group of the command
+        signal,        // to all processes of the command
+        note_signal,   // the processes in `group` have got the signal from elsewhere
         signal_first,  // only to the first process of the command
-        clear,         // ends the tree like `end`, but the guard stays for another `start`
+        clear,         // ends the tree, sparing SIGTERM to those that got a signal; the guard stays
         deadline,      // replaces the times, unless the end has begun
         end,           // begins the end: the guard exits with status 0 once its tree is empty
     };
     Kind kind = Kind::start;
     std::int32_t signal = 0;
+    std::int64_t group = 0;            // 0: all
     std::int64_t terminate_at_ns = 0;  // SIGTERM, which also begins the end
     std::int64_t kill_at_ns = 0;       // SIGKILL
     std::uint64_t variables_bytes = 0;
@@ -63,6 +68,10 @@ std::string join_variables(const std::vector<std::string>& variables);
 
 // Replaces this process by the command, or exits as a shell would if it can't be run.
 [[noreturn]] void execute(const std::vector<std::string>& words, std::string& joined_variables);
+
+// For a process that was just forked. Replaces what ps shows, so that `pkill cairn` and `pkill -f`
+// don't match it.
+void rename_process(const char* name);
 
 // For a process that was just forked.
 [[noreturn]] void run_guard(const GuardedCommand& command, int socket) noexcept;

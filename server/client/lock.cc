@@ -1,6 +1,7 @@
 #include "server/client/lock.h"
 
 #include <algorithm>
+#include <csignal>
 #include <limits>
 #include <optional>
 #include <string>
@@ -203,6 +204,11 @@ LockedRun run_command(const Options& options, const Held& held, const Endpoints&
     std::optional<ChildProcess::Ended> ended;
     while (!ended) {
         ended = child.wait();
+    }
+    // Many services reload on SIGHUP and go on, so it may have come long ago.
+    const int signal = child.stop_signal();
+    if (signal != 0 && (signal != SIGHUP || ended->status == 128 + SIGHUP)) {
+        ended = child.stop(std::nullopt);
     }
     const bool is_all_gone = child.finish();
     return {*ended, is_all_gone, child.stop_signal() != 0};

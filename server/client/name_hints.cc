@@ -55,7 +55,7 @@ std::string missing_name_hint(const Options& options) {
     }
     const std::string prefix = without_star(options.name);
     if (options.verb == Verb::remove && !prefix.empty()) {
-        return hint_line(options, " To delete all values with this prefix", "delete --prefix",
+        return hint_line(options, " To see what --prefix would delete", "delete --prefix --dry-run",
                          prefix);
     }
     return options.verb == Verb::get || options.verb == Verb::history

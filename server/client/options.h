@@ -83,21 +83,22 @@ struct Options {
     bool dry_run = false;               // sync, export, import, remove
     bool prune = false;                 // sync, export: also delete what the other side lacks
     bool allow_empty = false;           // with prune: even if that deletes everything
-    bool atomic = false;                // sync: refuse a change that needs several transactions
+    bool atomic = false;                // sync, remove: refuse what needs several transactions
     std::vector<std::string> excluded;  // sync: patterns as in .gitignore
     std::string stripped_prefix;        // import: removed from the names in the file
 
     bool keep_case = false;                          // run
     bool restart = false;                            // run
     std::vector<std::string> allowed_variables;      // run
-    std::chrono::milliseconds stop_timeout{10'000};  // run: from SIGTERM to SIGKILL in a restart
+    std::chrono::milliseconds stop_timeout{10'000};  // run, watch: from SIGTERM to SIGKILL
+    bool has_stop_timeout = false;                   // it isn't the default
     bool per_transaction = false;                    // watch, with on_update
 
     std::vector<std::string> command;  // lock, elect, run
     std::string on_update;             // watch: a shell command for each message
     bool retry = false;                // watch: repeat that command if it fails
     bool replace = false;              // import: also values that exist
-    bool in_batches = false;           // remove, with is_prefix
+    bool in_batches = false;           // remove, with is_prefix: --batches or --dry-run
 
     std::string output;  // a file; empty or "-": standard output
     std::string consistency;

@@ -10,6 +10,7 @@
 #include "server/base/address.h"
 #include "server/base/endpoint.h"
 #include "server/base/nearest_word.h"
+#include "server/program/arguments.h"
 #include "server/program/command_habits.h"
 
 namespace cairn::server {
@@ -25,8 +26,10 @@ struct Draft {
     const CLI::App* command = nullptr;
     Words path;  // such as "members", "add"
     Words operands;
-    Words options;  // with their values
-    Words program;  // what `lock` and others run
+    Words options;          // with their values
+    Words program;          // what `lock` and others run
+    bool has_typo = false;  // in `path`
+    bool is_dry_run = false;
     bool is_recursive = false;
     bool means_folder = false;  // as rm -r does, and not any prefix
     std::string advice;
@@ -48,11 +51,6 @@ bool is_among(const std::string& word, std::string_view alternatives) {
 
 bool is_digits(std::string_view text) {
     return !text.empty() && text.find_first_not_of("0123456789") == std::string_view::npos;
-}
-
-// Not "-" or a negative number.
-bool is_option_word(const std::string& word) {
-    return word.size() > 1 && word[0] == '-' && !is_digits(word.substr(1, 1));
 }
 
 // "ttl" of "--ttl=30s".
@@ -96,8 +94,8 @@ bool takes_word(const CLI::Option* option) {
     return option != nullptr && option->get_items_expected_max() > 0;
 }
 
-// Moves the options before the command behind it. They are those of a client, such as `get`.
-Words command_first(const CLI::App& program, Words words) {
+// How many words before the command are options. They are those of a client, such as `get`.
+std::ptrdiff_t count_leading_options(const CLI::App& program, const Words& words) {
     const CLI::App& client = *find_command(program, "get");
     std::size_t count = 0;
     while (count < words.size() && is_option_word(words[count])) {
@@ -106,9 +104,7 @@ Words command_first(const CLI::App& program, Words words) {
                                is_among(bare_name(word), format_options) || is_secret_option(word);
         count += has_value && word.find('=') == std::string::npos ? 2 : 1;
     }
-    const auto command = words.begin() + static_cast<std::ptrdiff_t>(std::min(count, words.size()));
-    std::rotate(words.begin(), command, std::find(command, words.end(), "--"));
-    return words;
+    return static_cast<std::ptrdiff_t>(std::min(count, words.size()));
 }
 
 // Returns whether the words began with one of the habit's phrases.
@@ -145,13 +141,16 @@ bool take_command(const CLI::App& program, Words& words, Draft& draft) {
     }
     draft.command = &program;
     while (!words.empty() && !is_option_word(words.front())) {
-        const CLI::App* next = find_command(*draft.command, words.front());
-        next = next != nullptr
-                   ? next
-                   : find_command(*draft.command, nearest_command(*draft.command, words.front()));
+        const CLI::App* const exact =
+            find_command(*draft.command, CLI::detail::to_lower(words.front()));
+        const CLI::App* const next =
+            exact != nullptr
+                ? exact
+                : find_command(*draft.command, nearest_command(*draft.command, words.front()));
         if (next == nullptr) {
             break;
         }
+        draft.has_typo = draft.has_typo || exact == nullptr;
         draft.command = next;
         draft.path.push_back(next->get_name());
         words.erase(words.begin());
@@ -210,6 +209,8 @@ bool take_option(const Words& words, std::size_t& at, Draft& draft) {
     } else if (draft.is("get") && (name == "keys" || name == "keys-only")) {
         draft.is_recursive = true;
         draft.options.emplace_back("--keys-only");
+    } else if (option != nullptr && option->check_name("--dry-run") && !is_joined) {
+        draft.is_dry_run = true;
     } else if (takes_word(option) && has_value) {
         draft.options.push_back("--" + option->get_single_name());
         draft.options.push_back(value_meant_for(*option, value));
@@ -354,6 +355,24 @@ void mend_operands(Draft& draft) {
     }
 }
 
+// Turns a command that destroys data into its dry run. False if it must not be shown.
+bool make_harmless(Draft& draft) {
+    if (draft.has_typo && !is_among(draft.path.back(), reading_commands)) {
+        return false;
+    }
+    const bool destroys =
+        is_among(draft.path.back(), destructive_commands) ||
+        std::ranges::any_of(draft.options, [](const std::string& word) {
+            return is_option_word(word) && is_among(bare_name(word), destructive_options);
+        });
+    if (destroys || draft.is_dry_run) {
+        draft.options.emplace_back("--dry-run");
+    }
+    return !destroys ||
+           (draft.is("delete") ? draft.has("--prefix")
+                               : draft.command->get_option_no_throw("--dry-run") != nullptr);
+}
+
 // `get` and `delete` take one name each.
 std::vector<Words> operands_per_command(const Draft& draft) {
     if (draft.is("delete") && std::ranges::count(draft.operands, "") > 0) {
@@ -374,7 +393,8 @@ Words words_of(const Draft& draft, const Words& operands) {
     const auto add = [&words](const Words& more) {
         words.insert(words.end(), more.begin(), more.end());
     };
-    const bool needs_dashes = std::ranges::any_of(operands, is_option_word);
+    const bool needs_dashes =
+        std::ranges::any_of(operands, is_option_word) || std::ranges::count(operands, "--") > 0;
     add(needs_dashes ? Words() : operands);
     add(draft.options);
     add(needs_dashes || !draft.program.empty() ? Words{"--"} : Words());
@@ -384,16 +404,6 @@ Words words_of(const Draft& draft, const Words& operands) {
 }
 
 }  // namespace
-
-bool is_secret_option(const std::string& word) {
-    return is_option_word(word) && is_among(bare_name(word), secret_options);
-}
-
-const CLI::App* find_command(const CLI::App& parent, const std::string& word) {
-    const auto found = parent.get_subcommands(
-        [&word](const CLI::App* command) { return command->check_name(word); });
-    return found.empty() ? nullptr : found.front();
-}
 
 std::string nearest_command(const CLI::App& parent, const std::string& word) {
     Words names;
@@ -405,7 +415,8 @@ std::string nearest_command(const CLI::App& parent, const std::string& word) {
     }
     const std::string lower = CLI::detail::to_lower(word);
     const CLI::App* const same = find_command(parent, lower);
-    return same != nullptr ? same->get_name() : typo_of(lower, names);
+    const std::string near = same != nullptr ? same->get_name() : typo_of(lower, names);
+    return is_among(near, destructive_commands) ? "" : near;
 }
 
 CommandHint guess_command(const CLI::App& program, const Words& arguments) {
@@ -415,7 +426,9 @@ CommandHint guess_command(const CLI::App& program, const Words& arguments) {
     if (arguments.size() == 1 && is_among(arguments[0], "-v|-V|-version")) {
         return {.commands = {{"version"}}};
     }
-    Words words = command_first(program, arguments);
+    const auto command = arguments.begin() + count_leading_options(program, arguments);
+    const Words leading(arguments.begin(), command);
+    Words words(command, arguments.end());
     Draft draft;
     if (!take_command(program, words, draft)) {
         return {.advice = draft.advice};
@@ -431,11 +444,21 @@ CommandHint guess_command(const CLI::App& program, const Words& arguments) {
     if (!take_arguments(words, draft)) {
         return {.advice = draft.advice};
     }
+    for (std::size_t at = 0; at < leading.size(); ++at) {
+        if (!take_option(leading, at, draft)) {
+            return {.advice = draft.advice};
+        }
+    }
     const std::vector<Words> pairs = assignments_of(draft);
     if (!pairs.empty()) {
         draft.operands.clear();
     }
     mend_operands(draft);
+    if (!make_harmless(draft)) {
+        return {.advice = draft.has_typo
+                              ? ""
+                              : "see cairn " + CLI::detail::join(draft.path, " ") + " --help"};
+    }
     CommandHint hint;
     for (const Words& operands : pairs.empty() ? operands_per_command(draft) : pairs) {
         hint.commands.push_back(words_of(draft, operands));

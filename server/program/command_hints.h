@@ -15,7 +15,7 @@ namespace cairn::server {
 
 struct CommandHint {
     // The arguments of the commands to run instead, usually one. They are guesses: the caller
-    // checks that they are valid.
+    // checks that they are valid. None of them deletes anything.
     std::vector<std::vector<std::string>> commands;
     // What to do where no command can be shown, as a clause; otherwise empty.
     std::string advice;
@@ -24,13 +24,8 @@ struct CommandHint {
 // `program` describes the commands; `arguments` are those that it rejected.
 CommandHint guess_command(const CLI::App& program, const std::vector<std::string>& arguments);
 
-// Whether it is an option of other programs that has a secret, such as --token=TOKEN.
-bool is_secret_option(const std::string& word);
-
-// The subcommand of `parent` with this name or alias, or null.
-const CLI::App* find_command(const CLI::App& parent, const std::string& word);
-
-// The name of the subcommand that `word` is a typo of, or an empty string.
+// The name of the subcommand that `word` is a typo of, or an empty string. Never one that
+// destroys data: "undelete" is close to "delete", too.
 std::string nearest_command(const CLI::App& parent, const std::string& word);
 
 }  // namespace cairn::server

@@ -1,8 +1,8 @@
 #include "server/program/command_line.h"
 
 #include <algorithm>
+#include <optional>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -15,9 +15,11 @@
 #include "server/base/version.h"
 #include "server/client/completion.h"
 #include "server/client/flags.h"
+#include "server/program/arguments.h"
 #include "server/program/command_hints.h"
 #include "server/program/deprecated_options.h"
 #include "server/settings/cli_option.h"
+#include "server/settings/operand_list.h"
 #include "server/settings/settings_file.h"
 
 namespace cairn::server {
@@ -148,7 +150,10 @@ std::vector<std::string> parse_certificate_hosts(const std::string& text) {
                             " is more than a host; a certificate is valid for all "
                             "ports, which you choose with --http and --raft of cairn serve");
         }
-        std::string host = parse_or_throw("HOST", parse_host, part);
+        // An IPv6 address as in a URL.
+        const bool has_brackets = part.starts_with('[') && part.ends_with(']');
+        std::string host = parse_or_throw("HOST", parse_host,
+                                          has_brackets ? part.substr(1, part.size() - 2) : part);
         if (host.ends_with('.')) {
             host.pop_back();  // certificates have no final dot
         }
@@ -170,18 +175,12 @@ void add_certs(CLI::App& app, CommandLineResult& result) {
         "--renew overwrites files. Exit status: 0 done, 2 not done.");
     add_option(certs, "DIR", "", result.certs.directory, parse_path, "Directory for the files")
         .required();
-    CLI::callback_t read = [&result](const CLI::results_t& texts) {
-        for (const std::string& text : texts) {
+    add_operand_list(
+        certs, "HOST",
+        [&result](const std::string& text) {
             result.certs.hosts.push_back(parse_certificate_hosts(text));
-        }
-        return true;
-    };
-    certs
-        .add_option("HOST", std::move(read),
-                    "Host names and IP addresses of a server, separated by commas")
-        ->type_name("")
-        ->allow_extra_args()
-        ->expected(1, CLI::detail::expected_max_vector_size);
+        },
+        "Host names and IP addresses of a server, separated by commas");
     certs.add_flag("--renew", result.certs.renews,
                    "Replace the certificates and keys of these servers, or of all. They\n"
                    "keep their names, and get those in HOST");
@@ -256,116 +255,6 @@ void read_token(const Environment& environment, client::Options& options) {
     if (!text.empty()) {
         options.token = parse_or_throw("CAIRN_TOKEN", parse_token, text);
     }
-}
-
-// Options of the client can also stand before the command: they are moved to its end.
-std::vector<std::string> in_order(std::vector<std::string> arguments) {
-    constexpr std::string_view flags[] = {"--json", "--curl"};
-    constexpr std::string_view options[] = {"--endpoint",   "--ca",         "--client-cert",
-                                            "--client-key", "--token-file", "--timeout"};
-    std::size_t count = 0;
-    while (count < arguments.size()) {
-        const std::string& word = arguments[count];
-        const std::string name = word.substr(0, word.find('='));
-        if (std::ranges::find(flags, word) != std::end(flags) ||
-            (std::ranges::find(options, name) != std::end(options) && name != word)) {
-            ++count;
-        } else if (std::ranges::find(options, word) != std::end(options)) {
-            count = std::min(count + 2, arguments.size());
-        } else {
-            break;
-        }
-    }
-    const auto command = arguments.begin() + static_cast<std::ptrdiff_t>(count);
-    std::rotate(arguments.begin(), command, std::find(command, arguments.end(), "--"));
-    return arguments;
-}
-
-// An option has too many values or too few. CLI11 says which only in a text that differs between
-// its versions. It takes any next word as a value, so only the last word can lack one.
-std::string explain_mismatch(const CLI::App& app, const std::string& last_word) {
-    std::string unfinished = last_word.substr(0, last_word.find('='));
-    for (const CLI::App* command = &app; !command->get_subcommands().empty();) {
-        command = command->get_subcommands().front();
-        for (const CLI::Option* option : command->get_options()) {
-            if (option->get_multi_option_policy() == CLI::MultiOptionPolicy::Throw &&
-                std::cmp_greater(option->count(), std::max(option->get_items_expected_max(), 1))) {
-                return option->get_name() + ": given more than once";
-            }
-            if (option->check_name(unfinished)) {
-                unfinished = option->get_name();
-            }
-        }
-    }
-    return printable(unfinished) + ": the value is missing";
-}
-
-// An argument for a message. The value of an unknown option such as --token= may be a secret.
-std::string shown_argument(const std::string& word) {
-    return in_quotes(is_secret_option(word) ? word.substr(0, word.find('=')) : word);
-}
-
-std::string explain(const CLI::App& app, const std::vector<std::string>& arguments,
-                    const CLI::ParseError& error) {
-    // CLI11 skips unknown words to find a command, and then reports what that one lacks.
-    const CLI::App* parent = &app;
-    for (const std::string& word : arguments) {
-        if (word.starts_with('-') ||
-            parent->get_subcommands([](const CLI::App*) { return true; }).empty()) {
-            break;
-        }
-        const CLI::App* const command = find_command(*parent, word);
-        if (command == nullptr) {
-            return "unknown command " + in_quotes(word);
-        }
-        parent = command;
-    }
-    if (dynamic_cast<const CLI::ArgumentMismatch*>(&error) != nullptr) {
-        return explain_mismatch(app, arguments.back());
-    }
-    const std::vector<std::string> extras = app.remaining(true);
-    if (dynamic_cast<const CLI::ExtrasError*>(&error) == nullptr || extras.empty()) {
-        return printable(error.what());
-    }
-    // CLI11 counts a "--" before it too.
-    const bool dashes = extras.size() > 1 && extras.front() == "--";
-    return "unexpected argument " + shown_argument(extras[dashes ? 1 : 0]);
-}
-
-// "; see cairn members add --help"
-std::string help_pointer(const CLI::App& app, const std::vector<std::string>& arguments) {
-    const bool has_command =
-        arguments.front().starts_with('-') || find_command(app, arguments.front()) != nullptr;
-    std::string command;
-    for (const CLI::App* parsed = &app; has_command && !parsed->get_subcommands().empty();) {
-        parsed = parsed->get_subcommands().front();
-        command += parsed->get_name() + " ";
-    }
-    return "; see cairn " + command + "--help";
-}
-
-// `cairn help set` is `cairn set --help`, and `cairn version` is `cairn --version`. Otherwise
-// unchanged.
-std::vector<std::string> with_help_as_option(const CLI::App& app,
-                                             std::vector<std::string> arguments) {
-    if (!arguments.empty() && arguments.front() == "version") {
-        return {"--version"};
-    }
-    if (arguments.empty() || arguments.front() != "help") {
-        return arguments;
-    }
-    arguments.erase(arguments.begin());
-    if (arguments.empty() || arguments.front() == "help" || arguments.front() == "version") {
-        return {"--help"};
-    }
-    if (find_command(app, arguments.front()) == nullptr && !arguments.front().starts_with('-')) {
-        const std::string meant = nearest_command(app, arguments.front());
-        throw CLI::ValidationError(
-            "unknown command " + in_quotes(arguments.front()) +
-            (meant.empty() ? "; see cairn --help" : "; try: cairn help " + meant));
-    }
-    arguments.insert(std::ranges::find(arguments, "--"), "--help");
-    return arguments;
 }
 
 // For commands in hints, which must reach the same nodes.
@@ -472,9 +361,11 @@ bool is_valid_command(const std::vector<std::string>& arguments) {
     CLI::App app;
     describe_program(app, result, config);
     try {
-        const std::vector<std::string> words = with_help_as_option(app, arguments);
-        app.parse(std::vector<std::string>(words.rbegin(), words.rend()));
-        return true;
+        SortedArguments sorted = sort_arguments(app, arguments);
+        if (sorted.fault.empty()) {
+            app.parse(std::move(sorted.for_parser));
+        }
+        return sorted.fault.empty();
     } catch (const CLI::ParseError& error) {
         return error.get_exit_code() == 0;  // the help or the version
     }
@@ -495,15 +386,19 @@ std::string shell_line(const std::vector<std::vector<std::string>>& commands) {
 }
 
 // What to do instead of the rejected arguments, to end the message. Empty if there is no guess.
-std::string way_out(const CLI::App& app, const std::vector<std::string>& arguments) {
+std::string way_out(const CLI::App& app, const std::vector<std::string>& arguments,
+                    const SortedArguments& sorted) {
+    const std::string near = sorted.unknown_command && sorted.path.empty()
+                                 ? nearest_command(app, *sorted.unknown_command)
+                                 : "";
+    if (sorted.has_help_command) {
+        return near.empty() ? "" : "; try: cairn help " + near;
+    }
     const CommandHint hint = guess_command(app, arguments);
     if (!hint.advice.empty()) {
         return "; " + hint.advice;
     }
     const std::string line = shell_line(hint.commands);
-    const std::string& first = arguments.front();
-    const bool is_unknown = !first.starts_with('-') && find_command(app, first) == nullptr;
-    const std::string near = is_unknown ? nearest_command(app, first) : "";
     if (near.empty() || (!line.empty() && hint.commands.front().front() != near)) {
         return line.empty() ? "" : "; try: " + line;
     }
@@ -511,15 +406,18 @@ std::string way_out(const CLI::App& app, const std::vector<std::string>& argumen
            (line.empty() || line == "cairn " + near ? "" : " Try: " + line);
 }
 
-// The message for arguments that `app` has rejected.
+// The message for invalid arguments.
 std::string rejection(const CLI::App& app, const std::vector<std::string>& arguments,
-                      const CLI::ParseError& error) {
+                      const SortedArguments& sorted, const CLI::ParseError& error) {
+    const std::string hint = way_out(app, arguments, sorted);
     const bool is_own = dynamic_cast<const CLI::ValidationError*>(&error) != nullptr;
-    const std::string hint = way_out(app, arguments);
-    if (is_own && find_command(app, arguments.front()) != nullptr) {
+    if (is_own && sorted.fault.empty()) {
         return error.what() + hint;
     }
-    return explain(app, arguments, error) + (hint.empty() ? help_pointer(app, arguments) : hint);
+    const std::string command = CLI::detail::join(sorted.path, " ");
+    return printable(error.what()) +
+           (hint.empty() ? "; see cairn " + command + (command.empty() ? "" : " ") + "--help"
+                         : hint);
 }
 
 // CLI11 leaves two empty lines between groups of options.
@@ -536,7 +434,7 @@ CommandLineResult parse_command_line(const std::vector<std::string>& arguments,
     std::string config;
     CLI::App app;
     describe_program(app, result, config);
-    std::vector<std::string> words;  // only while CLI11 parses them
+    std::optional<SortedArguments> sorted;  // only while CLI11 parses them
     try {
         if (!arguments.empty() && arguments.front() == "complete") {
             complete(app, {arguments.begin() + 1, arguments.end()}, environment, result);
@@ -544,9 +442,12 @@ CommandLineResult parse_command_line(const std::vector<std::string>& arguments,
         }
         // Only here, so that shells don't complete them.
         add_deprecated_options(*app.get_subcommand("serve"), result.options);
-        words = with_help_as_option(app, in_order(arguments));
-        app.parse(std::vector<std::string>(words.rbegin(), words.rend()));
-        words.clear();
+        sorted = sort_arguments(app, arguments);
+        if (!sorted->fault.empty()) {
+            throw CLI::ValidationError(sorted->fault);
+        }
+        app.parse(std::move(sorted->for_parser));
+        sorted.reset();
         add_other_sources(app, environment, config, result);
         return result;
     } catch (const CLI::CallForHelp&) {
@@ -554,10 +455,11 @@ CommandLineResult parse_command_line(const std::vector<std::string>& arguments,
     } catch (const CLI::CallForVersion& version) {
         return {.out = std::string(version.what()) + "\n"};
     } catch (const CLI::ParseError& error) {
-        if (words == std::vector<std::string>{"token"}) {
+        if (arguments == std::vector<std::string>{"token"}) {
             return {.exit_status = 2, .err = help_text(app)};
         }
-        const std::string reason = words.empty() ? error.what() : rejection(app, words, error);
+        const std::string reason =
+            sorted ? rejection(app, arguments, *sorted, error) : error.what();
         return {.exit_status = 2, .err = result.err + "cairn: " + reason + "\n"};
     }
 }

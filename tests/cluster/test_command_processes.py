@@ -169,7 +169,7 @@ def test_what_is_left_gets_sigterm_first_and_strangers_are_spared(cluster, name,
 def test_all_that_exec_started_end_with_the_watch(cluster, name, directory):
     def end(label, signal_number, then):
         family = Family(directory, label, then)
-        more = ("--count", "1") if signal_number is None else ()
+        more = ("--count", "1") if signal_number is None else ("--stop-timeout", "500ms")
         with running(cluster, "watch", name, "--exec", "exec " + " ".join(family.command), *more) as watch:
             family.wait_begun(watch)
             if signal_number is not None:

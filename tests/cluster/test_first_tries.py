@@ -89,7 +89,7 @@ COMMANDS = (
     ("tokens ls", "token list", ""),
     ("snapshot save b.db", "backup b.db", ""),
     ("snapshot status b.db", "verify b.db", "intact"),
-    ("rm -r app", "delete app/ --prefix", "deleted 5 values"),
+    ("rm -r app", "delete app/ --prefix --dry-run", "would delete 5 values"),
     ("help lsit", "help list", "--keys-only"),
     ("-v", "version", "cairn "),
     ("certs c 10.0.0.1:8080 https://b.example:8443", "certs c 10.0.0.1 b.example", "https://b.example:8080"),
@@ -128,6 +128,27 @@ def test_no_line_is_shown_that_would_fail_or_has_a_secret(cluster: harness.Clust
     assert "given twice" in shell.error("cairn certs twice a a") and not os.listdir(directory)
 
 
+def test_no_hint_destroys_data(cluster: harness.Cluster, directory: str) -> None:
+    shell = Shell(cluster, directory)
+    shell.out("cairn set kept/a 1 && mkdir empty")
+    for typed in ("undelete --prefix kept/", "undelete kept/a", "delte kept/a", "kv delete kept/a", "del kept/a kept/b",
+                  "unset kept/a", "members unremove 1", "member rm 1", "token unrevoke 0123456789abcdef",
+                  "token rm 0123456789abcdef", "recovery --yes", "recover --force", "unsync empty kept/ --prune",
+                  "sett kept/a 2", "history kept/a --restor 1", "certs c --renw", "help undelete"):
+        message = shell.error("cairn " + typed)
+        assert "try:" not in message.lower() and not re.search("mean (delete|recover)", message), message
+    for typed in ("rm -r kept", "kv delete -recurse kept/", "delete --prefix=kept/", "delete -r kept --dry-run=false",
+                  "sync empty kept/ --prun --allow-empty", "sync empty kept/ --prun --allow-empty --exclude --dry-run"):
+        line = suggestion(shell.error("cairn " + typed))
+        assert line.endswith(" --dry-run") and shell.run(line).returncode in (0, 4), line
+    for typed, status in (("-X DELETE $BASE/v1/values/kept/", 400), ("-X DELETE $BASE/v1/kv/kept/a", 404),
+                          ("-X DELETE $BASE/v1/kv/kept?recurse", 404), ("-X DELETE $BASE/v1/values/kept//a", 400),
+                          ("-X PATCH --json '{\"port\":80}' $BASE/v1/values/kept/a", 400),
+                          ("-d '{\"operations\":[{\"delete\":{\"name\":\"kept/a\"}}]}' $BASE/v1/txn", 415)):
+        assert "curl -X" not in shell.detail("curl " + typed, status), typed
+    assert shell.out("cairn get kept/a") == "1"
+
+
 def test_a_folder_in_place_of_a_name(cluster: harness.Cluster, directory: str) -> None:
     shell = Shell(cluster, directory)
     shell.out("cairn set dir/a 1")
@@ -137,7 +158,7 @@ def test_a_folder_in_place_of_a_name(cluster: harness.Cluster, directory: str) -
     # Scripts cause no second request.
     assert shell.error("cairn get dir", 3).endswith("does not exist.")
     assert shell.out("cairn set dir/ real > /dev/null; cairn get dir/; cairn delete dir/ > /dev/null") == "real"
-    assert shell.out(suggestion(shell.error("cairn delete dir/", 3))) == "deleted 1 values\n"
+    assert shell.out(suggestion(shell.error("cairn delete dir/", 3))) == "delete dir/a\nwould delete 1 values\n"
 
 
 def test_hints_on_a_terminal_keep_to_the_token(make_cluster, directory: str) -> None:
@@ -185,7 +206,7 @@ READS = (
     ("$BASE/v1/cluster/members", 405, '"members"'),
     ("$BASE/health", 404, ""),
     ("-X PUT --json '{\"value\":\"x\"}' $BASE/v1/values/w//b", 400, '"name":"w//b"'),
-    ("-X DELETE $BASE/v1/values/w/", 400, '"deleted":2'),
+    ("-X DELETE $BASE/v1/values/w/", 400, '"values":[{"name":"w//b"'),
 )
 
 

@@ -77,6 +77,21 @@ def test_what_cannot_be_a_variable(cluster, name):
     refused(cairn(ports, "run", f"{name}2", "--allow", "PATH", "--", "true"), "--allow LD_X", status=125)
 
 
+def test_keep_case(cluster, name):
+    _, ports = prepare(cluster)
+    transact(ports, name, **{"TF_VAR_region": "eu", "no_proxy": "a", "NO_PROXY": "b", "Db/host": "c"})
+    for more in ((), ("--restart",)):
+        refused(cairn(ports, "run", name, *more, "--", "true"), "would both set NO_PROXY", "--keep-case", status=125)
+        assert done(cairn(ports, "run", name, "--keep-case", *more, "--", "printenv", "TF_VAR_region", "no_proxy",
+                          "NO_PROXY", "Db_host")) == b"eu\na\nb\nc\n"
+    guarded = ("LD_X", "http_proxy", "Https_Proxy", "npm_config_registry")
+    transact(ports, name, **dict.fromkeys(guarded, "x"))
+    refused(cairn(ports, "run", name, "--keep-case", "--allow", "ld_x,HTTP_PROXY", "--", "true"),
+            *(f"--allow {variable}" for variable in guarded), status=125)
+    done(cairn(ports, "run", name, "--keep-case", "--allow", ",".join(guarded), "--", "printenv", *guarded))
+    refused(cairn(ports, "run", name, "--allow", "http_proxy", "--", "true"), "in capitals", status=2)
+
+
 def test_one_restart_for_a_transaction(cluster, name):
     client, ports = prepare(cluster)
     transact(ports, name, host="a", port="1")

@@ -1,7 +1,6 @@
 #include "server/client/programs/run_program.h"
 
 #include <algorithm>
-#include <chrono>
 #include <optional>
 #include <set>
 #include <string>
@@ -10,8 +9,6 @@
 
 #include <nlohmann/json.hpp>
 
-#include "server/base/clock.h"
-#include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/client/child_process.h"
 #include "server/client/failure.h"
@@ -34,7 +31,7 @@ using ValuesByRest = std::map<std::string, std::string>;
 std::optional<Variables> checked_variables(const Options& options, const ValuesByRest& values,
                                            const std::string& outcome) {
     Faults faults;
-    Variables variables = make_variables(options.name, values, options.allowed_variables, faults);
+    Variables variables = make_variables(options, values, faults);
     if (!faults.empty()) {
         faults.report(outcome);
         return std::nullopt;
@@ -103,8 +100,6 @@ class Supervisor {
  private:
     // Updates `wanted_`, unless the new values can't be variables. False: nothing has arrived.
     bool take_changes(const std::string& outcome);
-    // Returns the exit status of the command.
-    int stop_command();
 
     const Options& options_;
     ChildProcess& child_;
@@ -135,17 +130,6 @@ bool Supervisor::take_changes(const std::string& outcome) {
     return true;
 }
 
-int Supervisor::stop_command() {
-    const std::int64_t timeout_ns = options_.stop_timeout.count() * server::ns_per_ms;
-    const std::int64_t kill_at_ns = server::system_clock().steady_ns() + timeout_ns;
-    const int status = child_.stop(kill_at_ns);
-    if (server::system_clock().steady_ns() >= kill_at_ns) {
-        complain("the command was killed, because it didn't end within the --stop-timeout of " +
-                 server::format_duration(timeout_ns));
-    }
-    return status;
-}
-
 int Supervisor::run() {
     while (!take_changes("the command was not started")) {
         if (const std::optional<Asked> failure = feed_.failure()) {
@@ -161,15 +145,20 @@ int Supervisor::run() {
     while (wanted_) {
         const Variables running = *wanted_;
         child_.start(assignments_of(running));
-        // A command that was told to end may take its time, and isn't started again.
+        // A command that was told to end isn't started again.
         while (*wanted_ == running || child_.stop_signal() != 0) {
-            if (const std::optional<ChildProcess::Ended> ended = child_.wait()) {
+            const std::optional<ChildProcess::Ended> ended = child_.wait();
+            // Without --stop-timeout, the first process decides: it may survive Ctrl-C on purpose.
+            if (child_.stop_signal() != 0 && (ended || options_.has_stop_timeout)) {
+                return child_.stop(options_.stop_timeout).status;
+            }
+            if (ended) {
                 return ended->status;
             }
             take_changes(keeps);
         }
         complain("restarting the command for " + changed_names(running, *wanted_));
-        const int status = stop_command();
+        const int status = child_.stop(options_.stop_timeout).status;
         if (child_.stop_signal() != 0 || !child_.has_guard()) {
             return status;
         }

@@ -88,39 +88,44 @@ void check_environment_size(const Variables& variables, Faults& faults) {
 
 }  // namespace
 
-std::string variable_name(std::string_view rest) {
+std::string variable_name(std::string_view rest, bool keep_case) {
     std::string name;
     for (const char letter : rest) {
         if (letter < ' ' || letter > '~') {
             return "";
         }
-        name += std::isalnum(letter) != 0 ? static_cast<char>(std::toupper(letter)) : '_';
+        const char cased = keep_case ? letter : static_cast<char>(std::toupper(letter));
+        name += std::isalnum(letter) != 0 ? cased : '_';
     }
     return name;
 }
 
 bool is_guarded_variable(std::string_view name) {
-    return guarded_variables.find(" " + std::string(name) + " ") != std::string_view::npos ||
+    const std::string capitals = variable_name(name, false);
+    return guarded_variables.find(" " + capitals + " ") != std::string_view::npos ||
            std::ranges::any_of(guarded_variable_starts,
-                               [name](const char* start) { return name.starts_with(start); });
+                               [&](const char* start) { return capitals.starts_with(start); });
 }
 
-Variables make_variables(const std::string& prefix,
-                         const std::map<std::string, std::string>& values,
-                         const std::vector<std::string>& allowed, Faults& faults) {
+Variables make_variables(const Options& options, const std::map<std::string, std::string>& values,
+                         Faults& faults) {
     Variables variables;
-    std::map<std::string, std::string> sources;  // by variable
+    std::map<std::string, std::string> rests;  // by variable
     for (const auto& [rest, bytes] : values) {
         if (is_folder_marker(rest, bytes)) {
             continue;
         }
-        const std::string name = variable_name(rest);
-        const std::string source = server::in_quotes(prefix + rest);
-        if (const std::string fault = variable_fault(name, bytes, allowed); !fault.empty()) {
+        const std::string name = variable_name(rest, options.keep_case);
+        const std::string source = server::in_quotes(options.name + rest);
+        if (const std::string fault = variable_fault(name, bytes, options.allowed_variables);
+            !fault.empty()) {
             faults.add(source + " " + fault);
-        } else if (const auto [first, is_new] = sources.emplace(name, source); !is_new) {
-            faults.add(first->second + " and " + source + " would both set " + name +
-                       "; rename or delete one");
+        } else if (const auto [first, is_new] = rests.emplace(name, rest); !is_new) {
+            const bool differ_in_case =
+                variable_name(first->second, true) != variable_name(rest, true);
+            faults.add(server::in_quotes(options.name + first->second) + " and " + source +
+                       " would both set " + name + "; rename or delete one" +
+                       (differ_in_case ? ", or add --keep-case" : ""));
         } else {
             variables.emplace(name, without_editor_marks(bytes));
         }

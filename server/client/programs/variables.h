@@ -4,26 +4,27 @@
 #include <map>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "server/client/faults.h"
+#include "server/client/options.h"
 
 namespace cairn::client {
 
-// "db/host" is DB_HOST. Empty if `rest` is, or if it has anything but printable ASCII.
-std::string variable_name(std::string_view rest);
+// "db/host" is DB_HOST, or db_host with `keep_case`. Empty if `rest` is, or if it has anything but
+// printable ASCII.
+std::string variable_name(std::string_view rest, bool keep_case);
 
 // Whether the variable chooses the code that programs load, or the servers that they trust. Write
-// access to a value must not give that much unless the user says so.
+// access to a value must not give that much unless the user says so. Letter case doesn't count,
+// because programs also read names such as http_proxy and npm_config_registry.
 bool is_guarded_variable(std::string_view name);
 
 // By the name of the variable.
 using Variables = std::map<std::string, std::string>;
 
-// `values` are by the rest of their names after `prefix`. `allowed` are guarded variables that may
-// be set. The result is incomplete if `faults` got any.
-Variables make_variables(const std::string& prefix,
-                         const std::map<std::string, std::string>& values,
-                         const std::vector<std::string>& allowed, Faults& faults);
+// `values` are by the rest of their names after the prefix, options.name. The result is incomplete
+// if `faults` got any.
+Variables make_variables(const Options& options, const std::map<std::string, std::string>& values,
+                         Faults& faults);
 
 }  // namespace cairn::client

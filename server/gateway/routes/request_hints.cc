@@ -57,7 +57,16 @@ constexpr std::string_view other_value_paths[] = {
     "/v1/kv",  "/v2/keys", "/v1/keys", "/v1/key",        "/v1/value",
     "/values", "/kv",      "/keys",    "/api/v1/values", "/v2/values"};
 
-// "To `purpose`: curl …", with the request's conditions. Empty if it can't be pasted as one line.
+// Whether curl with these options would delete values, or replace one that was to be patched.
+bool would_destroy(const HttpRequest& http, std::string_view options) {
+    return options.starts_with(" -X DELETE") ||
+           (options.starts_with(" -X PUT") && http.method == "PATCH") ||
+           (options.starts_with(" -X POST") &&
+            http.body.find("\"delete") != std::string_view::npos);
+}
+
+// "To `purpose`: curl …", with the request's conditions. Empty if it can't be pasted as one line,
+// or would destroy data: people paste hints without reading them.
 std::string curl_hint(const ApiRequest& request, std::string_view purpose,
                       const std::string& options, const std::string& target) {
     const HttpRequest& http = request.http;
@@ -70,7 +79,8 @@ std::string curl_hint(const ApiRequest& request, std::string_view purpose,
     const bool is_https = request.is_secure || http.header("X-Forwarded-Proto") == "https";
     line +=
         " " + shell_word((is_https ? "https://" : "http://") + std::string(http.host()) + target);
-    const bool is_usable = !http.host().empty() && printable(line) == line;
+    const bool is_usable =
+        !http.host().empty() && printable(line) == line && !would_destroy(http, options);
     const char* const colon = http.count("Authorization") > 0 ? ", with your token: " : ": ";
     return is_usable ? " To " + std::string(purpose) + colon + line : "";
 }
@@ -134,7 +144,6 @@ QueryHabits habits_of(std::string_view query) {
 std::string read_or_delete_hint(const ApiRequest& request, const std::string& name) {
     const QueryHabits habits = habits_of(request.query);
     const bool deletes = request.http.method == "DELETE";
-    const std::string options = deletes ? " -X DELETE" : "";
     if (habits.has_others || (deletes && (name.empty() || habits.keys_only || habits.watches))) {
         return {};
     }
@@ -145,7 +154,7 @@ std::string read_or_delete_hint(const ApiRequest& request, const std::string& na
             with_query(name_target("/v1/watch/", name, is_prefix), is_prefix ? "prefix=true" : ""));
     }
     if (!is_prefix) {
-        return curl_hint(request, deletes ? "delete the value" : "read the value", options,
+        return curl_hint(request, "read the value", "",
                          name_target(habits.is_raw ? raw_path : values_path, name));
     }
     if (request.http.count("If-Match") > 0) {
@@ -153,8 +162,9 @@ std::string read_or_delete_hint(const ApiRequest& request, const std::string& na
     }
     std::string target = name.empty() ? "/v1/values" : "/v1/values?prefix=";
     percent_encode_path(name, target);
-    return curl_hint(request, deletes ? "delete all values with this prefix" : "list the values",
-                     options, with_query(target, habits.keys_only ? "keys_only=true" : ""));
+    return (deletes ? " A prefix is a parameter here, also for DELETE." : "") +
+           curl_hint(request, "list the values", "",
+                     with_query(target, habits.keys_only ? "keys_only=true" : ""));
 }
 
 // Adds the members of a form or a query. False unless they are plain text.

@@ -1,0 +1,12 @@
+// `cairn delete --prefix --dry-run`. For the main thread; blocks.
+#pragma once
+
+#include "server/client/endpoints.h"
+#include "server/client/options.h"
+
+namespace cairn::client {
+
+// Prints the names that would be deleted. Returns the exit status that the deletion would have.
+int preview_delete(const Options& options, Endpoints& endpoints);
+
+}  // namespace cairn::client
