@@ -224,6 +224,7 @@ client_sources = files(
   'client/lock.cc',
   'client/name_hints.cc',
   'client/output.cc',
+  'client/reason.cc',
   'client/request.cc',
   'client/run.cc',
   'client/signal_round.cc',

@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "server/base/printable.h"
+#include "server/client/reason.h"
 #include "server/client/request.h"
 #include "server/client/text.h"
 
@@ -56,12 +57,12 @@ std::string reason_of(const server::HttpReply& reply, const Json& problem) {
         return "this looks like a port of the etcd API; use the address of --http, or for an etcd "
                "cairn backup --from-etcd";
     }
-    const std::string detail = string_of(problem, "detail");
-    if (detail == "The query parameter \"name\" is not supported here.") {
+    if (is_too_old_for(reply, "name")) {
         return "this name needs a newer version of Cairn; upgrade the cluster, or use 1 to 512 "
                "bytes of UTF-8 without control characters and without empty, \".\" or \"..\" parts "
                "between slashes";
     }
+    const std::string detail = string_of(problem, "detail");
     return (detail.empty() ? "HTTP status " + std::to_string(reply.status)
                            : server::printable(detail.substr(0, detail_bytes_max))) +
            (reply.status == 401 ? " Set the token with --token-file or CAIRN_TOKEN." : "");

@@ -13,6 +13,7 @@
 #include "server/base/percent.h"
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
+#include "server/client/reason.h"
 #include "server/client/request.h"
 #include "server/client/text.h"
 
@@ -21,11 +22,8 @@ namespace {
 
 // An older node rejects the parameter. A newer one waits for all members to be upgraded.
 bool lacks_keep_expiry(const Asked& asked) {
-    const auto says = [&asked](unsigned status, const char* words) {
-        return asked.reply.status == status &&
-               asked.verdict.reason.find(words) != std::string::npos;
-    };
-    return !asked.verdict.unknown && (says(400, "keep_expiry") || says(503, "not available yet"));
+    return !asked.verdict.unknown && (is_too_old_for(asked.reply, "keep_expiry") ||
+                                      problem_reason(asked.reply) == Reason::cluster_too_old);
 }
 
 Asked refusal(Asked asked, int exit_status, std::string reason) {

@@ -25,6 +25,7 @@
 #include "server/client/name_hints.h"
 #include "server/client/output.h"
 #include "server/client/programs/run_program.h"
+#include "server/client/reason.h"
 #include "server/client/request.h"
 #include "server/client/text.h"
 #include "server/client/usage.h"
@@ -109,16 +110,13 @@ int fail_write(const Options& options, Asked asked) {
     if (options.verb == Verb::remove && options.is_prefix && asked.reply.status == 409) {
         reason += " To delete them in several steps, add --batches.";
     }
-    // A node that knows max_bytes mentions it in this rule.
-    if (options.max_bytes != 0 && reason.starts_with("Each grant must be") &&
-        reason.find("max_bytes") == std::string::npos) {
+    if (options.max_bytes != 0 && is_too_old_for(asked.reply, "max_bytes")) {
         reason = asked.endpoint.text() + " is too old for --max-bytes; no token was created";
     }
-    if (options.backup && reason.starts_with("Each grant must be") &&
-        reason.find("backup") == std::string::npos) {
+    if (options.backup && is_too_old_for(asked.reply, "backup")) {
         reason = asked.endpoint.text() + " is too old for --backup; no token was created";
     }
-    if (reason.starts_with("The body has an unknown member \"certificate\"")) {
+    if (is_too_old_for(asked.reply, "certificate")) {
         reason = asked.endpoint.text() + " is too old for --certificate; no token was created";
     }
     return fail(options, asked);

@@ -22,8 +22,8 @@ std::uint64_t address_key(const net::ip::address& address) {
     return network;
 }
 
-Problem too_many_connections(std::string_view reason) {
-    Problem problem = passing(Cause::overloaded, reason);
+Problem too_many_connections(std::string_view detail) {
+    Problem problem = passing(Cause::overloaded, detail, Reason::too_many_connections);
     problem.outcome = Outcome::not_applied;
     return problem;
 }

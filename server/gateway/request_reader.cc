@@ -25,6 +25,7 @@ HttpProblem body_too_large(const HttpRequest& request, const GatewayState& gatew
         413, "The body is too large. The limit is " + std::to_string(bytes_max) + " bytes, and " +
                  std::to_string(gateway.service->options().max_value_bytes) +
                  " bytes for a value (--max-value-bytes).");
+    problem.problem.max_value_bytes = gateway.service->options().max_value_bytes;
     problem.problem.outcome = request.is_write() ? Outcome::not_applied : Outcome::none;
     return problem;
 }

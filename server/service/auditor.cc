@@ -14,7 +14,8 @@ constexpr std::size_t strangers_name_bytes_max = 100;
 Problem unwritable() {
     Problem problem =
         passing(Cause::unavailable,
-                "The audit log of this node can't be written; retry, or use another node.");
+                "The audit log of this node can't be written; retry, or use another node.",
+                Reason::audit_log_failed);
     problem.outcome = Outcome::not_applied;
     return problem;
 }
@@ -78,7 +79,8 @@ Awaitable<std::optional<Problem>> Auditor::write(const Context& context, const C
     }
     Problem problem = passing(
         Cause::unavailable,
-        "The audit log of this node can't be written; the request may have been carried out.");
+        "The audit log of this node can't be written; the request may have been carried out.",
+        Reason::audit_log_failed);
     problem.outcome = Outcome::unknown;
     co_return problem;
 }

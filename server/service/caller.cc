@@ -49,15 +49,15 @@ const fsm::Token* Caller::find(std::string_view secret) const {
 std::optional<Problem> Caller::refusal() const {
     switch (state_) {
         case State::missing:
-            return Problem{
-                Cause::unauthorized,
-                "This cluster requires a token; send it as Authorization: Bearer TOKEN."};
+            return Problem{Cause::unauthorized,
+                           "This cluster requires a token; send it as Authorization: Bearer TOKEN.",
+                           Reason::token_required};
         case State::unknown:
-            return credentials_
-                       ? invalid_token()
-                       : Problem{Cause::unauthorized,
-                                 "No token is for the certificate " + shown(certificate_) +
-                                     "; create one with cairn token create --certificate."};
+            return credentials_ ? invalid_token()
+                                : Problem{Cause::unauthorized,
+                                          "No token is for the certificate " + shown(certificate_) +
+                                              "; create one with cairn token create --certificate.",
+                                          Reason::unknown_certificate};
         case State::unready:
             return passing(Cause::unavailable,
                            "This node doesn't know the access tokens yet; retry, or use another "

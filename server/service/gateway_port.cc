@@ -16,7 +16,7 @@ namespace {
 // The gateway's event loop does other work after events or results of this size. A small answer
 // counts as much as the events that take the same time.
 constexpr std::size_t bytes_per_turn = std::size_t{1} << 20;
-constexpr std::size_t answer_bytes = 4096;
+constexpr std::size_t answer_cost_bytes_min = 4096;
 constexpr std::size_t overtaking_bytes_max = 16U << 10;  // of a small result
 // Delivered in one step. An event can concern hundreds of prefixes.
 constexpr std::size_t part_events_max = 8;
@@ -73,7 +73,7 @@ std::size_t deliver(const Request& request) {
     if (request.on_done) {
         request.on_done();
     }
-    return std::max(answer_bytes, 6 * std::min(bytes, Worker::small_result_bytes_max));
+    return std::max(answer_cost_bytes_min, 6 * std::min(bytes, Worker::small_result_bytes_max));
 }
 
 }  // namespace

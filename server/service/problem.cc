@@ -9,16 +9,29 @@ namespace {
 struct CauseNames {
     Code code;
     int status;
+    Reason usual_reason;
 };
 
 // In the order of Cause.
 constexpr CauseNames cause_names[] = {
-    {Code::invalid, 400},    {Code::unauthorized, 401},   {Code::unauthorized, 429},
-    {Code::forbidden, 403},  {Code::not_found, 404},      {Code::not_found, 410},
-    {Code::conflict, 412},   {Code::not_found, 412},      {Code::already_exists, 412},
-    {Code::conflict, 409},   {Code::too_large, 413},      {Code::idempotency_mismatch, 422},
-    {Code::overloaded, 503}, {Code::unavailable, 503},    {Code::timeout, 504},
-    {Code::disk_full, 507},  {Code::quota_exceeded, 507}, {Code::internal, 500},
+    {Code::invalid, 400, Reason::invalid_request},
+    {Code::unauthorized, 401, Reason::invalid_token},
+    {Code::unauthorized, 429, Reason::too_many_attempts},
+    {Code::forbidden, 403, Reason::not_permitted},
+    {Code::not_found, 404, Reason::no_such_value},
+    {Code::not_found, 410, Reason::index_too_old},
+    {Code::conflict, 412, Reason::condition_failed},
+    {Code::not_found, 412, Reason::no_such_value},
+    {Code::already_exists, 412, Reason::value_exists},
+    {Code::conflict, 409, Reason::wrong_state},
+    {Code::too_large, 413, Reason::body_too_large},
+    {Code::idempotency_mismatch, 422, Reason::idempotency_key_reused},
+    {Code::overloaded, 503, Reason::overloaded},
+    {Code::unavailable, 503, Reason::not_ready},
+    {Code::timeout, 504, Reason::timeout},
+    {Code::disk_full, 507, Reason::disk_full},
+    {Code::quota_exceeded, 507, Reason::store_full},
+    {Code::internal, 500, Reason::internal_error},
 };
 static_assert(std::size(cause_names) == static_cast<std::size_t>(Cause::internal) + 1);
 
@@ -30,17 +43,21 @@ Problem failure_problem(Failure failure, std::string_view error) {
         case Failure::no_leader:
             return passing(
                 Cause::unavailable,
-                "There is no leader, or it can't be reached; retry, or use another node.");
+                "There is no leader, or it can't be reached; retry, or use another node.",
+                Reason::no_leader);
         case Failure::overloaded:
             return passing(Cause::overloaded,
                            "This node or the leader is overloaded; retry later.");
         case Failure::dropped:
             return passing(Cause::unavailable,
-                           "The leader changed before the write was committed; retry it.");
+                           "The leader changed before the write was committed; retry it.",
+                           Reason::leader_changed);
         case Failure::interrupted:
-            return passing(Cause::unavailable, "The leader was lost before it responded.");
+            return passing(Cause::unavailable, "The leader was lost before it responded.",
+                           Reason::leader_changed);
         case Failure::draining:
-            return passing(Cause::unavailable, "This node is shutting down; use another node.");
+            return passing(Cause::unavailable, "This node is shutting down; use another node.",
+                           Reason::shutting_down);
         case Failure::disk_full:
             return {.cause = Cause::disk_full,
                     .detail =
@@ -50,13 +67,13 @@ Problem failure_problem(Failure failure, std::string_view error) {
         case Failure::unknown:
             return {Cause::timeout, "The request timed out."};
         case Failure::unsupported:
-            return passing(Cause::unavailable, error);
+            return passing(Cause::unavailable, error, Reason::cluster_too_old);
         case Failure::conflict:
-            return {Cause::conflict, std::string(error)};
+            return {Cause::conflict, std::string(error), Reason::membership_conflict};
         case Failure::not_member:
-            return {Cause::not_found, std::string(error)};
+            return {Cause::not_found, std::string(error), Reason::no_such_member};
         case Failure::disk_error:
-            return {Cause::internal, std::string(error)};
+            return {Cause::internal, std::string(error), Reason::disk_error};
         case Failure::timeout:
         case Failure::none:
             break;
@@ -74,6 +91,12 @@ int status_of(Cause cause) {
     return cause_names[static_cast<std::size_t>(cause)].status;
 }
 
+Reason reason_of(const Problem& problem) {
+    return problem.reason == Reason::none
+               ? cause_names[static_cast<std::size_t>(problem.cause)].usual_reason
+               : problem.reason;
+}
+
 std::string shown(std::string_view text) {
     constexpr std::size_t shown_bytes_max = 64;
     std::string result = "\"";
@@ -82,12 +105,12 @@ std::string shown(std::string_view text) {
     return result;
 }
 
-Problem invalid(std::string_view detail) {
-    return {Cause::invalid, std::string(detail)};
+Problem invalid(std::string_view detail, Reason reason) {
+    return {Cause::invalid, std::string(detail), reason};
 }
 
-Problem passing(Cause cause, std::string_view detail) {
-    return {.cause = cause, .detail = std::string(detail), .retry_after_s = 1};
+Problem passing(Cause cause, std::string_view detail, Reason reason) {
+    return {.cause = cause, .detail = std::string(detail), .reason = reason, .retry_after_s = 1};
 }
 
 Problem invalid_token() {
@@ -137,12 +160,13 @@ Problem problem_of(const fsm::Output& output, std::string_view idempotency_key) 
                     "--max-data-bytes; cairn usage and GET /v1/usage show what fills it."};
         case fsm::Status::grant_full:
             return {Cause::quota_exceeded,
-                    "The write would exceed the max_bytes of your token's grant."};
+                    "The write would exceed the max_bytes of your token's grant.",
+                    Reason::grant_full};
         default:  // another node broke the protocol
             return {Cause::internal,
                     "The leader's response doesn't match the request; check that all nodes run the "
                     "same version.",
-                    Outcome::unknown};
+                    Reason::internal_error, Outcome::unknown};
     }
 }
 

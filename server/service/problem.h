@@ -3,6 +3,7 @@
 // Plain values, for any thread. `detail` may contain anything that a client sent.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <stdexcept>
@@ -14,6 +15,7 @@
 
 #include "fsm/types.h"
 #include "server/base/problem_code.h"
+#include "server/base/problem_reason.h"
 #include "server/node/backend.h"
 
 namespace cairn::server {
@@ -51,13 +53,15 @@ struct FailedOperation {
 
 struct Problem {
     Cause cause = Cause::internal;
-    std::string detail;  // for people
+    std::string detail;            // for people
+    Reason reason = Reason::none;  // none: the usual one of `cause`; see reason_of()
     Outcome outcome = Outcome::none;
     int retry_after_s = 0;         // 0: a retry doesn't help, or needn't wait
     fsm::Index current_index = 0;  // of the value whose condition failed; 0: none
     std::uint64_t leader = 0;      // 0: not known, or of no use
     std::vector<FailedOperation> failed = {};
-    // More exactly than `cause`, if one of these is the reason.
+    std::size_t max_value_bytes = 0;  // the limit, if a value or body is too large; otherwise 0
+    // More exactly than `cause`, for the errors of the etcd API.
     Failure failure = Failure::none;
     fsm::Refusal refusal = fsm::Refusal::none;
 };
@@ -74,13 +78,15 @@ using Result = boost::system::result<T, Problem>;
 // How the audit log and the clients of every transport name a cause.
 Code code_of(Cause cause);
 int status_of(Cause cause);
+// Never Reason::none.
+Reason reason_of(const Problem& problem);
 
 // At most 64 bytes of what a client sent, in quotes, for a detail.
 std::string shown(std::string_view text);
 
-Problem invalid(std::string_view detail);
+Problem invalid(std::string_view detail, Reason reason = Reason::none);
 // Something that passes: the client should retry after a second.
-Problem passing(Cause cause, std::string_view detail);
+Problem passing(Cause cause, std::string_view detail, Reason reason = Reason::none);
 Problem invalid_token();
 Problem missing_value(std::string_view name);
 Problem wrong_index(fsm::Index current_index);

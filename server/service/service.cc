@@ -175,7 +175,8 @@ Awaitable<Result<std::unique_ptr<Subscription>>> Service::subscribe(Context& con
     if (!subscription) {
         Problem problem =
             passing(Cause::overloaded,
-                    "This node has too many streams; close some of yours, or use another node.");
+                    "This node has too many streams; close some of yours, or use another node.",
+                    Reason::too_many_streams);
         problem.leader = view_.leader.load();
         co_return problem;
     }

@@ -277,7 +277,8 @@ Problem Subscription::problem() const {
         return {Cause::overloaded,
                 history_lost_ ? "This node received a snapshot and missed changes; subscribe again "
                                 "with the cursor."
-                              : "The client reads too slowly; subscribe again with the cursor."};
+                              : "The client reads too slowly; subscribe again with the cursor.",
+                Reason::fell_behind};
     }
     if (failure_ == Failure::none) {
         return caller_.refusal().value_or(invalid_token());

@@ -53,11 +53,12 @@ Result<Value> unless_refused(const fsm::Output& output, Value result) {
         case fsm::Status::ok:
             return result;
         case fsm::Status::not_found:
-            return Problem{Cause::not_found, "There is no such token."};
+            return Problem{Cause::not_found, "There is no such token.", Reason::no_such_token};
         case fsm::Status::conflict:
             return Problem{Cause::conflict,
                            "This is the last permanent token of an administrator; create another "
-                           "one first."};
+                           "one first.",
+                           Reason::last_admin_token};
         case fsm::Status::invalid:
             return Problem{Cause::conflict,
                            "The token was not created. The first token must be for an "
@@ -93,7 +94,8 @@ Result<NewToken> result_of(const CreateToken& call, Write::Answer& answer,
         return Problem{Cause::conflict,
                        "Another token is for the certificate " +
                            shown(call.wanted.token.certificate) +
-                           "; revoke that token first, or use another common name."};
+                           "; revoke that token first, or use another common name.",
+                       Reason::certificate_in_use};
     }
     return unless_refused(answer.output, call.wanted);
 }

@@ -27,18 +27,22 @@ Problem operation_problem(const TransactionFailure& failure, const WriteSubject&
     const std::string name = shown(fsm::any_name(failure));
     switch (failure.reason()) {
         case TransactionFailure::NO_LEASE:
-            return {Cause::wrong_index, "The lease " + name + " doesn't exist."};
+            return {Cause::wrong_index, "The lease " + name + " doesn't exist.",
+                    Reason::no_such_lease};
         case TransactionFailure::LEASE_FULL:
-            return {Cause::conflict, "The lease " + name + " has " +
-                                         std::to_string(fsm::tied_values_max) + " values already."};
+            return {Cause::conflict,
+                    "The lease " + name + " has " + std::to_string(fsm::tied_values_max) +
+                        " values already.",
+                    Reason::lease_full};
         case TransactionFailure::LEASE_TIED:
-            return invalid("A lease can't have a lease itself: " + name + ".");
+            return invalid("A lease can't have a lease itself: " + name + ".",
+                           Reason::lease_has_lease);
         case TransactionFailure::TOO_MANY:
-            return {
-                Cause::conflict,
-                "With " + name + ", the request deletes more than " +
-                    std::to_string(fsm::deleted_together_max) +
-                    " values, including those that end with their lease; delete fewer at once."};
+            return {Cause::conflict,
+                    "With " + name + ", the request deletes more than " +
+                        std::to_string(fsm::deleted_together_max) +
+                        " values, including those that end with their lease; delete fewer at once.",
+                    Reason::too_many_deletes};
         default:
             break;
     }
@@ -86,9 +90,11 @@ std::optional<Problem> check_value_size(std::size_t value_bytes, const Terms& te
     if (value_bytes <= terms.max_value_bytes) {
         return std::nullopt;
     }
-    return Problem{Cause::too_large, "The value is too large; the limit is " +
-                                         std::to_string(terms.max_value_bytes) +
-                                         " bytes (--max-value-bytes)."};
+    return Problem{.cause = Cause::too_large,
+                   .detail = "The value is too large; the limit is " +
+                             std::to_string(terms.max_value_bytes) + " bytes (--max-value-bytes).",
+                   .reason = Reason::value_too_large,
+                   .max_value_bytes = terms.max_value_bytes};
 }
 
 std::optional<Problem> check_idempotency_key(const Guard& guard) {
@@ -174,8 +180,9 @@ Result<v1::TransactionOutput> transaction_output(const fsm::Output& output, int 
                                                  const WriteSubject& subject) {
     if (output.kind == fsm::Output::Kind::transaction && output.status == fsm::Status::invalid) {
         return invalid("The transaction would return more than " +
-                       std::to_string(fsm::returned_bytes_max) +
-                       " bytes of values; get fewer at once.");
+                           std::to_string(fsm::returned_bytes_max) +
+                           " bytes of values; get fewer at once.",
+                       Reason::result_too_large);
     }
     v1::TransactionOutput message;
     const bool is_read =

@@ -533,3 +533,17 @@ scenario("unit: durations", async () => {
     good(error instanceof TypeError, wrong);
   }
 });
+
+scenario("client: an error has the node's reason; that of an older node comes from its text", async () => {
+  let problem;
+  const server = createServer((_request, response) => response.writeHead(400).end(JSON.stringify(problem)));
+  await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const cairn = connect([`http://127.0.0.1:${server.address().port}`]);
+  const detail = 'The body has an unknown member "keep_expiry".';
+  const reasons = [];
+  for (problem of [{ reason: "unknown_member", detail: "Any text." }, { detail }, { reason: "newer", detail }, { detail: "No." }]) {
+    reasons.push(await cairn.set("k", "v").catch((error) => error.reason ?? "none"));
+  }
+  server.close();
+  same(reasons, ["unknown_member", "unknown_member", "newer", "none"], "reasons");
+});

@@ -163,9 +163,9 @@ scenario("expiry: a deleted value becomes permanent only if it was, or after a q
 
 scenario("expiry: while older members can't keep it, the editor asks", async (browser) => {
   const { cairn, page, close, show, stored } = await begin(browser);
-  const json = { detail: 'The body has an unknown member "keep_expiry".', code: "INVALID" };
+  const json = { detail: "Any text.", code: "UNAVAILABLE", reason: "cluster_too_old", outcome: "not_applied" };
   await page.route("**/v1/values/k?*", (route) =>
-    route.request().postData()?.includes("keep_expiry") ? route.fulfill({ status: 400, json }) : route.continue(),
+    route.request().postData()?.includes("keep_expiry") ? route.fulfill({ status: 503, json }) : route.continue(),
   );
   await cairn.set("k", "old", { lease: "session" });
   await show("k");

@@ -102,8 +102,9 @@ class Case:
         assert (line["name"], line.get("operations")) == (name, operation and [{"type": operation, "name": name}]), line
         return line
 
-    def check_refused(self, answer, status, code):
+    def check_refused(self, answer, status, code, reason=None):
         assert (answer.status, answer.code, answer.outcome) == (status, code, "not_applied"), answer
+        assert reason in (None, answer.reason), answer
         assert not self.is_changed(), "it was refused, and applied"
 
     def close(self):
@@ -128,7 +129,7 @@ def a_write_needs_a_valid_token(case):
 
 def a_write_needs_the_right(case):
     for token in (case.rig.reader, case.rig.outsider):
-        case.check_refused(case.write(token), 403, "FORBIDDEN")
+        case.check_refused(case.write(token), 403, "FORBIDDEN", "not_permitted")
         assert "index" not in case.check_line(403)
 
 
@@ -148,7 +149,7 @@ def a_write_needs_a_valid_name(case):
 
 
 def a_value_has_a_limit(case):
-    case.check_refused(case.write(value="v" * (VALUE_BYTES_MAX + 1)), 413, "TOO_LARGE")
+    case.check_refused(case.write(value="v" * (VALUE_BYTES_MAX + 1)), 413, "TOO_LARGE", "value_too_large")
     case.check_line(413)
 
 
@@ -163,7 +164,7 @@ def a_grant_limits_the_data(case):
     if not case.transport.has_value:  # it doesn't grow the data
         assert answer.status == 200 and case.is_changed(), answer
         return
-    case.check_refused(answer, 507, "QUOTA_EXCEEDED")
+    case.check_refused(answer, 507, "QUOTA_EXCEEDED", "grant_full")
     assert f'{grant["max_bytes"]} bytes under "{prefix}"' in answer.detail, answer
     case.check_line(507)
     assert case.admin.delete(filler).status == 200
@@ -173,7 +174,7 @@ def a_grant_limits_the_data(case):
 
 def a_full_store_refuses_growth(case):
     answer = case.write(value="v" * VALUE_BYTES_MAX)
-    case.check_refused(answer, 507, "QUOTA_EXCEEDED")
+    case.check_refused(answer, 507, "QUOTA_EXCEEDED", "store_full")
     assert "--max-data-bytes" in answer.detail, answer
     case.check_line(507)
 
@@ -195,7 +196,7 @@ def an_idempotency_key_applies_a_write_once(case):
 def an_idempotency_key_is_for_one_request(case):
     case.write(name=f"{case.name}-2", key=case.name)
     case.new_lines()
-    case.check_refused(case.write(key=case.name), 422, "IDEMPOTENCY_MISMATCH")
+    case.check_refused(case.write(key=case.name), 422, "IDEMPOTENCY_MISMATCH", "idempotency_key_reused")
     case.check_line(422)
 
 
@@ -226,7 +227,7 @@ def a_write_outlives_its_connection(case):
 
 
 def no_write_begins_without_its_line(case):
-    case.check_refused(case.write(), 503, "UNAVAILABLE")
+    case.check_refused(case.write(), 503, "UNAVAILABLE", "audit_log_failed")
 
 
 # ---- rules for transactions that only read

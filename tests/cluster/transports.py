@@ -26,8 +26,8 @@ from test_value_attributes import field, fields
 # `address` is the one of this machine that it connects from.
 Caller = collections.namedtuple("Caller", "node token address")
 # `status` is that of HTTP, or ENDED. `result` is the value for readers; for writers, anything that a replay repeats.
-Answer = collections.namedtuple("Answer", "status code outcome is_replayed result detail",
-                                defaults=(None, None, False, None, None))
+Answer = collections.namedtuple("Answer", "status code outcome is_replayed result detail reason",
+                                defaults=(None, None, False, None, None, None))
 ENDED = "ended"  # the node closed the stream
 
 JSON = "application/json"
@@ -45,7 +45,7 @@ def reset(connection):
 
 
 def refusal(problem):
-    return Answer(problem["status"], problem["code"], problem.get("outcome"), detail=problem["detail"])
+    return Answer(problem["status"], problem["code"], problem.get("outcome"), detail=problem["detail"], reason=problem["reason"])
 
 
 def in_base64(value):
@@ -259,7 +259,8 @@ class Multiplexed:
     def _from_protobuf(message):
         if 12 in message:
             error = fields(message[12])
-            return Answer(error[3], error[5].decode(), error.get(6, b"").decode() or None, detail=error[4].decode())
+            return Answer(error[3], error[5].decode(), error.get(6, b"").decode() or None, detail=error[4].decode(),
+                          reason=error[9].decode())
         result = fields(message[3])[2].decode() if 3 in message else message.get(11) or message.get(15)
         return result and Answer(200, is_replayed=13 in message, result=result)
 

@@ -179,40 +179,41 @@ bool parse_plain_body(std::string_view body, std::string& value) {
     return fsm::is_valid_utf8(text);
 }
 
-std::optional<std::string> take_put_member(const std::string& name, nlohmann::json& member,
-                                           Put& body) {
+std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& member, Put& body) {
     if (name == "prev_index") {
         if (!member.is_number_unsigned()) {
-            return "\"prev_index\" must be a whole number from 0 to 18446744073709551615.";
+            return invalid("\"prev_index\" must be a whole number from 0 to 18446744073709551615.");
         }
         body.prev_index = member.get<fsm::Index>();
         return std::nullopt;
     }
     if (name == "create" || name == "keep_expiry") {
         if (!member.is_boolean()) {
-            return '"' + name + "\" must be true or false.";
+            return invalid('"' + name + "\" must be true or false.");
         }
         (name == "create" ? body.create : body.keep_expiry) = member.get<bool>();
         return std::nullopt;
     }
     if (name != "value" && name != "value_base64" && name != "ttl") {
-        return "The body has an unknown member " + shown(name) +
-               "; supported: value, value_base64, ttl, prev_index, create, lease, lease_base64, "
-               "keep_expiry.";
+        return invalid(
+            "The body has an unknown member " + shown(name) +
+                "; supported: value, value_base64, ttl, prev_index, create, lease, lease_base64, "
+                "keep_expiry.",
+            Reason::unknown_member);
     }
     if (!member.is_string()) {
-        return name == "value" ? value_member_error(member)
-               : name == "ttl" ? ttl_member_error(member)
-                               : base64_member_error(name, member);
+        return invalid(name == "value" ? value_member_error(member)
+                       : name == "ttl" ? ttl_member_error(member)
+                                       : base64_member_error(name, member));
     }
     auto& text = member.get_ref<std::string&>();
     if (name == "value") {
         body.value = std::move(text);
     } else if (name == "ttl") {
         body.ttl_ns = parse_duration(text);
-        return body.ttl_ns ? std::nullopt : std::optional(ttl_error(text));
+        return body.ttl_ns ? std::nullopt : std::optional(invalid(ttl_error(text)));
     } else if (!decode_base64(text, body.value)) {
-        return base64_member_error(name, member);
+        return invalid(base64_member_error(name, member));
     }
     return std::nullopt;
 }
@@ -259,36 +260,38 @@ std::optional<std::string> take_bytes_member(nlohmann::json& object, const std::
     return bytes;
 }
 
-std::optional<std::string> parse_put_body(std::string_view body, Put& result) {
+std::optional<Problem> parse_put_body(std::string_view body, Put& result) {
     if (parse_plain_body(body, result.value)) {
         return std::nullopt;
     }
     if (body.empty()) {
-        return "The body is empty; send a JSON object such as {\"value\":\"text\"}.";
+        return invalid("The body is empty; send a JSON object such as {\"value\":\"text\"}.");
     }
     std::string fault;
     nlohmann::json json = parse_json_body(body, fault);
     if (!fault.empty()) {
         const bool is_document =
             fault.starts_with("has more than") || fault.starts_with("is nested");
-        return "The body " + fault + "." +
-               (is_document ? " To store a JSON document as it is, PUT it to /v1/raw/NAME." : "");
+        return invalid(
+            "The body " + fault + "." +
+            (is_document ? " To store a JSON document as it is, PUT it to /v1/raw/NAME." : ""));
     }
     if (!json.is_object()) {
-        return "The body must be a JSON object.";
+        return invalid("The body must be a JSON object.");
     }
     return parse_put_members(json, result);
 }
 
-std::optional<std::string> parse_put_members(nlohmann::json& object, Put& result) {
+std::optional<Problem> parse_put_members(nlohmann::json& object, Put& result) {
     result = {};
     if (object.contains("lease") || object.contains("lease_base64")) {
         result.lease = take_bytes_member(object, "lease").value_or("");
         if (!fsm::is_storable_name(result.lease)) {
-            return find_base64_error(object, "lease")
-                .value_or(
-                    "\"lease\" must be the name of a value: a string of 1 to 4096 bytes, or "
-                    "\"lease_base64\" instead.");
+            return invalid(
+                find_base64_error(object, "lease")
+                    .value_or(
+                        "\"lease\" must be the name of a value: a string of 1 to 4096 bytes, or "
+                        "\"lease_base64\" instead."));
         }
     }
     for (auto& [name, member] : object.items()) {
@@ -297,9 +300,10 @@ std::optional<std::string> parse_put_members(nlohmann::json& object, Put& result
         }
     }
     if (object.contains("value") == object.contains("value_base64")) {
-        return object.contains("value")
-                   ? "The body has both \"value\" and \"value_base64\"; send only one of them."
-                   : "The body has no \"value\" (text) or \"value_base64\" (any bytes).";
+        return invalid(
+            object.contains("value")
+                ? "The body has both \"value\" and \"value_base64\"; send only one of them."
+                : "The body has no \"value\" (text) or \"value_base64\" (any bytes).");
     }
     return std::nullopt;
 }

@@ -45,9 +45,9 @@ std::optional<std::string> take_bytes_member(nlohmann::json& object, const std::
 
 // Parses {"value" or "value_base64", "ttl"?, "prev_index"?, "create"?, "lease"? or "lease_base64"?,
 // "keep_expiry"?}. Unknown members are errors, because a mistyped one would otherwise change what
-// the write does. `result` is new. Returns an error message, or none.
-std::optional<std::string> parse_put_body(std::string_view body, Put& result);
-std::optional<std::string> parse_put_members(nlohmann::json& object, Put& result);
+// the write does. `result` is new. Returns what is wrong, or none.
+std::optional<Problem> parse_put_body(std::string_view body, Put& result);
+std::optional<Problem> parse_put_members(nlohmann::json& object, Put& result);
 
 // Parses {"ttl"}. Returns an error message, or none.
 std::optional<std::string> parse_touch_body(std::string_view body, std::int64_t& ttl_ns);

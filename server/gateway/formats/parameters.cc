@@ -214,6 +214,7 @@ std::optional<std::string> parse_parameter(const QueryParameter& given, std::uin
         return row.name == given.name && (row.input & inputs) != 0;
     });
     if (known == std::end(known_parameters)) {
+        parameters.has_unknown = true;
         return "The query parameter " + shown(given.name) + " is not supported here.";
     }
     return known->parse(given, parameters);

@@ -63,6 +63,7 @@ struct Parameters {
     std::optional<std::int64_t> ttl_ns;
     bool keep_expiry = false;
     bool details = false;
+    bool has_unknown = false;  // parsing failed at a parameter that the route doesn't have
     std::optional<std::string> name;
     std::string prefix;
     bool is_prefix = false;

@@ -14,17 +14,17 @@ namespace cairn::server {
 namespace {
 
 using Message = v1::TransactionOperation;
-using Error = std::optional<std::string>;
+using MaybeProblem = std::optional<Problem>;
 
 // Takes {`index_name`?}, the rest of an operation. An empty `index_name` means none.
 template <typename Part>
-Error take_named(const nlohmann::json& json, std::string_view index_name, Part set_index) {
+MaybeProblem take_named(const nlohmann::json& json, std::string_view index_name, Part set_index) {
     for (const auto& [name, member] : json.items()) {
         if (name.empty() || name != index_name) {
-            return "has an unknown member " + shown(name);
+            return invalid("has an unknown member " + shown(name), Reason::unknown_member);
         }
         if (!member.is_number_unsigned()) {
-            return shown(name) + " must be a whole number";
+            return invalid(shown(name) + " must be a whole number");
         }
         set_index(member.template get<fsm::Index>());
     }
@@ -32,24 +32,25 @@ Error take_named(const nlohmann::json& json, std::string_view index_name, Part s
 }
 
 // One operation, such as {"check":{"name":"c","index":7}}.
-Error take_operation(nlohmann::json& json, Message& message) {
+MaybeProblem take_operation(nlohmann::json& json, Message& message) {
     if (!json.is_object() || json.size() != 1) {
-        return "must be an object with one member: put, delete, check or get";
+        return invalid("must be an object with one member: put, delete, check or get");
     }
     const std::string kind = json.begin().key();
     nlohmann::json& content = json.begin().value();
     const std::optional<std::string> name = take_bytes_member(content, "name");
     if (!name) {
-        if (const Error error = find_base64_error(content, "name")) {
-            return shown(kind) + ": " + *error;
+        if (const auto error = find_base64_error(content, "name")) {
+            return invalid(shown(kind) + ": " + *error);
         }
-        return shown(kind) +
-               " must be an object with a \"name\", or with \"name_base64\" in standard base64";
+        return invalid(
+            shown(kind) +
+            " must be an object with a \"name\", or with \"name_base64\" in standard base64");
     }
     if (kind == "put") {
         Put put;
-        if (Error error = parse_put_members(content, put)) {
-            return "put: " + *error;
+        if (MaybeProblem error = parse_put_members(content, put)) {
+            return invalid("put: " + error->detail, error->reason);
         }
         put.name = *name;
         move_put(put, *message.mutable_put());
@@ -64,7 +65,7 @@ Error take_operation(nlohmann::json& json, Message& message) {
     if (kind == "check") {
         fsm::set_any_name(*name, *message.mutable_check());
         if (!content.contains("index")) {
-            return "check has no \"index\"; 0 means that the value must not exist";
+            return invalid("check has no \"index\"; 0 means that the value must not exist");
         }
         return take_named(content, "index",
                           [&](fsm::Index index) { message.mutable_check()->set_index(index); });
@@ -73,7 +74,7 @@ Error take_operation(nlohmann::json& json, Message& message) {
         fsm::set_any_name(*name, *message.mutable_get());
         return take_named(content, "", [](fsm::Index) {});
     }
-    return "has an unknown type " + shown(kind) + "; supported: put, delete, check, get";
+    return invalid("has an unknown type " + shown(kind) + "; supported: put, delete, check, get");
 }
 
 fsm::Value value_of(const atomix::multiraft::atomic::value::v1::Value& message,
@@ -112,21 +113,22 @@ void append_result(const v1::TransactionResult& result, std::string& out) {
 
 }  // namespace
 
-Error parse_transaction_json(std::string_view body, v1::Transaction& transaction) {
+MaybeProblem parse_transaction_json(std::string_view body, v1::Transaction& transaction) {
     std::string fault;
     nlohmann::json json = parse_json_body(body, fault, transaction_json_values_max);
     if (!fault.empty()) {
-        return "The body " + fault + ".";
+        return invalid("The body " + fault + ".");
     }
     if (!json.is_object() || json.size() != 1 || !json.contains("operations") ||
         !json["operations"].is_array()) {
-        return "The body must be {\"operations\":[…]}.";
+        return invalid("The body must be {\"operations\":[…]}.");
     }
     int number = 0;
     for (nlohmann::json& operation : json["operations"]) {
-        if (const Error error = take_operation(operation, *transaction.add_operations())) {
-            return "Operation " + std::to_string(number) + " " + *error +
-                   (error->ends_with('.') ? "" : ".");
+        if (const MaybeProblem error = take_operation(operation, *transaction.add_operations())) {
+            return invalid("Operation " + std::to_string(number) + " " + error->detail +
+                               (error->detail.ends_with('.') ? "" : "."),
+                           error->reason);
         }
         ++number;
     }

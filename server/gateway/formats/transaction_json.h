@@ -8,12 +8,12 @@
 #include <string_view>
 
 #include "cairn/server/v1/transaction.pb.h"
+#include "server/service/problem.h"
 
 namespace cairn::server {
 
-// Parses {"operations":[…]}. Returns an error message, or none.
-std::optional<std::string> parse_transaction_json(std::string_view body,
-                                                  v1::Transaction& transaction);
+// Parses {"operations":[…]}. Returns what is wrong, or none.
+std::optional<Problem> parse_transaction_json(std::string_view body, v1::Transaction& transaction);
 
 // Keeps one operation too many, which is enough for the error. Freeing a million takes long, so
 // this belongs on the thread that parsed them.

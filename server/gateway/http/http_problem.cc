@@ -10,18 +10,18 @@
 namespace cairn::server {
 namespace {
 
-Code code_of_refusal(int status) {
+std::pair<Code, Reason> names_of_refusal(int status) {
     switch (status) {
         case 408:
-            return Code::timeout;
+            return {Code::timeout, Reason::timeout};
         case 413:
-            return Code::too_large;
+            return {Code::too_large, Reason::body_too_large};
         case 414:
-            return Code::uri_too_long;
+            return {Code::uri_too_long, Reason::uri_too_long};
         case 431:
-            return Code::headers_too_large;
+            return {Code::headers_too_large, Reason::headers_too_large};
         default:
-            return Code::invalid;
+            return {Code::invalid, Reason::invalid_request};
     }
 }
 
@@ -41,11 +41,12 @@ HttpProblem::HttpProblem(Problem of_service)
       code(code_of(of_service.cause)),
       problem(std::move(of_service)) {}
 
-HttpProblem::HttpProblem(int http_status, Code problem_code, std::string_view detail)
-    : status(http_status), code(problem_code), problem(invalid(detail)) {}
+HttpProblem::HttpProblem(int http_status, Code problem_code, Reason reason, std::string_view detail)
+    : status(http_status), code(problem_code), problem(invalid(detail, reason)) {}
 
 HttpProblem refusal(int status, std::string_view detail) {
-    HttpProblem refused(status, code_of_refusal(status), detail);
+    const auto [code, reason] = names_of_refusal(status);
+    HttpProblem refused(status, code, reason, detail);
     refused.problem.outcome = Outcome::not_applied;
     return refused;
 }
@@ -57,6 +58,7 @@ void append_problem_json(const HttpProblem& problem, std::string& out) {
     append_member("status", static_cast<std::uint64_t>(problem.status), out);
     append_member("detail", facts.detail, out);
     append_member("code", name_of(problem.code), out);
+    append_member("reason", name_of(reason_of(facts)), out);
     if (facts.outcome != Outcome::none) {
         append_member("outcome", name_of(facts.outcome), out);
     }
@@ -71,6 +73,9 @@ void append_problem_json(const HttpProblem& problem, std::string& out) {
         out += '}';
     }
     out += facts.failed.empty() ? "" : "]";
+    if (facts.max_value_bytes != 0) {
+        append_member("max_value_bytes", facts.max_value_bytes, out);
+    }
     if (facts.leader != 0) {
         append_member("leader", facts.leader, out);
     }

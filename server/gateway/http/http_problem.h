@@ -1,5 +1,5 @@
-// Errors as application/problem+json (RFC 9457), with a `code` for programs and a `detail` for
-// people.
+// Errors as application/problem+json (RFC 9457), with a `code` and a `reason` for programs and a
+// `detail` for people.
 //
 // Pure functions for any thread. `detail` may contain anything that a client sent.
 #pragma once
@@ -15,7 +15,7 @@ struct HttpProblem {
     // Implicit, so that a route can return what the service returned.
     HttpProblem(Problem of_service);
     // One that only HTTP has.
-    HttpProblem(int http_status, Code problem_code, std::string_view detail);
+    HttpProblem(int http_status, Code problem_code, Reason reason, std::string_view detail);
 
     int status;
     Code code;

@@ -144,8 +144,9 @@ Result<ChangeMember> parse_new_member(const ApiRequest& request) {
     }
     for (const auto& [key, value] : json.items()) {
         if (key != "id" && key != "raft" && key != "learner") {
-            return invalid("The body has an unknown member " + shown(key) +
-                           "; supported: id, raft, learner.");
+            return invalid(
+                "The body has an unknown member " + shown(key) + "; supported: id, raft, learner.",
+                Reason::unknown_member);
         }
     }
     const auto id = json.find("id");

@@ -130,7 +130,7 @@ inline constexpr std::string_view protobuf_type = "application/x-protobuf";
 
 inline HttpProblem unsupported_media_type(
     std::string_view detail = "Send the body as JSON with Content-Type: application/json.") {
-    return {415, Code::unsupported_media_type, detail};
+    return {415, Code::unsupported_media_type, Reason::unsupported_media_type, detail};
 }
 
 }  // namespace cairn::server

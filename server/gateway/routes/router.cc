@@ -40,7 +40,7 @@ std::string allowed_methods(std::span<const Route> found) {
 }
 
 HttpResponse wrong_method(int status, std::string_view detail) {
-    HttpProblem problem(status, Code::method_not_allowed, detail);
+    HttpProblem problem(status, Code::method_not_allowed, Reason::method_not_allowed, detail);
     problem.problem.outcome = Outcome::not_applied;
     return problem;
 }
@@ -51,7 +51,7 @@ std::optional<HttpResponse> check_destination(const ApiRequest& request) {
     const auto host = http.host();
     if (host.data() != nullptr && !host_allowed(host, request.options.allowed_hosts)) {
         return HttpProblem(
-            421, Code::forbidden,
+            421, Code::forbidden, Reason::host_not_allowed,
             "The host " + shown(host) +
                 " is not allowed; use this node's IP address, or allow the host with "
                 "--allowed-host.");
@@ -63,7 +63,8 @@ std::optional<HttpResponse> check_destination(const ApiRequest& request) {
         const bool is_of_etcd = request.path.starts_with("/v3/") || request.path == "/version";
         return Problem{Cause::not_found,
                        std::string("This path does not exist; /openapi.json lists all paths.") +
-                           (is_of_etcd ? " The etcd API has its own port, set with --etcd." : "")};
+                           (is_of_etcd ? " The etcd API has its own port, set with --etcd." : ""),
+                       Reason::no_such_path};
     }
     if (request.route == nullptr && http.method != "OPTIONS") {
         const std::string methods = allowed_methods(request.routes);
@@ -77,7 +78,8 @@ std::optional<HttpResponse> check_destination(const ApiRequest& request) {
     if ((request.is_write || is_stream) && !origin_allowed(http, request.options.origins)) {
         return Problem{Cause::forbidden,
                        "Web pages of other origins can't write or open streams; allow an origin "
-                       "with --allowed-origin."};
+                       "with --allowed-origin.",
+                       Reason::origin_not_allowed};
     }
     return std::nullopt;
 }
@@ -229,7 +231,8 @@ std::optional<HttpResponse> check_request(ApiRequest& request) {
         return refuse_stranger(request);
     }
     if (const auto error = read_inputs(request)) {
-        return invalid(*error);
+        return invalid(*error,
+                       request.parameters.has_unknown ? Reason::unknown_parameter : Reason::none);
     }
     const auto coding = request.http.header("Content-Encoding");
     if ((request.route->inputs & Input::body) != 0 && !coding.empty() &&

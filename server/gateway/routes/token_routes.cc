@@ -109,30 +109,32 @@ std::string take_grant(nlohmann::json& json, fsm::Token& token) {
     return {};
 }
 
-// Returns an error message, or an empty string.
-std::string take_body(std::string_view body, fsm::Token& token) {
+// Returns what is wrong, or none.
+std::optional<Problem> take_body(std::string_view body, fsm::Token& token) {
     std::string fault;
     nlohmann::json json = parse_json_body(body, fault, token_json_values_max);
     if (!fault.empty()) {
-        return "The body " + fault + ".";
+        return invalid("The body " + fault + ".");
     }
     const bool has_both = json.is_object() && json.contains("name") && json["name"].is_string() &&
                           json.contains("grants") && json["grants"].is_array();
     if (!has_both) {
-        return "The body must be "
-               "{\"name\":\"ci\",\"grants\":[{\"prefix\":\"app/\",\"access\":\"write\"}]}, "
-               "with an optional \"ttl\" and \"certificate\".";
+        return invalid(
+            "The body must be "
+            "{\"name\":\"ci\",\"grants\":[{\"prefix\":\"app/\",\"access\":\"write\"}]}, "
+            "with an optional \"ttl\" and \"certificate\".");
     }
     for (const auto& [key, value] : json.items()) {
         if (key != "name" && key != "grants" && key != "ttl" && key != "certificate") {
-            return "The body has an unknown member " + shown(key) +
-                   "; supported: name, grants, ttl, certificate.";
+            return invalid("The body has an unknown member " + shown(key) +
+                               "; supported: name, grants, ttl, certificate.",
+                           Reason::unknown_member);
         }
     }
     token.name = json["name"].get<std::string>();
     for (nlohmann::json& grant : json["grants"]) {
         if (std::string error = take_grant(grant, token); !error.empty()) {
-            return error;
+            return invalid(error);
         }
     }
     if (json.contains("certificate")) {
@@ -140,9 +142,9 @@ std::string take_body(std::string_view body, fsm::Token& token) {
             json["certificate"].is_string() ? json["certificate"].get<std::string>() : "";
         if (token.certificate.empty() ||
             token.certificate.size() > fsm::token_certificate_bytes_max) {
-            return fmt::format(
+            return invalid(fmt::format(
                 "\"certificate\" must be the common name of a client certificate, 1 to {} bytes.",
-                fsm::token_certificate_bytes_max);
+                fsm::token_certificate_bytes_max));
         }
     }
     if (json.contains("ttl")) {
@@ -150,17 +152,19 @@ std::string take_body(std::string_view body, fsm::Token& token) {
                                 ? parse_duration(json["ttl"].get_ref<const std::string&>())
                                 : std::nullopt;
         if (!ttl_ns) {
-            return ttl_member_error(json["ttl"]);
+            return invalid(ttl_member_error(json["ttl"]));
         }
         token.deadline_ns = *ttl_ns;
     }
-    return {};
+    return std::nullopt;
 }
 
 Result<CreateToken> parse_token(const ApiRequest& request) {
     CreateToken call;
-    const std::string error = take_body(request.http.body, call.wanted.token);
-    return error.empty() ? Result<CreateToken>(std::move(call)) : invalid(error);
+    if (auto problem = take_body(request.http.body, call.wanted.token)) {
+        return std::move(*problem);
+    }
+    return call;
 }
 
 Awaitable<HttpResponse> post_token(ApiRequest& request) {
@@ -246,7 +250,8 @@ void set_cookie(const ApiRequest& request, std::string_view value, std::int64_t 
 
 // Only pages of this very node use its cookie.
 Problem other_page() {
-    return {Cause::forbidden, "Only this node's own dashboard can use sessions."};
+    return {Cause::forbidden, "Only this node's own dashboard can use sessions.",
+            Reason::origin_not_allowed};
 }
 
 Awaitable<HttpResponse> post_session(ApiRequest& request) {

@@ -14,7 +14,7 @@ Result<Transact> parse_transaction(const ApiRequest& request) {
     const std::string_view body = request.http.body;
     if (!request.has_content_type(protobuf_type)) {
         if (const auto error = parse_transaction_json(body, call.transaction)) {
-            return invalid(*error);
+            return *error;
         }
         return call;
     }

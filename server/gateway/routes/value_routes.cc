@@ -157,7 +157,7 @@ Result<Put> with_conditions(const ApiRequest& request, Put put) {
 Result<Put> parse_put(const ApiRequest& request) {
     Put put;
     if (const auto error = parse_put_body(request.http.body, put)) {
-        return invalid(*error);
+        return *error;
     }
     return with_conditions(request, std::move(put));
 }

@@ -119,9 +119,11 @@ Task StreamMultiplexer::subscribe(std::uint64_t id, const v1::Subscribe& subscri
     Result<StreamRequest> request =
         is_in_use(id) ? invalid(id_in_use) : parse_subscribe(subscribe, encoding_);
     if (request && channels_.size() >= limits_.subscriptions_max) {
-        request = Problem{Cause::overloaded, "A WebSocket can have at most " +
-                                                 std::to_string(limits_.subscriptions_max) +
-                                                 " subscriptions; open another."};
+        request =
+            Problem{Cause::overloaded,
+                    "A WebSocket can have at most " + std::to_string(limits_.subscriptions_max) +
+                        " subscriptions; open another.",
+                    Reason::too_many_streams};
     }
     if (!request) {
         answer(error_message(id, request.error(), encoding_));
@@ -143,7 +145,8 @@ void StreamMultiplexer::unsubscribe(std::uint64_t id) {
     const auto found = channels_.find(id);
     if (found == channels_.end()) {
         const Problem problem{Cause::not_found,
-                              "There is no subscription with the id " + std::to_string(id) + "."};
+                              "There is no subscription with the id " + std::to_string(id) + ".",
+                              Reason::no_such_subscription};
         answer(error_message(id, problem, encoding_));
         return;
     }

@@ -39,6 +39,7 @@ TEST_CASE("problem: members and headers") {
                        {"status", 412},
                        {"detail", "Say \"why\"\n"},
                        {"code", "CONFLICT"},
+                       {"reason", "condition_failed"},
                        {"outcome", "not_applied"},
                        {"current_index", 42},
                        {"leader", 3}});
@@ -55,7 +56,8 @@ TEST_CASE("problem: what isn't known is left out") {
     CHECK(body["code"] == "NOT_FOUND");
     CHECK(body["status"] == 412);
     CHECK(body.size() == 5);
-    CHECK(json_of(Problem{Cause::timeout, "x", Outcome::unknown})["outcome"] == "unknown");
+    CHECK(json_of(Problem{Cause::timeout, "x", Reason::none, Outcome::unknown})["outcome"] ==
+          "unknown");
 }
 
 TEST_CASE("problem: every cause has the status and the code of the table") {

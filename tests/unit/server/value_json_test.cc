@@ -35,7 +35,7 @@ std::string value_json(std::string bytes, std::int64_t deadline_ns = 0, std::int
 
 std::string body_error(std::string_view body) {
     Put result;
-    return parse_put_body(body, result).value_or("");
+    return parse_put_body(body, result).value_or(Problem()).detail;
 }
 
 TEST_CASE("find byte: every byte at every place of texts around the size of a vector") {

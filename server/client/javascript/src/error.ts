@@ -7,6 +7,8 @@ export class CairnError extends Error {
   readonly status: number;
   /** Such as NOT_FOUND or CONFLICT; see "Errors" in the HTTP API. */
   readonly code: string;
+  /** Finer than `code`, such as `value_too_large`. Missing if no node responded, and for most errors of older nodes. */
+  readonly reason: string | undefined;
   /** Of a write. `not_applied`: nothing changed. `unknown`: it may have been applied. */
   readonly outcome: "not_applied" | "unknown" | undefined;
   /** Of the value, if a condition failed. */
@@ -20,6 +22,7 @@ export class CairnError extends Error {
     super(message, { cause: about.cause });
     this.status = about.status ?? 0;
     this.code = about.code;
+    this.reason = about.reason;
     this.outcome = about.outcome;
     this.currentIndex = about.currentIndex;
     this.failed = about.failed;
@@ -37,6 +40,7 @@ export interface FailedCondition {
 export interface ErrorDetails {
   status?: number;
   code: string;
+  reason?: string;
   outcome?: "not_applied" | "unknown";
   currentIndex?: number;
   failed?: readonly FailedCondition[];
@@ -49,9 +53,25 @@ interface Problem {
   detail?: string;
   title?: string;
   code?: string;
+  reason?: string;
   outcome?: "not_applied" | "unknown";
   current_index?: number;
   failed?: { operation: number; name: string; current_index?: number }[];
+}
+
+/** Older nodes send no reason. These parts of their texts identify the errors that callers decide by. */
+const old_texts: readonly (readonly [reason: string, words: string])[] = [
+  ["value_too_large", "The value is too large"],
+  ["body_too_large", "The body is too large"],
+  ["cluster_too_old", "not available yet"],
+  ["unknown_parameter", "is not supported here"],
+  ["unknown_member", "has an unknown member"],
+];
+
+function reasonOf({ reason, detail }: Problem, status: number): string | undefined {
+  // Other errors quote names, which can contain any words.
+  const may_match = typeof detail === "string" && [400, 413, 503].includes(status);
+  return reason ?? old_texts.find(([, words]) => may_match && detail.includes(words))?.[0];
 }
 
 /** The error that a response describes. */
@@ -66,6 +86,7 @@ export async function errorOf(response: Response): Promise<CairnError> {
   return new CairnError(problem.detail || problem.title || `HTTP status ${status}`, {
     status,
     code: problem.code ?? "INTERNAL",
+    reason: reasonOf(problem, status),
     outcome: problem.outcome,
     currentIndex: problem.current_index,
     retryAfter: Number(response.headers.get("Retry-After")) || undefined,
@@ -79,6 +100,10 @@ export async function errorOf(response: Response): Promise<CairnError> {
 
 export function hasStatus(error: unknown, ...statuses: number[]): error is CairnError {
   return error instanceof CairnError && statuses.includes(error.status);
+}
+
+export function hasReason(error: unknown, ...reasons: string[]): error is CairnError {
+  return error instanceof CairnError && reasons.includes(error.reason ?? "");
 }
 
 /** 0: no node responded. */

@@ -2,7 +2,7 @@
 //
 // Saving is compare-and-set against the version that the edit began with. Until something is typed, that is always the
 // current one.
-import { hasStatus } from "cairn-client/error";
+import { hasReason, hasStatus } from "cairn-client/error";
 import { setRequest, type Request, type SetOptions } from "cairn-client/requests";
 import { expiryOf, toBytes, type Bytes, type Expiry, type Value } from "cairn-client/values";
 import { sizeText } from "../base/bytes";
@@ -44,7 +44,7 @@ function canFollow(earlier: Value, later: Value): boolean {
 
 /** An older node doesn't know the member, and a newer one refuses it while older ones are members. */
 function lacksKeepExpiry(error: unknown): boolean {
-  return hasStatus(error, 400, 503) && error.outcome !== "unknown" && error.message.includes("keep_expiry");
+  return hasReason(error, "unknown_member", "cluster_too_old") && error.outcome !== "unknown";
 }
 
 const default_value_bytes_max = 1 << 20;

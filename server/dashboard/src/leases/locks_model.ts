@@ -1,7 +1,7 @@
 // The rows of the Locks view. It reads a page when somebody scrolls there, and reads the rows in sight again and again.
 //
 // The stream of events has no renewals, and would bring every write of the store.
-import { hasStatus } from "cairn-client/error";
+import { hasReason, hasStatus } from "cairn-client/error";
 import { binaryOf } from "cairn-client/names";
 import { Store } from "../base/store";
 import { problemText } from "../connection/api";
@@ -125,7 +125,7 @@ export class LocksModel {
       return tick_ms;
     } catch (error) {
       this.due_at_ms = 0;
-      const is_old = hasStatus(error, 400) && error.message.includes("not supported");
+      const is_old = hasReason(error, "unknown_parameter");
       const status = hasStatus(error, 403) ? "forbidden" : is_old ? "unsupported" : "failed";
       if (!signal.aborted) this.state.update({ status, failure: problemText(error) });
       return retry_after_ms;
