@@ -134,10 +134,12 @@ std::string restart_text(const Json& cluster) {
             next = &member;
         }
     }
-    return next == nullptr ? "-"
-                           : fmt::format("{}node {}{}", is_mixed ? "next is " : "begin with ",
-                                         shown(*next, "id"),
-                                         voters < 3 ? "; requests fail until it is back" : "");
+    return next == nullptr
+               ? "-"
+               : fmt::format(
+                     "{}node {}{}",
+                     is_mixed ? "next is " : "not needed; a rolling restart would begin with ",
+                     shown(*next, "id"), voters < 3 ? "; requests fail until it is back" : "");
 }
 
 // "12.0 MiB of 47.7 MiB (25 %)"

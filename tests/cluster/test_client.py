@@ -271,7 +271,7 @@ def test_the_cluster_is_shown_and_changed(make_cluster):
     for node in cluster.nodes:
         text = done(cairn([node.http_port], "status")).decode()
         assert f"leader   node {leader.id}, " in text, text
-        assert " on all members\nrestart  begin with node " in text, text
+        assert " on all members\nrestart  not needed; a rolling restart would begin with node " in text, text
         rows = [line.split() for line in text.splitlines()[-3:]]
         assert [row[0] for row in rows] == ["1", "2", "3"], text
         # Whoever is asked, the leader tells how far they are.

@@ -354,16 +354,17 @@ TEST_CASE("client: the status names the member to restart next") {
         return text.substr(begin, text.find("\n\n") - begin);
     };
     CHECK(status({"0.9.0", "0.9.0", "0.9.0"}, 1) ==
-          "version  0.9.0 on all members\nrestart  begin with node 2");
+          "version  0.9.0 on all members\nrestart  not needed; a rolling restart would begin with "
+          "node 2");
     CHECK(status({"0.9.0", "0.10.0", "0.9.0"}, 1) ==
           "version  0.10.0 on node 2; 0.9.0 on nodes 1, 3\nrestart  next is node 3");
     CHECK(status({"0.9.0", "0.10.0", "0.10.0"}, 1) ==
           "version  0.10.0 on nodes 2, 3; 0.9.0 on node 1\nrestart  next is node 1");
     CHECK(status({"1.0", "", "1.0"}, 1, 2) ==
           "version  1.0 on nodes 1, 3; unknown on node 2\nrestart  wait until node 2 is ready");
-    CHECK(
-        status({"1.0"}, 1) ==
-        "version  1.0 on all members\nrestart  begin with node 1; requests fail until it is back");
+    CHECK(status({"1.0"}, 1) ==
+          "version  1.0 on all members\nrestart  not needed; a rolling restart would begin with "
+          "node 1; requests fail until it is back");
 }
 
 TEST_CASE("client: a list of tokens") {
