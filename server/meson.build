@@ -11,6 +11,7 @@ base_sources = files(
   'base/duration.cc',
   'base/endpoint.cc',
   'base/json_text.cc',
+  'base/launcher.cc',
   'base/machine.cc',
   'base/name_check.cc',
   'base/nearest_word.cc',

@@ -104,7 +104,7 @@ scenario("without a majority no write looks successful, and the page says what t
   await ask({ do: "kill", node: 3 });
   const outage = incident(page, "Writes fail: nodes 2 and 3 are unreachable");
   await outage.getByText("1 of 3 voters is up, 2 are needed.").waitFor();
-  await outage.getByText("cairn serve --id 2 ").waitFor();
+  await outage.getByText("Start node 2 the same way as before").waitFor();
   await outage.getByText(/\d writes per second \(.*\) fail/).waitFor();
   await until("no writes", async () => (await figure(page, "Requests per second", "writes")) === 0);
   good((await figure(page, "Requests per second", "failed")) > 1, "failed ones are shown");

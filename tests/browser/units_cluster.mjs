@@ -123,11 +123,23 @@ scenario("unit: while no node answers only that is told", async () => {
 scenario("unit: members are started as they were before", async () => {
   const { startStep } = await load("cluster/commands.ts");
   const commandOf = (raft, http) => startStep(member(2, { raft, http }), { node: 1, members: [] }, false).command;
-  equal(commandOf("127.0.0.1:7081", "127.0.0.1:8081"), "cairn serve --id 2 --data-dir DIR --http 127.0.0.1:8081 --raft 127.0.0.1:7081", "on this machine");
-  good(commandOf("127.0.0.1:7081", "https://127.0.0.1:8081").includes("--http 127.0.0.1:8081 --raft 127.0.0.1:7081 --tls-cert FILE"), "with TLS");
+  equal(commandOf("127.0.0.1:7081", "https://127.0.0.1:8081"), undefined, "no line that lacks its options");
   equal(commandOf("node-2:7080", "127.0.0.1:8081"), "docker compose -f deploy/compose.yml up -d node-2", "in Docker");
   equal(commandOf("cairn-2.cairn-nodes.default.svc.cluster.local:7080"), "kubectl describe pod cairn-2 --namespace default", "in Kubernetes");
   equal(commandOf("db2.example.com:7080", "https://db2.example.com:8080"), "ssh root@db2.example.com systemctl start cairn", "on a server");
+  const stepOf = (started_by, systemd_unit, more) => startStep(member(2, more), { node: 1, members: [], started_by, systemd_unit }, false);
+  const local = { raft: "127.0.0.1:7081", http: "127.0.0.1:8081" };
+  equal(stepOf("systemd", "store.service").command, "ssh root@10.0.0.2 systemctl start store", "the unit's name");
+  equal(stepOf("systemd", "cairn.service", local).command, "sudo systemctl start cairn", "a unit on this machine");
+  same(stepOf("systemd", "cairn@1.service"), { text: "Start the systemd unit of node 2. That of node 1 is cairn@1.service." }, "a template");
+  same(stepOf("systemd"), { text: "Start the systemd unit of node 2." }, "a user's unit");
+  equal(stepOf("kubernetes").command, "kubectl get pods", "pods with other names");
+  equal(stepOf("container").command, "docker ps --all", "a container on a server");
+  const up = stepOf("deploy/up", undefined, local);
+  good(up.text.includes("run deploy/up again with the same options") && !up.command, up.text);
+  same(stepOf("other"), { text: "Start node 2 the same way as before, with the same options and data directory." }, "by hand");
+  const expected = { disk_id: undefined, match_index: 0 };
+  equal(stepOf("systemd", "cairn.service", expected).command, "ssh root@10.0.0.2 systemctl start cairn", "a founder that never ran");
 });
 
 scenario("unit: a member's card leads with how it is", async () => {

@@ -2,6 +2,7 @@
 import re
 import time
 
+import cluster as harness
 from client import parse_time, wait_until
 
 
@@ -115,3 +116,16 @@ def test_members_tell_the_port_that_the_system_chose(make_cluster):
             origin = f"http://{address}"
             answer = node.client().request("GET", "/v1/cluster", headers={"Origin": origin})
             assert answer.headers.get("Access-Control-Allow-Origin") == origin, (origin, answer)
+
+
+def test_a_node_says_what_started_it(make_cluster):
+    node = make_cluster(1, start=False).nodes[0]
+    serve = [harness.binary, "serve", "--id", "1", "--data-dir", node.data_dir, "--http", f"127.0.0.1:{node.http_port}",
+             "--raft", node.raft_address, "--initial-cluster", f"1={node.raft_address}"]
+    # A shell inherits the variables of the service or pod that it runs in.
+    for pid, expected in (("$$", "systemd"), ("$PPID", "other")):
+        node.run(["sh", "-c", f'SYSTEMD_EXEC_PID={pid} exec "$@"', "sh", *serve],
+                 harness.clean_environment(KUBERNETES_SERVICE_HOST="localhost"))
+        wait_until(node.ready, 20 * harness.slowness, "the node is ready")
+        assert node.status()["started_by"] == expected
+        node.terminate()

@@ -47,6 +47,7 @@ def test_up_and_down(directory, name):
         ports = ("--http-port", http, "--raft-port", raft)
         assert "Started 2 nodes" in scripts.run("up", "--nodes", 2, *ports)
         assert Client(http).put(name, "kept").status == 201
+        assert Client(http).request("GET", "/v1/cluster").json["started_by"] == "deploy/up"
         # What can't be is refused, and changes nothing.
         assert "--raft-port" in scripts.run("up", "--raft-port", raft + 10, status=1)
         with socket.create_server(("127.0.0.1", 0)) as taken:

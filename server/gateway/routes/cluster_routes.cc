@@ -10,6 +10,7 @@
 
 #include "server/base/address.h"
 #include "server/base/digest_field.h"
+#include "server/base/launcher.h"
 #include "server/gateway/formats/cluster_json.h"
 #include "server/gateway/formats/json_body.h"
 #include "server/gateway/http/gzip.h"
@@ -37,13 +38,22 @@ HttpResponse compressed_if_accepted(const ApiRequest& request, HttpResponse resp
 
 // ---- status and health
 
+nlohmann::ordered_json with_launcher(nlohmann::ordered_json cluster) {
+    static const Launcher launcher = find_launcher();
+    cluster["started_by"] = launcher.kind;
+    if (!launcher.systemd_unit.empty()) {
+        cluster["systemd_unit"] = launcher.systemd_unit;
+    }
+    return cluster;
+}
+
 // This node's view, also without a leader.
 Awaitable<HttpResponse> get_cluster(ApiRequest& request) {
     const Result<ClusterStatus> status = co_await request.call(GetStatus{{Consistency::local}});
     if (!status) {
         co_return status.error();
     }
-    co_return compressed_if_accepted(request, json_response(cluster_json(*status)));
+    co_return compressed_if_accepted(request, json_response(with_launcher(cluster_json(*status))));
 }
 
 Awaitable<HttpResponse> get_livez(ApiRequest& /*request*/) {

@@ -64,27 +64,42 @@ export function clientLine(cluster: Cluster, command: string): string {
   return `cairn ${command}${endpoint ? ` --endpoint ${endpoint}` : ""}`;
 }
 
-/** A member that ran before, or that is expected for the first time. */
+function systemdStep({ id, raft }: Member, { node, started_by, systemd_unit }: Cluster): Step {
+  const unit = started_by ? (systemd_unit ?? "") : "cairn";
+  // A unit such as cairn@1 has another name for each node.
+  if (!/^[^@\d]+$/.test(unit)) return { text: `Start the systemd unit of node ${id}.${unit && ` That of node ${node} is ${unit}.`}` };
+  const host = hostOf(raft);
+  const ssh = isLoopback(host) ? "sudo" : `ssh root@${host.replace(/[[\]]/g, "")}`;
+  return { text: `Start node ${id}, if systemd runs it:`, command: `${ssh} systemctl start ${shellWord(unit.replace(/\.service$/, ""))}` };
+}
+
+/**
+ * A member that ran before, or that is expected for the first time. It is taken to be started like the node that
+ * answers; if that doesn't say how, the addresses decide. The options of a member that ran aren't known, so it never
+ * gets a `cairn serve` line.
+ */
 export function startStep(member: Member, cluster: Cluster, with_token: boolean): Step {
-  const { id, raft, http } = member;
-  if (neverStarted(member)) return firstStart(member, cluster, with_token);
+  const { id, raft, http, role } = member;
+  const { started_by } = cluster;
+  const is_managed = started_by !== undefined && started_by !== "other";
+  if (neverStarted(member) && !(is_managed && role === "voter")) return firstStart(member, cluster, with_token);
   const host = hostOf(raft);
   const pod = /^([^.]+)\.[^.]+\.([^.]+)\.svc(\.|$)/.exec(host);
-  if (pod) {
-    const command = `kubectl describe pod ${pod[1]} --namespace ${pod[2]}`;
+  if (pod || started_by === "kubernetes") {
+    const command = pod ? `kubectl describe pod ${pod[1]} --namespace ${pod[2]}` : "kubectl get pods";
     return { text: `Kubernetes restarts node ${id}. See what keeps it from starting:`, command };
   }
-  if (isLoopback(host)) {
-    const words = ["cairn", "serve", "--id", String(id), "--data-dir", dataDirectory(member)];
-    if (http) words.push("--http", http.replace("https://", ""));
-    words.push("--raft", raft, ...protection(raft, http?.startsWith("https://") ?? false, false));
-    return { text: `Start node ${id} with its data directory. If you used deploy/up, run that again.`, command: words.join(" ") };
+  const is_compose = http && isLoopback(hostOf(new URL(memberBase(http)).host)) && !isLoopback(host);
+  switch (started_by ?? (is_compose ? "container" : isLoopback(host) ? "other" : "systemd")) {
+    case "systemd":
+      return systemdStep(member, cluster);
+    case "container":
+      return is_compose
+        ? { text: `Start node ${id} again:`, command: `docker compose -f deploy/compose.yml up -d ${host}` }
+        : { text: `Start the container of node ${id} again, with docker start or podman start. Find it on its server:`, command: "docker ps --all" };
+    case "deploy/up":
+      return { text: `To start node ${id}, run deploy/up again with the same options. It restarts all nodes, and they keep their data.` };
+    default:
+      return { text: `Start node ${id} the same way as before, with the same options and data directory.` };
   }
-  if (http && isLoopback(hostOf(new URL(memberBase(http)).host))) {
-    return { text: `Start node ${id} again:`, command: `docker compose -f deploy/compose.yml up -d ${host}` };
-  }
-  return {
-    text: `Start node ${id}. Without the Debian package, use the command that you started it with before.`,
-    command: `ssh root@${host} systemctl start cairn`,
-  };
 }

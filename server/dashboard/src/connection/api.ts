@@ -37,6 +37,9 @@ export interface Cluster {
   not_ready_reason?: string;
   leader_since?: string;
   started_at?: string;
+  /** Older nodes don't say. */
+  started_by?: "systemd" | "kubernetes" | "container" | "deploy/up" | "other";
+  systemd_unit?: string;
   version?: string;
   snapshot_index?: number;
   disk_ms?: number;
