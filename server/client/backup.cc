@@ -19,6 +19,7 @@
 
 #include "raft/base/crc32c.h"
 #include "server/base/digest_field.h"
+#include "server/base/file_access.h"
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
 #include "server/client/descriptor.h"
@@ -95,6 +96,7 @@ class BackupTarget {
             return (::fsync(file_.get()) == 0 || errno == EINVAL || errno == EROFS) &&
                    file_.close();
         }
+        keep_access();
         if (::fsync(file_.get()) != 0) {
             return false;
         }
@@ -107,6 +109,16 @@ class BackupTarget {
     }
 
  private:
+    // A backup that only its owner can read is better than none, so a failure is only a warning.
+    void keep_access() const {
+        const std::string path = replaced_.value_or(path_);
+        const std::optional<server::FileAccess> old = server::FileAccess::of(path);
+        if (old ? !old->without_public_access().apply_to(file_.get()) : errno != ENOENT) {
+            complain("warning: " +
+                     system_error(path + ": can't keep its owner, group and permissions"));
+        }
+    }
+
     // Another download to the same file takes the name of the part.
     bool is_still_ours() const {
         struct stat status{};

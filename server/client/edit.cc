@@ -38,8 +38,7 @@ server::ParseResult<std::string> edit_in_file(const std::string& bytes, const st
     if (run_editor(path) != 0) {
         return server::parse_error("the editor failed, so nothing was changed");
     }
-    server::ParseResult<std::string> edited =
-        read_value({.source = ValueSource::file, .value = path});
+    server::ParseResult<std::string> edited = read_file(path, sendable_bytes_max());
     // Editors end the last line, also where it had no end.
     if (edited && edited->ends_with('\n') && !bytes.ends_with('\n')) {
         edited->pop_back();
@@ -77,7 +76,9 @@ int edit_value(const Options& options, Endpoints& endpoints) {
         return foreign_answer(asked);
     }
     const char* const directory = std::getenv("TMPDIR");
-    std::string path = std::string(directory == nullptr ? "/tmp" : directory) + "/cairn-XXXXXX";
+    std::string path =
+        std::string(directory == nullptr || *directory == '\0' ? "/tmp" : directory) +
+        "/cairn-XXXXXX";
     const int file = ::mkstemp(path.data());  // only for its owner
     if (file < 0) {
         complain(system_error(path));

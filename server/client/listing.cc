@@ -5,6 +5,9 @@
 
 #include <nlohmann/json.hpp>
 
+#include "server/base/byte_size.h"
+#include "server/base/machine.h"
+#include "server/base/printable.h"
 #include "server/client/failure.h"
 #include "server/client/output.h"
 #include "server/client/request.h"
@@ -47,16 +50,33 @@ bool is_folder_marker(const std::string& rest, const std::string& bytes) {
     return bytes.empty() && (rest.empty() || rest.ends_with('/'));
 }
 
+std::uint64_t held_bytes_max() {
+    static const std::uint64_t bytes = server::usable_memory_bytes() / 3;
+    return bytes;
+}
+
+std::uint64_t held_bytes(std::size_t name_bytes, std::uint64_t content_bytes) {
+    return 400 + 3 * name_bytes + content_bytes;
+}
+
 int read_stored_values(const Options& options, Endpoints& endpoints, StoredValues& values) {
     Options listing = options;
     listing.verb = Verb::list;
     listing.keys_only = false;
+    std::uint64_t total_bytes = 0;
     return for_each_page(listing, endpoints, [&](const Json& page, bool) {
         for (const Json& value : page["values"]) {
             const std::string name = name_of(value);
             std::optional<std::string> bytes = value_bytes(value);
             if (!bytes || !name.starts_with(options.name)) {
                 (void)foreign_answer({.endpoint = endpoints.current()});
+                return false;
+            }
+            total_bytes += held_bytes(name.size(), bytes->size());
+            if (total_bytes > held_bytes_max()) {
+                complain("the values under " + server::in_quotes(options.name) +
+                         " are too large for the memory of this machine; the limit is " +
+                         server::byte_size_text(held_bytes_max()));
                 return false;
             }
             if (std::string rest = name.substr(options.name.size());

@@ -34,7 +34,13 @@ using StoredValues = std::map<std::string, StoredValue>;
 // file nor a variable. `rest` is the name after the prefix of a folder.
 bool is_folder_marker(const std::string& rest, const std::string& bytes);
 
-// Reads all values under options.name into memory, except folder markers. Returns the exit status.
+// How much memory the values of a prefix may take, and how much the files of a folder.
+std::uint64_t held_bytes_max();
+// The memory for one value or file, with what is planned for it.
+std::uint64_t held_bytes(std::size_t name_bytes, std::uint64_t content_bytes);
+
+// Reads all values under options.name into memory, except folder markers. Refuses more than
+// held_bytes_max(). Returns the exit status.
 int read_stored_values(const Options& options, Endpoints& endpoints, StoredValues& values);
 
 }  // namespace cairn::client

@@ -1,28 +1,65 @@
 #include "server/client/output.h"
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
-#include <memory>
+#include <optional>
+#include <utility>
 
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fsm/types.h"
+#include "server/base/byte_size.h"
+#include "server/base/machine.h"
 #include "server/base/printable.h"
+#include "server/client/descriptor.h"
 
 namespace cairn::client {
 namespace {
 
-// More than any node accepts; anything larger isn't even read completely.
-constexpr std::size_t value_bytes_max = std::size_t{1} << 30U;
+// A request is copied several times on its way to the socket.
+std::size_t request_memory_bytes() {
+    static const std::size_t bytes = server::usable_memory_bytes() / 8;
+    return bytes;
+}
 
-struct Close {
-    void operator()(std::FILE* file) const { std::fclose(file); }
-};
-using File = std::unique_ptr<std::FILE, Close>;
+// None, with errno, if it failed; EFBIG if there are more than `bytes_max`.
+std::optional<std::string> read_whole(int descriptor, std::size_t bytes_max) {
+    std::string bytes;
+    if (struct stat status{}; ::fstat(descriptor, &status) == 0 && S_ISREG(status.st_mode)) {
+        const off_t left = std::max<off_t>(status.st_size - ::lseek(descriptor, 0, SEEK_CUR), 0);
+        if (std::cmp_greater(left, bytes_max)) {
+            errno = EFBIG;
+            return std::nullopt;
+        }
+        bytes.reserve(static_cast<std::size_t>(left));
+    }
+    std::array<char, 65536> piece;
+    while (const ssize_t size = ::read(descriptor, piece.data(), piece.size())) {
+        if (size > 0 && bytes.size() + static_cast<std::size_t>(size) > bytes_max) {
+            errno = EFBIG;
+            return std::nullopt;
+        }
+        if (size > 0) {
+            bytes.append(piece.data(), static_cast<std::size_t>(size));
+        } else if (errno != EINTR) {
+            return std::nullopt;
+        }
+    }
+    return bytes;
+}
+
+std::string too_large_text(const std::string& what, std::size_t bytes_max) {
+    return server::printable(what) + ": too large; the limit is " +
+           server::byte_size_text(bytes_max) +
+           (bytes_max == request_memory_bytes() ? " with the memory of this machine" : "");
+}
 
 }  // namespace
 
@@ -91,13 +128,39 @@ void complain(const std::string& reason) {
     std::fprintf(stderr, "cairn: %s\n", reason.c_str());
 }
 
-std::string write_file(const std::string& path, std::string_view bytes) {
-    File file(std::fopen(path.c_str(), "wb"));
-    if (!file || std::fwrite(bytes.data(), 1, bytes.size(), file.get()) != bytes.size() ||
-        std::fflush(file.get()) != 0) {
-        return system_error(path);
+bool overwrite_file(int descriptor, std::string_view bytes) {
+    struct stat status{};
+    if (::fstat(descriptor, &status) != 0 || !S_ISREG(status.st_mode)) {
+        return write_whole(descriptor, bytes);
     }
-    return std::fclose(file.release()) == 0 ? "" : system_error(path);
+    // Other errors only mean that the file system can't reserve space.
+    if (!bytes.empty() && ::fallocate(descriptor, FALLOC_FL_KEEP_SIZE, 0, std::ssize(bytes)) != 0 &&
+        (errno == ENOSPC || errno == EDQUOT || errno == EFBIG)) {
+        return false;
+    }
+    return write_whole(descriptor, bytes) &&
+           (status.st_size <= std::ssize(bytes) || ::ftruncate(descriptor, std::ssize(bytes)) == 0);
+}
+
+std::string write_file(const std::string& path, std::string_view bytes) {
+    Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_NOCTTY | O_CLOEXEC, 0666));
+    const bool is_written = file.is_open() && overwrite_file(file.get(), bytes) && file.close();
+    return is_written ? "" : system_error(path);
+}
+
+std::size_t sendable_bytes_max() {
+    return std::min(fsm::value_bytes_max, request_memory_bytes());
+}
+
+server::ParseResult<std::string> read_file(const std::string& path, std::size_t bytes_max) {
+    const Descriptor file(::open(path.c_str(), O_RDONLY | O_NOCTTY | O_CLOEXEC));
+    std::optional<std::string> bytes =
+        file.is_open() ? read_whole(file.get(), bytes_max) : std::nullopt;
+    if (!bytes) {
+        return server::parse_error(errno == EFBIG ? too_large_text(path, bytes_max)
+                                                  : system_error(path));
+    }
+    return *std::move(bytes);
 }
 
 server::ParseResult<std::string> read_value(const Options& options) {
@@ -106,23 +169,23 @@ server::ParseResult<std::string> read_value(const Options& options) {
     }
     const bool is_file = options.source == ValueSource::file && options.value != "-";
     const std::string what = is_file ? options.value : "standard input";
-    const File opened(is_file ? std::fopen(options.value.c_str(), "rb") : nullptr);
-    std::FILE* const file = is_file ? opened.get() : stdin;
-    if (file == nullptr) {
+    const Descriptor file(is_file ? ::open(what.c_str(), O_RDONLY | O_NOCTTY | O_CLOEXEC) : -1);
+    if (is_file && !file.is_open()) {
         return server::parse_error(system_error(what));
     }
-    std::string bytes;
-    std::array<char, 65536> piece;
-    while (const std::size_t size = std::fread(piece.data(), 1, piece.size(), file)) {
-        bytes.append(piece.data(), size);
-        if (bytes.size() > value_bytes_max) {
-            return server::parse_error(server::printable(what) + ": too large for a value");
-        }
+    // In JSON, one byte of a value can take six.
+    const std::size_t bytes_max = options.verb == Verb::transact
+                                      ? std::min(7 * fsm::value_bytes_max, request_memory_bytes())
+                                      : sendable_bytes_max();
+    std::optional<std::string> bytes = read_whole(is_file ? file.get() : STDIN_FILENO, bytes_max);
+    if (!bytes && errno == EFBIG) {
+        complain(too_large_text(what, bytes_max));
+        std::exit(exit_refused);  // NOLINT(concurrency-mt-unsafe)
     }
-    if (std::ferror(file) != 0) {
+    if (!bytes) {
         return server::parse_error(system_error(what));
     }
-    return bytes;
+    return *std::move(bytes);
 }
 
 }  // namespace cairn::client

@@ -41,10 +41,23 @@ std::string system_error(const std::string& what);
 // False, with errno, if it failed.
 bool write_whole(int descriptor, std::string_view bytes);
 
-// Writes into the file, whatever its kind. Returns an empty string, or what failed.
+// Makes `bytes` the content of a file that is open for writing. If the disk is too full for them,
+// the old content stays. False, with errno, if it failed.
+bool overwrite_file(int descriptor, std::string_view bytes);
+
+// Writes into the file, whatever its kind, so that it keeps its permissions and links. Returns an
+// empty string, or what failed.
 std::string write_file(const std::string& path, std::string_view bytes);
 
-// The value of set and update. The file "-" is standard input.
+// The most that a command can send as one value, with this machine's memory.
+std::size_t sendable_bytes_max();
+
+// A larger file is an error, and isn't read.
+server::ParseResult<std::string> read_file(const std::string& path, std::size_t bytes_max);
+
+// The value of set and update, or the body of a transaction. The file "-" is standard input. An
+// error means that the file can't be read. Input that is too large ends the program with
+// exit_refused, as if a node had refused it.
 server::ParseResult<std::string> read_value(const Options& options);
 
 }  // namespace cairn::client

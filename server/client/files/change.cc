@@ -29,7 +29,9 @@ bool print_changes(const Options& options, const std::string& folder,
         }
         return print(fmt::format(
             "{} {}{}\n{}", kind_of(change), server::printable(folder + change.rest), change.note,
-            with_diff ? line_diff(change.before.value_or(""), change.after.value_or("")) : ""));
+            with_diff && !change.hides_content
+                ? line_diff(change.before.value_or(""), change.after.value_or(""))
+                : ""));
     });
 }
 
@@ -47,6 +49,9 @@ int print_summary(const Options& options, std::span<const FileChange> changes, U
         if (options.verb == Verb::sync) {
             counts["extra"] = untouched.extra;
         }
+        if (untouched.excluded != 0) {
+            counts["excluded"] = untouched.excluded;
+        }
         if (index != 0) {
             counts["index"] = index;
         }
@@ -60,6 +65,7 @@ int print_summary(const Options& options, std::span<const FileChange> changes, U
     }
     text += index != 0 ? fmt::format(" at index {}", index) : "";
     text += fmt::format("; {} unchanged", untouched.equal);
+    text += untouched.excluded != 0 ? fmt::format("; {} excluded", untouched.excluded) : "";
     if (untouched.extra != 0) {
         text +=
             fmt::format("; kept {} without a file, which --prune would delete", untouched.extra);

@@ -12,18 +12,20 @@
 
 namespace cairn::client {
 
-// Of a value or of a file. The views must outlive it.
+// The change of a value or a file. The views must outlive it.
 struct FileChange {
     std::string rest;                        // the path within the folder
     std::optional<std::string_view> before;  // none: it is created
     std::optional<std::string_view> after;   // none: it is deleted
     std::string note = {};                   // for people; printable
+    bool hides_content = false;
 };
 
 // What stays as it is.
 struct Untouched {
     std::size_t equal = 0;
-    std::size_t extra = 0;  // values that --prune would delete
+    std::size_t extra = 0;     // values that --prune would delete
+    std::size_t excluded = 0;  // values that export doesn't write
 };
 
 // Prints a line for each, with `folder` before its path. With `with_diff`, the changed lines

@@ -1,49 +1,107 @@
 #include "server/client/files/export_folder.h"
 
 #include <algorithm>
+#include <climits>
+#include <cstdlib>
 #include <filesystem>
+#include <map>
 #include <set>
 #include <system_error>
 #include <vector>
 
+#include <nlohmann/json.hpp>
+
 #include "server/base/printable.h"
+#include "server/client/failure.h"
 #include "server/client/faults.h"
 #include "server/client/files/change.h"
 #include "server/client/files/folder_writer.h"
+#include "server/client/files/write_checks.h"
 #include "server/client/listing.h"
 #include "server/client/output.h"
+#include "server/client/request.h"
 
 namespace cairn::client {
 namespace {
 
+using server::FileAccess;
+
 class FolderExport {
  public:
-    FolderExport(const Options& options, const StoredValues& values)
-        : options_(options), values_(values), folder_(options.directory) {}
+    FolderExport(const Options& options, StoredValues values, Endpoints& endpoints)
+        : options_(options),
+          values_(std::move(values)),
+          endpoints_(endpoints),
+          folder_(options.directory),
+          rules_(options.directory, ignore_file_name, options.excluded, faults_) {}
 
     int run();
 
  private:
     using Found = FolderWriter::Found;
 
+    // The values that need a change, with what is at their path now.
+    std::map<std::string, Found> compare();
+    bool is_served_by_link(const std::string& rest, const Found& found);
     void find_pruned();
-    void plan(const std::string& rest, const std::string& bytes);
+    int check_emptiness();
     // Why `found` keeps the file from being written; empty: it doesn't.
     std::string obstacle(const std::string& rest, const Found& found) const;
-    int write() const;
+    // These plan a change and return an empty string, or why it would fail.
+    std::string plan_update(const std::string& rest);
+    std::string plan_creation(const std::string& rest, const Found& found);
+    std::string pass_on_access(const std::string& rest, bool changes_kind);
+    void plan(const std::map<std::string, Found>& differing);
+
+    std::string write(const FileChange& change);
+    int write_all();
+    void remove_emptied_folders() const;
+    int verify();
+
+    void check(const std::string& fault) {
+        if (!fault.empty() && fault != last_fault_) {  // one folder can stop many files
+            faults_.add(last_fault_ = fault);
+        }
+    }
+    void refuse(const std::string& rest, const std::string& reason) {
+        faults_.add(server::in_quotes(options_.name + rest) + " can't be a file: " + reason);
+    }
 
     const Options& options_;
-    const StoredValues& values_;
+    StoredValues values_;
+    Endpoints& endpoints_;
     const FolderWriter folder_;
     Faults faults_;
+    std::string last_fault_;
+    IgnoreRules rules_;
+    DiskSpace space_;
+    std::set<std::string> linked_;  // the paths that links with a value lead through
     std::set<std::string> pruned_;
-    std::vector<FileChange> changes_;  // deletions first, which can make room
+    std::set<std::string> kept_;  // has no value, but --prune leaves it
+    std::set<std::string> folders_;
+    std::map<std::string, FileAccess> access_;  // for the file or folder that replaces a path
+    std::set<std::string> overwritten_;         // in place
+    std::vector<FileChange> changes_;           // deletions first, which can make room
     Untouched untouched_;
 };
 
+const std::string& path_in(const std::string& entry) {
+    return entry;
+}
+
+const std::string& path_in(const StoredValues::value_type& entry) {
+    return entry.first;
+}
+
+// The entries of a sorted container that are in the folder `rest`.
 template <class Sorted>
-auto first_in_folder(const Sorted& sorted, const std::string& rest) {
-    return sorted.lower_bound(rest + "/");
+std::vector<std::string> paths_below(const Sorted& sorted, const std::string& rest) {
+    std::vector<std::string> paths;
+    for (auto entry = sorted.lower_bound(rest + "/");
+         entry != sorted.end() && path_in(*entry).starts_with(rest + "/"); ++entry) {
+        paths.push_back(path_in(*entry));
+    }
+    return paths;
 }
 
 bool contains_working_directory(const std::string& directory) {
@@ -53,36 +111,118 @@ bool contains_working_directory(const std::string& directory) {
            std::ranges::mismatch(folder, std::filesystem::current_path(error)).in1 == folder.end();
 }
 
+// Why `directory` isn't a folder and can't become one; empty: it is or can.
+std::string directory_fault(std::string directory) {
+    directory.erase(std::max<std::size_t>(directory.find_last_not_of('/') + 1, 1));
+    std::error_code error;
+    if (std::filesystem::is_directory(directory, error)) {
+        return "";
+    }
+    if (std::filesystem::exists(std::filesystem::symlink_status(directory, error))) {
+        return server::in_quotes(directory) + " is a file, not a folder";
+    }
+    return creation_fault(directory);
+}
+
+// Whether the path will have its value, although nothing is written through its link.
+bool FolderExport::is_served_by_link(const std::string& rest, const Found& found) {
+    const FolderWriter::Route route = folder_.follow(rest);
+    linked_.insert(route.steps.begin(), route.steps.end());
+    const auto target = route.target ? values_.find(*route.target) : values_.end();
+    return target == values_.end() ? found.is_equal
+                                   : target->second.bytes == values_.at(rest).bytes;
+}
+
+std::map<std::string, FolderExport::Found> FolderExport::compare() {
+    std::map<std::string, Found> differing;
+    // Paths can share a file without a link, such as on a file system that ignores case.
+    std::map<std::pair<dev_t, ino_t>, const StoredValues::value_type*> by_file;
+    for (const auto& entry : values_) {
+        const auto& [rest, value] = entry;
+        if (const std::string reason = path_fault(rest); !reason.empty()) {
+            refuse(rest, reason);
+            continue;
+        }
+        if (const auto below = paths_below(values_, rest); !below.empty()) {
+            refuse(rest, "it is also the folder of " + server::in_quotes(options_.name + below[0]));
+            continue;
+        }
+        server::ParseResult<Found> found = folder_.look(rest, value.bytes);
+        if (!found) {
+            check(found.error().text);
+            continue;
+        }
+        if (found->kind == Found::Kind::file && found->rest == rest &&
+            found->status.st_nlink == 1) {
+            const auto* const first =
+                by_file.try_emplace({found->status.st_dev, found->status.st_ino}, &entry)
+                    .first->second;
+            if (first->second.bytes != value.bytes) {
+                refuse(rest, "it is the same file as " + server::in_quotes(first->first));
+            }
+        }
+        if (found->kind == Found::Kind::link ? is_served_by_link(rest, *found) : found->is_equal) {
+            ++untouched_.equal;
+        } else {
+            differing.emplace(rest, *std::move(found));
+        }
+    }
+    return differing;
+}
+
 void FolderExport::find_pruned() {
     if (contains_working_directory(options_.directory)) {
         faults_.add("--prune doesn't delete files in the current folder or above it; if " +
                     server::in_quotes(options_.directory) + " is the right one, change to another");
         return;
     }
-    const server::ParseResult<std::vector<std::string>> files = folder_.list();
-    if (!files) {
-        faults_.add(files.error().text);
+    const server::ParseResult<FolderWriter::Listing> listing = folder_.list(rules_);
+    if (!listing) {
+        faults_.add(listing.error().text);
         return;
     }
-    // Most likely a misspelled prefix.
-    if (values_.empty() && !files->empty() && !options_.allow_empty) {
-        faults_.add("there are no values under " + server::in_quotes(options_.name) +
-                    ", so --prune would delete every file; if you want that, add --allow-empty");
-        return;
-    }
-    for (const std::string& rest : *files) {
-        // A link to a folder stays if values are found through it.
-        const auto below = first_in_folder(values_, rest);
-        std::error_code error;
-        const bool is_used_link = below != values_.end() && below->first.starts_with(rest + "/") &&
-                                  std::filesystem::is_symlink(folder_.path_of(rest), error);
-        if (!values_.contains(rest) && !is_used_link) {
-            pruned_.insert(rest);
+    kept_.insert(listing->skipped.begin(), listing->skipped.end());
+    folders_.insert(listing->folders.begin(), listing->folders.end());
+    for (const std::string& rest : listing->files) {
+        if (!values_.contains(rest)) {
+            (linked_.contains(rest) ? kept_ : pruned_).insert(rest);
         }
     }
-    for (const std::string& rest : pruned_) {
-        changes_.push_back({rest, "", std::nullopt});
+}
+
+// Refuses to delete every file, unless that is clearly meant. Returns the exit status of a request.
+int FolderExport::check_emptiness() {
+    if (!values_.empty() || pruned_.empty()) {
+        return exit_done;
     }
+    const std::string cause = "there are no values under " + server::in_quotes(options_.name);
+    if (!options_.allow_empty) {  // most likely a misspelled prefix, or a cluster without its data
+        faults_.add(cause + ", so --prune would delete every file; if you want that, add " +
+                    "--allow-empty");
+        return exit_done;
+    }
+    // Under `watch --exec`, nobody has chosen this moment. The option then covers values that were
+    // deleted, but not a cluster that has lost them, which also has no history of them.
+    if (std::getenv("CAIRN_INDEX") == nullptr) {  // NOLINT(concurrency-mt-unsafe)
+        return exit_done;
+    }
+    constexpr std::size_t asked_max = 20;
+    auto rest = pruned_.begin();
+    for (std::size_t i = 0; i < asked_max && rest != pruned_.end(); ++i, ++rest) {
+        const Asked asked = endpoints_.ask(
+            make_question({.verb = Verb::history, .name = options_.name + *rest}, {}),
+            Repeat::harmless);
+        if (asked.verdict.exit_status == exit_unavailable) {
+            return fail(options_, asked);
+        }
+        if (!member_of(parse_json(asked.reply.body), "versions").empty()) {
+            return exit_done;
+        }
+    }
+    faults_.add(cause +
+                ", and no history of their deletion; the cluster may have lost its data. To delete "
+                "the files, run this command outside of watch --exec");
+    return exit_done;
 }
 
 std::string FolderExport::obstacle(const std::string& rest, const Found& found) const {
@@ -93,13 +233,12 @@ std::string FolderExport::obstacle(const std::string& rest, const Found& found) 
         case Found::Kind::file:
             return found.rest == rest || pruned_.contains(found.rest)
                        ? ""
-                       : path + " is a file, not a folder; remove it or add --prune";
-        case Found::Kind::folder: {
-            const auto below = first_in_folder(pruned_, rest);
-            return below != pruned_.end() && below->starts_with(rest + "/")
+                       : path + " is a file, not a folder; remove it" +
+                             (options_.prune ? "" : " or add --prune");
+        case Found::Kind::folder:
+            return folders_.contains(rest) && paths_below(kept_, rest).empty()
                        ? ""
                        : path + " is a folder; remove it";
-        }
         case Found::Kind::link:
             return path + " is a symbolic link, which is never written through; remove it";
         case Found::Kind::special:
@@ -108,32 +247,104 @@ std::string FolderExport::obstacle(const std::string& rest, const Found& found) 
     return path + " is not a regular file; remove it";
 }
 
-void FolderExport::plan(const std::string& rest, const std::string& bytes) {
-    const auto fault = [&](const std::string& reason) {
-        faults_.add(server::in_quotes(options_.name + rest) + " can't be a file: " + reason);
-    };
-    if (const std::string reason = path_fault(rest); !reason.empty()) {
-        return fault(reason);
+std::string FolderExport::pass_on_access(const std::string& rest, bool changes_kind) {
+    const std::string path = folder_.path_of(rest);
+    if (std::string fault = removal_fault(path); !fault.empty()) {
+        return fault;
     }
-    if (const auto below = first_in_folder(values_, rest);
-        below != values_.end() && below->first.starts_with(rest + "/")) {
-        return fault("it is also the folder of " + server::in_quotes(options_.name + below->first));
+    const std::optional<FileAccess> old = FileAccess::of(path);
+    if (!old) {
+        return system_error(path);
     }
-    const server::ParseResult<Found> found = folder_.look(rest, bytes);
-    if (!found) {
-        faults_.add(found.error().text);
-    } else if (found->is_equal) {
-        ++untouched_.equal;
-    } else if (const std::string reason = obstacle(rest, *found); !reason.empty()) {
-        fault(reason);
-    } else if (found->kind == Found::Kind::file && found->rest == rest) {
-        changes_.push_back({rest, "", bytes});
-    } else {
-        changes_.push_back({rest, std::nullopt, bytes});
+    const auto entry = access_.emplace(rest, changes_kind ? old->for_other_kind() : *old).first;
+    return access_fault(path, entry->second);
+}
+
+std::string FolderExport::plan_update(const std::string& rest) {
+    const std::string path = folder_.path_of(rest);
+    const std::string& bytes = values_.at(rest).bytes;
+    changes_.push_back({rest, "", bytes});
+    std::string fault = pass_on_access(rest, false);
+    if (fault.empty()) {
+        fault = space_.take(path, bytes.size());
+        space_.release(path);
+    } else if (can_overwrite(path)) {
+        overwritten_.insert(rest);
+        space_.release(path);
+        fault = space_.take(path, bytes.size());
+    }
+    return fault;
+}
+
+std::string FolderExport::plan_creation(const std::string& rest, const Found& found) {
+    const std::string path = folder_.path_of(rest);
+    const std::string& bytes = values_.at(rest).bytes;
+    changes_.push_back({rest, std::nullopt, bytes});
+    if (found.kind == Found::Kind::folder) {
+        for (const std::string& below : paths_below(folders_, rest)) {
+            check(removal_fault(folder_.path_of(below)));
+        }
+    }
+    const std::string fault = found.kind == Found::Kind::nothing || path.size() >= PATH_MAX
+                                  ? creation_fault(path)
+                                  : pass_on_access(found.rest, true);
+    return fault.empty() ? space_.take(path, bytes.size()) : fault;
+}
+
+void FolderExport::plan(const std::map<std::string, Found>& differing) {
+    for (const std::string& rest : pruned_) {
+        changes_.push_back({rest, "", std::nullopt});
+        check(removal_fault(folder_.path_of(rest)));
+        space_.release(folder_.path_of(rest));
+    }
+    for (const auto& [rest, found] : differing) {
+        if (const std::string reason = obstacle(rest, found); !reason.empty()) {
+            refuse(rest, reason);
+        } else if (found.kind == Found::Kind::file && found.rest == rest) {
+            check(plan_update(rest));
+        } else {
+            check(plan_creation(rest, found));
+        }
     }
 }
 
-int FolderExport::write() const {
+std::string FolderExport::write(const FileChange& change) {
+    const auto access = access_.find(change.rest);
+    if (!change.after) {
+        const std::string fault = folder_.remove(change.rest);
+        return fault.empty() && access != access_.end()
+                   ? folder_.create_folder(change.rest, access->second)
+                   : fault;
+    }
+    if (overwritten_.contains(change.rest)) {
+        return folder_.overwrite(change.rest, *change.after);
+    }
+    if (folders_.contains(change.rest)) {
+        std::vector<std::string> emptied = paths_below(folders_, change.rest);
+        emptied.insert(emptied.begin(), change.rest);
+        for (; !emptied.empty(); emptied.pop_back()) {
+            if (std::string fault = folder_.remove(emptied.back()); !fault.empty()) {
+                return fault;
+            }
+        }
+    }
+    return folder_.replace(change.rest, *change.after,
+                           access == access_.end() ? std::nullopt : std::optional(access->second));
+}
+
+// This comes last: a folder that is removed and created again would lose its permissions.
+void FolderExport::remove_emptied_folders() const {
+    for (std::string rest : pruned_) {
+        while (rest.find('/') != std::string::npos) {
+            rest.resize(rest.rfind('/'));
+            if (!linked_.contains(rest)) {
+                folder_.remove_if_empty(rest);
+            }
+        }
+    }
+}
+
+int FolderExport::write_all() {
     std::error_code error;
     std::filesystem::create_directories(options_.directory, error);
     if (error) {
@@ -141,31 +352,50 @@ int FolderExport::write() const {
         return exit_refused;
     }
     for (const FileChange& change : changes_) {
-        const std::string wrong =
-            change.after ? folder_.write(change.rest, *change.after) : folder_.remove(change.rest);
-        if (!wrong.empty()) {
-            complain(wrong);
+        if (const std::string fault = write(change); !fault.empty()) {
+            complain(fault);
             complain(std::to_string(&change - changes_.data()) + " of " +
                      std::to_string(changes_.size()) + " files were changed");
             return exit_refused;
         }
     }
-    return exit_done;
+    remove_emptied_folders();
+    return changes_.empty() ? exit_done : verify();
+}
+
+// Whether two new names are one file shows only when they exist.
+int FolderExport::verify() {
+    for (const auto& [rest, value] : values_) {
+        // A file that its owner may only write can't be compared.
+        if (const auto found = folder_.look(rest, value.bytes); found && !found->is_equal) {
+            faults_.add(server::printable(folder_.path_of(rest)) +
+                        ": has changed again; another name or another program uses the same file");
+        }
+    }
+    if (!faults_.empty()) {
+        faults_.report("the folder differs from the values");
+    }
+    return faults_.empty() ? exit_done : exit_refused;
 }
 
 int FolderExport::run() {
-    if (std::error_code error; std::filesystem::is_regular_file(options_.directory, error)) {
-        complain("--dir: " + server::in_quotes(options_.directory) + " is a file, not a folder");
+    if (const std::string fault = directory_fault(options_.directory); !fault.empty()) {
+        complain("--dir: " + fault);
         return exit_refused;
     }
-    if (options_.prune) {
-        find_pruned();
-    } else if (values_.empty()) {
+    if (!options_.prune && values_.empty()) {
         complain("there are no values under " + server::in_quotes(options_.name));
     }
-    for (const auto& [rest, value] : values_) {
-        plan(rest, value.bytes);
+    untouched_.excluded = std::erase_if(
+        values_, [&](const auto& value) { return rules_.excludes(value.first, false); });
+    const std::map<std::string, Found> differing = compare();
+    if (options_.prune) {
+        find_pruned();
     }
+    if (const int status = check_emptiness(); status != exit_done) {
+        return status;
+    }
+    plan(differing);
     if (!faults_.empty()) {
         faults_.report("no file was changed");
         return exit_refused;
@@ -173,7 +403,7 @@ int FolderExport::run() {
     if (!print_changes(options_, folder_.path_of(""), changes_, false)) {
         return exit_refused;
     }
-    const int status = options_.dry_run ? exit_done : write();
+    const int status = options_.dry_run ? exit_done : write_all();
     return status != exit_done ? status : print_summary(options_, changes_, untouched_, 0);
 }
 
@@ -182,7 +412,7 @@ int FolderExport::run() {
 int export_folder(const Options& options, Endpoints& endpoints) {
     StoredValues values;
     const int status = read_stored_values(options, endpoints, values);
-    return status != exit_done ? status : FolderExport(options, values).run();
+    return status != exit_done ? status : FolderExport(options, std::move(values), endpoints).run();
 }
 
 }  // namespace cairn::client

@@ -12,6 +12,7 @@
 #include "fsm/types.h"
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
+#include "server/client/listing.h"
 #include "server/client/output.h"
 
 namespace cairn::client {
@@ -24,13 +25,15 @@ constexpr const char* kubernetes_link = "..data";
 
 class FolderReader {
  public:
-    FolderReader(fs::path root, Faults& faults) : root_(std::move(root)), faults_(faults) {}
+    FolderReader(fs::path root, IgnoreRules& rules, Faults& faults)
+        : root_(std::move(root)), rules_(rules), faults_(faults) {}
 
     // `shown` is the path as the user knows it, `real` has no links, and `rest` is the path within
     // the root, with a slash at its end unless it is empty.
     void read_directory(const fs::path& shown, const fs::path& real, const std::string& rest);
 
-    FolderFiles take_files() { return std::move(files_); }
+    // The contents of the files that read_directory() has found.
+    FolderFiles read_files();
 
     // Whether no Kubernetes volume was updated while it was read.
     bool is_consistent() const {
@@ -43,18 +46,19 @@ class FolderReader {
  private:
     // Far more than a cluster holds: these only stop a run on the wrong folder.
     static constexpr std::size_t entries_max = 1'000'000;
-    static constexpr std::uintmax_t bytes_max = std::uintmax_t{2} << 30U;
+    const std::uint64_t bytes_max_ = std::min(std::uint64_t{2} << 30U, held_bytes_max());
 
     void read_entry(const fs::path& shown, const fs::path& entry, const std::string& rest);
-    void read_file(const fs::path& shown, const fs::path& real, const std::string& rest);
+    void add_file(const fs::path& shown, const fs::path& real, const std::string& rest);
     void fault(const fs::path& shown, const std::string& reason) {
         faults_.add(server::printable(shown.string()) + ": " + reason);
     }
-    bool is_full() const { return entries_ > entries_max || bytes_ > bytes_max; }
+    bool is_full() const { return entries_ > entries_max || bytes_ > bytes_max_; }
 
     const fs::path root_;
+    IgnoreRules& rules_;
     Faults& faults_;
-    FolderFiles files_;
+    std::map<std::string, std::string> real_paths_;  // by the path within the folder
     std::set<fs::path> open_directories_;
     std::map<fs::path, fs::path> volumes_;  // what each kubernetes_link pointed to
     std::size_t entries_ = 0;
@@ -74,10 +78,14 @@ void FolderReader::read_directory(const fs::path& shown, const fs::path& real,
         volumes_.emplace(real / kubernetes_link, version);
     }
     std::set<std::string> names;
-    for (fs::directory_iterator entry(real, error); !error && entry != fs::directory_iterator();
-         entry.increment(error)) {
+    for (fs::directory_iterator entry(real, error);
+         !error && entry != fs::directory_iterator() && !is_full(); entry.increment(error)) {
         std::string name = entry->path().filename();
-        if (!is_git_entry(name) && !(is_volume && name.starts_with(".."))) {
+        std::error_code broken_link;  // read_entry() reports it
+        if (!is_git_entry(name) && !(is_volume && name.starts_with("..")) &&
+            !rules_.excludes(rest + name, entry->is_directory(broken_link))) {
+            bytes_ += held_bytes(rest.size() + name.size(), 0);
+            ++entries_;
             names.insert(std::move(name));
         }
     }
@@ -85,12 +93,13 @@ void FolderReader::read_directory(const fs::path& shown, const fs::path& real,
         fault(shown, error.message());
     }
     for (auto name = names.begin(); name != names.end() && !is_full(); ++name) {
-        ++entries_;
         read_entry(shown / *name, real / *name, rest + *name);
     }
     open_directories_.erase(real);
     if (rest.empty() && is_full()) {
-        fault(shown, "has more than a million files or 2 GiB; check that it is the right folder");
+        fault(shown, "is too large; the limit is a million files or " +
+                         server::byte_size_text(bytes_max_) +
+                         ", and depends on the memory. Check that it is the right folder");
     }
 }
 
@@ -114,27 +123,38 @@ void FolderReader::read_entry(const fs::path& shown, const fs::path& entry,
     } else if (fs::is_directory(status)) {
         read_directory(shown, real, rest + "/");
     } else if (fs::is_regular_file(status)) {
-        read_file(shown, real, rest);
+        add_file(shown, real, rest);
     } else {
         fault(shown, "is neither a regular file nor a folder");
     }
 }
 
-void FolderReader::read_file(const fs::path& shown, const fs::path& real, const std::string& rest) {
+void FolderReader::add_file(const fs::path& shown, const fs::path& real, const std::string& rest) {
     std::error_code error;
-    if (const std::uintmax_t size = fs::file_size(real, error);
-        !error && size > fsm::value_bytes_max) {
+    const std::uintmax_t size = fs::file_size(real, error);
+    if (error) {
+        fault(shown, error.message());
+    } else if (size > fsm::value_bytes_max) {
         fault(shown, server::byte_size_text(size) + " is too large for a value");
-        return;
+    } else if (size > held_bytes_max() / 6) {  // it is copied for its encoding and its request
+        fault(shown, server::byte_size_text(size) + " is too large for the memory of this machine");
+    } else {
+        bytes_ += size;
+        real_paths_.emplace(rest, real.native());
     }
-    server::ParseResult<std::string> bytes =
-        read_value({.source = ValueSource::file, .value = real.native()});
-    if (!bytes) {
-        faults_.add(bytes.error().text);
-        return;
+}
+
+FolderFiles FolderReader::read_files() {
+    FolderFiles files;
+    for (auto path = real_paths_.begin(); path != real_paths_.end() && !is_full(); ++path) {
+        server::ParseResult<std::string> bytes = read_file(path->second, sendable_bytes_max());
+        if (bytes) {
+            files.emplace(path->first, *std::move(bytes));
+        } else {
+            faults_.add(bytes.error().text);
+        }
     }
-    bytes_ += bytes->size();
-    files_.emplace(rest, *std::move(bytes));
+    return files;
 }
 
 }  // namespace
@@ -143,7 +163,7 @@ bool is_git_entry(std::string_view file_name) {
     return file_name.size() == 4 && ::strncasecmp(file_name.data(), ".git", 4) == 0;
 }
 
-FolderFiles read_folder(const std::string& directory, Faults& faults) {
+FolderFiles read_folder(const std::string& directory, IgnoreRules& rules, Faults& faults) {
     constexpr int attempts_max = 3;
     std::error_code error;
     const fs::path root = fs::canonical(directory, error);
@@ -156,11 +176,12 @@ FolderFiles read_folder(const std::string& directory, Faults& faults) {
     }
     for (int attempt = 0; attempt < attempts_max; ++attempt) {
         Faults found = faults;
-        FolderReader reader(root, found);
+        FolderReader reader(root, rules, found);
         reader.read_directory(directory, root, "");
+        FolderFiles files = reader.read_files();
         if (reader.is_consistent()) {
             faults = std::move(found);
-            return reader.take_files();
+            return files;
         }
     }
     faults.add(server::printable(directory) + ": Kubernetes kept replacing the files; try again");

@@ -1,6 +1,6 @@
 // Reads the files of a folder and its subfolders into memory. Any thread; blocks.
 //
-// Symbolic links are followed, but only to what is read anyway: a link in a repository must not
+// Symbolic links are followed, but only within the folder: a link in a repository must not
 // upload other files of the machine, such as the credentials of a CI job.
 #pragma once
 
@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "server/client/faults.h"
+#include "server/client/files/ignore_rules.h"
 
 namespace cairn::client {
 
@@ -18,8 +19,8 @@ using FolderFiles = std::map<std::string, std::string>;
 // ".git", in any case, because some file systems ignore that.
 bool is_git_entry(std::string_view file_name);
 
-// Leaves out git's entries and the hidden ones of a Kubernetes volume. The result is incomplete if
-// `faults` got any.
-FolderFiles read_folder(const std::string& directory, Faults& faults);
+// Leaves out what `rules` exclude, git's entries and the hidden ones of a Kubernetes volume. The
+// result is incomplete if `faults` got any. A folder that is too large isn't read.
+FolderFiles read_folder(const std::string& directory, IgnoreRules& rules, Faults& faults);
 
 }  // namespace cairn::client

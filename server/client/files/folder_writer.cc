@@ -4,6 +4,7 @@
 #include <cerrno>
 #include <climits>
 #include <cstdio>
+#include <deque>
 #include <filesystem>
 #include <system_error>
 
@@ -25,25 +26,13 @@ std::string last_part_of(const std::string& rest) {
     return rest.substr(rest.rfind('/') + 1);
 }
 
-bool fill_file(int parent, const std::string& name, const std::string& temporary,
-               std::string_view bytes) {
-    struct stat old{};
-    const bool exists =
-        ::fstatat(parent, name.c_str(), &old, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(old.st_mode);
-    Descriptor file(::openat(parent, temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
-                             exists ? 0600 : 0666));
-    if (!file.is_open()) {
-        return false;
-    }
-    if (exists) {
-        // If the group can't stay, its permissions must not go to another one.
-        const bool keeps_group = ::fchown(file.get(), old.st_uid, old.st_gid) == 0 ||
-                                 ::fchown(file.get(), static_cast<uid_t>(-1), old.st_gid) == 0;
-        if (::fchmod(file.get(), old.st_mode & (keeps_group ? 0777U : 0707U)) != 0) {
-            return false;
-        }
-    }
-    return write_whole(file.get(), bytes) && ::fdatasync(file.get()) == 0 && file.close();
+bool fill_file(int parent, const std::string& name, std::string_view bytes,
+               const std::optional<server::FileAccess>& access) {
+    Descriptor file(::openat(parent, name.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
+                             access ? 0600 : 0666));
+    return file.is_open() && (!access || access->apply_to(file.get())) &&
+           write_whole(file.get(), bytes) && (!access || access->apply_mode_to(file.get())) &&
+           ::fdatasync(file.get()) == 0 && file.close();
 }
 
 }  // namespace
@@ -77,64 +66,105 @@ std::string FolderWriter::path_of(const std::string& rest) const {
     return directory_ + (directory_.ends_with('/') ? "" : "/") + rest;
 }
 
-server::ParseResult<std::vector<std::string>> FolderWriter::list() const {
-    constexpr std::size_t files_max = 1'000'000;
+server::ParseResult<FolderWriter::Listing> FolderWriter::list(IgnoreRules& rules) const {
+    constexpr std::size_t entries_max = 1'000'000;
     const std::string root = path_of("");
-    std::vector<std::string> files;
+    Listing listing;
     std::error_code error;
     fs::recursive_directory_iterator entry(root, error);
     if (error == std::errc::no_such_file_or_directory) {
-        return files;
+        return listing;
     }
     std::string place = root;
-    for (; !error && entry != fs::recursive_directory_iterator(); entry.increment(error)) {
+    for (std::size_t count = 0; !error && entry != fs::recursive_directory_iterator();
+         entry.increment(error)) {
         place = entry->path();
-        if (is_git_entry(entry->path().filename().native())) {
+        std::string rest = place.substr(root.size());
+        // As in sync, a link to a folder counts as a folder for the patterns.
+        if (is_git_entry(last_part_of(rest)) || rules.excludes(rest, entry->is_directory(error))) {
             entry.disable_recursion_pending();
-        } else if (!fs::is_directory(entry->symlink_status(error))) {
-            files.push_back(place.substr(root.size()));
+            listing.skipped.push_back(std::move(rest));
+        } else {
+            const bool is_folder = fs::is_directory(entry->symlink_status(error));
+            (is_folder ? listing.folders : listing.files).push_back(std::move(rest));
         }
-        if (files.size() > files_max) {
+        if (++count > entries_max) {
             return server::parse_error(server::printable(root) + ": has more than a million files");
         }
     }
     if (error) {
         return server::parse_error(server::printable(place) + ": " + error.message());
     }
-    return files;
+    return listing;
 }
 
 server::ParseResult<FolderWriter::Found> FolderWriter::look(const std::string& rest,
                                                             std::string_view bytes) const {
     Found found;
-    struct stat status{};
     for (std::size_t end = 0; end != std::string::npos;) {
         end = rest.find('/', end + 1);
         found.rest = rest.substr(0, end);
-        if (::lstat(path_of(found.rest).c_str(), &status) != 0) {
+        if (::lstat(path_of(found.rest).c_str(), &found.status) != 0) {
             if (errno != ENOENT) {
                 return server::parse_error(system_error(path_of(found.rest)));
             }
-            return Found{};
+            return found;
         }
-        if (!S_ISDIR(status.st_mode)) {
+        if (!S_ISDIR(found.status.st_mode)) {
             break;
         }
     }
-    found.kind = S_ISREG(status.st_mode)   ? Found::Kind::file
-                 : S_ISDIR(status.st_mode) ? Found::Kind::folder
-                 : S_ISLNK(status.st_mode) ? Found::Kind::link
-                                           : Found::Kind::special;
-    if (::stat(path_of(rest).c_str(), &status) == 0 && S_ISREG(status.st_mode) &&
-        std::cmp_equal(status.st_size, bytes.size())) {
-        const server::ParseResult<std::string> old =
-            read_value({.source = ValueSource::file, .value = path_of(rest)});
+    found.kind = S_ISREG(found.status.st_mode)   ? Found::Kind::file
+                 : S_ISDIR(found.status.st_mode) ? Found::Kind::folder
+                 : S_ISLNK(found.status.st_mode) ? Found::Kind::link
+                                                 : Found::Kind::special;
+    if (struct stat status{}; ::stat(path_of(rest).c_str(), &status) == 0 &&
+                              S_ISREG(status.st_mode) &&
+                              std::cmp_equal(status.st_size, bytes.size())) {
+        const server::ParseResult<std::string> old = read_file(path_of(rest), bytes.size());
         if (!old) {
             return old.error();
         }
         found.is_equal = *old == bytes;
     }
     return found;
+}
+
+FolderWriter::Route FolderWriter::follow(const std::string& rest) const {
+    constexpr int links_max = 40;  // as in Linux
+    std::error_code error;
+    const fs::path root = fs::canonical(directory_, error);
+    Route route;
+    fs::path place = root;
+    const fs::path start = rest;
+    std::deque<fs::path> left(start.begin(), start.end());
+    for (int links = 0; !left.empty();) {
+        const fs::path part = std::move(left.front());
+        left.pop_front();
+        if (part.empty() || part == "." || part == "..") {
+            if (!fs::is_directory(place, error)) {
+                return route;
+            }
+            place = part == ".." ? place.parent_path() : place;
+            continue;
+        }
+        place /= part;
+        const fs::path inside = place.lexically_relative(root);
+        if (!inside.empty() && *inside.begin() != "..") {
+            route.steps.push_back(inside);
+        }
+        if (const fs::path target = fs::read_symlink(place, error); !error) {
+            if (++links > links_max) {
+                return route;
+            }
+            left.insert(left.begin(), target.begin(), target.end());
+            place = place.parent_path();
+        }
+    }
+    if (!route.steps.empty() && root / route.steps.back() == place) {
+        route.target = route.steps.back();
+    }
+    return route;
 }
 
 Descriptor FolderWriter::open_parent(const std::string& rest, bool creates) const {
@@ -151,14 +181,15 @@ Descriptor FolderWriter::open_parent(const std::string& rest, bool creates) cons
     return parent;
 }
 
-std::string FolderWriter::write(const std::string& rest, std::string_view bytes) const {
+std::string FolderWriter::replace(const std::string& rest, std::string_view bytes,
+                                  const std::optional<server::FileAccess>& access) const {
     const Descriptor parent = open_parent(rest, true);
     if (!parent.is_open()) {
         return system_error(path_of(rest));
     }
     const std::string name = last_part_of(rest);
     const std::string temporary = ".cairn-" + server::hexadecimal(server::random_number());
-    if (fill_file(parent.get(), name, temporary, bytes) &&
+    if (fill_file(parent.get(), temporary, bytes, access) &&
         ::renameat(parent.get(), temporary.c_str(), parent.get(), name.c_str()) == 0) {
         return "";
     }
@@ -167,19 +198,42 @@ std::string FolderWriter::write(const std::string& rest, std::string_view bytes)
     return error;
 }
 
-std::string FolderWriter::remove(const std::string& rest) const {
+std::string FolderWriter::overwrite(const std::string& rest, std::string_view bytes) const {
     const Descriptor parent = open_parent(rest, false);
-    if (!parent.is_open() || ::unlinkat(parent.get(), last_part_of(rest).c_str(), 0) != 0) {
+    if (!parent.is_open()) {
         return system_error(path_of(rest));
     }
-    for (std::string folder = rest; folder.find('/') != std::string::npos;) {
-        folder.resize(folder.rfind('/'));
-        const Descriptor above = open_parent(folder, false);
-        if (::unlinkat(above.get(), last_part_of(folder).c_str(), AT_REMOVEDIR) != 0) {
-            break;  // it has other files
-        }
+    Descriptor file(::openat(parent.get(), last_part_of(rest).c_str(),
+                             O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+    const bool is_written = file.is_open() && overwrite_file(file.get(), bytes) &&
+                            ::fdatasync(file.get()) == 0 && file.close();
+    return is_written ? "" : system_error(path_of(rest));
+}
+
+std::string FolderWriter::create_folder(const std::string& rest,
+                                        const server::FileAccess& access) const {
+    const Descriptor parent = open_parent(rest, false);
+    const std::string name = last_part_of(rest);
+    if (!parent.is_open() || ::mkdirat(parent.get(), name.c_str(), 0700) != 0) {
+        return system_error(path_of(rest));
     }
-    return "";
+    const Descriptor folder(
+        ::openat(parent.get(), name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+    return folder.is_open() && access.apply_to(folder.get()) ? "" : system_error(path_of(rest));
+}
+
+std::string FolderWriter::remove(const std::string& rest) const {
+    const Descriptor parent = open_parent(rest, false);
+    const std::string name = last_part_of(rest);
+    const bool is_removed =
+        parent.is_open() &&
+        (::unlinkat(parent.get(), name.c_str(), 0) == 0 ||
+         (errno == EISDIR && ::unlinkat(parent.get(), name.c_str(), AT_REMOVEDIR) == 0));
+    return is_removed ? "" : system_error(path_of(rest));
+}
+
+void FolderWriter::remove_if_empty(const std::string& rest) const {
+    ::unlinkat(open_parent(rest, false).get(), last_part_of(rest).c_str(), AT_REMOVEDIR);
 }
 
 }  // namespace cairn::client

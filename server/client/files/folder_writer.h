@@ -1,16 +1,23 @@
 // Reads, replaces and deletes files by their path within a folder, and never outside it.
 //
-// Any thread; blocks. No symbolic link below the folder is followed, even if it appears meanwhile.
-// Paths must have passed path_fault(). Errors are printable lines that name the file.
+// For one thread; blocks. Nothing is written through a symbolic link below the folder, even if the
+// link appears meanwhile. Paths must have passed path_fault(). Errors are printable lines that name
+// the file; an empty string is none.
 #pragma once
 
+#include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include <sys/stat.h>
+
+#include "server/base/file_access.h"
 #include "server/base/parse_result.h"
 #include "server/client/descriptor.h"
+#include "server/client/files/ignore_rules.h"
 
 namespace cairn::client {
 
@@ -19,28 +26,47 @@ std::string path_fault(std::string_view rest);
 
 class FolderWriter {
  public:
-    // The folder must exist for write() and remove().
     explicit FolderWriter(std::string directory) : directory_(std::move(directory)) {}
 
-    // The paths of everything but folders and git's entries.
-    server::ParseResult<std::vector<std::string>> list() const;
+    struct Listing {
+        std::vector<std::string> files;  // everything but folders
+        std::vector<std::string> folders;
+        std::vector<std::string> skipped;  // git's entries and excluded ones, not what is in them
+    };
+    server::ParseResult<Listing> list(IgnoreRules& rules) const;
 
     struct Found {
         enum class Kind : char { nothing, file, folder, link, special };
         Kind kind = Kind::nothing;
-        std::string rest;       // the path, or its first part that isn't a folder
+        std::string rest;       // the path, or its first part that is missing or isn't a folder
+        struct stat status{};   // of that
         bool is_equal = false;  // the path leads to a file with these bytes, maybe through links
     };
     server::ParseResult<Found> look(const std::string& rest, std::string_view bytes) const;
 
-    // A reader sees the old file or the new one, never a part. An old file passes on its
-    // permissions, and its owner if this user may set that. Returns an empty string, or the error.
-    std::string write(const std::string& rest, std::string_view bytes) const;
-    // Also removes the folders that it leaves empty. Returns an empty string, or the error.
-    std::string remove(const std::string& rest) const;
+    struct Route {
+        std::vector<std::string> steps;     // the links and folders on the way that are inside
+        std::optional<std::string> target;  // none: it is outside, or the links form a loop
+    };
+    // Where a path with symbolic links leads. The target need not exist.
+    Route follow(const std::string& rest) const;
 
     // The path as the user knows it.
     std::string path_of(const std::string& rest) const;
+
+    // These write, and the folder must exist. write_checks.h tells beforehand whether they can.
+
+    // A reader sees the old file or the new one, never a part. Without `access`, the file follows
+    // the umask and its folder. Missing folders are created.
+    std::string replace(const std::string& rest, std::string_view bytes,
+                        const std::optional<server::FileAccess>& access) const;
+    // Writes into the existing file.
+    std::string overwrite(const std::string& rest, std::string_view bytes) const;
+    std::string create_folder(const std::string& rest, const server::FileAccess& access) const;
+    // Removes a file or an empty folder.
+    std::string remove(const std::string& rest) const;
+    // Does nothing to a folder that has entries or may not be removed.
+    void remove_if_empty(const std::string& rest) const;
 
  private:
     // The folder that contains `rest`. Not open, with errno, if that failed.

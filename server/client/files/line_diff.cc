@@ -3,13 +3,14 @@
 #include <algorithm>
 #include <cstdint>
 #include <span>
+#include <utility>
 #include <vector>
 
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/text.h"
 #include "server/base/byte_size.h"
-#include "server/base/printable.h"
+#include "server/client/files/line_excerpt.h"
 
 namespace cairn::client {
 namespace {
@@ -18,7 +19,8 @@ using TextLines = std::span<const std::string_view>;
 
 constexpr std::size_t diff_context_lines = 2;
 constexpr std::size_t diff_lines_max = 100;
-constexpr std::size_t diff_line_bytes_max = 200;
+// Each line takes about 60 bytes of memory.
+constexpr std::size_t diff_compared_lines_max = 500'000;
 // Beyond this, the changed middle is shown as removed and added whole.
 constexpr std::size_t diff_table_cells_max = 4'000'000;
 
@@ -102,16 +104,78 @@ bool is_near_change(const std::vector<DiffLine>& diff, std::size_t at) {
     return false;
 }
 
-std::string diff_line_text(DiffLine line, bool marks_missing_end) {
-    const bool has_end = line.text.ends_with('\n');
-    line.text.remove_suffix(has_end ? 1 : 0);
-    std::size_t size = std::min(line.text.size(), diff_line_bytes_max);
-    while (size < line.text.size() && (static_cast<unsigned char>(line.text[size]) >> 6U) == 2) {
-        --size;  // not within a character
+std::string_view without_line_feed(std::string_view line) {
+    return line.substr(0, line.size() - (line.ends_with('\n') ? 1 : 0));
+}
+
+std::size_t common_head_bytes(std::string_view a, std::string_view b) {
+    return static_cast<std::size_t>(std::ranges::mismatch(a, b).in1 - a.begin());
+}
+
+std::size_t common_tail_bytes(std::string_view a, std::string_view b) {
+    return static_cast<std::size_t>(
+        std::mismatch(a.rbegin(), a.rend(), b.rbegin(), b.rend()).first - a.rbegin());
+}
+
+// The most similar line on the other side of the same change; empty if there is none.
+std::string_view counterpart_of(const std::vector<DiffLine>& diff, std::size_t at) {
+    std::size_t first = at;
+    while (first > 0 && diff[first - 1].sign != ' ') {
+        --first;
     }
-    return fmt::format("  {} {}{}{}\n", line.sign, server::printable(line.text.substr(0, size)),
-                       size < line.text.size() ? "…" : "",
-                       marks_missing_end && !has_end ? " (no line end)" : "");
+    std::string_view best;
+    std::size_t best_bytes = 0;
+    for (std::size_t i = first; i < diff.size() && diff[i].sign != ' '; ++i) {
+        if (diff[i].sign == diff[at].sign) {
+            continue;
+        }
+        const std::size_t bytes = common_head_bytes(diff[i].text, diff[at].text) +
+                                  common_tail_bytes(diff[i].text, diff[at].text);
+        if (best.empty() || bytes > best_bytes) {
+            best = diff[i].text;
+            best_bytes = bytes;
+        }
+    }
+    return best;
+}
+
+std::string diff_line_text(const std::vector<DiffLine>& diff, std::size_t at, bool ends_differ) {
+    const DiffLine line = diff[at];
+    const std::string_view other = line.sign == ' ' ? line.text : counterpart_of(diff, at);
+    const std::string_view text = without_line_feed(line.text);
+    const std::size_t spaces = text.size() - (text.find_last_not_of(' ') + 1);
+    const bool marks_end = !line.text.ends_with('\n') && (ends_differ || other.ends_with('\n'));
+    return fmt::format("  {} {}{}{}\n", line.sign, line_excerpt(text, without_line_feed(other)),
+                       line.sign == ' ' || spaces == 0
+                           ? ""
+                           : fmt::format(" ({} trailing space{})", spaces, spaces == 1 ? "" : "s"),
+                       marks_end ? " (no line end)" : "");
+}
+
+// Drops the equal lines at both ends that are too far from a change to be shown.
+void trim_equal_lines(std::string_view& before, std::string_view& after) {
+    const std::size_t equal = common_head_bytes(before, after);
+    std::size_t head = equal;
+    for (std::size_t ends = 0; head > 0; --head) {
+        if (before[head - 1] == '\n' && ++ends > diff_context_lines) {
+            break;
+        }
+    }
+    std::size_t tail = common_tail_bytes(before.substr(equal), after.substr(equal));
+    for (std::size_t ends = 0; tail > 0 && ends <= diff_context_lines; --tail) {
+        ends += before[before.size() - tail] == '\n' ? 1U : 0U;
+    }
+    before = before.substr(head, before.size() - head - tail);
+    after = after.substr(head, after.size() - head - tail);
+}
+
+std::string sizes_text(std::string_view what, std::string_view before, std::string_view after) {
+    return fmt::format(
+        "    {}: {} before, {} after{}\n", what, server::byte_size_text(before.size()),
+        server::byte_size_text(after.size()),
+        before.empty() || after.empty() || before == after
+            ? ""
+            : fmt::format("; they differ from byte {}", common_head_bytes(before, after) + 1));
 }
 
 bool is_diffable(std::string_view bytes) {
@@ -122,15 +186,19 @@ bool is_diffable(std::string_view bytes) {
 
 std::string line_diff(std::string_view before, std::string_view after) {
     if (!is_diffable(before) || !is_diffable(after)) {
-        return fmt::format("    binary data: {} before, {} after\n",
-                           server::byte_size_text(before.size()),
-                           server::byte_size_text(after.size()));
+        return sizes_text("binary data", before, after);
+    }
+    const bool ends_differ =
+        !before.empty() && !after.empty() && before.ends_with('\n') != after.ends_with('\n');
+    std::string_view old_part = before;
+    std::string_view new_part = after;
+    trim_equal_lines(old_part, new_part);
+    if (std::cmp_greater(std::ranges::count(old_part, '\n') + std::ranges::count(new_part, '\n'),
+                         diff_compared_lines_max)) {
+        return sizes_text("too many lines to compare", before, after);
     }
     const std::vector<DiffLine> diff =
-        compare_lines(lines_with_ends(before), lines_with_ends(after));
-    // Otherwise two lines that differ only in this would look the same.
-    const bool marks_missing_end =
-        !before.empty() && !after.empty() && before.ends_with('\n') != after.ends_with('\n');
+        compare_lines(lines_with_ends(old_part), lines_with_ends(new_part));
     std::string text;
     std::size_t shown = 0;
     std::size_t left_out = 0;
@@ -139,7 +207,7 @@ std::string line_diff(std::string_view before, std::string_view after) {
             left_out += diff[i].sign == ' ' ? 0U : 1U;
         } else if (is_near_change(diff, i)) {
             text += shown++ > 0 && !is_near_change(diff, i - 1) ? "    …\n" : "";
-            text += diff_line_text(diff[i], marks_missing_end);
+            text += diff_line_text(diff, i, ends_differ);
         }
     }
     return left_out == 0 ? text : text + fmt::format("    … {} more changed lines\n", left_out);

@@ -7,8 +7,8 @@
 namespace cairn::client {
 
 // Lines that start with "  - ", "  + " or, for the unchanged ones around them, four spaces. Nothing
-// in them acts on a terminal. Long lines and long differences are cut, and data that isn't text
-// gives one line with its sizes.
+// in them acts on a terminal. Long lines are cut to the parts that differ, and long differences
+// end early. Data that isn't text gives one line with its sizes.
 std::string line_diff(std::string_view before, std::string_view after);
 
 }  // namespace cairn::client

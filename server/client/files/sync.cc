@@ -1,6 +1,7 @@
 #include "server/client/files/sync.h"
 
 #include <algorithm>
+#include <set>
 #include <span>
 #include <utility>
 #include <vector>
@@ -8,13 +9,18 @@
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/limits.h"
 #include "fsm/text.h"
 #include "fsm/transaction.h"
+#include "server/base/base64.h"
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
 #include "server/client/failure.h"
 #include "server/client/files/change.h"
 #include "server/client/files/folder_reader.h"
+#include "server/client/files/folder_writer.h"
+#include "server/client/files/git_ignored.h"
+#include "server/client/files/sync_forecast.h"
 #include "server/client/listing.h"
 #include "server/client/output.h"
 #include "server/client/request.h"
@@ -25,12 +31,95 @@ namespace {
 
 constexpr std::size_t sync_operations_max = fsm::transaction_operations_max;
 
-// The operations for one change.
+// No value ever has this index.
+constexpr std::uint64_t impossible_index = (std::uint64_t{1} << 53U) - 1;
+
+// The operations for one change. Their JSON is made when it is sent, which halves the memory.
 struct SyncStep {
     const FileChange* change = nullptr;
-    std::string operations;  // JSON, separated by commas
-    std::size_t operation_count = 1;
+    const StoredValue* stored = nullptr;  // null: the value is created
+    bool keeps_expiry = false;
+    std::size_t json_bytes = 0;
+
+    // `prev_index` returns the old value, and a transaction can't return many large ones.
+    bool needs_check() const {
+        return stored != nullptr && change->after &&
+               stored->bytes.size() > fsm::returned_bytes_max / sync_operations_max;
+    }
 };
+
+// What a dry run sends instead of a file: it takes as much space in JSON, but reveals no secret.
+std::string placeholder_for(std::string_view bytes) {
+    std::string placeholder(bytes.size(), '\xff');
+    if (fsm::is_valid_utf8(bytes)) {
+        std::ranges::transform(bytes, placeholder.begin(), [](char byte) {
+            return static_cast<unsigned char>(byte) < ' ' || byte == '"' || byte == '\\' ? byte
+                                                                                         : 'x';
+        });
+    }
+    return placeholder;
+}
+
+void set_value(Json& operation, std::string_view bytes) {
+    std::size_t escape_bytes = 0;
+    for (const char byte : bytes) {
+        const bool is_short =
+            std::string_view("\b\t\n\f\r\"\\").find(byte) != std::string_view::npos;
+        escape_bytes += is_short ? 1U : static_cast<unsigned char>(byte) < ' ' ? 5U : 0U;
+    }
+    if (escape_bytes <= bytes.size() / 2) {
+        set_bytes(operation, "value", bytes);
+        return;
+    }
+    // As text, a file of zeros would take six times its size.
+    std::string base64;
+    server::append_base64(bytes, base64);
+    operation["value_base64"] = std::move(base64);
+}
+
+// JSON objects, separated by commas. With `must_fail`, their condition can't hold.
+std::string operations_of(const SyncStep& step, const Options& options, bool must_fail) {
+    const FileChange& change = *step.change;
+    const std::uint64_t index = must_fail                ? impossible_index
+                                : step.stored != nullptr ? step.stored->index
+                                                         : 0;
+    std::string operations;
+    Json operation = with_bytes("name", options.name + change.rest);
+    if (step.needs_check()) {
+        Json check = operation;
+        check["index"] = index;
+        operations = Json{{"check", std::move(check)}}.dump() + ",";
+    } else if (index == 0) {
+        operation["create"] = true;
+    } else {
+        operation["prev_index"] = index;
+    }
+    if (step.keeps_expiry) {
+        operation["keep_expiry"] = true;
+    }
+    if (change.after) {
+        set_value(operation, options.dry_run ? placeholder_for(*change.after) : *change.after);
+    }
+    operations += change.after ? R"({"put":)" : R"({"delete":)";
+    operations += operation.dump();
+    operations += '}';
+    return operations;
+}
+
+Growth growth_of(const SyncStep& step, const std::string& prefix) {
+    Growth growth{.name = prefix + step.change->rest};
+    const auto counted = [&](std::string_view bytes, std::string_view lease) {
+        return static_cast<std::int64_t>(fsm::value_overhead_bytes + growth.name.size() +
+                                         bytes.size() + lease.size());
+    };
+    if (step.change->after) {
+        growth.bytes = counted(*step.change->after, step.keeps_expiry ? step.stored->lease : "");
+    }
+    if (step.stored != nullptr) {
+        growth.bytes -= counted(step.stored->bytes, step.stored->lease);
+    }
+    return growth;
+}
 
 struct SyncPlan {
     std::vector<FileChange> changes;  // by name
@@ -118,28 +207,13 @@ std::string SyncPlanner::note_for(const StoredValue& value, bool is_deleted) con
 
 SyncStep SyncPlanner::step_for(const FileChange& change) const {
     SyncStep step{.change = &change};
-    Json operation = with_bytes("name", options_.name + change.rest);
-    if (!change.before) {
-        operation["create"] = true;
-    } else {
+    if (change.before) {
         const StoredValue& value = values_.at(change.rest);
-        // `prev_index` returns the old value, and a transaction can't return many large ones.
-        if (change.after && value.bytes.size() > fsm::returned_bytes_max / sync_operations_max) {
-            Json check = operation;
-            check["index"] = value.index;
-            step.operations = Json{{"check", std::move(check)}}.dump() + ",";
-            ++step.operation_count;
-        } else {
-            operation["prev_index"] = value.index;
-        }
-        if (change.after && (value.expires || !value.lease.empty()) && !loses_lease(value)) {
-            operation["keep_expiry"] = true;
-        }
+        step.stored = &value;
+        step.keeps_expiry =
+            change.after && (value.expires || !value.lease.empty()) && !loses_lease(value);
     }
-    if (change.after) {
-        set_bytes(operation, "value", *change.after);
-    }
-    step.operations += Json{{change.after ? "put" : "delete", std::move(operation)}}.dump();
+    step.json_bytes = operations_of(step, options_, false).size();
     return step;
 }
 
@@ -152,13 +226,16 @@ class SyncWriter {
 
     // Says so if the change needs several transactions. False: --atomic forbids that.
     bool announce() const;
-    // Returns the exit status.
+    // A dry run sends the same transactions, each with a condition that can't hold: a node checks
+    // rights and sizes first. Returns the exit status.
     int write();
     std::uint64_t index() const { return index_; }
 
  private:
     // How many of the steps fit into one transaction; at least one.
     std::size_t fitting(std::span<const SyncStep> steps) const;
+    Asked send(std::span<const SyncStep> steps);
+    bool is_read_only();
     int fail_with(const Asked& asked, std::span<const SyncStep> sent) const;
 
     Options options_;
@@ -174,8 +251,8 @@ std::size_t SyncWriter::fitting(std::span<const SyncStep> steps) const {
     std::size_t operations = 0;
     std::size_t bytes = 0;
     for (std::size_t i = 0; i < steps.size(); ++i) {
-        operations += steps[i].operation_count;
-        bytes += steps[i].operations.size() + 1;
+        operations += steps[i].needs_check() ? 2U : 1U;
+        bytes += steps[i].json_bytes + 1;
         if (i > 0 && (operations > sync_operations_max || bytes > body_bytes_max_)) {
             return i;
         }
@@ -198,17 +275,47 @@ bool SyncWriter::announce() const {
     return count <= 1 || !options_.atomic;
 }
 
+Asked SyncWriter::send(std::span<const SyncStep> steps) {
+    std::string body = R"({"operations":[)";
+    for (const SyncStep& step : steps) {
+        body += operations_of(step, options_, options_.dry_run && &step == &steps.front());
+        body += &step == &steps.back() ? "]}" : ",";
+    }
+    options_.idempotency_key = options_.dry_run ? "" : new_idempotency_key();
+    return endpoints_.ask(make_question(options_, std::move(body)),
+                          options_.dry_run ? Repeat::harmless : Repeat::keyed);
+}
+
+// Whether the token may write none of the names. A sample decides, because each refusal is a line
+// in the audit log.
+bool SyncWriter::is_read_only() {
+    constexpr std::size_t samples_max = 8;
+    const std::size_t samples = std::min(samples_max, left_.size());
+    for (std::size_t i = 0; i < samples; ++i) {
+        const std::size_t at = i * (left_.size() - 1) / std::max<std::size_t>(samples - 1, 1);
+        if (send(left_.subspan(at, 1)).reply.status != 403) {
+            return false;
+        }
+    }
+    return left_.size() == total_;
+}
+
 int SyncWriter::write() {
+    std::vector<std::vector<Growth>> rehearsed;
     while (!left_.empty()) {
         const std::span<const SyncStep> sent = left_.first(fitting(left_));
-        std::string body = R"({"operations":[)";
-        for (const SyncStep& step : sent) {
-            body += step.operations + (&step == &sent.back() ? "]}" : ",");
-        }
-        const std::size_t body_bytes = body.size();
-        options_.idempotency_key = new_idempotency_key();
-        const Asked asked = endpoints_.ask(make_question(options_, std::move(body)), Repeat::keyed);
-        if (asked.verdict.exit_status == exit_done) {
+        const Asked asked = send(sent);
+        if (options_.dry_run && asked.reply.status == 412) {
+            rehearsed.emplace_back();
+            for (const SyncStep& step : sent) {
+                rehearsed.back().push_back(growth_of(step, options_.name));
+            }
+            left_ = left_.subspan(sent.size());
+        } else if (options_.dry_run && asked.reply.status == 403 && is_read_only()) {
+            // Such tokens are meant for previews and for detecting drift.
+            complain("warning: this token may not write the values; the real run needs another");
+            return exit_done;
+        } else if (asked.verdict.exit_status == exit_done) {
             index_ = number_of(parse_json(asked.reply.body), "index");
             if (index_ == 0) {
                 return foreign_answer(asked);
@@ -216,7 +323,10 @@ int SyncWriter::write() {
             left_ = left_.subspan(sent.size());
         } else if (asked.reply.status == 413 && !asked.verdict.unknown && sent.size() > 1 &&
                    !asked.verdict.reason.starts_with("The value is too large")) {
-            body_bytes_max_ = body_bytes / 2;
+            body_bytes_max_ = 0;
+            for (const SyncStep& step : sent) {
+                body_bytes_max_ += (step.json_bytes + 1) / 2;
+            }
             if (!announce()) {
                 return exit_refused;
             }
@@ -224,11 +334,11 @@ int SyncWriter::write() {
             return fail_with(asked, sent);
         }
     }
-    return exit_done;
+    return forecast_quotas(options_, endpoints_, rehearsed);
 }
 
 int SyncWriter::fail_with(const Asked& asked, std::span<const SyncStep> sent) const {
-    const std::size_t applied = total_ - left_.size();
+    const std::size_t applied = options_.dry_run ? 0 : total_ - left_.size();
     const Json answer = parse_json(asked.reply.body);
     int status = exit_done;
     if (asked.reply.status == 412 && !asked.verdict.unknown) {
@@ -256,11 +366,46 @@ int SyncWriter::fail_with(const Asked& asked, std::span<const SyncStep> sent) co
     return applied > 0 && status == exit_unavailable ? exit_refused : status;
 }
 
+// Such files often hold secrets that were never meant to leave the machine.
+void hide_ignored_by_git(const Options& options, const FolderFiles& files, SyncPlan& plan) {
+    std::vector<std::string> paths;
+    paths.reserve(files.size());
+    for (const auto& [rest, bytes] : files) {
+        paths.push_back(rest);
+    }
+    for (const FileChange& change : plan.changes) {
+        if (!change.after && path_fault(change.rest).empty()) {
+            paths.push_back(change.rest);
+        }
+    }
+    std::set<std::string> ignored = ignored_by_git(options.directory, paths);
+    for (FileChange& change : plan.changes) {
+        change.hides_content = ignored.contains(change.rest);
+    }
+    std::erase_if(ignored, [&](const std::string& rest) { return !files.contains(rest); });
+    if (ignored.empty()) {
+        return;
+    }
+    constexpr std::size_t names_max = 10;
+    std::string names;
+    auto rest = ignored.begin();
+    for (std::size_t i = 0; i < names_max && rest != ignored.end(); ++i, ++rest) {
+        names += (i == 0 ? "" : ", ") + server::in_quotes(*rest);
+    }
+    complain(fmt::format(
+        "warning: git ignores {}{}, but sync doesn't; to leave files out, list them in "
+        ".cairnignore or use --exclude",
+        names,
+        rest == ignored.end() ? "" : fmt::format(" and {} more", ignored.size() - names_max)));
+}
+
 }  // namespace
 
 int sync_folder(const Options& options, Endpoints& endpoints) {
     Faults faults;
-    const FolderFiles files = read_folder(options.directory, faults);
+    Faults rule_faults;
+    IgnoreRules rules(options.directory, ignore_file_name, options.excluded, rule_faults);
+    const FolderFiles files = read_folder(options.directory, rules, faults);
     for (const auto& [rest, bytes] : files) {
         if (options.name.size() + rest.size() > fsm::any_name_bytes_max) {
             faults.add(server::in_quotes(rest) + ": with the prefix, the name exceeds 4096 bytes");
@@ -274,6 +419,11 @@ int sync_folder(const Options& options, Endpoints& endpoints) {
     if (const int status = read_stored_values(options, endpoints, values); status != exit_done) {
         return status;
     }
+    std::erase_if(values, [&](const auto& value) { return rules.excludes(value.first, false); });
+    if (!rule_faults.empty()) {
+        rule_faults.report("nothing was changed");
+        return exit_refused;
+    }
     // Most likely a volume that isn't mounted, or a checkout that has failed.
     if (options.prune && files.empty() && !values.empty() && !options.allow_empty) {
         complain(server::printable(options.directory) +
@@ -281,13 +431,14 @@ int sync_folder(const Options& options, Endpoints& endpoints) {
                  "--allow-empty");
         return exit_refused;
     }
-    const SyncPlan plan = SyncPlanner(options, files, values).plan();
+    SyncPlan plan = SyncPlanner(options, files, values).plan();
+    hide_ignored_by_git(options, files, plan);
     SyncWriter writer(options, endpoints, plan.steps);
     if (!writer.announce() ||
         !print_changes(options, options.name, plan.changes, !options.keys_only)) {
         return exit_refused;
     }
-    const int status = options.dry_run ? exit_done : writer.write();
+    const int status = writer.write();
     return status != exit_done
                ? status
                : print_summary(options, plan.changes, plan.untouched, writer.index());

@@ -1,0 +1,15 @@
+// Finds the files that git ignores, which are often secrets. For the main thread; blocks.
+#pragma once
+
+#include <set>
+#include <string>
+#include <vector>
+
+namespace cairn::client {
+
+// Those of `paths` within `directory` that git ignores, or that are links to such files. They need
+// not exist. If git isn't installed or refuses to answer, only the .gitignore files count.
+std::set<std::string> ignored_by_git(const std::string& directory,
+                                     const std::vector<std::string>& paths);
+
+}  // namespace cairn::client

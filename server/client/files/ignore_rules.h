@@ -1,0 +1,47 @@
+// Decides which paths of a folder are excluded, by patterns as in gitignore(5).
+//
+// For one thread; blocks, because it reads the pattern files when it first needs them.
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/client/faults.h"
+
+namespace cairn::client {
+
+constexpr std::string_view ignore_file_name = ".cairnignore";
+
+class IgnoreRules {
+ public:
+    // Each folder can have a file `file_name` with patterns for what is below it. `patterns`
+    // override them. `faults` gets the files that can't be read.
+    IgnoreRules(std::string directory, std::string_view file_name,
+                const std::vector<std::string>& patterns, Faults& faults);
+
+    // `rest` is a path within the folder, which need not exist. Everything in an excluded folder is
+    // excluded, and so is every .cairnignore.
+    bool excludes(std::string_view rest, bool is_folder);
+
+ private:
+    struct Pattern {
+        std::vector<std::string> parts;  // for fnmatch(), or "**" for any number of parts
+        bool is_negated = false;
+        bool needs_folder = false;
+    };
+    using Patterns = std::vector<Pattern>;
+
+    static void add_pattern(std::string_view line, Patterns& patterns);
+    // `folder` is empty or ends with a slash.
+    const Patterns& patterns_in(const std::string& folder);
+
+    std::string directory_;
+    std::string file_name_;
+    Faults& faults_;
+    Patterns overrides_;
+    std::map<std::string, Patterns> by_folder_;
+};
+
+}  // namespace cairn::client

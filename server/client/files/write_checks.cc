@@ -1,0 +1,156 @@
+#include "server/client/files/write_checks.h"
+
+#include <algorithm>
+#include <cerrno>
+#include <climits>
+#include <filesystem>
+#include <utility>
+
+#include <fcntl.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "server/base/printable.h"
+#include "server/client/descriptor.h"
+#include "server/client/output.h"
+
+namespace cairn::client {
+namespace {
+
+namespace fs = std::filesystem;
+
+std::string error_at(const std::string& path, int number) {
+    errno = number;
+    return system_error(path);
+}
+
+std::string folder_above(const std::string& path) {
+    const fs::path parent = fs::path(path).parent_path();
+    return parent.empty() ? "." : parent.native();
+}
+
+// The nearest entry above `path` that exists, or that can't be examined.
+std::string existing_above(const std::string& path) {
+    std::string above = folder_above(path);
+    for (struct stat status{};
+         above != "." && ::lstat(above.c_str(), &status) != 0 && errno == ENOENT;) {
+        above = folder_above(above);
+    }
+    return above;
+}
+
+// As statx(2) has them. None, if the kernel doesn't say.
+std::uint64_t attributes_of(const std::string& path) {
+    struct statx status{};
+    return ::statx(AT_FDCWD, path.c_str(), AT_SYMLINK_NOFOLLOW, 0, &status) == 0
+               ? status.stx_attributes
+               : 0;
+}
+
+std::string unwritable_fault(const std::string& folder) {
+    if (::faccessat(AT_FDCWD, (folder + "/").c_str(), W_OK | X_OK, AT_EACCESS) != 0) {
+        return system_error(folder);
+    }
+    // Files get their names by a rename, which such a folder refuses.
+    return (attributes_of(folder + "/") & STATX_ATTR_APPEND) != 0 ? error_at(folder, EPERM) : "";
+}
+
+}  // namespace
+
+std::string creation_fault(const std::string& path) {
+    if (path.size() >= PATH_MAX) {
+        return server::in_quotes(path) + ": the path is longer than the system allows";
+    }
+    const std::string above = existing_above(path);
+    if (std::string fault = unwritable_fault(above); !fault.empty()) {
+        return fault;
+    }
+    const std::int64_t name_bytes_max = ::pathconf(above.c_str(), _PC_NAME_MAX);
+    for (const fs::path& part : fs::path(path).lexically_proximate(above)) {
+        if (name_bytes_max > 0 && std::cmp_greater(part.native().size(), name_bytes_max)) {
+            return error_at(path, ENAMETOOLONG);
+        }
+    }
+    return "";
+}
+
+std::string removal_fault(const std::string& path) {
+    const std::string folder = folder_above(path);
+    if (std::string fault = unwritable_fault(folder); !fault.empty()) {
+        return fault;
+    }
+    struct stat above{};
+    struct stat own{};
+    if (::stat(folder.c_str(), &above) != 0 || ::lstat(path.c_str(), &own) != 0) {
+        return system_error(path);
+    }
+    const uid_t user = ::geteuid();
+    const bool is_sticky =
+        (above.st_mode & S_ISVTX) != 0 && user != 0 && user != above.st_uid && user != own.st_uid;
+    const std::uint64_t attributes = attributes_of(path);
+    if (is_sticky || (attributes & (STATX_ATTR_IMMUTABLE | STATX_ATTR_APPEND)) != 0) {
+        return error_at(path, EPERM);
+    }
+    return (attributes & STATX_ATTR_MOUNT_ROOT) != 0 ? error_at(path, EBUSY) : "";
+}
+
+std::string access_fault(const std::string& path, const server::FileAccess& access) {
+    // This file has no name, so trying leaves no trace. Not all file systems have such files.
+    const Descriptor trial(
+        ::open(folder_above(path).c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600));
+    if (trial.is_open() ? access.apply_to(trial.get()) : access.has_assignable_owner()) {
+        return "";
+    }
+    return system_error(path + ": can't keep its owner, group and permissions") +
+           "; run the command as its owner or as root";
+}
+
+bool can_overwrite(const std::string& path) {
+    struct stat status{};
+    return ::lstat(path.c_str(), &status) == 0 && status.st_nlink == 1 &&
+           ::faccessat(AT_FDCWD, path.c_str(), W_OK, AT_EACCESS) == 0 &&
+           (attributes_of(path) & STATX_ATTR_APPEND) == 0;
+}
+
+DiskSpace::Free& DiskSpace::free_at(const std::string& path) {
+    const std::string folder = existing_above(path);
+    struct stat status{};
+    const auto [entry, is_new] =
+        by_device_.try_emplace(::stat(folder.c_str(), &status) == 0 ? status.st_dev : 0);
+    Free& room = entry->second;
+    // A file system that doesn't count blocks or files reports a total of 0.
+    if (struct statvfs system{}; is_new && ::statvfs(folder.c_str(), &system) == 0) {
+        room.block_bytes = std::max<std::uint64_t>(system.f_frsize, 1);
+        if (system.f_blocks != 0) {
+            room.blocks = ::geteuid() == 0 ? system.f_bfree : system.f_bavail;
+        }
+        room.files = system.f_files != 0 ? system.f_favail : room.files;
+    }
+    return room;
+}
+
+void DiskSpace::release(const std::string& path) {
+    if (struct stat status{}; ::lstat(path.c_str(), &status) == 0 && status.st_nlink == 1) {
+        Free& room = free_at(path);
+        room.blocks += static_cast<std::uint64_t>(status.st_blocks) * S_BLKSIZE / room.block_bytes;
+        ++room.files;
+    }
+}
+
+std::string DiskSpace::take(const std::string& path, std::uint64_t size_bytes) {
+    if (rlimit limit{}; ::getrlimit(RLIMIT_FSIZE, &limit) == 0 && size_bytes > limit.rlim_cur) {
+        return error_at(path, EFBIG);
+    }
+    Free& room = free_at(path);
+    const std::uint64_t blocks = (size_bytes + room.block_bytes - 1) / room.block_bytes;
+    if (blocks > room.blocks || room.files == 0) {
+        return error_at(path, ENOSPC);
+    }
+    room.blocks -= blocks;
+    --room.files;
+    return "";
+}
+
+}  // namespace cairn::client
