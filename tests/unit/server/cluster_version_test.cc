@@ -50,6 +50,7 @@ TEST_CASE("replica: a new cluster doesn't wait for founders that have not starte
 
 TEST_CASE("replica: a program that is too old stops at the entry that it can't apply") {
     ReplicaOptions options = Rig::options({});
+    options.supported_version = 1;
     std::string stopped;
     options.on_unsupported = [&stopped](const std::string& why) { stopped = why; };
     Rig rig(raft::configuration_of({1}), options);

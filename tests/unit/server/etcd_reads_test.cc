@@ -52,7 +52,7 @@ struct EtcdReadsBench : Teams {
 }  // namespace
 
 TEST_CASE("etcd reads: they are unsupported before version 10") {
-    Rig rig;
+    Rig rig = Rig::at_version(fsm::etcd_version - 1);
     const auto ranges = rig.submit(reading_of(range_op("a")));
     const auto lease = rig.submit(GetLease{.id = 1});
     const auto leases = rig.submit(ListLeases{});
@@ -65,10 +65,7 @@ TEST_CASE("etcd reads: they are unsupported before version 10") {
 }
 
 TEST_CASE("etcd reads: a replica goes on with a long range without being asked again") {
-    ReplicaOptions options = Rig::options({});
-    options.supported_version = fsm::latest_version;
-    Rig rig(raft::configuration_of({1}), options);
-    rig.pass(1000 * ms);
+    Rig rig;
     for (int first = 0; first < long_range_keys; first += 100) {
         rig.write(etcd_command(many_puts("k/", first, 100)));
     }

@@ -21,7 +21,7 @@ constexpr std::size_t bytes_max = 100'000;
 constexpr std::size_t value_bytes = 2'000;
 
 ReplicaOptions small_log() {
-    ReplicaOptions options = Group::quiet_options();
+    ReplicaOptions options;
     options.snapshots.log_memory_bytes_max = bytes_max;
     options.snapshots.log_bytes_max = bytes_max;
     options.writes.large_bytes_min = value_bytes;

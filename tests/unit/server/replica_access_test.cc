@@ -48,12 +48,6 @@ std::string revocation(const fsm::Token& token, const fsm::Token& by) {
     return command;
 }
 
-ReplicaOptions options_with_tokens() {
-    ReplicaOptions options = Rig::options({});
-    options.supported_version = fsm::latest_version;
-    return options;
-}
-
 bool knows(const NodeView& view, const fsm::Token& token) {
     const fsm::SharedTokens tokens = view.tokens.get();
     return tokens != nullptr && tokens->find(token.id) != nullptr;
@@ -66,9 +60,7 @@ raft::Entry entry(raft::Index index, const std::string& command) {
 }  // namespace
 
 TEST_CASE("replica: the gateways know a token before its creator does") {
-    Rig rig(raft::configuration_of({1}), options_with_tokens());
-    rig.pass(2000 * ms);  // raises the cluster version
-    REQUIRE(rig.replica.state_machine().version() == fsm::latest_version);
+    Rig rig;
     const std::uint64_t version = rig.view.tokens.version();
     rig.write(set_command("n", "v"));
     CHECK(rig.view.tokens.version() == version);  // no change, no work for the gateways
@@ -89,18 +81,18 @@ TEST_CASE("replica: after a restart, tokens count once the log is applied") {
     const raft::Configuration configuration = raft::configuration_of({1, 2, 3});
     const std::vector<raft::Entry> plain{entry(1, version_command()),
                                          entry(2, set_command("n", "v"))};
-    Rig without(configuration, options_with_tokens(), core_options(), plain);
+    Rig without(configuration, Rig::options({}), core_options(), plain);
     CHECK(without.view.tokens.get() != nullptr);
 
     const fsm::Token first = administrator('a');
-    Rig follower(configuration, options_with_tokens(), core_options(),
+    Rig follower(configuration, Rig::options({}), core_options(),
                  {entry(1, version_command()), entry(2, creation(first))});
     CHECK(follower.view.tokens.get() == nullptr);
     follower.pass(3000 * ms);  // no leader
     CHECK(follower.view.tokens.get() == nullptr);
     CHECK(follower.port.done.empty());
 
-    Rig alone(raft::configuration_of({1}), options_with_tokens(), core_options(),
+    Rig alone(raft::configuration_of({1}), Rig::options({}), core_options(),
               {entry(1, version_command()), entry(2, creation(first))});
     CHECK(alone.view.tokens.get() == nullptr);
     alone.pass(500 * ms);
@@ -108,7 +100,7 @@ TEST_CASE("replica: after a restart, tokens count once the log is applied") {
 }
 
 TEST_CASE("replica: an exposed node serves nobody before there is a token") {
-    ReplicaOptions options = options_with_tokens();
+    ReplicaOptions options = Rig::options({});
     options.needs_tokens = true;
     Rig rig(raft::configuration_of({1}), options);
     rig.pass(2000 * ms);
@@ -118,7 +110,7 @@ TEST_CASE("replica: an exposed node serves nobody before there is a token") {
 }
 
 TEST_CASE("replica: the operator's token is created on any node, and stays revoked") {
-    ReplicaOptions options = options_with_tokens();
+    ReplicaOptions options = Rig::options({});
     options.operator_token = administrator('o');
     Group group(3, false, options);
     const auto all_know = [&group, &options] {
@@ -141,7 +133,7 @@ TEST_CASE("replica: the operator's token is created on any node, and stays revok
 }
 
 TEST_CASE("replica: during an upgrade, a revocation of the operator's token is refused or lasts") {
-    ReplicaOptions options = options_with_tokens();
+    ReplicaOptions options = Rig::options({});
     const fsm::Token file = administrator('o');
     const fsm::Token other = administrator('x');
     options.operator_token = file;
@@ -169,7 +161,7 @@ TEST_CASE("replica: during an upgrade, a revocation of the operator's token is r
 }
 
 TEST_CASE("replica: a follower forwards the operator's token, one at a time") {
-    ReplicaOptions options = options_with_tokens();
+    ReplicaOptions options = Rig::options({});
     options.operator_token = administrator('o');
     Rig rig(raft::configuration_of({1, 2, 3}), options, core_options(),
             {entry(1, version_command())});
@@ -197,7 +189,7 @@ TEST_CASE("replica: a follower forwards the operator's token, one at a time") {
 }
 
 TEST_CASE("replica: tokens can't be created before all members support them") {
-    Rig rig;
+    Rig rig = Rig::at_version(fsm::tokens_version - 1);
     const auto change = rig.submit(
         Write{.command = creation(administrator('a')), .needed_version = fsm::tokens_version});
     rig.settle();
@@ -207,10 +199,9 @@ TEST_CASE("replica: tokens can't be created before all members support them") {
 }
 
 TEST_CASE("replica: the leader refuses administration with a token that was revoked") {
-    Group group(3, false, options_with_tokens());
+    Group group;
     const fsm::Token first = administrator('a');
     const fsm::Token second = administrator('b');
-    group.write(*group.leader(), version_command());
     group.write(*group.leader(), creation(first));
     group.write(*group.leader(), creation(second, first.id));
     Member& follower = group.follower();

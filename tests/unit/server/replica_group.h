@@ -64,6 +64,8 @@ struct Member {
     }
     ReplicaOptions replica_options(ReplicaOptions options) {
         options.cluster_id = group_cluster_id;
+        options.limits = options.limits.value_or(fsm::Limits());
+        options.lineage.founding_id = 99;
         options.membership.disk_id = disk.id;
         options.on_members = [this](const Membership::Members& members) { noted = members; };
         options.on_removed = [this] { ++removals; };
@@ -103,13 +105,8 @@ struct Member {
 };
 
 struct Group {
-    static ReplicaOptions quiet_options() {
-        ReplicaOptions options;
-        options.supported_version = 1;  // else it writes an entry of its own
-        return options;
-    }
     explicit Group(raft::NodeId size = 3, bool with_disks = false,
-                   ReplicaOptions replica_options = quiet_options())
+                   ReplicaOptions replica_options = {})
         : options(std::move(replica_options)) {
         for (raft::NodeId id = 1; id <= size; ++id) {
             const Disk disk{with_disks ? 100 + id : 0, 0, false};
@@ -117,6 +114,9 @@ struct Group {
         }
         pass(2000 * ms);
         REQUIRE(leader() != nullptr);
+        for (const auto& one : members) {
+            REQUIRE(one->replica.state_machine().version() == options.supported_version);
+        }
     }
     std::unique_ptr<Member> make_member(raft::NodeId id, raft::Configuration configuration,
                                         const Disk& disk) {

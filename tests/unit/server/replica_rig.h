@@ -34,15 +34,25 @@ struct Rig {
         if (configuration.voters.size() == 1 && replica.node().core().log().last_index() == 0) {
             pass(200 * ms);
             REQUIRE(replica.leads());
+            if (configuration.learners.empty()) {
+                REQUIRE(replica.state_machine().version() == options.supported_version);
+            }
         }
     }
     static ReplicaOptions options(const fsm::HistoryOptions& history) {
         ReplicaOptions options;
-        options.supported_version = 1;  // else it writes an entry of its own
+        options.limits = fsm::Limits();
+        options.lineage.founding_id = 99;
         options.cluster_id = 77;
         options.history = history;
         options.snapshots.entries_between = 1'000'000;
         return options;
+    }
+    // The only node of a cluster, with a program that knows no later cluster version.
+    static Rig at_version(fsm::Version version) {
+        ReplicaOptions old = options({});
+        old.supported_version = version;
+        return {raft::configuration_of({1}), old};
     }
     // Turns until nobody wants one; the disk answers at once.
     void settle() {

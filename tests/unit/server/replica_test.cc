@@ -78,9 +78,7 @@ TEST_CASE("replica: entries that are slow without showing it end the turn, too")
 }
 
 TEST_CASE("replica: the turn that applies forwarded writes sends their replies, together") {
-    ReplicaOptions options = Rig::options({});
-    options.supported_version = fsm::latest_version;
-    Rig rig(raft::configuration_of({1}), options);
+    Rig rig;
     v1::PeerNote note;
     for (const std::uint64_t id : {1U, 2U}) {
         v1::ForwardRequest& request = *note.add_forward_requests();
@@ -157,7 +155,8 @@ TEST_CASE("replica: a restarted leader doesn't set the clock again for each old 
     Rig rig(raft::configuration_of({1}), options, core_options(), log);
     rig.pass(3000 * ms);
     const raft::Index no_op = 21;
-    CHECK(rig.replica.state_machine().applied_index() == no_op + 1);
+    const raft::Index own_entries = 3;  // the clock, the cluster version and the founding id
+    CHECK(rig.replica.state_machine().applied_index() == no_op + own_entries);
 }
 
 TEST_CASE("replica: transfer to the leader itself is done at once, to a stranger never") {
@@ -245,7 +244,7 @@ TEST_CASE("replica: a snapshot that can't be written fails, with the reason") {
 }
 
 TEST_CASE("replica: a write that needs a later cluster version says what isn't available") {
-    Rig rig;
+    Rig rig = Rig::at_version(fsm::tokens_version - 1);
     const auto refusal = [&rig](fsm::Version needed) {
         const auto write =
             rig.submit(Write{.command = set_command("n", "v"), .needed_version = needed});
@@ -259,9 +258,7 @@ TEST_CASE("replica: a write that needs a later cluster version says what isn't a
 }
 
 TEST_CASE("replica: a follower forwards the ids of a transaction and reports its timing") {
-    ReplicaOptions options = Rig::options({});
-    options.supported_version = fsm::latest_version;
-    Group group(3, false, options);
+    Group group;
     Member& follower = group.follower();
     const auto write = follower.submit(Write{.command = set_command("n", "v"),
                                              .needed_version = fsm::transactions_version,

@@ -14,9 +14,7 @@ using namespace cairn::server::test;
 TEST_CASE("replica: the first write after an outage or a clock change has the right time") {
     std::string version;
     fsm::encode_version(fsm::attributes_version, version);
-    ReplicaOptions options = Rig::options({});
-    options.supported_version = fsm::latest_version;
-    Rig rig(raft::configuration_of({1}), options, core_options(),
+    Rig rig(raft::configuration_of({1}), Rig::options({}), core_options(),
             {{1, 1, 1, raft::EntryKind::command, raft::Payload::copy_of(version)}});
     const auto time_of = [&rig](const std::string& name) {
         return rig.replica.state_machine().versions(name).at(0).notes.time_ns;
