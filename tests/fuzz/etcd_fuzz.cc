@@ -69,7 +69,6 @@ void check_frames(std::string_view bytes) {
 
 void check_session(std::string_view input) {
     MachineNode node;
-    node.upgrade();
     LocalConnection connection(node, {}, {});
     etcd::JsonSession::start(connection.gateway(), connection.take_server_socket(), {});
     const bool is_grpc = input.starts_with("PRI ");

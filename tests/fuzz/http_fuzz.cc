@@ -263,7 +263,6 @@ std::vector<std::string> answers_to(std::string_view input, const std::vector<Du
     static const ServiceOptions service{.max_value_bytes = value_bytes_max};
     const GatewayOptions gateway{.api = {{"cairn.example"}, {{"https://app.example.com"}}}};
     NodeWithoutTokens node;
-    node.upgrade();
     LocalConnection connection(node, service, gateway);
     connection.start_http();
     Cuts cuts(input);

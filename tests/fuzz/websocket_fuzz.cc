@@ -149,7 +149,6 @@ Understood understand(std::string_view bytes, std::uint8_t choice, bool in_piece
 
 void send_commands(std::string_view bytes, bool is_binary) {
     MachineNode node;
-    node.upgrade();
     LocalConnection connection(node, service_options(), {});
     connection.start_http();
     connection.send(

@@ -12,9 +12,6 @@ namespace cairn::server {
 MachineNode::MachineNode() {
     node_view.node = 1;
     node_view.leader = 2;
-}
-
-void MachineNode::upgrade() {
     std::string command;
     fsm::encode_version(fsm::latest_version, command);
     machine.apply(machine.applied_index() + 1, now_ns, command, events);

@@ -16,6 +16,7 @@ namespace cairn::server {
 
 class MachineNode : public Backend {
  public:
+    // Entry 1 raises the cluster version to the newest, so the first write has index 2.
     MachineNode();
 
     // Carries the request out at once. Its answer waits for deliver().
@@ -24,9 +25,6 @@ class MachineNode : public Backend {
     const NodeView& view() const override { return node_view; }
     // False if no answer was waiting.
     bool deliver();
-
-    // Applies the entry that makes all commands of this release available.
-    void upgrade();
 
     // Throws unless the last request was of this type.
     template <class Query>

@@ -16,10 +16,7 @@ constexpr const char* put_x = R"({"value":"x"})";
 
 // A cluster with an administrator, who can create tokens for others.
 struct Guarded {
-    Guarded() {
-        api.upgrade();
-        admin = create(R"({"name":"root","grants":[{"access":"admin"}]})");
-    }
+    Guarded() { admin = create(R"({"name":"root","grants":[{"access":"admin"}]})"); }
 
     // Returns the value of Authorization.
     std::string create(const std::string& body) {

@@ -484,13 +484,13 @@ TEST_CASE("router: body limit") {
 TEST_CASE("router: one request after another leaves no trace") {
     ApiHarness api;
     api.put("a", "x");
-    api.send("GET", "/v1/raw/a", {{"If-Match", "\"9\""}, {"If-None-Match", "\"1\""}});
+    api.send("GET", "/v1/raw/a", {{"If-Match", "\"9\""}, {"If-None-Match", "\"2\""}});
     CHECK(api.response.status == 412);
     CHECK(api.status("GET", "/v1/values/a") == 200);
     CHECK(api.header("Content-Type") == "application/json");
     CHECK(api.json()["value"] == "x");
-    CHECK(api.header("ETag") == "\"1\"");
-    api.send("PUT", "/v1/values/a", {}, R"({"value":"y","ttl":"5s","prev_index":1})");
+    CHECK(api.header("ETag") == "\"2\"");
+    api.send("PUT", "/v1/values/a", {}, R"({"value":"y","ttl":"5s","prev_index":2})");
     CHECK(api.response.status == 200);
     CHECK(api.status("PUT", "/v1/values/b", {}, R"({"value":"z"})") == 201);
     CHECK(api.machine.get("b")->deadline_ns == 0);

@@ -14,8 +14,6 @@ using Json = nlohmann::json;
 constexpr const char* root = R"({"name":"root","grants":[{"access":"admin"}]})";
 
 struct Tokens {
-    Tokens() { api.upgrade(); }
-
     int send(std::string_view method, std::string_view target, std::string_view body = {},
              const Headers& more = {}) {
         Headers headers = more;

@@ -13,7 +13,6 @@ using namespace cairn;
 using namespace cairn::server;
 
 struct Api : ApiHarness {
-    Api() { upgrade(); }
     std::string ask(std::string_view method, std::string_view target, std::string_view body = {},
                     Headers headers = {}) {
         headers.emplace_back("Content-Type", "application/json");

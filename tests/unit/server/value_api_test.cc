@@ -117,11 +117,11 @@ TEST_CASE("HEAD is GET without the body") {
 TEST_CASE("PUT: 201 creates, 200 replaces") {
     ApiHarness api;
     CHECK(api.status("PUT", "/v1/values/a", {}, put_x) == 201);
-    CHECK(api.json() == Json{{"name", "a"}, {"index", 1}});
-    CHECK(api.header("ETag") == "\"1\"");
+    CHECK(api.json() == Json{{"name", "a"}, {"index", 2}});
+    CHECK(api.header("ETag") == "\"2\"");
     CHECK(api.header("Cairn-Consistency").empty());
     CHECK(api.status("PUT", "/v1/values/a", {}, put_y) == 200);
-    CHECK(api.json() == Json{{"name", "a"}, {"index", 2}});
+    CHECK(api.json() == Json{{"name", "a"}, {"index", 3}});
     CHECK(api.stored("a") == "y");
     CHECK(api.status("PUT", "/v1/values/b", {}, R"({"value_base64":"AP8="})") == 201);
     CHECK(api.stored("b") == "\0\xff"s);
@@ -314,18 +314,18 @@ TEST_CASE("raw: the body is the bytes themselves") {
     ApiHarness api;
     const std::string bytes = "<script>\0\xff"s;
     CHECK(api.status("PUT", "/v1/raw/a", {{"Content-Type", "text/html"}}, bytes) == 201);
-    CHECK(api.json() == Json{{"name", "a"}, {"index", 1}});
-    CHECK(api.header("ETag") == "\"1\"");
+    CHECK(api.json() == Json{{"name", "a"}, {"index", 2}});
+    CHECK(api.header("ETag") == "\"2\"");
     CHECK(api.status("GET", "/v1/raw/a") == 200);
     CHECK(api.response.body == bytes);
     CHECK(api.header("Content-Type") == "application/octet-stream");
-    CHECK(api.header("ETag") == "\"1\"");
+    CHECK(api.header("ETag") == "\"2\"");
     CHECK(api.header("X-Content-Type-Options") == "nosniff");
     CHECK(api.header("Content-Security-Policy") == "sandbox; default-src 'none'");
-    CHECK(api.status("GET", "/v1/raw/a", {{"If-None-Match", "\"1\""}}) == 304);
+    CHECK(api.status("GET", "/v1/raw/a", {{"If-None-Match", "\"2\""}}) == 304);
     CHECK(api.status("GET", "/v1/raw/b") == 404);
     CHECK(api.status("PUT", "/v1/raw/a", {{"If-Match", "\"9\""}}, "y") == 412);
-    CHECK(api.status("PUT", "/v1/raw/a", {{"If-Match", "\"1\""}}, "") == 200);
+    CHECK(api.status("PUT", "/v1/raw/a", {{"If-Match", "\"2\""}}, "") == 200);
     CHECK(api.json()["prev_value"]["value_base64"] == "PHNjcmlwdD4A/w==");
     CHECK(api.status("PUT", "/v1/raw/a", {{"If-None-Match", "*"}}, "y") == 412);
     CHECK(api.status("GET", "/v1/raw/a") == 200);
@@ -359,12 +359,12 @@ TEST_CASE("list") {
     CHECK(names("/v1/values?prefix=b/&limit=2&after=b/2") == "b/3 ");
     CHECK(names("/v1/values?prefix=&after=") == "a b/1 b/2 b/3 c ");
     CHECK(names("/v1/values?limit=5") == "a b/1 b/2 b/3 c ");
-    CHECK(api.header("Cairn-Index") == "5");
+    CHECK(api.header("Cairn-Index") == "6");
     CHECK(api.header("Cairn-Consistency") == "linearizable");
     api.send("GET", "/v1/values?keys_only=true&limit=1");
-    CHECK(api.json()["values"][0] == Json{{"name", "a"}, {"index", 2}});
+    CHECK(api.json()["values"][0] == Json{{"name", "a"}, {"index", 3}});
     api.send("GET", "/v1/values?keys_only=false&limit=1");
-    CHECK(api.json()["values"][0] == Json{{"name", "a"}, {"index", 2}, {"value", "a"}});
+    CHECK(api.json()["values"][0] == Json{{"name", "a"}, {"index", 3}, {"value", "a"}});
     for (const char* query :
          {"limit=0", "limit=1001", "limit=-1", "limit=x", "limit=", "limit=1.5", "keys_only=yes",
           "keys_only", "search=%ff", "name=a", "foo=1", "limit=1&limit=2", "ttl=1s", "cursor=1"}) {
@@ -508,12 +508,12 @@ TEST_CASE("POST: binary protobuf both ways") {
     CHECK(api.header("Content-Type") == "application/x-protobuf");
     seed::AtomicValueOutput output;
     REQUIRE(output.ParseFromString(api.response.body));
-    CHECK(output.set().index() == 1);
+    CHECK(output.set().index() == 2);
     input.mutable_get();
     CHECK(api.status("POST", "/v1/values/a", binary, input.SerializeAsString()) == 200);
     REQUIRE(output.ParseFromString(api.response.body));
     CHECK(output.get().value().value() == "\0\xff"s);
-    CHECK(output.get().value().index() == 1);
+    CHECK(output.get().value().index() == 2);
     input.mutable_delete_()->set_prev_index(7);
     CHECK(api.status("POST", "/v1/values/a", binary, input.SerializeAsString()) == 412);
     CHECK(api.header("Content-Type") == "application/problem+json");
