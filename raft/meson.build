@@ -42,6 +42,7 @@ raft_io_library = static_library(
     'disk/wal_reader.cc',
     'disk/wal_record_writer.cc',
     'disk/wal_recovery.cc',
+    'disk/wal_scrubber.cc',
     'peers/asio_source.cc',
     'peers/codec.cc',
     'peers/dialer.cc',

@@ -85,6 +85,7 @@ test_files = {
     'unit/raft/transport_tls_test.cc',
     'unit/raft/wal_format_test.cc',
     'unit/raft/wal_full_disk_test.cc',
+    'unit/raft/wal_repair_test.cc',
     'unit/raft/wal_recovery_test.cc',
     'unit/raft/wal_test.cc',
     'unit/server/access_log_test.cc',

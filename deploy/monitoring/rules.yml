@@ -60,6 +60,16 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "The disk of {{ $labels.instance }} doesn't respond"}
+      - alert: CairnDiskFailing
+        expr: cairn_disk_failing == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} can't write snapshots or repair its files"}
+      - alert: CairnDiskDamaged
+        expr: increase(cairn_disk_damage_total[1h]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} found missing or corrupt files in its data directory"}
       - alert: CairnDiskSlow
         expr: instance:cairn_disk_append_duration_seconds:p99 > 0.1
         for: 1m

@@ -18,6 +18,12 @@ struct PersistBatch {
     std::vector<Entry> entries;
 };
 
+enum class LogState : std::uint8_t {
+    intact,
+    damaged,    // a file is missing or corrupt; batches wait for rewrite_log()
+    rewriting,  // rewrite_log() is in progress
+};
+
 class Storage {
  public:
     virtual ~Storage() = default;
@@ -27,6 +33,12 @@ class Storage {
     virtual void release(GroupId group, Index first_needed) = 0;
     // All earlier entries of the group are void; the next one has index `log_start`.
     virtual void reset_log(GroupId group, Index log_start) = 0;
+    // Reads a part of the log back. Damage shows in log_state() later.
+    virtual void check_log() {}
+    virtual LogState log_state() const { return LogState::intact; }
+    // Replaces the log with `content`, whose entries begin at `log_start`. It must include the
+    // effect of all submitted batches, which then count as durable. Its sequence is ignored.
+    virtual void rewrite_log(const PersistBatch& /*content*/, Index /*log_start*/) {}
     // Little space is left: reject writes that store anything, so that deletes can still be logged.
     virtual bool is_full() const { return false; }
     // Moving average of the time for a write with its sync; 0: unknown.

@@ -2,15 +2,10 @@
 
 #include <algorithm>
 #include <array>
-#include <cerrno>
 #include <charconv>
-#include <cstring>
 #include <ranges>
 
-#include <fcntl.h>
 #include <spdlog/fmt/fmt.h>
-#include <sys/file.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "raft/base/crc32c.h"
@@ -119,20 +114,6 @@ std::vector<std::string> missing_directories(FileSystem& files, const std::strin
         }
     }
     return missing;
-}
-
-// Locks the file; empty, or why not. The one whom it belonged to may just have removed it.
-std::string lock_file(int descriptor, const std::string& lock_path, const std::string& path) {
-    const std::string in_use =
-        path + ": another process is using this data directory; stop it, or use another directory";
-    if (::flock(descriptor, LOCK_EX | LOCK_NB) != 0) {
-        return errno == EWOULDBLOCK ? in_use : lock_path + ": " + std::strerror(errno);
-    }
-    struct stat locked{};
-    struct stat present{};
-    const bool is_there =
-        ::fstat(descriptor, &locked) == 0 && ::stat(lock_path.c_str(), &present) == 0;
-    return is_there && locked.st_ino == present.st_ino ? std::string() : in_use;
 }
 
 }  // namespace
@@ -255,22 +236,17 @@ std::string snapshot_directory_of(const std::string& path) {
     return path + "/snapshot";
 }
 
-DataDirectory::DataDirectory(FileSystem& files, std::string path, int lock_descriptor,
-                             std::vector<std::string> made)
-    : files_(files),
-      path_(std::move(path)),
-      lock_descriptor_(lock_descriptor),
-      made_(std::move(made)) {}
+DataDirectory::DataDirectory(FileSystem& files, std::string path, std::vector<std::string> made)
+    : files_(files), path_(std::move(path)), made_(std::move(made)) {}
 
 DataDirectory::~DataDirectory() {
-    if (!identity_) {
+    if (lock_ && !identity_) {
         take_away();
     }
-    ::close(lock_descriptor_);  // gives the lock back, too
 }
 
 // While the lock is held: whoever has the file open and gets it next finds another in its place, or
-// none (lock_file()).
+// none (FileSystem::lock()).
 void DataDirectory::take_away() {
     const IoResult<std::vector<std::string>> names = files_.list(path_);
     if (!names || names->size() != 1 || names->front() != lock_name) {
@@ -284,33 +260,60 @@ void DataDirectory::take_away() {
 
 std::unique_ptr<DataDirectory> DataDirectory::open(FileSystem& files, const std::string& path,
                                                    std::string& error) {
-    std::vector<std::string> missing = missing_directories(files, path);
-    if (const IoResult<void> made = files.create_directories(path); !made) {
-        error = path + ": " + made.error().message();
-        return nullptr;
-    }
-    const std::string lock_path = path + "/" + std::string(lock_name);
-    const int descriptor = ::open(lock_path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    if (descriptor < 0) {
-        error = lock_path + ": " + std::strerror(errno);
-        return nullptr;
-    }
-    error = lock_file(descriptor, lock_path, path);
-    if (error.empty()) {
-        const IoResult<void> given = give_to_owner_of_parent(lock_path);
-        error = given ? "" : lock_path + ": " + given.error().message();
-    }
-    if (!error.empty()) {
-        ::close(descriptor);
-        return nullptr;
-    }
     std::unique_ptr<DataDirectory> directory(
-        new DataDirectory(files, path, descriptor, std::move(missing)));
-    error = read_identity(files, path, directory->identity_);
-    if (!error.empty()) {
-        return nullptr;
+        new DataDirectory(files, path, missing_directories(files, path)));
+    bool is_in_use = false;
+    error = directory->create_and_lock(is_in_use);
+    if (error.empty()) {
+        error = read_identity(files, path, directory->identity_);
     }
-    return directory;
+    return error.empty() ? std::move(directory) : nullptr;
+}
+
+std::string DataDirectory::create_and_lock(bool& is_in_use) {
+    if (const IoResult<void> made = files_.create_directories(path_); !made) {
+        return path_ + ": " + made.error().message();
+    }
+    const std::string lock_path = path_ + "/" + std::string(lock_name);
+    IoResult<std::unique_ptr<FileLock>> lock = files_.lock(lock_path);
+    is_in_use = lock.error() == boost::system::errc::operation_would_block;
+    if (!lock) {
+        return is_in_use ? path_ +
+                               ": another process is using this data directory; stop it, or use "
+                               "another directory"
+                         : lock_path + ": " + lock.error().message();
+    }
+    lock_ = std::move(*lock);
+    return {};
+}
+
+DirectoryCheck DataDirectory::check_and_repair() {
+    DirectoryCheck check;
+    const FileLock::State state = lock_->state();
+    if (state == FileLock::State::unmounted) {
+        return {.error = path_ + ": its file system was unmounted or replaced", .is_lost = true};
+    }
+    if (state == FileLock::State::deleted) {
+        check.damage = path_ + "/" + std::string(lock_name) + ": missing";
+        check.error = create_and_lock(check.is_lost);
+        if (!check.error.empty()) {
+            return check;
+        }
+    }
+    std::optional<Identity> found;
+    static_cast<void>(read_identity(files_, path_, found));  // every failure leaves it empty
+    if (found && (found->cluster_id != identity_->cluster_id ||
+                  found->node_id != identity_->node_id || found->disk_id != identity_->disk_id)) {
+        return {.error = path_ + ": another node's data has replaced this node's", .is_lost = true};
+    }
+    // The other fields are hints, and a failed write may have left a newer one.
+    if (!found || found->has_log != identity_->has_log) {
+        check.damage = path_ + "/" + std::string(identity_name) + ": missing or corrupt";
+        const IoResult<void> made = files_.create_directories(path_);
+        check.error = made ? write_identity(files_, path_, *identity_)
+                           : path_ + ": " + made.error().message();
+    }
+    return check;
 }
 
 std::string DataDirectory::initialise(const Identity& identity) {
@@ -355,6 +358,9 @@ IoResult<bool> DataDirectory::is_log_gone() const {
 }
 
 std::string DataDirectory::write(const Identity& identity) {
+    if (lock_->state() != FileLock::State::held) {
+        return path_ + ": no longer locked by this node";
+    }
     std::string error = write_identity(files_, path_, identity);
     if (error.empty()) {
         identity_ = identity;

@@ -59,6 +59,12 @@ std::string write_identity(FileSystem& files, const std::string& path, const Ide
 std::string wal_directory_of(const std::string& path);
 std::string snapshot_directory_of(const std::string& path);
 
+struct DirectoryCheck {
+    std::string damage = {};  // one line; empty: there was none
+    std::string error = {};   // why it isn't repaired; empty: it is
+    bool is_lost = false;     // the path no longer leads to this node's directory: stop using it
+};
+
 class DataDirectory {
  public:
     // Makes `path` when missing, locks it and reads its identity. Returns null and fills `error`
@@ -86,19 +92,24 @@ class DataDirectory {
     // be interrupted and begun again.
     std::string start_afresh(std::uint64_t disk_id);
 
+    // While the node runs: creates the directory, the lock and the identity again if they are
+    // missing or corrupt. It never overwrites another node's identity.
+    DirectoryCheck check_and_repair();
+
+    FileSystem& files() const { return files_; }
     const std::string& path() const { return path_; }
     std::string wal_directory() const { return wal_directory_of(path_); }
     std::string snapshot_directory() const { return snapshot_directory_of(path_); }
 
  private:
-    DataDirectory(FileSystem& files, std::string path, int lock_descriptor,
-                  std::vector<std::string> made);
+    DataDirectory(FileSystem& files, std::string path, std::vector<std::string> made);
+    std::string create_and_lock(bool& is_in_use);
     std::string write(const Identity& identity);
     void take_away();
 
     FileSystem& files_;
     const std::string path_;
-    const int lock_descriptor_;
+    std::unique_ptr<FileLock> lock_;
     const std::vector<std::string> made_;  // by open(), the outermost first
     std::optional<Identity> identity_;
 };

@@ -21,6 +21,8 @@ constexpr std::uint64_t reserve_step_bytes = 512U << 10;
 // Under load, this much of a reserve is filled for every appended byte.
 constexpr std::uint64_t reserve_bytes_per_byte = 2;
 constexpr auto disk_full_retry = std::chrono::milliseconds(200);
+// A check delays the next append by the time for reading this much.
+constexpr std::uint64_t check_step_bytes = 1U << 20;
 
 }  // namespace
 
@@ -49,6 +51,17 @@ void DiskThread::release(GroupId group, Index first_needed) {
 
 void DiskThread::reset_log(GroupId group, Index log_start) {
     push(ResetLog{.group = group, .log_start = log_start});
+}
+
+void DiskThread::check_log() {
+    if (!is_check_queued_.exchange(true)) {
+        push(CheckLog{});
+    }
+}
+
+void DiskThread::rewrite_log(const PersistBatch& content, Index log_start) {
+    log_state_ = LogState::rewriting;
+    push(RewriteLog{.content = content, .log_start = log_start});
 }
 
 // The queue is bounded by how much the core lets wait for the disk.
@@ -136,6 +149,9 @@ bool DiskThread::fill_reserve(std::uint64_t bytes) {
         return false;
     }
     note_log();
+    if (!wal_->damage().empty()) {
+        return false;
+    }
     if (!made) {
         note_disk_full(true);
         reserve_retry_at_ = now + disk_full_retry;
@@ -147,8 +163,19 @@ bool DiskThread::fill_reserve(std::uint64_t bytes) {
     return !*made;
 }
 
-// One append of the first jobs in taken_, or one release.
+// One append of the first jobs in taken_, or one other job.
 void DiskThread::do_some() {
+    if (log_state() == LogState::rewriting && std::ranges::any_of(taken_, is_rewrite)) {
+        rewrite();
+        return;
+    }
+    if (std::holds_alternative<CheckLog>(taken_.front())) {
+        taken_.pop_front();
+        is_check_queued_ = false;
+        wal_->check(check_step_bytes);
+        note_log();
+        return;
+    }
     if (const auto* release = std::get_if<Release>(&taken_.front())) {
         release_now(*release, 0);
         taken_.pop_front();
@@ -165,11 +192,13 @@ void DiskThread::do_some() {
         } else if (const auto* reset = std::get_if<ResetLog>(&job)) {
             part.group = reset->group;
             part.log_start = reset->log_start;
+        } else {
+            break;
         }
         for (const Entry& entry : part.entries) {
             bytes += sizeof(Entry) + entry.payload.size();
         }
-        if (std::holds_alternative<Release>(job) || (!parts_.empty() && bytes > append_bytes_max)) {
+        if (!parts_.empty() && bytes > append_bytes_max) {
             break;
         }
         parts_.push_back(part);
@@ -210,20 +239,57 @@ bool DiskThread::append() {
             }
             continue;
         }
-        note_disk_full(true);
-        if (!wait_for_room() || !release_early()) {
+        note_log();
+        if (wal_->damage().empty()) {
+            note_disk_full(true);
+        }
+        if (!wait_for_disk() || std::ranges::any_of(taken_, is_rewrite) || !release_early()) {
             return false;
         }
     }
 }
 
-// Returns false when the thread must end.
-bool DiskThread::wait_for_room() {
+// A rewrite includes all jobs before it, which may be waiting for it.
+void DiskThread::rewrite() {
+    const auto job = std::ranges::find_if(taken_, is_rewrite);
+    const auto& [content, log_start] = std::get<RewriteLog>(*job);
+    const WalAppend part{.group = content.group,
+                         .hard_state = content.hard_state,
+                         .log_start = log_start,
+                         .entries = content.entries};
+    const IoResult<void> rewritten = wal_->rewrite({&part, 1});
+    if (wal_->failed()) {
+        fail("can't rewrite the Raft log: " + rewritten.error().message());
+        return;
+    }
+    if (rewritten) {
+        spdlog::warn("repaired the Raft log from memory");
+        rewrite_error_.clear();
+        is_check_queued_ = false;
+        report(static_cast<std::size_t>(job - taken_.begin()) + 1);
+    } else {
+        const std::string error = rewritten.error().message();
+        if (std::exchange(rewrite_error_, error) != error) {
+            spdlog::error("can't repair the Raft log: {}; retrying", error);
+        }
+        if (is_disk_full(rewritten.error())) {
+            note_disk_full(true);
+        }
+        taken_.erase(job);
+    }
+    log_state_ = rewritten ? LogState::intact : LogState::damaged;
+    note_log();
+}
+
+// Waits for room or a rewrite. Returns false when the thread must end.
+bool DiskThread::wait_for_disk() {
     std::unique_lock lock(mutex_);
-    if (wake_.wait_for(lock, disk_full_retry, [this] { return stopping_; })) {
-        spdlog::error(
-            "shutting down while the disk is full: {} batches were not written to the Raft log",
-            taken_.size() + queue_.size());
+    wake_.wait_for(lock, disk_full_retry,
+                   [this] { return stopping_ || std::ranges::any_of(queue_, is_rewrite); });
+    if (stopping_) {
+        spdlog::error("shutting down while {}: {} batches were not written to the Raft log",
+                      wal_->damage().empty() ? "the disk is full" : "the log is damaged",
+                      taken_.size() + queue_.size());
         taken_.clear();
         queue_.clear();
         return false;
@@ -289,6 +355,10 @@ void DiskThread::report(std::size_t count) {
 }
 
 void DiskThread::note_log() {
+    LogState intact = LogState::intact;
+    if (!wal_->damage().empty() && log_state_.compare_exchange_strong(intact, LogState::damaged)) {
+        spdlog::error("the Raft log is damaged: {}", wal_->damage());
+    }
     const WalFigures log = wal_->figures();
     segments_.set(log.segments);
     file_bytes_.set(log.file_bytes);
@@ -301,8 +371,8 @@ void DiskThread::note_disk_full(bool full) {
     }
     if (full) {
         spdlog::error(
-            "the disk is full: no space for the next segment of the Raft log; while this "
-            "node leads, it accepts only reads and deletes");
+            "the disk is full: no space for the next segment of the Raft log; writes go on only "
+            "while a majority of the nodes has space");
     } else {
         spdlog::info("the disk has space for the next segment of the Raft log again");
     }

@@ -7,7 +7,7 @@
 // of the current one is free. If there is none, is_full() is true until there is, and the rest of
 // the current segment remains for writes that free space. When that is used up too, appends wait,
 // and releases behind them are done first. They also wait while a copy-on-write file system has no
-// room to overwrite the segment.
+// room to overwrite the segment, and while the log is damaged.
 #pragma once
 
 #include <atomic>
@@ -43,8 +43,8 @@ struct DiskStatistics {
     bool disk_full = false;  // no space for the segment after the current one
 };
 
-// submit(), release() and reset_log() are called on the Raft thread and done in order, the others
-// on any thread.
+// Functions that change or check the log are called on the Raft thread and done in order, the
+// others on any thread.
 class DiskThread final : public Storage {
  public:
     // Called on the disk thread with the newest durable batch of each group.
@@ -61,6 +61,9 @@ class DiskThread final : public Storage {
     void submit(PersistBatch batch) override;
     void release(GroupId group, Index first_needed) override;
     void reset_log(GroupId group, Index log_start) override;
+    void check_log() override;
+    LogState log_state() const override { return log_state_.load(); }
+    void rewrite_log(const PersistBatch& content, Index log_start) override;
     bool is_full() const override { return disk_full_.load(std::memory_order_relaxed); }
     std::int64_t recent_append_ns() const override {
         return static_cast<std::int64_t>(recent_append_ns_.value());
@@ -80,7 +83,14 @@ class DiskThread final : public Storage {
         GroupId group = 0;
         Index log_start = 0;
     };
-    using Job = std::variant<PersistBatch, ResetLog, Release>;
+    struct CheckLog {};
+    struct RewriteLog {
+        PersistBatch content;
+        Index log_start = 0;
+    };
+    using Job = std::variant<PersistBatch, ResetLog, Release, CheckLog, RewriteLog>;
+
+    static bool is_rewrite(const Job& job) { return std::holds_alternative<RewriteLog>(job); }
 
     void push(Job job);
     void run();
@@ -88,7 +98,8 @@ class DiskThread final : public Storage {
     bool fill_reserve(std::uint64_t bytes);
     void do_some();
     bool append();
-    bool wait_for_room();
+    void rewrite();
+    bool wait_for_disk();
     bool release_early();
     bool release_now(Release release, std::size_t segments_max);
     void continue_release(std::size_t segments_max);
@@ -108,6 +119,7 @@ class DiskThread final : public Storage {
 
     // Used by the disk thread only.
     bool failed_ = false;
+    std::string rewrite_error_;                               // the last one that was logged
     std::chrono::steady_clock::time_point reserve_retry_at_;  // when the disk is full
     std::uint64_t reserve_due_bytes_ = 0;
     std::deque<Job> taken_;
@@ -115,6 +127,8 @@ class DiskThread final : public Storage {
     std::vector<WalAppend> parts_;
 
     std::atomic<bool> disk_full_{false};
+    std::atomic<bool> is_check_queued_{false};
+    std::atomic<LogState> log_state_{LogState::intact};
     DurationHistogram append_durations_;
     Counter batches_;
     Counter recent_append_ns_;

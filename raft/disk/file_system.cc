@@ -13,6 +13,7 @@
 #include <linux/btrfs.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
+#include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
@@ -243,6 +244,36 @@ int open_directory(const std::string& path) {
     return uninterrupted([&] { return ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC); });
 }
 
+// The device of the directory that holds `path`, or of the nearest one above that exists.
+dev_t device_above(std::string path) {
+    struct stat status{};
+    do {
+        path = parent_of(path);
+    } while (::stat(path.c_str(), &status) != 0 && path != "/" && path != ".");
+    return status.st_dev;
+}
+
+class PosixFileLock final : public FileLock {
+ public:
+    PosixFileLock(int number, std::string path)
+        : descriptor_(number), path_(std::move(path)), device_(device_above(path_)) {}
+
+    State state() const override {
+        struct stat locked{};
+        struct stat named{};
+        if (::fstat(descriptor_.number(), &locked) == 0 && ::stat(path_.c_str(), &named) == 0 &&
+            locked.st_ino == named.st_ino && locked.st_dev == named.st_dev) {
+            return State::held;
+        }
+        return device_above(path_) == device_ ? State::deleted : State::unmounted;
+    }
+
+ private:
+    Descriptor descriptor_;
+    const std::string path_;
+    const dev_t device_;
+};
+
 class PosixFileSystem final : public FileSystem {
  public:
     IoResult<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) override {
@@ -347,6 +378,20 @@ class PosixFileSystem final : public FileSystem {
         return std::uint64_t{status.f_bavail} * status.f_frsize;
     }
 
+    IoResult<std::unique_ptr<FileLock>> lock(const std::string& path) override {
+        Descriptor file(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
+        if (!file.is_open() || ::flock(file.number(), LOCK_EX | LOCK_NB) != 0) {
+            return last_error();
+        }
+        std::unique_ptr<FileLock> lock = std::make_unique<PosixFileLock>(file.release(), path);
+        // The process that had the lock may just have removed the file.
+        if (lock->state() != FileLock::State::held) {
+            return boost::system::errc::make_error_code(boost::system::errc::operation_would_block);
+        }
+        RAFT_RETURN_IF_FAILED(give_to_owner_of_parent(path));
+        return lock;
+    }
+
  private:
     // On a nearly full disk, the caller may need the space at once.
     bool is_freed_in_steps(const std::string& path) {
@@ -399,6 +444,10 @@ IoResult<void> give_to_owner_of_parent(const std::string& path) {
 bool is_disk_full(const error_code& error) {
     return error == boost::system::errc::no_space_on_device ||
            error == error_code(EDQUOT, boost::system::system_category());
+}
+
+bool is_missing(const error_code& error) {
+    return error == boost::system::errc::no_such_file_or_directory;
 }
 
 IoResult<void> write_file_atomically(FileSystem& files, const std::string& directory,

@@ -51,6 +51,19 @@ class File {
     virtual void drop_cache() {}
 };
 
+// An exclusive lock of a file. Destroying it gives the lock back.
+class FileLock {
+ public:
+    enum class State : std::uint8_t {
+        held,
+        deleted,    // the file has lost its name, so another process can lock a new one
+        unmounted,  // the path leads to another file system
+    };
+
+    virtual ~FileLock() = default;
+    virtual State state() const { return State::held; }
+};
+
 class FileSystem {
  public:
     virtual ~FileSystem() = default;
@@ -73,6 +86,11 @@ class FileSystem {
     virtual std::optional<std::uint64_t> free_bytes(const std::string& /*directory*/) {
         return std::nullopt;
     }
+    // Creates the file if it is missing. Fails with operation_would_block if another process has
+    // the lock. A file system that no other process sees needs no lock.
+    virtual IoResult<std::unique_ptr<FileLock>> lock(const std::string& /*path*/) {
+        return std::make_unique<FileLock>();
+    }
 };
 
 // The operating system's files. What it creates gets give_to_owner_of_parent().
@@ -85,6 +103,9 @@ IoResult<void> give_to_owner_of_parent(const std::string& path);
 
 // Whether the error says that the disk (or the quota) is full.
 bool is_disk_full(const boost::system::error_code& error);
+
+// Whether the error says that a file or its directory doesn't exist.
+bool is_missing(const boost::system::error_code& error);
 
 // Replaces the file's content with `bytes`. After a crash it has either the old or the new content.
 IoResult<void> write_file_atomically(FileSystem& files, const std::string& directory,

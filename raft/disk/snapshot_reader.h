@@ -41,6 +41,8 @@ class SnapshotReader {
     // Reads `size` bytes of the content at `offset` into `out`, fewer only at its end. After an
     // error `out` is empty.
     IoResult<void> read(std::uint64_t offset, std::size_t size, std::string& out);
+    // The next reads come from the disk, not from the page cache.
+    void drop_cache() { file_->drop_cache(); }
     // Reads and verifies everything.
     IoResult<void> verify();
 

@@ -162,11 +162,12 @@ void SnapshotStore::keep_newest(std::size_t count) {
 bool SnapshotStore::remove_or_warn(const SnapshotId& id) {
     const std::string path = path_of(snapshot_name(id));
     const IoResult<void> removed = files_.remove(path);
-    if (!removed) {
+    const bool is_gone = removed || is_missing(removed.error());
+    if (!is_gone) {
         spdlog::warn("can't delete the snapshot {}, which is no longer needed: {}", path,
                      removed.error().message());
     }
-    return removed.has_value();
+    return is_gone;
 }
 
 std::unique_ptr<SnapshotReader> SnapshotStore::open_latest(SnapshotFailure& failure) const {
@@ -174,7 +175,39 @@ std::unique_ptr<SnapshotReader> SnapshotStore::open_latest(SnapshotFailure& fail
         failure = {.error = SnapshotError::io, .detail = path_of("") + ": there is no snapshot"};
         return nullptr;
     }
-    return SnapshotReader::open(files_, path_of(snapshot_name(id_of(valid_.back()))), failure);
+    const std::string path = path_of(snapshot_name(id_of(valid_.back())));
+    std::unique_ptr<SnapshotReader> reader = SnapshotReader::open(files_, path, failure);
+    if (reader != nullptr && reader->meta() != valid_.back().meta) {
+        failure = {.error = SnapshotError::damaged,
+                   .detail = path + ": the content does not match the file name"};
+        return nullptr;
+    }
+    return reader;
+}
+
+std::string SnapshotStore::check_latest(std::uint64_t bytes_max) {
+    if (valid_.empty()) {
+        return {};
+    }
+    SnapshotFailure failure;
+    const std::unique_ptr<SnapshotReader> reader = open_latest(failure);
+    if (reader == nullptr) {
+        return failure.detail;
+    }
+    if (options_.sync) {
+        reader->drop_cache();
+    }
+    if (checked_bytes_ >= reader->content_bytes()) {
+        checked_bytes_ = 0;
+    }
+    std::string content;
+    if (const IoResult<void> read = reader->read(checked_bytes_, bytes_max, content); !read) {
+        return reader->damage().empty()
+                   ? path_of(snapshot_name(id_of(valid_.back()))) + ": " + read.error().message()
+                   : reader->damage();
+    }
+    checked_bytes_ += content.size();
+    return {};
 }
 
 bool SnapshotStore::is_newest_damaged() const {
@@ -213,7 +246,8 @@ void SnapshotWriter::abandon() {
         return;
     }
     const std::string path = store_.path_of(std::exchange(temporary_name_, {}));
-    if (const IoResult<void> removed = store_.files_.remove(path); !removed) {
+    if (const IoResult<void> removed = store_.files_.remove(path);
+        !removed && !is_missing(removed.error())) {
         spdlog::warn("can't delete the unfinished snapshot {}: {}; the next start deletes it", path,
                      removed.error().message());
     }
@@ -233,6 +267,13 @@ IoResult<void> SnapshotWriter::begin(const SnapshotMeta& meta) {
     std::erase_if(store_.left_over_, [this](const std::string& name) {
         return !is_disk_full(store_.files_.remove(store_.path_of(name)).error());
     });
+    // Somebody may have deleted the directory. Its parent is left to DataDirectory, which knows
+    // whether it is still this node's.
+    const IoResult<bool> has_parent =
+        store_.files_.exists(store_.path_.substr(0, store_.path_.find_last_of('/')));
+    if (has_parent && *has_parent) {
+        RAFT_RETURN_IF_FAILED(store_.files_.create_directories(store_.path_));
+    }
     const std::uint64_t number = ++store_.file_number_;
     const std::string name = snapshot_temporary_name(meta.last_included_index, number);
     IoResult<std::unique_ptr<File>> file =

@@ -141,6 +141,12 @@ class SnapshotStore {
     // The content of this snapshot turned out to be damaged; latest() is then its predecessor.
     void mark_damaged(const SnapshotId& id, const std::string& detail);
 
+    // Reads about `bytes_max` of latest() from the disk; the next call continues there. Returns one
+    // line if the file is missing or corrupt, else an empty string.
+    std::string check_latest(std::uint64_t bytes_max);
+    // Deletes all snapshots but latest(), for example after it has replaced a damaged one.
+    void delete_older() { keep_newest(1); }
+
     // For this node's own snapshots, and for the leader's. Both can be in use at once; the newer
     // snapshot wins.
     SnapshotWriter& writer() { return writer_; }
@@ -164,6 +170,7 @@ class SnapshotStore {
     const std::string path_;
     const SnapshotOptions options_;
     std::uint64_t file_number_ = 0;         // counts the files made, for names and salts
+    std::uint64_t checked_bytes_ = 0;       // of the content of latest()
     std::vector<SnapshotFile> valid_;       // oldest first
     std::vector<DamagedSnapshot> damaged_;  // oldest first
     std::vector<std::string> left_over_;    // temporary files that open() had no room to delete

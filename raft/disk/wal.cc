@@ -13,12 +13,14 @@
 
 #include <algorithm>
 #include <array>
+#include <ranges>
 #include <utility>
 
 #include "raft/core/random.h"
 #include "raft/disk/wal_format.h"
 #include "raft/disk/wal_record_writer.h"
 #include "raft/disk/wal_recovery.h"
+#include "raft/disk/wal_scrubber.h"
 
 namespace cairn::raft {
 namespace {
@@ -82,13 +84,15 @@ class WalImpl final : public Wal {
           options_(options),
           segment_bytes_(options.segment_bytes),
           salts_(options.salt + state.epoch),
-          log_(std::move(state)) {
+          log_(std::move(state)),
+          scrubber_(files, directory_, options.sync) {
         if (log_.file != nullptr) {
             bypass_cache(*log_.file);
         }
     }
 
     bool failed() const override { return failed_; }
+    const std::string& damage() const override { return damage_; }
 
     WalFigures figures() const override {
         std::uint64_t file_bytes = log_.reserves.size() * segment_bytes_;
@@ -101,7 +105,7 @@ class WalImpl final : public Wal {
     }
 
     IoResult<void> append(std::span<const WalAppend> parts) override {
-        if (failed_) {
+        if (failed_ || !damage_.empty()) {
             return errc::make_error_code(errc::io_error);
         }
         if (const IoResult<void> collected = collect(parts); !collected) {
@@ -121,14 +125,36 @@ class WalImpl final : public Wal {
         }
         Index& released = released_[group];
         released = std::max(released, first_needed);
-        return judged(recycle(segments_max));
+        return damage_.empty() ? judged(recycle(segments_max)) : true;
     }
 
     IoResult<bool> prepare_reserve(std::uint64_t bytes_max) override {
         if (failed_) {
             return {boost::system::in_place_error, errc::make_error_code(errc::io_error)};
         }
-        return judged(provide_reserve(bytes_max));
+        return damage_.empty() ? judged(provide_reserve(bytes_max)) : true;
+    }
+
+    void check(std::uint64_t bytes_max) override {
+        if (!failed_ && damage_.empty()) {
+            forget_missing_reserves();
+            damage_ = scrubber_.step(log_, bytes_max);
+        }
+    }
+
+    IoResult<void> rewrite(std::span<const WalAppend> parts) override {
+        if (failed_) {
+            return errc::make_error_code(errc::io_error);
+        }
+        const std::string cause = std::exchange(damage_, {});
+        const IoResult<void> rewritten = judged(replace_segments(parts));
+        unpublished_.reset();
+        if (!rewritten) {
+            damage_ = cause.empty() ? directory_ + ": " + rewritten.error().message() : cause;
+            log_.file.reset();
+            delete_reserves();  // snapshots may need the room
+        }
+        return rewritten;
     }
 
     // Makes the log ready for appends. Only a new log needs room on the disk for that.
@@ -141,10 +167,14 @@ class WalImpl final : public Wal {
     }
 
  private:
-    // Every error but a full disk ends the log's work.
+    // Every error but a full disk or a missing file ends the log's work.
     template <class T>
     IoResult<T> judged(IoResult<T> result) {
-        failed_ = !result && !is_disk_full(result.error());
+        if (is_missing(result.error())) {
+            damage_ = directory_ + ": a file of the log is missing";
+        } else if (!result && !is_disk_full(result.error())) {
+            failed_ = true;
+        }
         return result;
     }
 
@@ -294,7 +324,7 @@ class WalImpl final : public Wal {
             const IoResult<void> done = judged(rolls ? roll() : write(rest.first(count)));
             if (done) {
                 rest = rest.subspan(rolls ? 0 : count);
-            } else if (failed_ || !give_up_reserve(rolls ? 1 : 0)) {
+            } else if (failed_ || !damage_.empty() || !give_up_reserve(rolls ? 1 : 0)) {
                 return done;
             }
         }
@@ -315,6 +345,7 @@ class WalImpl final : public Wal {
         RAFT_RETURN_IF_FAILED(writer_.write(log_, head, records));
         RAFT_RETURN_IF_FAILED(sync_file(*log_.file));
         log_.position += bytes;
+        log_.segments.back().end_offset = log_.position;
         written_bytes_ += bytes;
         ++log_.next_sequence;
         log_.has_append = true;
@@ -328,12 +359,14 @@ class WalImpl final : public Wal {
 
     // Starts a new segment.
     IoResult<void> roll() {
+        forget_missing_reserves();
         RAFT_RETURN_IF_FAILED(provide_reserve(no_limit));
         if (!log_.segments.empty() && !log_.ended) {
             const WalPendingRecord end{{.type = WalRecordType::end_of_segment}, {}};
             RAFT_RETURN_IF_FAILED(write({&end, 1}));
         }
-        const std::uint64_t number = log_.segments.empty() ? 1 : log_.segments.back().number + 1;
+        const std::uint64_t number =
+            log_.segments.empty() ? first_number_ : log_.segments.back().number + 1;
         const WalSegmentHeader header{.cluster_id = options_.cluster_id,
                                       .node_id = options_.node_id,
                                       .number = number,
@@ -350,9 +383,15 @@ class WalImpl final : public Wal {
         const std::string_view part = block;
         RAFT_RETURN_IF_FAILED((*file)->write_at(0, {&part, 1}));
         RAFT_RETURN_IF_FAILED(sync_file(**file));
-        RAFT_RETURN_IF_FAILED(files_.rename(reserve, path_of(wal_segment_name(number))));
+        if (unpublished_) {
+            unpublished_->emplace_back(reserve, number);
+        } else {
+            RAFT_RETURN_IF_FAILED(files_.rename(reserve, path_of(wal_segment_name(number))));
+        }
         log_.reserves.pop_back();
-        log_.segments.push_back({.number = number, .segment_bytes = header.segment_bytes});
+        log_.segments.push_back({.number = number,
+                                 .segment_bytes = header.segment_bytes,
+                                 .seed = wal_record_seed(header)});
         log_.file = std::move(*file);
         log_.seed = wal_record_seed(header);
         log_.epoch = header.epoch;
@@ -360,6 +399,35 @@ class WalImpl final : public Wal {
         log_.remains_end = 0;
         log_.ended = false;
         log_.has_append = false;
+        return sync_directory();
+    }
+
+    // The new segments keep the names of reserves until all are durable. They are renamed newest
+    // first, and their numbers leave a gap after the old ones. So recovery finds entries or a
+    // segment missing until the old segments are gone, and never takes a part of the log for all of
+    // it.
+    IoResult<void> replace_segments(std::span<const WalAppend> parts) {
+        RAFT_RETURN_IF_FAILED(files_.create_directories(directory_));
+        delete_reserves();
+        IoResult<std::vector<std::string>> old = files_.list(directory_);
+        RAFT_RETURN_IF_FAILED(old);
+        std::erase_if(*old, [](const std::string& name) { return !parse_wal_segment_name(name); });
+        first_number_ = 2 + std::max(old->empty() ? 0 : *parse_wal_segment_name(old->back()),
+                                     log_.segments.empty() ? 0 : log_.segments.back().number);
+        WalState empty;
+        empty.epoch = log_.epoch;
+        empty.reserve_number = log_.reserve_number;
+        log_ = std::move(empty);
+        owes_recycling_ = false;
+        unpublished_.emplace();
+        RAFT_RETURN_IF_FAILED(append(parts));
+        for (const auto& [path, number] : std::views::reverse(*unpublished_)) {
+            RAFT_RETURN_IF_FAILED(files_.rename(path, path_of(wal_segment_name(number))));
+            RAFT_RETURN_IF_FAILED(sync_directory());
+        }
+        for (const std::string& name : *old) {
+            RAFT_RETURN_IF_FAILED(files_.remove(path_of(name)));
+        }
         return sync_directory();
     }
 
@@ -404,6 +472,33 @@ class WalImpl final : public Wal {
     }
 
     // ---- reserves
+
+    // An operator who needs room may delete or empty them. That is no damage.
+    void forget_missing_reserves() {
+        std::erase_if(log_.reserves, [this](const std::string& name) {
+            const auto file = files_.open(path_of(name), FileSystem::OpenMode::read);
+            if (!file) {
+                return is_missing(file.error());
+            }
+            const IoResult<std::uint64_t> size = (*file)->size();
+            return size && *size < segment_bytes_ && files_.remove(path_of(name));
+        });
+    }
+
+    // Also those that this log doesn't know. The next start handles those that can't be deleted.
+    void delete_reserves() {
+        filling_.reset();
+        filling_name_.clear();
+        log_.reserves.clear();
+        gave_up_reserve_ = false;
+        const IoResult<std::vector<std::string>> names = files_.list(directory_);
+        for (const std::string& name : names ? *names : std::vector<std::string>()) {
+            if (const std::optional<std::uint64_t> number = parse_wal_reserve_name(name)) {
+                log_.reserve_number = std::max(log_.reserve_number, *number);
+                static_cast<void>(files_.remove(path_of(name)));
+            }
+        }
+    }
 
     IoResult<bool> provide_reserve(std::uint64_t bytes_max) {
         if (owes_recycling_) {
@@ -498,6 +593,11 @@ class WalImpl final : public Wal {
 
     Random salts_;
     WalState log_;
+    WalScrubber scrubber_;
+    std::string damage_;
+    std::uint64_t first_number_ = 1;  // of the next segment, while there is none
+    // During a rewrite: the paths of the new segments, and their numbers.
+    std::optional<std::vector<std::pair<std::string, std::uint64_t>>> unpublished_;
     std::uint64_t written_bytes_ = 0;
 
     std::unique_ptr<File> filling_;  // a reserve that isn't ready yet

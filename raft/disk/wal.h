@@ -18,6 +18,9 @@
 // failed() stays false, and the call may be retried. The log then erases what the failed append
 // left and writes it anew; it never relies on a second sync of the same write. Where overwriting
 // needs room (copy-on-write), an append deletes reserves to get it.
+//
+// Missing or corrupt files are no failure either: the log is damaged, and refuses appends until
+// rewrite() has replaced it.
 #pragma once
 
 #include <cstdint>
@@ -109,6 +112,15 @@ class Wal {
     // syncs once. Returns whether a segment is ready; append() does the rest if it must. Writes
     // nothing if the disk has too little space for it, which leaves that space to snapshots.
     virtual IoResult<bool> prepare_reserve(std::uint64_t bytes_max) = 0;
+
+    // Reads about `bytes_max` of the log back; the next call continues there. See damage().
+    virtual void check(std::uint64_t bytes_max) = 0;
+    // One line about a file that is missing or corrupt; empty if none is known.
+    virtual const std::string& damage() const = 0;
+    // Replaces the whole log with `parts`, which must have every group's hard state and log start.
+    // After a crash the log is as before, complete, or recognizably corrupt. After an error it is
+    // damaged.
+    virtual IoResult<void> rewrite(std::span<const WalAppend> parts) = 0;
 
     // Whether the log refuses everything.
     virtual bool failed() const = 0;

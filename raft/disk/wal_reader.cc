@@ -8,26 +8,6 @@
 namespace cairn::raft {
 namespace {
 
-// The record at `offset`, if header and payload are intact.
-std::optional<WalRecord> read_record(std::string_view bytes, std::uint32_t seed,
-                                     std::uint64_t offset) {
-    if (offset >= bytes.size()) {
-        return std::nullopt;
-    }
-    const std::string_view rest = bytes.substr(offset);
-    const std::optional<WalRecordHeader> header = decode_wal_record_header(rest, seed, offset);
-    if (!header || rest.size() < wal_record_bytes(header->payload_bytes)) {
-        return std::nullopt;
-    }
-    const std::string_view padded = rest.substr(
-        wal_record_header_bytes, header->payload_bytes + wal_padding_bytes(header->payload_bytes));
-    if (padded.find_first_not_of('\0', header->payload_bytes) != std::string_view::npos ||
-        wal_payload_crc(padded) != header->payload_crc) {
-        return std::nullopt;
-    }
-    return WalRecord{*header, padded.substr(0, header->payload_bytes), offset};
-}
-
 // The offset of the first record header, from `offset` on, that isn't of the append `except`. A
 // header alone proves that its append had begun.
 std::optional<std::uint64_t> find_header(std::string_view bytes, std::uint32_t seed,
@@ -44,6 +24,21 @@ std::optional<std::uint64_t> find_header(std::string_view bytes, std::uint32_t s
 
 }  // namespace
 
+std::optional<WalRecord> read_wal_record(std::string_view rest, std::uint32_t seed,
+                                         std::uint64_t offset) {
+    const std::optional<WalRecordHeader> header = decode_wal_record_header(rest, seed, offset);
+    if (!header || rest.size() < wal_record_bytes(header->payload_bytes)) {
+        return std::nullopt;
+    }
+    const std::string_view padded = rest.substr(
+        wal_record_header_bytes, header->payload_bytes + wal_padding_bytes(header->payload_bytes));
+    if (padded.find_first_not_of('\0', header->payload_bytes) != std::string_view::npos ||
+        wal_payload_crc(padded) != header->payload_crc) {
+        return std::nullopt;
+    }
+    return WalRecord{*header, padded.substr(0, header->payload_bytes), offset};
+}
+
 WalSegmentScan scan_wal_segment(std::string_view bytes, const WalSegmentHeader& header,
                                 bool newest) {
     const std::uint32_t seed = wal_record_seed(header);
@@ -56,7 +51,8 @@ WalSegmentScan scan_wal_segment(std::string_view bytes, const WalSegmentHeader& 
     // Growing would copy them several times. Memory that stays unused costs nothing.
     scan.records.reserve(std::min<std::size_t>(bytes.size() / wal_record_header_bytes, 1U << 18));
     while (!scan.ended) {
-        const std::optional<WalRecord> record = read_record(bytes, seed, offset);
+        const std::optional<WalRecord> record = read_wal_record(
+            bytes.substr(std::min<std::uint64_t>(offset, bytes.size())), seed, offset);
         if (!record || record->header.append_sequence != scan.next_sequence) {
             break;
         }

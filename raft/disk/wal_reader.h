@@ -27,6 +27,10 @@ struct WalRecord {
     std::uint64_t offset = 0;  // in its segment
 };
 
+// The record at the beginning of `rest`, which is at `offset` in its segment, if it is intact.
+std::optional<WalRecord> read_wal_record(std::string_view rest, std::uint32_t seed,
+                                         std::uint64_t offset);
+
 struct WalSegmentScan {
     std::vector<WalRecord> records;        // of complete appends, in order; they view the bytes
     std::uint64_t end_offset = 0;          // after the last complete append

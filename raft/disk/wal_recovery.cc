@@ -101,7 +101,10 @@ class Recovery {
     bool take_segment() {
         const WalSegmentHeader& header = reader_.header();
         const WalSegmentScan& scan = reader_.scan();
-        state_.segments.push_back({.number = header.number, .segment_bytes = header.segment_bytes});
+        state_.segments.push_back({.number = header.number,
+                                   .segment_bytes = header.segment_bytes,
+                                   .seed = wal_record_seed(header),
+                                   .end_offset = scan.end_offset});
         for (const WalRecord& record : scan.records) {
             const std::string wrong = replay_.apply(record);
             if (!wrong.empty()) {

@@ -21,7 +21,9 @@ namespace cairn::raft {
 struct WalSegmentContent {
     std::uint64_t number = 0;
     std::uint64_t segment_bytes = 0;
-    std::map<GroupId, Index> last_index;  // largest index of a group's entries in it
+    std::uint32_t seed = 0;                               // its wal_record_seed
+    std::uint64_t end_offset = wal_segment_header_bytes;  // after its last append
+    std::map<GroupId, Index> last_index = {};  // largest index of a group's entries in it
 };
 
 // What is in the log's directory, so that a log can go on with it.

@@ -116,11 +116,22 @@ void BackupService::run(const Shared& backup, std::function<std::string(raft::Sn
                                    if (backup->stage != Stage::over && backup->error.empty()) {
                                        done();
                                    } else if (backup->stage != Stage::over) {
-                                       spdlog::error("can't create a backup: {}", backup->error);
-                                       fail(*backup, Failure::disk_error, backup->error);
+                                       on_unreadable(*backup);
                                    }
                                    request_turn_();
                                });
+}
+
+// Until the download has begun, a backup can start over with a new snapshot.
+void BackupService::on_unreadable(Backup& backup) {
+    snapshots_.on_damaged(backup.error);
+    if (backup.stage == Stage::checking && !std::exchange(backup.has_restarted, true)) {
+        backup.stage = Stage::snapshot;
+        backup.checked_pieces = 0;
+        return;
+    }
+    spdlog::error("can't create a backup: {}", backup.error);
+    fail(backup, Failure::disk_error, backup.error);
 }
 
 // Verifies the whole file, so that a damaged one is an error and not a partial download.
@@ -129,7 +140,8 @@ void BackupService::check_pieces(const Shared& backup) {
         backup,
         [backup, first = backup->checked_pieces,
          count = limits_.pieces_per_check](raft::SnapshotStore& store) -> std::string {
-            if (!backup->reader) {
+            if (first == 0) {
+                backup->crc = 0;
                 raft::SnapshotFailure failure;
                 backup->reader = store.open_latest(failure);
                 if (!backup->reader) {

@@ -58,6 +58,8 @@ class BackupService {
         std::int64_t deadline_ns = 0;
         std::uint64_t progress = 0;  // when the deadline was set
 
+        bool has_restarted = false;  // after a damaged snapshot
+
         // While a job is running, the rest belongs to it.
         bool busy = false;
         std::unique_ptr<raft::SnapshotReader> reader;
@@ -76,6 +78,7 @@ class BackupService {
     // `work` returns an error, or an empty string and `done` follows.
     void run(const Shared& backup, std::function<std::string(raft::SnapshotStore&)> work,
              std::function<void()> done);
+    void on_unreadable(Backup& backup);
     void fail(Backup& backup, Failure failure, const std::string& error = {});
     void watch_deadline(Backup& backup);
     bool close(const Shared& backup);

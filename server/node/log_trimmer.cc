@@ -110,6 +110,9 @@ raft::Index LogTrimmer::target(raft::Index snapshot_index, raft::Index sent_inde
 }
 
 bool LogTrimmer::needs_log(const raft::Progress& member, std::int64_t now_ns) const {
+    if (gives_up_on(member.id)) {
+        return false;
+    }
     if (member.state == raft::Progress::State::replicate) {
         return is_heard(member.id, limits_.keep_log_ns, now_ns);
     }
@@ -117,6 +120,10 @@ bool LogTrimmer::needs_log(const raft::Progress& member, std::int64_t now_ns) co
     return member.state == raft::Progress::State::probe &&
            member.match_index >= node_.core().log().first_index() &&
            is_heard(member.id, limits_.resend_ns, now_ns);
+}
+
+bool LogTrimmer::gives_up_on(raft::NodeId member) const {
+    return is_tight() && std::ranges::find(dispensable_, member) != dispensable_.end();
 }
 
 bool LogTrimmer::is_heard(raft::NodeId member, std::int64_t within_ns, std::int64_t now_ns) const {

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <vector>
 
 #include "raft/core/node.h"
 #include "raft/core/storage.h"
@@ -33,6 +34,10 @@ class LogTrimmer {
     bool continues(raft::Index snapshot_index) const { return snapshot_index >= shed_index_; }
     // See server/node/log_room.h.
     bool is_tight() const { return tight_since_ns_.has_value(); }
+    // Members with a bad disk, which the quorum doesn't need.
+    void set_dispensable(std::vector<raft::NodeId> members) { dispensable_ = std::move(members); }
+    // Whether keeping entries for this member would slow the writers for nothing.
+    bool gives_up_on(raft::NodeId member) const;
     bool is_heard(raft::NodeId member, std::int64_t within_ns, std::int64_t now_ns) const;
 
  private:
@@ -46,6 +51,7 @@ class LogTrimmer {
     raft::Storage& storage_;
     const SnapshotLimits limits_;
     std::size_t log_bytes_due_;  // size of the log that triggers the next snapshot
+    std::vector<raft::NodeId> dispensable_;
     std::optional<raft::Index> trim_to_;
     std::optional<std::int64_t> tight_since_ns_;
     raft::Index shed_until_ = 0;  // the end of the log at the start; 0: nothing is left to shed

@@ -82,7 +82,9 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, raft::Storage& storag
       lineage_(node_, transport, options.lineage, clock.steady_ns()),
       limits_(node_.core(), transport, options.limits),
       versions_(node_, transport, state_machine_, limits_, writes_, options.supported_version),
-      disk_(options.disk_stall_ns),
+      disk_(node_, storage, snapshots_, runner, options.disk, clock.steady_ns()),
+      disks_(node_, transport),
+      hand_overs_(options.disk.stall_ns),
       links_(transport, node_.core().id(), clock.steady_ns()),
       steady_ns_(clock.steady_ns()),
       leaderless_since_ns_(steady_ns_),
@@ -185,7 +187,8 @@ void Replica::turn() {
     steady_ns_ = clock_.steady_ns();
     maybe_propose_clock();
     log_room_.start_turn(steady_ns_);
-    writes_.start_turn(steady_ns_, storage_.is_full());
+    disks_.update(disk_.state(), steady_ns_);
+    writes_.start_turn(steady_ns_, disks_.lacks_room());
     // Not the turn's time: a lease is valid only for reads that came before.
     reads_.start_turn(clock_.steady_ns());
     applied_ = 0;
@@ -194,6 +197,7 @@ void Replica::turn() {
         statistics_.apply.observe(clock_.steady_ns() - std::exchange(apply_began_ns_, 0));
     }
     reads_.publish(events_, steady_ns_);
+    disk_.turn();
     snapshots_.turn(steady_ns_);
     lineage_.turn(state_machine_.version(), steady_ns_);
     membership_.turn(steady_ns_);
@@ -467,8 +471,10 @@ void Replica::on_application(raft::NodeId from, std::string_view bytes) {
         links_.on_pong(from, note_.pong(), clock_.steady_ns());
     } else if (note_.has_limits()) {
         limits_.on_told(from, fsm::decode_limits(note_.limits()));
-    } else if (note_.has_log_room()) {
+    } else if (note_.has_log_room() && !disks_.is_dispensable(from)) {
         log_room_.on_told(from, note_.log_room(), steady_ns_);
+    } else if (note_.has_disk()) {
+        disks_.on_report(from, note_.disk().state(), steady_ns_);
     }
 }
 
@@ -481,6 +487,7 @@ void Replica::on_receiving(raft::NodeId peer, bool entries) {
 void Replica::on_peer_connected(raft::NodeId peer) {
     node_.on_peer_connected(peer);
     limits_.tell(peer);
+    disks_.on_connected(peer);
     note_addresses();
     request_turn_();
 }

@@ -23,7 +23,9 @@
 #include "raft/core/transport.h"
 #include "server/base/clock.h"
 #include "server/node/backend.h"
+#include "server/node/backoff.h"
 #include "server/node/backup_service.h"
+#include "server/node/disk_monitor.h"
 #include "server/node/lineage.h"
 #include "server/node/link_probe.h"
 #include "server/node/log_room.h"
@@ -31,7 +33,6 @@
 #include "server/node/membership.h"
 #include "server/node/read_service.h"
 #include "server/node/snapshot_service.h"
-#include "server/node/stall_detector.h"
 #include "server/node/version_keeper.h"
 #include "server/node/write_queue.h"
 
@@ -52,8 +53,7 @@ struct ReplicaOptions {
     // command and result 1. A unit takes a few microseconds. The last entry may exceed it. A turn
     // also ends after turn_ns_max.
     std::size_t applied_per_turn_max = 1000;
-    // After this time without an answer from the disk, the node neither leads nor campaigns.
-    std::int64_t disk_stall_ns = 1'000'000'000;
+    DiskOptions disk;
     std::uint64_t random_seed = 0;
     MembershipOptions membership;
     LineageOptions lineage;
@@ -102,8 +102,7 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     void tick();
     void on_persisted(raft::Sequence sequence);
 
-    // If this node leads, hands leadership to the voter with the longest log; to `avoided` only if
-    // there is no other. Returns the new leader, or 0.
+    // If this node leads, hands leadership to hand_over_target(). Returns the new leader, or 0.
     raft::NodeId hand_over_leadership(raft::NodeId avoided = 0);
     // See fsm::StateMachine::relocate().
     std::string relocate_values(std::string_view after, std::size_t count) {
@@ -121,7 +120,7 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     ClusterStatus cluster_status() const;
 
     bool leads() const { return node_.core().is_leader(); }
-    bool is_disk_stalled() const { return disk_.is_stalled(); }
+    const DiskMonitor& disk() const { return disk_; }
     const fsm::StateMachine& state_machine() const { return state_machine_; }
     const raft::Node& node() const { return node_; }
     const fsm::History& history() const { return state_machine_.history(); }
@@ -207,6 +206,7 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     bool revokes_operator_token(const Write& write) const;
     bool may_administrate(fsm::TokenId sender) const;
     void watch_disk();
+    raft::NodeId successor(raft::NodeId avoided) const;
     bool can_write() const { return !disk_.is_stalled() && !storage_.is_full(); }
     fsm::StateMachine install(fsm::StateMachine state);
     void note_leader();
@@ -232,7 +232,9 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     Lineage lineage_;
     MemberLimits limits_;
     VersionKeeper versions_;
-    StallDetector disk_;
+    DiskMonitor disk_;
+    MemberDisks disks_;
+    Backoff hand_overs_;  // because of the disk
     LinkProbe links_;
     std::vector<ReplyChannel*> channels_;
     std::vector<Transfer> transfers_;
@@ -253,7 +255,7 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     bool is_creating_token_ = false;
     bool has_reported_revocation_ = false;
     std::int64_t create_token_after_ns_ = 0;
-    raft::NodeId handed_to_ = 0;  // the last attempt because of a stalled disk
+    raft::NodeId handed_to_ = 0;  // the last attempt because of the disk
     v1::PeerNote note_;
     std::string clock_command_;
     const std::int64_t started_utc_ns_;
@@ -271,7 +273,9 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
 std::string_view role_text(raft::RoleName role);
 
 // The best voter to hand leadership to: it was heard recently, keeps up and has the longest log.
-// `avoided` only if there is no other. 0: none, or this node doesn't lead.
-raft::NodeId hand_over_target(const raft::Core& core, raft::NodeId avoided = 0);
+// One with a healthy disk comes first, then one that isn't `avoided`. 0: none, or this node doesn't
+// lead.
+raft::NodeId hand_over_target(const raft::Core& core, raft::NodeId avoided = 0,
+                              const std::function<bool(raft::NodeId)>& is_healthy = {});
 
 }  // namespace cairn::server

@@ -1,35 +1,40 @@
-// Replica: who leads. Transfers on request, and leaders whose disk is stalled.
+// Replica: who leads. Transfers on request, and leaders whose disk has a problem.
 #include <algorithm>
 #include <tuple>
 #include <utility>
 
 #include <spdlog/spdlog.h>
 
-#include "server/base/duration.h"
 #include "server/node/replica.h"
 
 namespace cairn::server {
 
-// A node with a stalled disk can't make anything durable, so it hands over leadership and doesn't
-// campaign. The new leader stays when the disk responds again.
+// A leader whose disk has a problem hands over to a voter whose disk has none; the new leader stays
+// when the problem ends. A stalled leader can't make anything durable, so any voter will do. Each
+// attempt delays writes.
 void Replica::watch_disk() {
-    const StallDetector::Change change = disk_.observe(node_.persisting(), steady_ns_);
-    if (change == StallDetector::Change::began) {
-        spdlog::warn(
-            "the disk is stalled: a write has been running for {} ms; this node can't lead until "
-            "it completes",
-            disk_.stalled_ns() / ns_per_ms);
+    disk_.tick(steady_ns_);
+    disks_.update(disk_.state(), steady_ns_);
+    snapshots_.set_dispensable(disks_.dispensable());
+    if (!leads() || disks_.is_healthy(node_.core().id())) {
+        hand_overs_.reset();
         handed_to_ = 0;
-    } else if (change == StallDetector::Change::ended) {
-        spdlog::warn("the disk responds again after {} ms", disk_.stalled_ns() / ns_per_ms);
+        return;
     }
-    if (leads() && !node_.core().is_transferring() && disk_.take_attempt(steady_ns_)) {
+    const raft::NodeId target = successor(handed_to_);
+    const bool helps = target != 0 && (disk_.is_stalled() || disks_.is_healthy(target));
+    if (helps && !node_.core().is_transferring() && hand_overs_.take_attempt(steady_ns_)) {
         handed_to_ = hand_over_leadership(handed_to_);
     }
 }
 
+raft::NodeId Replica::successor(raft::NodeId avoided) const {
+    return hand_over_target(node_.core(), avoided,
+                            [this](raft::NodeId id) { return disks_.is_healthy(id); });
+}
+
 raft::NodeId Replica::hand_over_leadership(raft::NodeId avoided) {
-    const raft::NodeId target = hand_over_target(node_.core(), avoided);
+    const raft::NodeId target = successor(avoided);
     if (target == 0 || !node_.transfer_leadership(target)) {
         return 0;
     }
@@ -38,10 +43,12 @@ raft::NodeId Replica::hand_over_leadership(raft::NodeId avoided) {
     return target;
 }
 
-raft::NodeId hand_over_target(const raft::Core& core, raft::NodeId avoided) {
+raft::NodeId hand_over_target(const raft::Core& core, raft::NodeId avoided,
+                              const std::function<bool(raft::NodeId)>& is_healthy) {
     const raft::Progress* best = nullptr;
     const auto merit = [&](const raft::Progress& progress) {
-        return std::tuple(progress.id != avoided, progress.match_index);
+        return std::tuple(!is_healthy || is_healthy(progress.id), progress.id != avoided,
+                          progress.match_index);
     };
     for (const raft::Progress& progress : core.progress()) {
         // During a membership change a voter that is being removed still has a vote.

@@ -41,7 +41,7 @@ void SnapshotService::turn(std::int64_t now_ns) {
 }
 
 void SnapshotService::take(Taken done) {
-    if (state_machine_.applied_index() == last_index_) {
+    if (state_machine_.applied_index() == last_index_ && !is_damaged_) {
         done(last_index_, {});  // nothing has changed since
         return;
     }
@@ -54,15 +54,28 @@ void SnapshotService::take(Taken done) {
     request_turn_();
 }
 
+void SnapshotService::on_damaged(const std::string& detail) {
+    if (!std::exchange(is_damaged_, true)) {
+        ++statistics_.damaged;
+        spdlog::error("the newest snapshot is damaged: {}; taking a new one", detail);
+        request_turn_();
+    }
+}
+
 void SnapshotService::maybe_begin() {
     const raft::Index applied = state_machine_.applied_index();
-    if (!taking_ && !waiting_.empty() && applied <= last_index_) {
+    if (!taking_ && !waiting_.empty() && applied <= last_index_ && !is_damaged_) {
         answer_waiting(last_index_, {});  // the leader sent one meanwhile
     }
     // A node that joins has no configuration yet, which a snapshot includes.
     const bool has_members = !node_.core().configurations().at(applied).voters.empty();
-    const bool due = has_members && (!waiting_.empty() || is_log_long());
-    if (due && applied > last_index_ && !taking_ && now_ns_ >= retry_at_ns_) {
+    // Only a success shows that the disk works again.
+    const bool due =
+        has_members && (!waiting_.empty() || is_damaged_ || has_failed_ || is_log_long());
+    // The log of a restored cluster may begin after the state until its first entry is applied.
+    const bool is_possible = applied >= last_index_ + (is_damaged_ || has_failed_ ? 0 : 1) &&
+                             applied >= std::max<raft::Index>(node_.core().log().base().index, 1);
+    if (due && is_possible && !taking_ && now_ns_ >= retry_at_ns_) {
         begin();
     }
 }
@@ -183,7 +196,7 @@ void SnapshotService::write_slices() {
 void SnapshotService::finish_taking(const std::string& error) {
     const std::shared_ptr<Taking> taking = end_taking();
     if (error.empty()) {
-        last_index_ = std::max(last_index_, taking->meta.last_included_index);
+        note_written(taking->meta.last_included_index);
         ++statistics_.taken;
         statistics_.last_bytes = taking->bytes;
         statistics_.last_duration_ns = now_ns_ - taking->began_ns;
@@ -191,6 +204,7 @@ void SnapshotService::finish_taking(const std::string& error) {
         trimmer_.plan(last_index_, oldest_sent_index(), now_ns_);
     } else {
         ++statistics_.failed;
+        has_failed_ = true;
         spdlog::error("can't take a snapshot: {}; retrying in {} s", error,
                       limits_.retry_ns / 1'000'000'000);
         retry_at_ns_ = now_ns_ + limits_.retry_ns;
@@ -198,6 +212,17 @@ void SnapshotService::finish_taking(const std::string& error) {
     }
     answer_waiting(error.empty() ? last_index_ : 0, error);
     request_turn_();
+}
+
+void SnapshotService::note_written(raft::Index index) {
+    last_index_ = std::max(last_index_, index);
+    has_failed_ = false;
+    receiving_fails_until_ns_ = 0;
+    if (std::exchange(is_damaged_, false)) {
+        spdlog::warn("replaced the damaged snapshot");
+        // If the queue is full, the next snapshot deletes it.
+        runner_.run([](raft::SnapshotStore& store) { store.delete_older(); }, [] {});
+    }
 }
 
 std::shared_ptr<SnapshotService::Taking> SnapshotService::end_taking() {
@@ -229,8 +254,9 @@ raft::Index SnapshotService::oldest_sent_index() const {
         const bool is_installing =
             sending->sent_all && (!trimmer_.is_tight() ||
                                   trimmer_.is_heard(sending->peer, limits_.keep_log_ns, now_ns_));
-        if (now_ns_ - sending->progress_ns <
-            (is_installing ? limits_.install_ns : limits_.keep_log_ns)) {
+        if (!trimmer_.gives_up_on(sending->peer) &&
+            now_ns_ - sending->progress_ns <
+                (is_installing ? limits_.install_ns : limits_.keep_log_ns)) {
             oldest = std::min(oldest, sending->meta.last_included_index);
         }
     }
@@ -246,7 +272,7 @@ void SnapshotService::on_wanted(raft::NodeId peer) {
     sending->progress_ns = now_ns_;
     sending->resent_ns = now_ns_;
     sending_.push_back(sending);
-    if (trimmer_.continues(last_index_)) {
+    if (trimmer_.continues(last_index_) && !is_damaged_) {
         open(sending);
     } else {
         sending->failed = true;  // a newer one is due, and the core asks again
@@ -266,6 +292,7 @@ void SnapshotService::open(const std::shared_ptr<Sending>& sending) {
                 spdlog::error("can't send a snapshot to node {}: {}", sending->peer,
                               sending->error);
                 sending->failed = true;
+                on_damaged(sending->error);
             } else {
                 sending->meta = sending->reader->meta();
                 sending->content = sending->reader->content();
@@ -299,6 +326,7 @@ void SnapshotService::pump(const std::shared_ptr<Sending>& sending) {
                 spdlog::error("can't read the snapshot for node {}: {}", sending->peer,
                               sending->error);
                 sending->failed = true;
+                on_damaged(sending->error);
                 return;
             }
             send_chunk(sending, offset);
@@ -451,6 +479,8 @@ void SnapshotService::on_received(const raft::InstallSnapshot& chunk, Received& 
     if (!received.error.empty()) {
         spdlog::error("can't install the leader's snapshot at index {}: {}",
                       chunk.last_included.index, received.error);
+        ++statistics_.failed;
+        receiving_fails_until_ns_ = now_ns_ + limits_.retry_ns;
     }
     if (!received.machine) {
         node_.snapshot_received(chunk.last_included.index, received.next_offset);
@@ -459,7 +489,7 @@ void SnapshotService::on_received(const raft::InstallSnapshot& chunk, Received& 
     }
     bool log_replaced = false;
     // The file is on disk, even if this node caught up without it.
-    last_index_ = std::max(last_index_, chunk.last_included.index);
+    note_written(chunk.last_included.index);
     if (!node_.installed(chunk.last_included, chunk.configuration, log_replaced)) {
         discard(std::move(*received.machine));
         return;

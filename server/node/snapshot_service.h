@@ -8,7 +8,7 @@
 // the memory.
 //
 // If a snapshot can't be written, the log grows until a retry succeeds, or up to its limit
-// (server/node/log_room.h).
+// (server/node/log_room.h). A snapshot that turns out to be damaged is replaced with a new one.
 #pragma once
 
 #include <cstdint>
@@ -56,6 +56,14 @@ class SnapshotService {
     using Taken = std::function<void(raft::Index index, const std::string& error)>;
     void take(Taken done);
 
+    // The newest snapshot can't be read; `detail` is one line for the log.
+    void on_damaged(const std::string& detail);
+    // Whether the last attempt to write a snapshot, own or received, has failed.
+    bool is_failing() const { return has_failed_ || now_ns_ < receiving_fails_until_ns_; }
+    void set_dispensable(std::vector<raft::NodeId> members) {
+        trimmer_.set_dispensable(std::move(members));
+    }
+
     void on_wanted(raft::NodeId peer);
     void on_chunk(const raft::InstallSnapshot& chunk);
     void on_reply(const raft::InstallSnapshotReply& reply);
@@ -66,8 +74,9 @@ class SnapshotService {
 
     struct Statistics {
         std::uint64_t taken = 0;
-        std::uint64_t failed = 0;  // to be taken
-        std::uint64_t sent = 0;    // or at least begun
+        std::uint64_t failed = 0;  // to be taken or installed
+        std::uint64_t damaged = 0;
+        std::uint64_t sent = 0;  // or at least begun
         std::uint64_t installed = 0;
         // Of the last one that was taken.
         std::uint64_t last_bytes = 0;
@@ -120,6 +129,7 @@ class SnapshotService {
     void answer_waiting(raft::Index index, const std::string& error);
     void write_slices();
     void finish_taking(const std::string& error);
+    void note_written(raft::Index index);
     std::shared_ptr<Taking> end_taking();
     void abandon_file();
     raft::Index oldest_sent_index() const;
@@ -147,6 +157,9 @@ class SnapshotService {
     std::int64_t now_ns_ = 0;
     std::int64_t retry_at_ns_ = 0;
     raft::Index last_index_ = 0;  // of the newest snapshot on disk
+    bool is_damaged_ = false;     // that one
+    bool has_failed_ = false;     // the last one that was taken
+    std::int64_t receiving_fails_until_ns_ = 0;
     LogTrimmer trimmer_;
     Statistics statistics_;
     std::uint64_t written_slices_ = 0;

@@ -8,7 +8,6 @@ namespace {
 
 // A longer time between two observations than this part of stall_ns was a pause of the process.
 constexpr std::int64_t observations_per_stall = 4;
-constexpr std::int64_t pause_growth_max = 32;
 
 }  // namespace
 
@@ -29,20 +28,7 @@ StallDetector::Change StallDetector::observe(raft::Sequence under_way, std::int6
     }
     stalled_ns_ = watched_ns_;
     stalled_ = true;
-    if (was_stalled) {
-        return Change::none;
-    }
-    pause_ns_ = 0;
-    return Change::began;
-}
-
-bool StallDetector::take_attempt(std::int64_t now_ns) {
-    if (!stalled_ || (pause_ns_ != 0 && now_ns < next_attempt_ns_)) {
-        return false;
-    }
-    pause_ns_ = std::clamp(2 * pause_ns_, stall_ns_, pause_growth_max * stall_ns_);
-    next_attempt_ns_ = now_ns + pause_ns_;
-    return true;
+    return was_stalled ? Change::none : Change::began;
 }
 
 }  // namespace cairn::server

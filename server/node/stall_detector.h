@@ -1,7 +1,6 @@
-// Detects a stalled disk: a single write that takes too long. Also decides when a leader with such
-// a disk tries to hand over leadership.
+// Detects a stalled disk: a single write that takes too long.
 //
-// Owned by the replica, which reports the time at every tick. Pauses of the whole process or
+// Owned by the disk monitor, which reports the time at every tick. Pauses of the whole process or
 // machine don't count, because the disk may have answered meanwhile. An idle disk isn't judged.
 #pragma once
 
@@ -25,10 +24,6 @@ class StallDetector {
     // Duration of the current stall, or of the last one.
     std::int64_t stalled_ns() const { return stalled_ns_; }
 
-    // Whether a leader should try to hand over now: at once, then after pauses that double, because
-    // each attempt delays writes. True counts as an attempt.
-    bool take_attempt(std::int64_t now_ns);
-
  private:
     const std::int64_t stall_ns_;
     raft::Sequence under_way_ = 0;
@@ -36,8 +31,6 @@ class StallDetector {
     std::int64_t watched_ns_ = 0;  // of the current write
     std::int64_t stalled_ns_ = 0;
     bool stalled_ = false;
-    std::int64_t pause_ns_ = 0;  // before the next attempt; 0: there was none
-    std::int64_t next_attempt_ns_ = 0;
 };
 
 }  // namespace cairn::server

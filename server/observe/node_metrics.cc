@@ -136,8 +136,8 @@ void add_state_metrics(const Replica& replica, MetricsBuilder& out) {
     out.gauge("cairn_history_bytes", "Size of the past changes kept for streams that resume.",
               replica.history().bytes());
     out.counter("cairn_snapshots_taken_total", "Snapshots taken by this node.", snapshots.taken);
-    out.counter("cairn_snapshots_failed_total", "Snapshots that this node failed to take.",
-                snapshots.failed);
+    out.counter("cairn_snapshots_failed_total",
+                "Snapshots that this node failed to take or install.", snapshots.failed);
     out.counter("cairn_snapshots_sent_total",
                 "Snapshots that this node started to send to other members.", snapshots.sent);
     out.counter("cairn_snapshots_installed_total",
@@ -152,7 +152,8 @@ void add_state_metrics(const Replica& replica, MetricsBuilder& out) {
               seconds(snapshots.last_duration_ns));
 }
 
-void add_disk_metrics(const raft::DiskStatistics& disk, bool stalled, MetricsBuilder& out) {
+void add_disk_metrics(const raft::DiskStatistics& disk, const DiskMonitor& monitor,
+                      MetricsBuilder& out) {
     out.histogram("cairn_disk_append_duration_seconds",
                   "Time for one log write, including fdatasync.", disk.append_durations);
     out.counter("cairn_disk_batches_total",
@@ -165,7 +166,13 @@ void add_disk_metrics(const raft::DiskStatistics& disk, bool stalled, MetricsBui
     out.gauge("cairn_disk_full", "1 if the disk has no room for the next log segment, otherwise 0.",
               disk.disk_full);
     out.gauge("cairn_disk_stalled", "1 while a log write is blocked for too long, otherwise 0.",
-              stalled);
+              monitor.is_stalled());
+    out.gauge("cairn_disk_failing",
+              "1 while snapshots can't be written or damaged files aren't repaired, otherwise 0.",
+              monitor.is_failing());
+    out.counter("cairn_disk_damage_total",
+                "Times that files of the data directory were found missing or corrupt.",
+                monitor.damage_count());
 }
 
 void add_peer_metrics(const Replica& replica, const std::vector<raft::PeerStatus>& peers,
@@ -224,7 +231,7 @@ void add_node_metrics(const Replica& replica, const raft::DiskStatistics& disk,
     add_request_metrics(replica, out);
     add_queue_metrics(replica, out);
     add_state_metrics(replica, out);
-    add_disk_metrics(disk, replica.is_disk_stalled(), out);
+    add_disk_metrics(disk, replica.disk(), out);
     add_peer_metrics(replica, peers, out);
 }
 

@@ -206,8 +206,8 @@ RaftThreadOptions App::raft_options() {
     raft.replica.needs_tokens =
         !options_.insecure && (options_.is_exposed() || security_.operator_token());
     raft.replica.random_seed = random_number();
-    raft.replica.disk_stall_ns =
-        std::max(raft.replica.disk_stall_ns, 2 * options_.election_timeout_ms * ns_per_ms);
+    raft.replica.disk.stall_ns =
+        std::max(raft.replica.disk.stall_ns, 2 * options_.election_timeout_ms * ns_per_ms);
     set_client_limits(options_, limits_, raft.replica.reads);
     set_replication_limits(options_, plan_, raft);
     return raft;

@@ -1,8 +1,6 @@
 #include "server/program/node_data.h"
 
 #include <algorithm>
-#include <future>
-#include <map>
 #include <utility>
 
 #include <spdlog/spdlog.h>
@@ -16,9 +14,6 @@
 namespace cairn::server {
 
 namespace {
-
-// A node that starts empty needs a majority of others to be added again.
-constexpr std::size_t other_members_min = 2;
 
 using Addresses = std::vector<std::pair<raft::NodeId, std::string>>;
 
@@ -36,6 +31,25 @@ std::uint64_t rounded_up(std::uint64_t number, std::uint64_t multiple) {
     return (number + multiple - 1) / multiple * multiple;
 }
 
+StorageOptions storage_options(const ServeOptions& serve) {
+    StorageOptions options;
+    raft::WalOptions& wal = options.wal;
+    // Not max_value_bytes: the log can have larger values, from other nodes or from before.
+    wal.record_bytes_max = 2 * fsm::value_bytes_max;
+    // Room for a few of the largest values in each segment.
+    wal.segment_bytes = std::max<std::uint64_t>(
+        wal.segment_bytes, rounded_up(4 * serve.max_value_bytes, raft::wal_segment_header_bytes));
+    // The segments that one snapshot releases are needed again before the next.
+    wal.reserves_max =
+        std::max<std::size_t>(wal.reserves_max, SnapshotLimits().log_bytes_max / wal.segment_bytes);
+    wal.salt = random_number();
+    wal.sync = !serve.unsafe_no_fsync;
+    options.snapshots.salt = random_number();
+    options.snapshots.sync = wal.sync;
+    options.next_disk_id = random_number();
+    return options;
+}
+
 }  // namespace
 
 std::optional<StartRefusal> NodeData::open(const ServeOptions& options) {
@@ -44,8 +58,10 @@ std::optional<StartRefusal> NodeData::open(const ServeOptions& options) {
             return refusal;
         }
     }
-    const std::optional<StartRefusal> refusal = open_or_start_afresh(options);
-    return refusal ? refusal : check_cluster_options(options);
+    if (const auto failure = open_or_start_afresh(*directory_, storage_options(options), data_)) {
+        return StartRefusal{failure->kind == OpenFailure::Kind::foreign ? 2 : 1, failure->reason};
+    }
+    return check_cluster_options(options);
 }
 
 // The options can't change the cluster of a node that has data. If that would leave the operator
@@ -109,29 +125,6 @@ std::set<raft::NodeId> NodeData::ids_ever_known() const {
     return ids;
 }
 
-std::optional<StartRefusal> NodeData::open_or_start_afresh(const ServeOptions& options) {
-    std::string damage;
-    std::optional<StartRefusal> refusal = open_all(options, damage);
-    if (damage.empty()) {
-        return refusal;
-    }
-    if (peers().size() < other_members_min) {
-        return StartRefusal{1, damage};
-    }
-    spdlog::error("{}", damage);
-    data_ = {};
-    const std::string error = directory_->start_afresh(random_number());
-    if (!error.empty()) {
-        return StartRefusal{1, error};
-    }
-    spdlog::error(
-        "moved the corrupt data to {}/damaged-N; this node starts empty and has no vote until the "
-        "cluster has added it again and it has caught up",
-        options.data_dir);
-    refusal = open_all(options, damage);
-    return refusal;
-}
-
 // The data directory takes precedence over the options, unless they are for another node or
 // cluster.
 std::optional<StartRefusal> NodeData::claim(const ServeOptions& options) {
@@ -180,136 +173,6 @@ std::optional<StartRefusal> NodeData::found_or_join(const ServeOptions& options)
     }
     const std::string error = directory_->initialise(identity);
     return error.empty() ? std::nullopt : std::optional(StartRefusal{1, error});
-}
-
-std::optional<StartRefusal> NodeData::open_all(const ServeOptions& options, std::string& damage) {
-    damage.clear();
-    const raft::IoResult<bool> lost = directory_->is_log_gone();
-    if (!lost || *lost) {
-        const std::string reason = directory_->wal_directory() + ": " +
-                                   (lost ? "the log is missing" : lost.error().message());
-        damage = lost ? reason : std::string();
-        return StartRefusal{1, reason};
-    }
-    if (std::optional<StartRefusal> refusal = open_snapshots(options, damage)) {
-        return refusal;
-    }
-    // Both take long. The state stays on this thread, whose memory pool later replaces its values.
-    std::map<raft::GroupId, raft::WalGroupState> recovered;
-    raft::WalOpenFailure failure;
-    raft::WalOptions log_options = wal_options(options);
-    if (const raft::SnapshotFile* latest = data_.snapshots->latest()) {
-        log_options.snapshot_index[value_group] = latest->meta.last_included_index;
-    }
-    auto opened = std::async(std::launch::async, [&] {
-        return raft::Wal::open(raft::posix_file_system(), directory_->wal_directory(), log_options,
-                               recovered, failure);
-    });
-    if (std::optional<StartRefusal> refusal = load_state(damage)) {
-        return refusal;
-    }
-    data_.wal = opened.get();
-    if (!data_.wal) {
-        if (failure.error == raft::WalOpenError::corruption) {
-            damage = failure.detail;
-        }
-        return StartRefusal{failure.error == raft::WalOpenError::foreign ? 2 : 1, failure.detail};
-    }
-    if (std::optional<StartRefusal> refusal =
-            restore_log(options, std::move(recovered[value_group]), damage)) {
-        return refusal;
-    }
-    const std::string error = directory_->note_log();
-    return error.empty() ? std::nullopt : std::optional(StartRefusal{1, error});
-}
-
-std::optional<StartRefusal> NodeData::open_snapshots(const ServeOptions& serve,
-                                                     std::string& damage) {
-    raft::SnapshotOptions options;
-    options.cluster_id = identity().cluster_id;
-    options.group = value_group;
-    options.salt = random_number();
-    options.sync = !serve.unsafe_no_fsync;
-    raft::SnapshotFailure failure;
-    data_.snapshots = raft::SnapshotStore::open(raft::posix_file_system(),
-                                                directory_->snapshot_directory(), options, failure);
-    if (!data_.snapshots) {
-        return StartRefusal{failure.error == raft::SnapshotError::foreign ? 2 : 1, failure.detail};
-    }
-    if (data_.snapshots->is_newest_damaged()) {
-        damage = data_.snapshots->damaged().back().detail;
-        return StartRefusal{1, damage};
-    }
-    return std::nullopt;
-}
-
-std::optional<StartRefusal> NodeData::load_state(std::string& damage) {
-    if (data_.snapshots->latest() == nullptr) {
-        return std::nullopt;
-    }
-    fsm::LoadFailure load_failure;
-    std::optional<fsm::StateMachine> state = load_state_machine(*data_.snapshots, load_failure);
-    if (!state) {
-        const std::string reason = "can't load the newest snapshot in " +
-                                   directory_->snapshot_directory() + ": " + load_failure.text;
-        damage = load_failure.is_newer ? std::string() : reason;
-        return StartRefusal{1, reason};
-    }
-    data_.state = std::move(*state);
-    return std::nullopt;
-}
-
-raft::WalOptions NodeData::wal_options(const ServeOptions& serve) const {
-    raft::WalOptions options;
-    options.cluster_id = identity().cluster_id;
-    options.node_id = identity().node_id;
-    // Not max_value_bytes: the log can have larger values, from other nodes or from before.
-    options.record_bytes_max = 2 * fsm::value_bytes_max;
-    // Room for a few of the largest values in each segment.
-    options.segment_bytes = std::max<std::uint64_t>(
-        options.segment_bytes,
-        rounded_up(4 * serve.max_value_bytes, raft::wal_segment_header_bytes));
-    // The segments that one snapshot releases are needed again before the next.
-    options.reserves_max = std::max<std::size_t>(
-        options.reserves_max, SnapshotLimits().log_bytes_max / options.segment_bytes);
-    options.salt = random_number();
-    options.sync = !serve.unsafe_no_fsync;
-    return options;
-}
-
-std::optional<StartRefusal> NodeData::restore_log(const ServeOptions& serve,
-                                                  raft::WalGroupState recovered,
-                                                  std::string& damage) {
-    raft::LogPosition base;
-    raft::Configuration configuration = founding_configuration();
-    if (const raft::SnapshotFile* latest = data_.snapshots->latest()) {
-        base = {latest->meta.last_included_index, latest->meta.last_included_term,
-                latest->meta.last_included_stamp_ns};
-        configuration = latest->meta.configuration;
-    }
-    raft::RecoveryFailure log_failure;
-    std::optional<raft::RecoveredLog> log = raft::recover_log(
-        base, configuration, std::move(recovered), log_failure, identity().committed);
-    if (!log) {
-        const std::string reason = serve.data_dir + ": " + log_failure.text;
-        damage = log_failure.is_damage ? reason : std::string();
-        return StartRefusal{1, reason};
-    }
-    data_.log = std::move(*log);
-    return std::nullopt;
-}
-
-// Empty on a node that joined: the leader sends it the configuration.
-raft::Configuration NodeData::founding_configuration() const {
-    raft::Configuration configuration;
-    if (identity().joined) {
-        return configuration;
-    }
-    for (const auto& [id, address] : identity().founders) {
-        configuration.voters.push_back(id);
-        configuration.details.push_back({id, address, 0, false});
-    }
-    return configuration;
 }
 
 bool NodeData::may_have_tokens() const {

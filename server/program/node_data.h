@@ -1,8 +1,6 @@
 // The data directory at start: the node's identity, its log, its snapshots and the resulting state.
 //
-// For the main thread, before anything else runs. If other nodes have the data, too, corrupt data
-// is moved aside: the node starts empty and without a vote until the cluster has added it again
-// (raft/disk/data_directory.h).
+// For the main thread, before anything else runs.
 #pragma once
 
 #include <memory>
@@ -42,24 +40,16 @@ class NodeData {
     // The other members, as last known.
     std::vector<raft::PeerAddress> peers() const;
 
-    RaftThread::Data take_data() { return std::move(data_); }
+    StoredData take_data() { return std::move(data_); }
     raft::DataDirectory& directory() { return *directory_; }
 
  private:
     std::optional<StartRefusal> found_or_join(const ServeOptions& options);
-    std::optional<StartRefusal> open_or_start_afresh(const ServeOptions& options);
     std::optional<StartRefusal> check_cluster_options(const ServeOptions& options) const;
-    std::optional<StartRefusal> open_all(const ServeOptions& options, std::string& damage);
-    std::optional<StartRefusal> open_snapshots(const ServeOptions& options, std::string& damage);
-    std::optional<StartRefusal> load_state(std::string& damage);
-    raft::WalOptions wal_options(const ServeOptions& options) const;
-    std::optional<StartRefusal> restore_log(const ServeOptions& options,
-                                            raft::WalGroupState recovered, std::string& damage);
-    raft::Configuration founding_configuration() const;
     std::set<raft::NodeId> ids_ever_known() const;
 
     std::unique_ptr<raft::DataDirectory> directory_;
-    RaftThread::Data data_;
+    StoredData data_;
 };
 
 }  // namespace cairn::server

@@ -76,8 +76,8 @@ class RaftThread::Runner final : public SnapshotRunner {
     raft::SnapshotThread thread_;
 };
 
-RaftThread::RaftThread(const RaftThreadOptions& options, Data data, raft::DataDirectory& directory,
-                       NodeView& view)
+RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
+                       raft::DataDirectory& directory, NodeView& view)
     : options_(options), directory_(directory), relay_(std::make_unique<Relay>()) {
     transport_ = std::make_unique<raft::TcpTransport>(context_, options_.transport, *relay_);
     disk_ = std::make_unique<raft::DiskThread>(
@@ -100,6 +100,9 @@ RaftThread::RaftThread(const RaftThreadOptions& options, Data data, raft::DataDi
     options_.replica.lineage.save_committed = [this](const raft::CommittedEntry& committed) {
         runner_->run([this, committed](raft::SnapshotStore&) { save_committed(committed); }, [] {});
     };
+    options_.replica.disk.directory = &directory;
+    options_.replica.disk.was_damaged_at_start = data.was_damaged;
+    options_.replica.disk.on_lost = raft::DiskThread::end_process;
     options_.replica.request_turn_in = [this](std::int64_t delay_ns) {
         request_turn_in(std::chrono::nanoseconds(delay_ns));
     };

@@ -15,11 +15,11 @@
 
 #include "raft/disk/data_directory.h"
 #include "raft/disk/disk_thread.h"
-#include "raft/disk/recovered_log.h"
 #include "raft/disk/snapshot_thread.h"
 #include "raft/peers/tcp_transport.h"
 #include "server/node/backend.h"
 #include "server/node/replica.h"
+#include "server/node/stored_data.h"
 #include "server/observe/access_log.h"
 #include "server/observe/metrics_thread.h"
 
@@ -35,15 +35,7 @@ struct RaftThreadOptions {
 
 class RaftThread {
  public:
-    // What was on disk: the open log and snapshots, and the state they result in.
-    struct Data {
-        std::unique_ptr<raft::Wal> wal;
-        std::unique_ptr<raft::SnapshotStore> snapshots;
-        fsm::StateMachine state;
-        raft::RecoveredLog log;
-    };
-
-    RaftThread(const RaftThreadOptions& options, Data data, raft::DataDirectory& directory,
+    RaftThread(const RaftThreadOptions& options, StoredData data, raft::DataDirectory& directory,
                NodeView& view);
     ~RaftThread();
     RaftThread(const RaftThread&) = delete;

@@ -23,6 +23,8 @@ tests:
       - {series: 'cairn_data_bytes{job="cairn-2", instance="b"}', values: "9000000x80"}
       - {series: 'cairn_disk_full{job="cairn", instance="a"}', values: "0x80"}
       - {series: 'cairn_disk_stalled{job="cairn", instance="a"}', values: "0 1 0x79"}
+      - {series: 'cairn_disk_failing{job="cairn", instance="a"}', values: "0 1 0x79"}
+      - {series: 'cairn_disk_damage_total{job="cairn", instance="a"}', values: "2x80"}
       - {series: 'cairn_disk_append_duration_seconds_bucket{job="cairn", instance="a", le="0.05"}', values: "0+100x80"}
       - {series: 'cairn_disk_append_duration_seconds_bucket{job="cairn", instance="a", le="+Inf"}', values: "0+100x80"}
       - {series: 'cairn_snapshots_failed_total{job="cairn", instance="a"}', values: "3x80"}
@@ -54,6 +56,8 @@ tests:
       - {series: 'cairn_http_problems_total{job="cairn", instance="a", code="QUOTA_EXCEEDED"}', values: "0+1x80"}
       - {series: 'cairn_disk_full{job="cairn", instance="a"}', values: "1x80"}
       - {series: 'cairn_disk_stalled{job="cairn", instance="a"}', values: "1x80"}
+      - {series: 'cairn_disk_failing{job="cairn", instance="a"}', values: "1x80"}
+      - {series: 'cairn_disk_damage_total{job="cairn", instance="a"}', values: "0x60 1x19"}
       - {series: 'cairn_disk_append_duration_seconds_bucket{job="cairn", instance="a", le="0.1"}', values: "0+90x80"}
       - {series: 'cairn_disk_append_duration_seconds_bucket{job="cairn", instance="a", le="1"}', values: "0+100x80"}
       - {series: 'cairn_disk_append_duration_seconds_bucket{job="cairn", instance="a", le="+Inf"}', values: "0+100x80"}
@@ -78,6 +82,8 @@ tests:
           - {labels: '{alertname="CairnQuotaExceeded"}', value: 1}
           - {labels: '{alertname="CairnDiskFull"}', value: 1}
           - {labels: '{alertname="CairnDiskStalled"}', value: 1}
+          - {labels: '{alertname="CairnDiskFailing"}', value: 1}
+          - {labels: '{alertname="CairnDiskDamaged"}', value: 1}
           - {labels: '{alertname="CairnDiskSlow"}', value: 1}
           - {labels: '{alertname="CairnSnapshotsFail"}', value: 1}
           - {labels: '{alertname="CairnMemoryHigh"}', value: 1}

@@ -88,6 +88,17 @@ void SimStorage::reset_log(raft::GroupId group, raft::Index log_start) {
     pump();
 }
 
+void SimStorage::check_log() {
+    check_wanted_ = true;
+    pump();
+}
+
+void SimStorage::rewrite_log(const raft::PersistBatch& content, raft::Index log_start) {
+    log_state_ = raft::LogState::rewriting;
+    jobs_.emplace_back(Rewrite{content, log_start});
+    pump();
+}
+
 std::int64_t SimStorage::latency() {
     std::int64_t latency_ns = swarm_.write_ns / 2 + random_.around(swarm_.write_ns / 2);
     if (random_.chance(swarm_.slow_write_of_10000)) {
@@ -101,7 +112,7 @@ void SimStorage::stall(std::int64_t until_ns, std::int64_t now_ns) {
 }
 
 void SimStorage::pump() {
-    if (!busy_ && !failed_ && (!jobs_.empty() || reserve_wanted_)) {
+    if (!busy_ && !failed_ && (!jobs_.empty() || reserve_wanted_ || check_wanted_)) {
         gather_parts();
         begin(latency());
     }
@@ -134,7 +145,13 @@ void SimStorage::gather_parts() {
 
 void SimStorage::work() {
     busy_ = false;
-    if (jobs_.empty()) {
+    if (std::exchange(check_wanted_, false)) {
+        wal_->check(swarm_.segment_bytes / 2);
+        ++check_count_;
+    }
+    if (const auto job = find_rewrite(); job != jobs_.end()) {
+        rewrite(job);
+    } else if (jobs_.empty()) {
         fill_reserve();
     } else if (auto* release = std::get_if<Release>(&jobs_.front())) {
         if (!release_now(*release)) {
@@ -143,13 +160,46 @@ void SimStorage::work() {
         jobs_.pop_front();
     } else if (!append()) {
         if (!failed_) {
+            note_damage();
             release_early();
             gather_parts();
             begin(full_retry_ns);
         }
         return;
     }
+    note_damage();
     pump();
+}
+
+std::deque<SimStorage::Job>::iterator SimStorage::find_rewrite() {
+    return std::ranges::find_if(
+        jobs_, [](const Job& job) { return std::holds_alternative<Rewrite>(job); });
+}
+
+void SimStorage::rewrite(const std::deque<Job>::iterator& job) {
+    const raft::WalAppend part = std::get<Rewrite>(*job).part();
+    const raft::IoResult<void> rewritten = wal_->rewrite({&part, 1});
+    log_state_ = rewritten ? raft::LogState::intact : raft::LogState::damaged;
+    if (wal_->failed()) {
+        failed_ = true;
+        failure_.on_disk_failed();
+    } else if (rewritten) {
+        trace_.sometimes("log rewritten");
+        durable_.begun_append_bytes = 0;
+        durable_.last_append_bytes = 0;
+        durable_.take(part);
+        reserve_wanted_ = true;
+        report(static_cast<std::size_t>(job - jobs_.begin()) + 1);
+    } else {
+        note_full(full_ || raft::is_disk_full(rewritten.error()));
+        jobs_.erase(job);
+    }
+}
+
+void SimStorage::note_damage() {
+    if (log_state_ == raft::LogState::intact && !wal_->damage().empty()) {
+        log_state_ = raft::LogState::damaged;
+    }
 }
 
 bool SimStorage::append() {
@@ -162,33 +212,38 @@ bool SimStorage::append() {
         if (wal_->failed()) {
             failed_ = true;
             failure_.on_disk_failed();
-        } else {
+        } else if (wal_->damage().empty()) {
             note_full(true);
         }
         return false;
     }
     durable_.begun_append_bytes = 0;
     durable_.last_append_bytes = 0;
-    raft::Sequence newest = 0;
     for (const raft::WalAppend& part : parts_) {
         durable_.take(part);
     }
-    for (std::size_t i = 0; i < taken_; ++i) {
+    fill_reserve();
+    report(taken_);
+    return !failed_;
+}
+
+// The first `count` jobs are durable.
+void SimStorage::report(std::size_t count) {
+    raft::Sequence newest = 0;
+    for (std::size_t i = 0; i < count; ++i) {
         if (const auto* batch = std::get_if<raft::PersistBatch>(&jobs_.front())) {
             newest = batch->sequence;
         }
         jobs_.pop_front();
     }
-    fill_reserve();
     if (newest != 0 && !failed_ && !reports_too_early_) {
         schedule_(random_.between(0, 20 * us), [this, newest] { on_persisted_(newest); });
     }
-    return !failed_;
 }
 
 bool SimStorage::release_now(Release& release) {
-    const raft::IoResult<bool> released = wal_->release(release.group, release.first_needed);
-    if (!released) {
+    (void)wal_->release(release.group, release.first_needed);
+    if (wal_->failed()) {
         failed_ = true;
         failure_.on_disk_failed();
         return false;
@@ -220,6 +275,9 @@ void SimStorage::fill_reserve() {
         return;
     }
     reserve_wanted_ = made && !*made;
+    if (!wal_->damage().empty()) {
+        return;
+    }
     if (!made) {
         note_full(true);
         schedule_(full_retry_ns, [this] {
@@ -239,7 +297,12 @@ void SimStorage::note_full(bool full) {
 }
 
 void SimStorage::run_what_is_under_way() {
-    if (busy_ && !failed_ && !jobs_.empty() && taken_ > 0) {
+    if (const auto job = find_rewrite(); job != jobs_.end() && !failed_) {
+        const raft::WalAppend part = std::get<Rewrite>(*job).part();
+        if (wal_->rewrite({&part, 1})) {
+            durable_.take(part);
+        }
+    } else if (busy_ && !failed_ && !jobs_.empty() && taken_ > 0) {
         (void)wal_->append(parts_);
     }
 }

@@ -63,7 +63,11 @@ class SimStorage final : public raft::Storage {
     void submit(raft::PersistBatch batch) override;
     void release(raft::GroupId group, raft::Index first_needed) override;
     void reset_log(raft::GroupId group, raft::Index log_start) override;
+    void check_log() override;
+    raft::LogState log_state() const override { return log_state_; }
+    void rewrite_log(const raft::PersistBatch& content, raft::Index log_start) override;
     bool is_full() const override { return full_; }
+    std::uint64_t check_count() const { return check_count_; }
 
     // The writes under way take so much longer from now on.
     void stall(std::int64_t until_ns, std::int64_t now_ns);
@@ -81,12 +85,23 @@ class SimStorage final : public raft::Storage {
         raft::GroupId group = 0;
         raft::Index log_start = 0;
     };
-    using Job = std::variant<raft::PersistBatch, Reset, Release>;
+    struct Rewrite {
+        raft::PersistBatch content;
+        raft::Index log_start = 0;
+        raft::WalAppend part() const {
+            return {content.group, content.hard_state, log_start, content.entries};
+        }
+    };
+    using Job = std::variant<raft::PersistBatch, Reset, Release, Rewrite>;
 
     void pump();
     void begin(std::int64_t delay_ns);
     void work();
     bool append();
+    std::deque<Job>::iterator find_rewrite();
+    void rewrite(const std::deque<Job>::iterator& job);
+    void report(std::size_t count);
+    void note_damage();
     bool release_now(Release& release);
     void release_early();
     void gather_parts();
@@ -108,6 +123,9 @@ class SimStorage final : public raft::Storage {
     bool busy_ = false;
     bool failed_ = false;
     bool full_ = false;
+    bool check_wanted_ = false;
+    std::uint64_t check_count_ = 0;
+    raft::LogState log_state_ = raft::LogState::intact;
     bool reserve_wanted_ = true;
     bool reports_too_early_ = false;
     std::int64_t stall_ns_ = 0;

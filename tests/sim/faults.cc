@@ -42,6 +42,7 @@ void Faults::start() {
     repeat(every.disk_stall_ns, &Faults::stall_disk);
     repeat(every.disk_error_ns, &Faults::fail_disk);
     repeat(every.disk_full_ns, &Faults::fill_disk);
+    repeat(every.tampering_ns, &Faults::tamper);
     repeat(swarm.membership_every_ns, &Faults::change_members);
     repeat(swarm.transfer_every_ns, &Faults::transfer);
     repeat(swarm.take_snapshot_every_ns, &Faults::take_snapshot);
@@ -86,7 +87,7 @@ void Faults::crash() {
     if (node == nullptr) {
         return;
     }
-    const bool damages = may_damage(node->id());
+    const bool damages = world_.swarm.flips_bits && random_.chance(5000) && may_damage(node->id());
     if (random_.chance(1500)) {
         node->stop();
     } else {
@@ -267,8 +268,20 @@ void Faults::fail_disk() {
 void Faults::fill_disk() {
     SimNode* node = some_node();
     if (node != nullptr) {
-        node->fill_disk();
-        world_.queue.after(some_while(), [this, id = node->id()] { nodes_.at(id)->empty_disk(); });
+        random_.chance(7000) ? node->fill_disk() : node->forbid_snapshots();
+        world_.queue.after(some_while(), [this, id = node->id()] {
+            if (!bad_disks_.contains(id)) {
+                nodes_.at(id)->empty_disk();
+            }
+        });
+    }
+}
+
+void Faults::tamper() {
+    SimNode* node = some_node();
+    if (node != nullptr && may_damage(node->id())) {
+        node->tamper();
+        damaged_ = node->id();
     }
 }
 
@@ -278,8 +291,8 @@ bool Faults::is_impaired() {
         return false;
     }
     const raft::Configuration& configuration = newest_configuration();
-    const SimNode& node = *nodes_.at(damaged_);
-    if (!node.is_running()) {
+    SimNode& node = *nodes_.at(damaged_);
+    if (!node.is_running() || node.awaits_repair()) {
         return true;
     }
     const raft::Member* member = configuration.detail(damaged_);
@@ -296,7 +309,7 @@ bool Faults::is_impaired() {
 // A minority of every configuration that may come into force: two voters that are to be left of
 // three can't lose one.
 bool Faults::may_damage(raft::NodeId id) {
-    if (!world_.swarm.flips_bits || !random_.chance(5000) || is_impaired()) {
+    if (is_impaired() || nodes_.at(id)->peers().size() < 2) {
         return false;
     }
     const auto is_minority = [id](const raft::Configuration& configuration) {
@@ -346,13 +359,12 @@ void Faults::create(raft::NodeId id, bool joined) {
     if (nodes_.contains(id)) {
         return;  // it was needed earlier than planned
     }
-    SimIdentity identity;
-    identity.joined = joined;
+    std::vector<raft::NodeId> members;
     for (const auto& [other, node] : nodes_) {
-        identity.peers.push_back(other);
+        members.push_back(other);
     }
     auto& node = nodes_[id];
-    node = std::make_unique<SimNode>(world_, id, identity, listener_);
+    node = std::make_unique<SimNode>(world_, id, identity_of(id, members, joined), listener_);
     node->start();
 }
 

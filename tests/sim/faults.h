@@ -26,9 +26,13 @@ class Faults {
     // unless a test wants it.
     void stop(bool with_mischief);
     // After stop(): whoever isn't needed for a majority, drawn at random, goes down, stands still,
-    // is cut off or hard to reach, for ever.
+    // is cut off or hard to reach, or has a bad disk, for ever.
     void set_aside();
     bool is_aside(raft::NodeId id) const { return aside_.contains(id); }
+    // One that is aside for its disk may lead until it runs into that.
+    bool may_lead(raft::NodeId id) const {
+        return !is_aside(id) || (bad_disks_.contains(id) && !nodes_.at(id)->has_bad_disk());
+    }
     // Again and again: whoever is down starts, whoever is a member is there.
     void bring_everybody_up();
 
@@ -50,6 +54,7 @@ class Faults {
     void stall_disk();
     void fail_disk();
     void fill_disk();
+    void tamper();
 
     void change_members();
     void add_member();
@@ -79,7 +84,8 @@ class Faults {
     Random random_;
     bool stopped_ = false;
     std::set<raft::NodeId> aside_;
-    raft::NodeId damaged_ = 0;  // whose disk may not be what it was
+    std::set<raft::NodeId> bad_disks_;  // of those
+    raft::NodeId damaged_ = 0;          // whose disk may not be what it was
     raft::NodeId newest_node_ = 0;
 };
 

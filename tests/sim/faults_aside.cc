@@ -88,7 +88,7 @@ void Faults::set_aside() {
 
 void Faults::set_aside(raft::NodeId id) {
     SimNode& node = *nodes_.at(id);
-    const std::uint64_t how = random_.below(4);
+    const std::uint64_t how = random_.below(6);
     world_.trace.note(id, "set aside", how);
     switch (how) {
         case 0:
@@ -104,6 +104,12 @@ void Faults::set_aside(raft::NodeId id) {
                 world_.network.block(id, other);
                 world_.network.block(other, id);
             }
+            break;
+        case 3:
+        case 4:
+            how == 3 ? node.fill_disk() : node.forbid_snapshots();
+            bad_disks_.insert(id);
+            world_.trace.sometimes("disk stayed bad");
             break;
         default:
             flap(id);

@@ -18,6 +18,7 @@ sim_library = static_library(
     'mistakes.cc',
     'network.cc',
     'node.cc',
+    'node_disk.cc',
     'observer.cc',
     'reading_check.cc',
     'reference.cc',

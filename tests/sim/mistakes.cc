@@ -48,7 +48,7 @@ class MistakeRun final : public BatchListener {
             all_.push_back(static_cast<raft::NodeId>(id));
         }
         for (const raft::NodeId id : all_) {
-            const SimIdentity identity = empty_directory(id).identity;
+            const raft::Identity identity = empty_directory(id).identity;
             nodes_[id] = std::make_unique<SimNode>(
                 Surroundings{queue_, trace_, swarm_, network_, observer_, random_}, id, identity,
                 *this);
@@ -142,8 +142,8 @@ class MistakeRun final : public BatchListener {
     }
 
     SimNode::DirectoryCopy empty_directory(raft::NodeId id) {
-        SimIdentity identity{.disk_id = random_.next() | 1, .founders = all_, .peers = all_};
-        std::erase(identity.peers, id);
+        raft::Identity identity = identity_of(id, all_, false);
+        identity.disk_id = random_.next() | 1;
         return {std::make_shared<raft::test::MemoryFileSystem>(), identity};
     }
 
@@ -167,6 +167,9 @@ class MistakeRun final : public BatchListener {
                                             beginning, state_of(backup), sizes);
         require(error.empty(), "node ", node.id(), " can't be restored: ", error);
         directory.identity.committed = server::inherited_entry(beginning.last);
+        const std::string unwritten =
+            raft::write_identity(*directory.files, data_directory, directory.identity);
+        require(unwritten.empty(), unwritten);
         node.put_back(directory);
     }
 

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "raft/core/read_lease.h"
-#include "raft/disk/wal_format.h"
 #include "server/node/value_group.h"
 #include "tests/sim/administrator.h"
 
@@ -16,7 +15,21 @@ constexpr std::int64_t begin_of_utc_ns = 1'700'000'000LL * second;
 
 }  // namespace
 
-SimNode::SimNode(Surroundings surroundings, raft::NodeId id, SimIdentity identity,
+raft::Identity identity_of(raft::NodeId id, const std::vector<raft::NodeId>& members, bool joined) {
+    raft::Identity identity;
+    identity.cluster_id = sim_cluster_id;
+    identity.node_id = id;
+    identity.joined = joined;
+    for (const raft::NodeId member : members) {
+        identity.members.emplace_back(member, raft_address_of(member));
+    }
+    if (!joined) {
+        identity.founders = identity.members;
+    }
+    return identity;
+}
+
+SimNode::SimNode(Surroundings surroundings, raft::NodeId id, raft::Identity identity,
                  BatchListener& listener)
     : world_(surroundings),
       id_(id),
@@ -32,6 +45,16 @@ SimNode::SimNode(Surroundings surroundings, raft::NodeId id, SimIdentity identit
 }
 
 SimNode::~SimNode() = default;
+
+std::vector<raft::NodeId> SimNode::peers() const {
+    std::vector<raft::NodeId> others;
+    for (const auto& [member, address] : identity_.members) {
+        if (member != id_) {
+            others.push_back(member);
+        }
+    }
+    return others;
+}
 
 std::int64_t SimNode::rated(std::int64_t virtual_ns) const {
     return virtual_ns + virtual_ns / 1000 * drift_per_mille_;
@@ -183,16 +206,25 @@ server::ReplicaOptions SimNode::replica_options() {
     // As many pieces at a time as a real node has: one that took its snapshots in small pieces
     // would keep its disk from everything else.
     options.snapshots.unwritten_bytes_max = 64 * options.snapshots.slice_bytes;
-    options.disk_stall_ns = std::max<std::int64_t>(
+    options.disk.stall_ns = std::max<std::int64_t>(
         1 * second, std::int64_t{2} * swarm.election_ticks * swarm.tick_ms * ms);
+    options.disk.directory = directory_.get();
+    options.disk.checked_snapshot_bytes = 8U << 10;
+    options.disk.on_lost = [this](const std::string& why) {
+        require(false, "node ", id_, " gives up its data directory: ", why);
+    };
     options.random_seed = random_.stream("replica", starts_).next();
     options.membership.disk_id = identity_.disk_id;
     options.lineage.founding_id = random_.stream("founding", starts_).next() | 1;
     options.lineage.save_interval_ns = 500 * ms;
     options.lineage.save_committed = [this](const raft::CommittedEntry& committed) {
-        schedule(world_.swarm.write_ns, [this, committed] { identity_.committed = committed; });
+        save([committed](raft::DataDirectory& directory) {
+            return directory.note_committed(committed);
+        });
     };
-    options.on_members = [this](const auto& members) { note_members(members); };
+    options.on_members = [this](const auto& members) {
+        save([members](raft::DataDirectory& directory) { return directory.note_members(members); });
+    };
     options.on_applied = [this](const auto& entry, const auto& output, auto events) {
         require(applied_in_turn_ < world_.swarm.applied_per_turn_max, "node ", id_,
                 " applies too much in one turn");
@@ -224,104 +256,62 @@ server::ReplicaOptions SimNode::replica_options() {
     return options;
 }
 
-void SimNode::note_members(const server::Membership::Members& members) {
-    identity_.peers.clear();
-    for (const auto& [member, address] : members) {
-        if (member != id_) {
-            identity_.peers.push_back(member);
-        }
-    }
+// As server/program/raft_thread.cc. Saving a hint may fail, or be late.
+void SimNode::save(std::function<std::string(raft::DataDirectory&)> write) {
+    (void)runner_->run(
+        [this, act = std::move(write)](raft::SnapshotStore&) {
+            (void)act(*directory_);
+            identity_ = *directory_->identity();
+        },
+        [] {});
 }
 
-// As server/program/node_data.cc: snapshots, the newest one's state, the log, what they add up to.
-SimNode::Found SimNode::open_data(Data& data, std::string& detail) {
-    const std::uint64_t salt = random_.stream("salt", starts_).next();
-    raft::SnapshotOptions snapshot_options;
-    snapshot_options.cluster_id = sim_cluster_id;
-    snapshot_options.group = server::value_group;
-    snapshot_options.salt = salt;
-    snapshot_options.chunk_bytes = 1024;
-    snapshot_options.sync_interval_bytes = 16U << 10;
-    raft::SnapshotFailure snapshot_failure;
-    data.snapshots =
-        raft::SnapshotStore::open(*files_, snapshot_directory, snapshot_options, snapshot_failure);
-    if (data.snapshots == nullptr) {
-        detail = snapshot_failure.detail;
-        return Found::refused;
+server::StorageOptions SimNode::storage_options() const {
+    server::StorageOptions options;
+    Random random = random_.stream("salt", starts_);
+    options.snapshots.salt = random.next();
+    options.snapshots.chunk_bytes = 1024;
+    options.snapshots.sync_interval_bytes = 16U << 10;
+    options.wal.record_bytes_max = world_.swarm.record_bytes_max;
+    options.wal.segment_bytes = world_.swarm.segment_bytes;
+    options.wal.salt = random.next();
+    options.wal.sync = world_.swarm.syncs;
+    options.next_disk_id = random.next() | 1;
+    options.log_reading = std::launch::deferred;
+    return options;
+}
+
+// Returns why the node can't start, or an empty string.
+std::string SimNode::open_data(server::StoredData& data) {
+    std::string error;
+    directory_ = raft::DataDirectory::open(*files_, data_directory, error);
+    if (directory_ != nullptr && !directory_->identity()) {
+        error = directory_->initialise(identity_);
     }
-    if (data.snapshots->is_newest_damaged()) {
-        detail = data.snapshots->damaged().back().detail;
-        return Found::damaged;
+    if (!error.empty()) {
+        return error;
     }
-    raft::LogPosition base;
-    raft::Configuration configuration;
-    if (const raft::SnapshotFile* latest = data.snapshots->latest()) {
-        base = {latest->meta.last_included_index, latest->meta.last_included_term,
-                latest->meta.last_included_stamp_ns};
-        configuration = latest->meta.configuration;
-        fsm::LoadFailure load_failure;
-        std::optional<fsm::StateMachine> state =
-            server::load_state_machine(*data.snapshots, load_failure);
-        if (!state) {
-            detail = load_failure.text;
-            return Found::damaged;
-        }
-        data.state = std::move(*state);
-    } else if (!identity_.joined) {
-        for (const raft::NodeId founder : identity_.founders) {
-            configuration.voters.push_back(founder);
-            configuration.details.push_back({founder, raft_address_of(founder), 0, false});
-        }
-    }
-    raft::WalOptions wal_options;
-    wal_options.cluster_id = sim_cluster_id;
-    wal_options.node_id = id_;
-    wal_options.record_bytes_max = world_.swarm.record_bytes_max;
-    wal_options.segment_bytes = world_.swarm.segment_bytes;
-    wal_options.salt = salt;
-    wal_options.sync = world_.swarm.syncs;
-    std::map<raft::GroupId, raft::WalGroupState> recovered;
-    raft::WalOpenFailure wal_failure;
     const std::optional<std::string> newest = newest_segment();
     const std::string before = newest ? files_->content(*newest) : std::string();
-    data.wal = raft::Wal::open(*files_, wal_directory, wal_options, recovered, wal_failure);
-    if (newest && files_->content(*newest) != before) {
+    const auto failure = server::open_or_start_afresh(*directory_, storage_options(), data);
+    if (newest && newest == newest_segment() && files_->content(*newest) != before) {
         world_.trace.sometimes("torn tail cut");
     }
-    if (data.wal == nullptr) {
-        detail = wal_failure.detail;
-        return wal_failure.error == raft::WalOpenError::corruption ? Found::damaged
-                                                                   : Found::refused;
+    if (data.was_damaged || (failure && failure->kind == server::OpenFailure::Kind::damaged)) {
+        require(flipped_, "node ", id_, " finds damage that nobody did");
+        world_.trace.note(id_, "damaged");
+        world_.trace.sometimes("damage found at start");
+        files_->remove_all(std::string(data_directory) + "/damaged-1");  // as the manual says
     }
-    raft::RecoveryFailure failure;
-    std::optional<raft::RecoveredLog> log =
-        raft::recover_log(base, configuration, std::move(recovered[server::value_group]), failure,
-                          identity_.committed);
-    if (!log) {
-        detail = failure.text;
-        return failure.is_damage ? Found::damaged : Found::refused;
+    if (std::exchange(identity_, *directory_->identity()).disk_id != identity_.disk_id) {
+        world_.observer.on_disk_lost(id_, durable_);
+        durable_ = {};
     }
-    data.log = std::move(*log);
-    return Found::good;
-}
-
-// As raft/disk/data_directory.cc's start_afresh.
-void SimNode::begin_afresh(const std::string& detail) {
-    require(flipped_, "node ", id_, " finds damage that nobody did: ", detail);
-    world_.trace.sometimes("damage found at start");
-    if (identity_.replaced_disk_id == 0 || !identity_.joined) {
-        identity_.replaced_disk_id = identity_.disk_id;
-    }
-    identity_.disk_id = random_.next() | 1;
-    identity_.joined = true;
-    identity_.committed = {};
-    world_.observer.on_disk_lost(id_, durable_);
-    durable_ = {};
-    files_ = std::make_unique<raft::test::MemoryFileSystem>();
-    files_->set_tells_free_bytes(true);
+    return failure ? failure->reason : std::string();
 }
 
 void SimNode::put_back(const DirectoryCopy& copy) {
+    directory_.reset();
     files_ = copy.files->clone();
     identity_ = copy.identity;
     durable_ = {};
@@ -333,28 +323,21 @@ void SimNode::start() {
     }
     ++generation_;
     ++starts_;
-    Data data;
-    std::string detail;
-    Found found = open_data(data, detail);
-    if (found == Found::damaged) {
-        world_.trace.note(id_, "damaged", hash_of(detail));
-        data = {};
-        begin_afresh(detail);
-        found = open_data(data, detail);
-    }
-    flipped_ = false;
-    if (found != Found::good) {
+    server::StoredData data;
+    if (const std::string detail = open_data(data); !detail.empty()) {
         world_.trace.note(id_, "start refused", hash_of(detail));
         world_.trace.sometimes("start refused");
         schedule(500 * ms, [this] { start(); });
         return;
     }
+    flipped_ = false;
+    tampered_.reset();
     world_.trace.note(id_, "starts", data.log.start.hard_state.term,
                       data.log.start.base.index + data.log.start.entries.size());
     build(std::move(data));
 }
 
-void SimNode::build(Data data) {
+void SimNode::build(server::StoredData data) {
     const auto in_process = [this](std::int64_t delay_ns, std::function<void()> action) {
         schedule(delay_ns, std::move(action));
     };
@@ -369,7 +352,7 @@ void SimNode::build(Data data) {
     transport_ = std::make_unique<SimTransport>(
         world_.network, world_.trace, world_.swarm, random_.stream("transport", starts_),
         TransportOptions{id_, identity_.disk_id, identity_.replaced_disk_id, supported_version(),
-                         identity_.peers},
+                         peers()},
         in_process, [this](const raft::Message& message) {
             world_.observer.on_send(id_, replica_->node().core(), message);
         });
@@ -425,6 +408,7 @@ void SimNode::crash(End end) {
         clock_base_ns_ = random_.between(1, 100) * second - rated(world_.queue.now_ns());
     }
     files_->crash(kept, random_.next());
+    make_loss_evident();
     world_.network.detach(id_, end == End::killed);
     listener_.on_down(id_);
 }
@@ -437,6 +421,7 @@ void SimNode::stop() {
     replica_->stop();
     end_process();
     files_->crash(raft::test::MemoryFileSystem::Crash::keep, random_.next());
+    make_loss_evident();
     world_.network.detach(id_, true);
     listener_.on_down(id_);
 }
@@ -452,6 +437,8 @@ void SimNode::end_process() {
     storage_.reset();
     runner_.reset();
     transport_.reset();
+    identity_ = *directory_->identity();
+    directory_.reset();
 }
 
 void SimNode::on_disk_failed() {
@@ -467,80 +454,11 @@ void SimNode::die() {
     world_.queue.after(random_.around(1 * second), [this] { start(); });
 }
 
-void SimNode::stall_disk(std::int64_t ns) {
-    if (is_running()) {
-        world_.trace.sometimes("disk stalled");
-        storage_->stall(world_.queue.now_ns() + ns, world_.queue.now_ns());
-    }
-}
-
-void SimNode::fail_disk_soon() {
-    files_->fail_at(files_->operations() + 1 + random_.below(6), boost::system::errc::io_error);
-}
-
-void SimNode::fill_disk() {
-    std::uint64_t bytes = 0;
-    for (const std::string& path : files_->paths()) {
-        bytes += files_->content(path).size();
-    }
-    files_->set_capacity_bytes(bytes + random_.below(world_.swarm.segment_bytes));
-}
-
-void SimNode::empty_disk() {
-    files_->set_capacity_bytes(~std::uint64_t{0});
-}
-
 void SimNode::stop_mischief() {
     mischief_ = false;
     if (transport_ != nullptr) {
         transport_->stop_mischief();
     }
-}
-
-std::optional<std::string> SimNode::newest_segment() const {
-    std::optional<std::string> newest;
-    for (const std::string& path : files_->paths()) {
-        const std::size_t slash = path.find_last_of('/');
-        if (raft::parse_wal_segment_name(path.substr(slash + 1))) {
-            newest = path;  // sorted by name
-        }
-    }
-    return newest;
-}
-
-// Not within the log's last append: damage there can't be told from a write that the power cut.
-bool SimNode::flip_bit() {
-    std::vector<std::string> candidates;
-    const std::optional<std::string> newest = newest_segment();
-    for (const std::string& path : files_->paths()) {
-        const bool is_segment = path.find("/segment-") != std::string::npos;
-        const bool is_snapshot = path.starts_with(snapshot_directory);
-        if ((is_segment || is_snapshot) && !files_->content(path).empty()) {
-            candidates.push_back(path);
-        }
-    }
-    if (candidates.empty()) {
-        return false;
-    }
-    const std::string path = random_.pick(candidates);
-    const std::string content = files_->content(path);
-    std::size_t used = content.find_last_not_of('\0') + 1;
-    if (path.find("/segment-") != std::string::npos) {
-        used = files_->written_end(path);
-        const std::size_t spared =
-            2 * (durable_.last_append_bytes + durable_.begun_append_bytes) + 4096;
-        if (path == newest || used > content.size() - 8192) {
-            used = used > spared ? used - spared : 0;
-        }
-    }
-    if (used == 0) {
-        return false;
-    }
-    files_->flip_bit(path, random_.below(8 * used));
-    flipped_ = true;
-    world_.trace.note(id_, "bit flipped", hash_of(path));
-    world_.trace.sometimes("bit flipped");
-    return true;
 }
 
 bool SimNode::submit(server::AnyRequest request) {

@@ -14,8 +14,8 @@
 #include <utility>
 #include <vector>
 
-#include "raft/disk/recovered_log.h"
 #include "server/node/replica.h"
+#include "server/node/stored_data.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/network.h"
 #include "tests/sim/observer.h"
@@ -23,6 +23,7 @@
 
 namespace cairn::sim {
 
+inline constexpr const char* data_directory = "/data";
 inline constexpr const char* wal_directory = "/data/wal";
 inline constexpr const char* snapshot_directory = "/data/snapshot";
 
@@ -41,15 +42,8 @@ struct Surroundings {
     Random random;
 };
 
-// What of the data directory isn't log or snapshot.
-struct SimIdentity {
-    std::uint64_t disk_id = 0;
-    std::uint64_t replaced_disk_id = 0;
-    bool joined = false;
-    raft::CommittedEntry committed;
-    std::vector<raft::NodeId> founders;
-    std::vector<raft::NodeId> peers;  // as last heard of
-};
+// For a new data directory, without its disk id. Unless it `joined`, the members found the cluster.
+raft::Identity identity_of(raft::NodeId id, const std::vector<raft::NodeId>& members, bool joined);
 
 // Hears what streams are told.
 class BatchListener {
@@ -68,7 +62,7 @@ class SimNode final : public Host,
     // How a process ends: killed (what it wrote stays), or with its machine's power.
     enum class End : std::uint8_t { killed, power_lost };
 
-    SimNode(Surroundings surroundings, raft::NodeId id, SimIdentity identity,
+    SimNode(Surroundings surroundings, raft::NodeId id, raft::Identity identity,
             BatchListener& listener);
     ~SimNode() override;
 
@@ -98,13 +92,22 @@ class SimNode final : public Host,
     void stall_disk(std::int64_t ns);
     void fail_disk_soon();
     void fill_disk();
+    void forbid_snapshots();
+    // Ends both.
     void empty_disk();
+    // While it runs: whether it has run into one of them.
+    bool has_bad_disk() const;
+    // While it runs: a file or a directory is deleted, truncated or corrupted.
+    void tamper();
+    bool awaits_repair();
+    // The other members, as its data directory lists them.
+    std::vector<raft::NodeId> peers() const;
     // While it is down: a bit of what is durable flips. False when there is none that may.
     bool flip_bit();
     // For an operator, while it is down.
     struct DirectoryCopy {
         std::shared_ptr<raft::test::MemoryFileSystem> files;
-        SimIdentity identity;
+        raft::Identity identity;  // for a start that finds none
     };
     DirectoryCopy copy_directory() const { return {files_->clone(), identity_}; }
     void put_back(const DirectoryCopy& copy);
@@ -135,13 +138,11 @@ class SimNode final : public Host,
     void flush() override;
 
  private:
-    struct Data {
-        std::unique_ptr<raft::Wal> wal;
-        std::unique_ptr<raft::SnapshotStore> snapshots;
-        fsm::StateMachine state;
-        raft::RecoveredLog log;
+    enum class Files : std::uint8_t { intact, damaged, incomplete };
+    struct Checks {
+        std::uint64_t of_directory = 0;
+        std::uint64_t of_log = 0;
     };
-    enum class Found : std::uint8_t { good, damaged, refused };
 
     std::int64_t rated(std::int64_t virtual_ns) const;
     void schedule(std::int64_t delay_ns, std::function<void()> action);
@@ -149,13 +150,15 @@ class SimNode final : public Host,
     void arm_tick();
     void request_turn();
     void request_turn_in(std::int64_t delay_ns);
-    Found open_data(Data& data, std::string& detail);
-    void begin_afresh(const std::string& detail);
-    void build(Data data);
+    server::StorageOptions storage_options() const;
+    std::string open_data(server::StoredData& data);
+    void build(server::StoredData data);
+    Files examine_files() const;
+    void make_loss_evident();
     raft::CoreOptions core_options() const;
     fsm::Version supported_version() const;
     server::ReplicaOptions replica_options();
-    void note_members(const server::Membership::Members& members);
+    void save(std::function<std::string(raft::DataDirectory&)> write);
     // Ends by itself, and is started again.
     void die();
     void end_process();
@@ -163,13 +166,15 @@ class SimNode final : public Host,
 
     Surroundings world_;
     const raft::NodeId id_;
-    SimIdentity identity_;
+    raft::Identity identity_;  // as last saved
     BatchListener& listener_;
     Random random_;
     const Random random_of_program_ = random_.stream("program");
     const Random random_of_limits_ = random_.stream("limits");
     std::unique_ptr<raft::test::MemoryFileSystem> files_;
+    std::unique_ptr<raft::DataDirectory> directory_;
     Durable durable_;
+    std::optional<Checks> tampered_;  // the counts at that time; empty: repaired
     bool flipped_ = false;
     bool broken_storage_ = false;
     bool mischief_ = true;

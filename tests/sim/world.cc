@@ -42,17 +42,14 @@ World::World(std::uint64_t seed, const Overrides& overrides)
 }
 
 void World::found_cluster() {
-    SimIdentity identity;
+    std::vector<raft::NodeId> founders;
     for (int id = 1; id <= swarm_.nodes; ++id) {
-        identity.founders.push_back(static_cast<raft::NodeId>(id));
+        founders.push_back(static_cast<raft::NodeId>(id));
     }
-    observer_.reference().found(raft::configuration_of(identity.founders));
-    for (const raft::NodeId id : identity.founders) {
-        SimIdentity own = identity;
-        std::copy_if(identity.founders.begin(), identity.founders.end(),
-                     std::back_inserter(own.peers),
-                     [id](raft::NodeId other) { return other != id; });
-        nodes_[id] = std::make_unique<SimNode>(surroundings(), id, own, *this);
+    observer_.reference().found(raft::configuration_of(founders));
+    for (const raft::NodeId id : founders) {
+        nodes_[id] =
+            std::make_unique<SimNode>(surroundings(), id, identity_of(id, founders, false), *this);
         if (overrides_.break_storage) {
             nodes_[id]->break_storage();
         }
@@ -98,7 +95,7 @@ void World::run() {
 const SimNode* World::leader() const {
     const SimNode* found = nullptr;
     for (const auto& [id, node] : nodes_) {
-        if (node->is_running() && !faults_.is_aside(id) && node->replica().leads() &&
+        if (node->is_running() && faults_.may_lead(id) && node->replica().leads() &&
             (found == nullptr ||
              node->replica().node().core().term() > found->replica().node().core().term())) {
             found = node.get();
@@ -166,6 +163,9 @@ std::string World::what_is_not_at_rest() {
         }
         if (found->second->view().tokens.get() != replica.state_machine().tokens()) {
             unrest << "node " << id << " doesn't know the access tokens; ";
+        }
+        if (found->second->awaits_repair()) {
+            unrest << "node " << id << " hasn't repaired its files; ";
         }
         if (replica.writes().held_bytes() != 0 || replica.writes().reply_bytes() != 0) {
             unrest << "node " << id << " still counts memory for writes; ";

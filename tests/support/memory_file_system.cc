@@ -151,6 +151,7 @@ class MemoryFileSystem::Impl {
     std::atomic<std::uint64_t> capacity_bytes = ~std::uint64_t{0};
     std::atomic<bool> tells_free_bytes = false;
     std::map<std::uint64_t, errc::errc_t> failures;
+    std::string unwritable;
     Names names;
     Names durable_names;
     std::vector<DirectoryChange> unsynced_changes;
@@ -274,6 +275,9 @@ IoResult<std::unique_ptr<File>> MemoryFileSystem::open(const std::string& path, 
     }
     if (found != impl_->names.end()) {
         return error_of(errc::file_exists);
+    }
+    if (!impl_->unwritable.empty() && directory_of(path) == impl_->unwritable) {
+        return error_of(errc::permission_denied);
     }
     const error_code failed = impl_->begin_operation();
     if (failed && !impl_->was_cut()) {
@@ -483,6 +487,13 @@ void MemoryFileSystem::flip_bit(const std::string& path, std::uint64_t bit) {
     }
 }
 
+void MemoryFileSystem::damage(const std::string& path, std::uint64_t offset) {
+    Node& node = *impl_->names.at(path);
+    node.durable = node.content;
+    node.unsynced.clear();
+    flip_bit(path, 8 * offset);
+}
+
 std::uint64_t MemoryFileSystem::written_end(const std::string& path) const {
     return impl_->names.at(path)->written_end;
 }
@@ -492,6 +503,24 @@ void MemoryFileSystem::truncate(const std::string& path, std::uint64_t size) {
     node.content.resize(size);
     node.durable.resize(size);
     node.unsynced.clear();
+}
+
+void MemoryFileSystem::remove_all(const std::string& path) {
+    for (Names* names : {&impl_->names, &impl_->durable_names}) {
+        std::erase_if(*names, [&](const auto& name) { return is_below(name.first, path); });
+    }
+    for (Directories* directories : {&impl_->directories, &impl_->durable_directories}) {
+        std::erase_if(*directories, [&](const std::string& name) { return is_below(name, path); });
+    }
+    for (DirectoryChange& change : impl_->unsynced_changes) {
+        if (is_below(change.to, path)) {
+            change.to.clear();
+        }
+    }
+}
+
+void MemoryFileSystem::set_unwritable(std::string directory) {
+    impl_->unwritable = std::move(directory);
 }
 
 std::vector<std::string> MemoryFileSystem::paths() const {

@@ -62,9 +62,15 @@ class MemoryFileSystem : public FileSystem {
     std::string content(const std::string& path) const;
     void set_content(const std::string& path, std::string_view bytes);
     void flip_bit(const std::string& path, std::uint64_t bit);
+    // Like flip_bit(), also for a byte that isn't synced yet.
+    void damage(const std::string& path, std::uint64_t offset);
     // Where the last write to the file ended. Behind that, a file that is used again has old bytes.
     std::uint64_t written_end(const std::string& path) const;
     void truncate(const std::string& path, std::uint64_t size);
+    // Deletes a file, or a directory with all that is in it. Open files keep working.
+    void remove_all(const std::string& path);
+    // From now on, creating a file in this directory fails with EACCES. Empty: in none.
+    void set_unwritable(std::string directory);
     // Paths of all files.
     std::vector<std::string> paths() const;
 

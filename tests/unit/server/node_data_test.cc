@@ -62,7 +62,7 @@ struct Rig {
     // A log of some entries.
     void write_log(int count, raft::EntryKind kind = raft::EntryKind::command) {
         must_open();
-        RaftThread::Data taken = node->take_data();
+        StoredData taken = node->take_data();
         for (int i = 1; i <= count; ++i) {
             raft::Entry entry;
             entry.index = static_cast<raft::Index>(i);
@@ -79,7 +79,7 @@ struct Rig {
     }
     void write_snapshot(raft::Index index, const std::string& bytes) {
         must_open();
-        RaftThread::Data taken = node->take_data();
+        StoredData taken = node->take_data();
         raft::SnapshotMeta meta = raft::test::snapshot_meta(index);
         meta.cluster_id = node->identity().cluster_id;
         meta.group = value_group;
@@ -113,7 +113,7 @@ struct Rig {
         CHECK(identity().replaced_disk_id == lost_disk_id);
         CHECK(identity().disk_id != lost_disk_id);
         CHECK(fs::exists(data() / "damaged-1"));
-        const RaftThread::Data taken = node->take_data();
+        const StoredData taken = node->take_data();
         CHECK(taken.log.start.entries.empty());
         CHECK(taken.log.start.base.index == 0);
         CHECK(taken.log.start.hard_state.term == 0);
@@ -393,7 +393,7 @@ TEST_CASE("node data: the log takes values that are larger than this node allows
     entry.payload = raft::Payload::taken_from(std::string(fsm::value_bytes_max + 1000, 'x'));
     const raft::WalAppend part{value_group, raft::HardState{1, 1}, std::nullopt, {&entry, 1}};
     {
-        RaftThread::Data taken = rig.node->take_data();
+        StoredData taken = rig.node->take_data();
         REQUIRE(taken.wal->append({&part, 1}).has_value());
     }
     rig.must_open();

@@ -5,6 +5,7 @@
 
 #include <doctest/doctest.h>
 
+#include "server/node/backoff.h"
 #include "server/node/stall_detector.h"
 #include "tests/unit/server/replica_group.h"
 
@@ -64,12 +65,10 @@ TEST_CASE("scenario 8: a pause of the process is not the disk's") {
 }
 
 TEST_CASE("scenario 8: handing over is tried at once, then after pauses that grow to a bound") {
-    StallDetector watch(bound);
-    CHECK_FALSE(watch.take_attempt(0));
+    Backoff backoff(bound);
     std::vector<std::int64_t> attempts;
-    for (std::int64_t now = 0; now <= 200 * bound; now += 10 * ms) {
-        watch.observe(1, now);
-        if (watch.take_attempt(now)) {
+    for (std::int64_t now = bound; now <= 200 * bound; now += 10 * ms) {
+        if (backoff.take_attempt(now)) {
             attempts.push_back(now / bound);
         }
     }
@@ -212,7 +211,37 @@ TEST_CASE("scenario 8: a follower whose disk stalls leaves commit and leadership
     CHECK(group.status(slow).ready);
 }
 
-TEST_CASE("scenario 7: a leader without room takes deletes, reads and expiry, and nothing else") {
+TEST_CASE("scenario 7: a leader without room hands over to a voter that has some") {
+    Group group(5);
+    Member& old = *group.leader();
+    Member& next_in_line = group.member(hand_over_target(old.replica.node().core()));
+    const raft::Term term = group.term();
+    next_in_line.storage.full = true;
+    group.pass(20 * ms);
+    old.storage.full = true;
+    CHECK(group.write(old, set_command("a", "1")) == Failure::none);
+    group.pass(10 * bound);
+    REQUIRE(group.leader() != nullptr);
+    CHECK_FALSE(group.leader()->storage.full);
+    CHECK(group.term() == term + 1);
+    CHECK(group.write(old, set_command("a", "2")) == Failure::none);
+}
+
+TEST_CASE("scenario 7: a healthy leader refuses writes while no majority has room") {
+    Group group;
+    Member& lead = *group.leader();
+    Member& full = group.follower();
+    Member& third = group.member(6 - lead.view.node - full.view.node);
+    full.storage.full = true;
+    third.cut_off = true;
+    group.pass(5 * bound);
+    CHECK(group.write(lead, set_command("a", "1")) == Failure::disk_full);
+    third.cut_off = false;
+    group.pass(bound);
+    CHECK(group.write(lead, set_command("a", "1")) == Failure::none);
+}
+
+TEST_CASE("scenario 7: a cluster without room takes deletes, reads and expiry, and nothing else") {
     Group group;
     Member& lead = *group.leader();
     Member& other = group.follower();
@@ -223,8 +252,10 @@ TEST_CASE("scenario 7: a leader without room takes deletes, reads and expiry, an
     CHECK(group.write(other, set_command("a", "2")) == Failure::none);
     CHECK(group.status(lead).ready);
     CHECK(group.status(other).not_ready_reason == "The disk is full.");
-    other.storage.full = false;
 
+    Member& third = group.member(6 - lead.view.node - other.view.node);
+    third.storage.full = true;
+    group.pass(20 * ms);
     lead.storage.full = true;
     const raft::Index last = lead.replica.node().core().log().last_index();
     CHECK(group.write(lead, set_command("a", "3")) == Failure::disk_full);
@@ -243,6 +274,8 @@ TEST_CASE("scenario 7: a leader without room takes deletes, reads and expiry, an
     CHECK(group.leader() == &lead);
 
     lead.storage.full = false;
+    third.storage.full = false;
+    group.pass(20 * ms);
     CHECK(group.write(other, set_command("a", "4")) == Failure::none);
     CHECK(group.status(lead).ready);
 }

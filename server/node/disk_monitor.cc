@@ -1,0 +1,125 @@
+#include "server/node/disk_monitor.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include <spdlog/spdlog.h>
+
+#include "server/base/duration.h"
+
+namespace cairn::server {
+
+DiskMonitor::DiskMonitor(const raft::Node& node, raft::Storage& storage, SnapshotService& snapshots,
+                         SnapshotRunner& runner, DiskOptions options, std::int64_t now_ns)
+    : node_(node),
+      storage_(storage),
+      snapshots_(snapshots),
+      runner_(runner),
+      options_(std::move(options)),
+      log_writes_(options_.stall_ns),
+      checks_(options_.snapshot_stall_ns),
+      next_check_ns_(now_ns + options_.check_interval_ns),
+      damage_count_(options_.was_damaged_at_start ? 1 : 0) {}
+
+void DiskMonitor::tick(std::int64_t now_ns) {
+    watch_stalls(now_ns);
+    const bool is_damaged = storage_.log_state() != raft::LogState::intact;
+    if (!std::exchange(is_log_damaged_, is_damaged) && is_damaged) {
+        ++damage_count_;
+        next_check_ns_ = now_ns;
+    }
+    if (options_.directory != nullptr && now_ns >= next_check_ns_ && !is_checking_) {
+        next_check_ns_ = now_ns + options_.check_interval_ns;
+        begin_check();
+    }
+}
+
+void DiskMonitor::watch_stalls(std::int64_t now_ns) {
+    const StallDetector::Change change = log_writes_.observe(node_.persisting(), now_ns);
+    if (change == StallDetector::Change::began) {
+        spdlog::warn(
+            "the disk is stalled: a write has been running for {} ms; this node can't lead until "
+            "it completes",
+            log_writes_.stalled_ns() / ns_per_ms);
+    } else if (change == StallDetector::Change::ended) {
+        spdlog::warn("the disk responds again after {} ms", log_writes_.stalled_ns() / ns_per_ms);
+    }
+    if (checks_.observe(is_checking_ ? check_count_ + 1 : 0, now_ns) ==
+        StallDetector::Change::began) {
+        spdlog::error("the disk of the snapshots has not responded for {} ms",
+                      checks_.stalled_ns() / ns_per_ms);
+    }
+}
+
+void DiskMonitor::begin_check() {
+    storage_.check_log();
+    const auto findings = std::make_shared<Findings>();
+    is_checking_ = runner_.run(
+        [findings, directory = options_.directory,
+         bytes = options_.checked_snapshot_bytes](raft::SnapshotStore& store) {
+            findings->directory = directory->check_and_repair();
+            findings->snapshot_damage = store.check_latest(bytes);
+        },
+        [this, findings] { on_checked(*findings); });
+}
+
+void DiskMonitor::on_checked(const Findings& findings) {
+    is_checking_ = false;
+    ++check_count_;
+    const auto& [damage, error, is_lost] = findings.directory;
+    if (is_lost) {
+        options_.on_lost(error);
+        return;
+    }
+    const std::string last_error = std::exchange(directory_error_, error);
+    if (!damage.empty() && last_error.empty()) {
+        ++damage_count_;
+        spdlog::error("the data directory is damaged: {}", damage);
+    }
+    if (!error.empty()) {
+        if (error != last_error) {
+            spdlog::error("can't repair the data directory: {}; retrying", error);
+        }
+        return;  // a log without an identity would be of no use
+    }
+    if (!damage.empty()) {
+        spdlog::warn("repaired the data directory's lock and identity");
+    }
+    if (!findings.snapshot_damage.empty()) {
+        snapshots_.on_damaged(findings.snapshot_damage);
+    }
+    is_rewrite_due_ = is_log_damaged_;
+}
+
+// The log in memory has everything after the newest snapshot. Entries that the storage hasn't been
+// given yet follow as usual.
+void DiskMonitor::turn() {
+    if (!std::exchange(is_rewrite_due_, false) || storage_.log_state() != raft::LogState::damaged) {
+        return;
+    }
+    const raft::Core& core = node_.core();
+    const raft::Log& log = core.log();
+    const raft::Index after =
+        std::max(log.base().index, std::min(snapshots_.last_index(), log.stable_index()));
+    raft::PersistBatch content{
+        .group = core.options().group, .hard_state = core.hard_state(), .entries = {}};
+    for (raft::Index index = after + 1; index <= log.handed_out_index(); ++index) {
+        content.entries.push_back(log.at(index));
+    }
+    storage_.rewrite_log(content, after + 1);
+}
+
+DiskState DiskMonitor::state() const {
+    if (storage_.is_full()) {
+        return v1::DiskReport::FULL;
+    }
+    return is_stalled() || is_failing() ? v1::DiskReport::FAILING : v1::DiskReport::HEALTHY;
+}
+
+bool DiskMonitor::is_failing() const {
+    return snapshots_.is_failing() || checks_.is_stalled() || is_log_damaged_ ||
+           !directory_error_.empty();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,78 @@
+// Watches this node's own disk, and repairs its files from memory: the identity, the log and the
+// newest snapshot. Every second it has their names and a part of their content checked.
+//
+// Owned by the replica, on the Raft thread; it is told the time. The disk thread and the snapshot
+// thread do the reading and writing.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "raft/core/node.h"
+#include "raft/core/storage.h"
+#include "raft/disk/data_directory.h"
+#include "server/node/member_disks.h"
+#include "server/node/snapshot_service.h"
+#include "server/node/stall_detector.h"
+
+namespace cairn::server {
+
+struct DiskOptions {
+    // A log write that takes this long is stalled: the node neither leads nor campaigns.
+    std::int64_t stall_ns = 1'000'000'000;
+    // The same for a check on the snapshot thread, which may have to wait for a snapshot to load.
+    std::int64_t snapshot_stall_ns = 60'000'000'000;
+    std::int64_t check_interval_ns = 1'000'000'000;
+    std::uint64_t checked_snapshot_bytes = 1U << 20;  // in one check
+    // Only the snapshot thread uses it. Null: nothing is checked (tests).
+    raft::DataDirectory* directory = nullptr;
+    bool was_damaged_at_start = false;
+    // Why the data directory is no longer this node's. It must end the process.
+    std::function<void(const std::string&)> on_lost;
+};
+
+class DiskMonitor {
+ public:
+    DiskMonitor(const raft::Node& node, raft::Storage& storage, SnapshotService& snapshots,
+                SnapshotRunner& runner, DiskOptions options, std::int64_t now_ns);
+
+    void tick(std::int64_t now_ns);
+    // After raft::Node::process(), when the core has handed all its changes to the storage.
+    void turn();
+
+    DiskState state() const;
+    bool is_stalled() const { return log_writes_.is_stalled(); }
+    // Whether snapshots can't be written, or damage isn't repaired yet.
+    bool is_failing() const;
+    // How often files were found missing or corrupt, also at the start.
+    std::uint64_t damage_count() const { return damage_count_ + snapshots_.statistics().damaged; }
+    std::uint64_t check_count() const { return check_count_; }
+
+ private:
+    struct Findings {
+        raft::DirectoryCheck directory;
+        std::string snapshot_damage;
+    };
+
+    void watch_stalls(std::int64_t now_ns);
+    void begin_check();
+    void on_checked(const Findings& findings);
+
+    const raft::Node& node_;
+    raft::Storage& storage_;
+    SnapshotService& snapshots_;
+    SnapshotRunner& runner_;
+    const DiskOptions options_;
+    StallDetector log_writes_;
+    StallDetector checks_;
+    std::int64_t next_check_ns_;
+    std::uint64_t check_count_ = 0;  // finished ones
+    bool is_checking_ = false;
+    std::string directory_error_;  // of the last check
+    bool is_log_damaged_ = false;
+    bool is_rewrite_due_ = false;
+    std::uint64_t damage_count_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,56 @@
+// Reads what a node has on disk: its snapshots, its log and the state that they result in.
+//
+// Blocks the calling thread, before anything else uses the directory. If other nodes have the data,
+// too, corrupt data is moved aside: the node starts empty and without a vote until the cluster has
+// added it again (raft/disk/data_directory.h).
+#pragma once
+
+#include <cstdint>
+#include <future>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "fsm/state_machine.h"
+#include "raft/disk/data_directory.h"
+#include "raft/disk/recovered_log.h"
+#include "raft/disk/snapshot_store.h"
+#include "raft/disk/wal.h"
+
+namespace cairn::server {
+
+struct StoredData {
+    std::unique_ptr<raft::Wal> wal;
+    std::unique_ptr<raft::SnapshotStore> snapshots;
+    fsm::StateMachine state;
+    raft::RecoveredLog log;
+    bool was_damaged = false;  // the earlier data was moved aside
+};
+
+struct StorageOptions {
+    // Their ids come from the directory.
+    raft::WalOptions wal;
+    raft::SnapshotOptions snapshots;
+    std::uint64_t next_disk_id = 0;  // random; used if the data is moved aside
+    // The log is read while the snapshot is loaded. `deferred` reads it on the calling thread.
+    std::launch log_reading = std::launch::async;
+};
+
+struct OpenFailure {
+    enum class Kind : std::uint8_t {
+        unusable,  // an I/O error, or a newer format
+        foreign,   // of another node or cluster
+        damaged,
+    };
+    Kind kind = Kind::unusable;
+    std::string reason;  // one line
+};
+
+// Opens the data as it is. The directory must have an identity.
+std::optional<OpenFailure> open_stored_data(raft::DataDirectory& directory,
+                                            const StorageOptions& options, StoredData& data);
+// The same, but starts empty if the data is damaged and the other members can replace it.
+std::optional<OpenFailure> open_or_start_afresh(raft::DataDirectory& directory,
+                                                const StorageOptions& options, StoredData& data);
+
+}  // namespace cairn::server

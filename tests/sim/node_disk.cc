@@ -1,0 +1,156 @@
+// SimNode: what can happen to its disk and its files.
+#include <algorithm>
+
+#include "raft/disk/wal_format.h"
+#include "tests/sim/node.h"
+
+namespace cairn::sim {
+
+void SimNode::stall_disk(std::int64_t ns) {
+    if (is_running()) {
+        world_.trace.sometimes("disk stalled");
+        storage_->stall(world_.queue.now_ns() + ns, world_.queue.now_ns());
+    }
+}
+
+void SimNode::fail_disk_soon() {
+    files_->fail_at(files_->operations() + 1 + random_.below(6), boost::system::errc::io_error);
+}
+
+void SimNode::fill_disk() {
+    std::uint64_t bytes = 0;
+    for (const std::string& path : files_->paths()) {
+        bytes += files_->content(path).size();
+    }
+    files_->set_capacity_bytes(bytes + random_.below(world_.swarm.segment_bytes));
+}
+
+void SimNode::empty_disk() {
+    files_->set_capacity_bytes(~std::uint64_t{0});
+    files_->set_unwritable({});
+}
+
+void SimNode::forbid_snapshots() {
+    world_.trace.sometimes("snapshots forbidden");
+    files_->set_unwritable(snapshot_directory);
+}
+
+bool SimNode::has_bad_disk() const {
+    return storage_->is_full() || replica_->snapshots().is_failing();
+}
+
+std::optional<std::string> SimNode::newest_segment() const {
+    std::optional<std::string> newest;
+    for (const std::string& path : files_->paths()) {
+        const std::size_t slash = path.find_last_of('/');
+        if (raft::parse_wal_segment_name(path.substr(slash + 1))) {
+            newest = path;  // sorted by name
+        }
+    }
+    return newest;
+}
+
+// Not within the log's last append: damage there can't be told from a write that the power cut.
+bool SimNode::flip_bit() {
+    std::vector<std::string> candidates;
+    const std::optional<std::string> newest = newest_segment();
+    for (const std::string& path : files_->paths()) {
+        const bool is_segment = path.find("/segment-") != std::string::npos;
+        const bool is_snapshot = path.starts_with(snapshot_directory);
+        if ((is_segment || is_snapshot) && !files_->content(path).empty()) {
+            candidates.push_back(path);
+        }
+    }
+    if (candidates.empty()) {
+        return false;
+    }
+    const std::string path = random_.pick(candidates);
+    const std::string content = files_->content(path);
+    std::size_t used = content.find_last_not_of('\0') + 1;
+    if (path.find("/segment-") != std::string::npos) {
+        used = files_->written_end(path);
+        const std::size_t spared =
+            2 * (durable_.last_append_bytes + durable_.begun_append_bytes) + 4096;
+        if (path == newest || used > content.size() - 8192) {
+            used = used > spared ? used - spared : 0;
+        }
+    }
+    if (used == 0) {
+        return false;
+    }
+    files_->flip_bit(path, random_.below(8 * used));
+    flipped_ = true;
+    world_.trace.note(id_, "bit flipped", hash_of(path));
+    world_.trace.sometimes("bit flipped");
+    return true;
+}
+
+void SimNode::tamper() {
+    const std::vector<std::string> paths = files_->paths();
+    const std::string& path = random_.pick(paths);
+    const std::uint64_t used =
+        std::min<std::uint64_t>(files_->written_end(path), files_->content(path).size());
+    const std::uint64_t how = used == 0 ? 0 : random_.below(5);
+    if (how == 0) {
+        files_->remove_all(path);
+    } else if (how == 1) {
+        files_->truncate(path, random_.below(used));
+    } else if (how == 2) {
+        static const std::vector<std::string> folders{data_directory, wal_directory,
+                                                      snapshot_directory};
+        files_->remove_all(random_.pick(folders));
+    } else {
+        files_->damage(path, random_.below(used));
+    }
+    flipped_ = true;
+    tampered_ = Checks{replica_->disk().check_count(), storage_->check_count()};
+    world_.trace.note(id_, "files tampered with", how, hash_of(path));
+    world_.trace.sometimes("files damaged while running");
+}
+
+// Opens a copy of the directory as the next start would.
+SimNode::Files SimNode::examine_files() const {
+    const std::unique_ptr<raft::test::MemoryFileSystem> copy = files_->clone();
+    copy->crash(raft::test::MemoryFileSystem::Crash::drop, 0);
+    std::string error;
+    const auto directory = raft::DataDirectory::open(*copy, data_directory, error);
+    if (directory == nullptr || !directory->identity()) {
+        return Files::incomplete;
+    }
+    server::StoredData data;
+    if (const auto failure = server::open_stored_data(*directory, storage_options(), data)) {
+        return failure->kind == server::OpenFailure::Kind::damaged ? Files::damaged
+                                                                   : Files::incomplete;
+    }
+    const raft::CoreStart& start = data.log.start;
+    const raft::Index needed = durable_.entries.empty() ? 0 : durable_.entries.rbegin()->first;
+    const bool has_all = start.base.index >= durable_.snapshot_index &&
+                         start.base.index + start.entries.size() >= needed &&
+                         (start.hard_state.term > durable_.hard_state.term ||
+                          start.hard_state == durable_.hard_state);
+    return has_all ? Files::intact : Files::incomplete;
+}
+
+// Some damage shows only after the next writes, so the node must also have looked at its files.
+bool SimNode::awaits_repair() {
+    if (tampered_ && is_running() && replica_->disk().check_count() > tampered_->of_directory + 1 &&
+        storage_->check_count() > tampered_->of_log && !replica_->disk().is_failing() &&
+        storage_->log_state() == raft::LogState::intact && examine_files() == Files::intact) {
+        world_.trace.sometimes("files repaired while running");
+        tampered_.reset();
+        flipped_ = false;
+    }
+    return tampered_.has_value();
+}
+
+// No start can notice that the end of a log is gone, or work without an identity. That is beyond
+// what Cairn promises, so a node that ends before its repair loses all of its log instead.
+void SimNode::make_loss_evident() {
+    if (tampered_ && examine_files() == Files::incomplete) {
+        files_->remove_all(wal_directory);
+        files_->set_content(std::string(data_directory) + "/identity",
+                            raft::encode_identity(identity_));
+    }
+}
+
+}  // namespace cairn::sim
