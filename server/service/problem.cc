@@ -61,8 +61,8 @@ Problem failure_problem(Failure failure, std::string_view error) {
         case Failure::disk_full:
             return {.cause = Cause::disk_full,
                     .detail =
-                        "The leader's disk is full. Reads and deletes still work; writes need "
-                        "free space on that disk.",
+                        "A disk is full. Reads and deletes still work; writes need a majority of "
+                        "nodes with free space.",
                     .retry_after_s = disk_full_retry_after_s};
         case Failure::unknown:
             return {Cause::timeout, "The request timed out."};

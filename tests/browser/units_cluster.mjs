@@ -94,9 +94,10 @@ scenario("unit: full and stalled disks, certificates and requests that fail", as
   const { findIncidents } = await load("cluster/incidents.ts");
   const three = [member(1), member(2), member(3)];
   const found = (node, more) => findIncidents(situation(three, {}, { nodes: new Map([[1, figures], [2, figures], [node, { ...figures, ...more }]]) }));
-  const [full] = found(1, { disk_full: true });
-  equal(full.severity, "outage", "the leader's disk");
-  equal(full.steps[1].command, "cairn members lead 2 --endpoint 10.0.0.1:8080", "another leader");
+  const full = { ...figures, disk_full: true };
+  const [most] = findIncidents(situation(three, {}, { nodes: new Map([[1, figures], [2, full], [3, full]]) }));
+  equal(most.severity, "outage", "the disks of a majority");
+  equal(found(1, { disk_full: true })[0].severity, "warning", "the leader's disk");
   equal(found(2, { disk_full: true })[0].severity, "warning", "a follower's disk");
   equal(found(2, { disk_stalled: true })[0].title, "The disk of node 2 doesn't respond", "stalled");
   const [soon] = found(3, { certificate_expires_ms: now_ms + 5 * 86_400_000 });

@@ -107,18 +107,6 @@ std::string check_each_name(const Plan& plan, Target& target, Report& report) {
     return last_name;
 }
 
-// The number of bytes in a node's reason for 413. None if a proxy has refused the request.
-std::optional<std::size_t> stated_limit_bytes(std::string_view reason) {
-    if (reason.find("--max-value-bytes") == std::string_view::npos) {
-        return std::nullopt;
-    }
-    reason = reason.substr(0, reason.rfind(" bytes"));
-    reason.remove_prefix(reason.rfind(' ') + 1);
-    std::size_t limit_bytes = 0;
-    const auto result = std::from_chars(reason.data(), reason.data() + reason.size(), limit_bytes);
-    return result.ec == std::errc() ? std::optional(limit_bytes) : std::nullopt;
-}
-
 void report_too_large(const Plan& plan, const Asked& asked, std::size_t refused_bytes,
                       const Target& target, Report& report) {
     const std::optional<std::size_t> limit_bytes = stated_limit_bytes(asked.verdict.reason);

@@ -160,14 +160,14 @@ function findExpected({ cluster, with_token }: Told, silent: Member[]): Incident
 }
 
 function findDisks({ cluster, nodes }: Told): Incident[] {
-  const next = cluster.members.find(({ id, role }) => role === "voter" && nodes.has(id) && !nodes.get(id)?.disk_full && id !== cluster.leader);
-  const lead: Step[] = next ? [{ text: "Or let a node with space lead:", command: clientLine(cluster, `members lead ${next.id}`) }] : [];
+  const voters = cluster.members.filter(({ role }) => role === "voter");
+  const with_space = voters.filter(({ id, state }) => state !== "unreachable" && !nodes.get(id)?.disk_full);
+  const stops_writes = 2 * with_space.length <= voters.length;
   const directoryOf = (id: number) => {
     const member = cluster.members.find((other) => other.id === id);
     return member ? dataDirectory(member) : "DIR";
   };
   return [...nodes].flatMap(([id, node]): Incident[] => {
-    const leads = id === cluster.leader;
     if (node.disk_stalled) {
       const effect = "The node can't lead until its disk responds. If most disks are slow, writes are, too.";
       const steps = [{ text: "Look for other programs that use this disk, and for I/O errors:", command: "dmesg --level err,warn" }];
@@ -176,14 +176,13 @@ function findDisks({ cluster, nodes }: Told): Incident[] {
     if (!node.disk_full) return [];
     return [
       {
-        severity: leads ? "outage" : "warning",
+        severity: stops_writes ? "outage" : "warning",
         title: `The disk of node ${id} is full`,
-        effect: leads
-          ? "Writes fail, because this node leads. Reads and deletes still work."
+        effect: stops_writes
+          ? "Writes fail, because no majority has space. Reads and deletes still work."
           : "Writes continue. This node falls behind until its disk has space.",
         steps: [
           { text: `Free space on this disk. Node ${id} continues without a restart. See how full it is:`, command: `df -h ${directoryOf(id)}` },
-          ...(leads ? lead : []),
         ],
       },
     ];
