@@ -3,7 +3,6 @@
 #include "server/client/import/check.h"
 
 #include <algorithm>
-#include <charconv>
 #include <span>
 #include <vector>
 
@@ -13,6 +12,7 @@
 #include "fsm/transaction.h"
 #include "server/base/json_text.h"
 #include "server/base/printable.h"
+#include "server/client/reason.h"
 
 namespace cairn::client::importing {
 namespace {
@@ -109,7 +109,7 @@ std::string check_each_name(const Plan& plan, Target& target, Report& report) {
 
 void report_too_large(const Plan& plan, const Asked& asked, std::size_t refused_bytes,
                       const Target& target, Report& report) {
-    const std::optional<std::size_t> limit_bytes = stated_limit_bytes(asked.verdict.reason);
+    const std::optional<std::size_t> limit_bytes = stated_max_value_bytes(asked.reply);
     const std::size_t allowed_bytes = limit_bytes.value_or(refused_bytes - 1);
     const std::string why = limit_bytes
                                 ? fmt::format("the limit is {} (--max-value-bytes)", *limit_bytes)
