@@ -23,6 +23,7 @@
 #include "server/client/files/sync_forecast.h"
 #include "server/client/listing.h"
 #include "server/client/output.h"
+#include "server/client/reason.h"
 #include "server/client/request.h"
 #include "server/client/text.h"
 
@@ -322,7 +323,7 @@ int SyncWriter::write() {
             }
             left_ = left_.subspan(sent.size());
         } else if (asked.reply.status == 413 && !asked.verdict.unknown && sent.size() > 1 &&
-                   !asked.verdict.reason.starts_with("The value is too large")) {
+                   problem_reason(asked.reply) != Reason::value_too_large) {
             body_bytes_max_ = 0;
             for (const SyncStep& step : sent) {
                 body_bytes_max_ += (step.json_bytes + 1) / 2;
