@@ -163,15 +163,17 @@ server::ParseResult<std::string> read_file(const std::string& path, std::size_t 
     return *std::move(bytes);
 }
 
-server::ParseResult<std::string> read_value(const Options& options) {
+Exit read_value(const Options& options, std::string& value) {
     if (options.source == ValueSource::text) {
-        return options.value;
+        value = options.value;
+        return exit_done;
     }
     const bool is_file = options.source == ValueSource::file && options.value != "-";
     const std::string what = is_file ? options.value : "standard input";
     const Descriptor file(is_file ? ::open(what.c_str(), O_RDONLY | O_NOCTTY | O_CLOEXEC) : -1);
     if (is_file && !file.is_open()) {
-        return server::parse_error(system_error(what));
+        complain(system_error(what));
+        return exit_usage;
     }
     // In JSON, one byte of a value can take six.
     const std::size_t bytes_max = options.verb == Verb::transact
@@ -180,12 +182,14 @@ server::ParseResult<std::string> read_value(const Options& options) {
     std::optional<std::string> bytes = read_whole(is_file ? file.get() : STDIN_FILENO, bytes_max);
     if (!bytes && errno == EFBIG) {
         complain(too_large_text(what, bytes_max));
-        std::exit(exit_refused);  // NOLINT(concurrency-mt-unsafe)
+        return exit_refused;
     }
     if (!bytes) {
-        return server::parse_error(system_error(what));
+        complain(system_error(what));
+        return exit_usage;
     }
-    return *std::move(bytes);
+    value = *std::move(bytes);
+    return exit_done;
 }
 
 }  // namespace cairn::client

@@ -55,9 +55,8 @@ std::size_t sendable_bytes_max();
 // A larger file is an error, and isn't read.
 server::ParseResult<std::string> read_file(const std::string& path, std::size_t bytes_max);
 
-// The value of set and update, or the body of a transaction. The file "-" is standard input. An
-// error means that the file can't be read. Input that is too large ends the program with
-// exit_refused, as if a node had refused it.
-server::ParseResult<std::string> read_value(const Options& options);
+// Reads the value of set and update, or the body of a transaction. The file "-" is standard input.
+// After an error, which it prints, it returns exit_usage, or exit_refused for too large an input.
+Exit read_value(const Options& options, std::string& value);
 
 }  // namespace cairn::client

@@ -408,12 +408,9 @@ int run(const Options& options) {
     }
     std::string value;
     if (takes_value(options.verb)) {
-        server::ParseResult<std::string> read = read_value(options);
-        if (!read) {
-            complain(read.error().text);
-            return exit_usage;
+        if (const Exit status = read_value(options, value); status != exit_done) {
+            return status;
         }
-        value = *std::move(read);
     }
     Endpoints endpoints(options.endpoints, options.timeout, std::move(access));
     return run_verb(options, std::move(value), endpoints);

@@ -71,7 +71,8 @@ struct Gateway::Sweeper {
 };
 
 void Gateway::Sweeper::sweep() {
-    state->now = std::chrono::steady_clock::now();
+    // Deadlines count from the sweep before they were set. Without this, they would end too early.
+    const TimePoint last_sweep = std::exchange(state->now, std::chrono::steady_clock::now());
     const bool is_over = drain_deadline <= state->now;
     const std::uint64_t tokens = state->service->view().tokens.version();
     const bool has_new_tokens = std::exchange(reviewed_tokens, tokens) != tokens;
@@ -79,7 +80,7 @@ void Gateway::Sweeper::sweep() {
     for (Connection* connection : state->connections) {
         if (is_over) {
             connection->close();
-        } else if (connection->deadline() <= state->now) {
+        } else if (connection->deadline() <= last_sweep) {
             connection->expire();
         }
         if (has_new_tokens && !connection->is_closed()) {

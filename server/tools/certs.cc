@@ -23,6 +23,7 @@
 
 #include "fsm/text.h"
 #include "server/base/address.h"
+#include "server/base/file_access.h"
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
 #include "server/base/token_text.h"
@@ -354,6 +355,19 @@ void replace_pair(const std::string& directory, const std::string& path, const P
     ::unlink((draft + ".key").c_str());  // of a renewal that was interrupted
     ::unlink((draft + ".crt").c_str());
     write_pair(draft, pair);
+    // A service may read its key through a group or an ACL.
+    std::error_code ignored;  // a missing file has no access to keep
+    for (const char* const type : {".key", ".crt"}) {
+        if (const std::optional<FileAccess> access =
+                FileAccess::of(std::filesystem::canonical(path + type, ignored))) {
+            const int file = ::open((draft + type).c_str(), O_RDONLY | O_CLOEXEC);
+            const bool is_applied = file >= 0 && access->apply_to(file);
+            const int error = errno;
+            ::close(file);
+            errno = error;
+            require_file(is_applied, path + type);
+        }
+    }
     for (const char* const type : {".key", ".crt"}) {
         require_file(std::rename((draft + type).c_str(), (path + type).c_str()) == 0, path + type);
     }

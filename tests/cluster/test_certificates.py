@@ -258,6 +258,8 @@ def test_a_renewal_keeps_the_names_of_each_server(directory):
     subprocess.run(["openssl", "verify", "-CAfile", f"{directory}/ca.crt", f"{directory}/node-2.crt"], check=True,
                    stdout=subprocess.DEVNULL)
     assert os.stat(f"{directory}/node-2.key").st_mode & 0o077 == 0
+    os.chmod(f"{directory}/node-2.key", 0o640)
+    assert changed_by("node-2") and os.stat(f"{directory}/node-2.key").st_mode & 0o777 == 0o640
 
 
 def test_no_certificate_is_made_with_an_expired_ca(directory):

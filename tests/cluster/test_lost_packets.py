@@ -1,15 +1,18 @@
 """Links that silently lose all packets, in network namespaces (tests/nemesis/network.py). Connections stay open, and TCP
 repeats what was lost less and less often, so nodes must not rely on it."""
+import importlib.util
 import os
-import sys
 import time
 import unittest
 
 import cluster as harness
 from client import wait_until
 
-sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "nemesis"))
-import network  # pylint: disable=wrong-import-position
+# By its path, because this folder has another module of that name.
+_spec = importlib.util.spec_from_file_location(
+    "nemesis_network", os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "nemesis", "network.py"))
+network = importlib.util.module_from_spec(_spec)
+_spec.loader.exec_module(network)
 
 CUT_SECONDS = 4.0
 
