@@ -387,17 +387,18 @@ void hide_ignored_by_git(const Options& options, const FolderFiles& files, SyncP
     if (ignored.empty()) {
         return;
     }
-    constexpr std::size_t names_max = 10;
+    constexpr std::size_t shown_names_max = 10;
     std::string names;
     auto rest = ignored.begin();
-    for (std::size_t i = 0; i < names_max && rest != ignored.end(); ++i, ++rest) {
+    for (std::size_t i = 0; i < shown_names_max && rest != ignored.end(); ++i, ++rest) {
         names += (i == 0 ? "" : ", ") + server::in_quotes(*rest);
     }
     complain(fmt::format(
         "warning: git ignores {}{}, but sync doesn't; to leave files out, list them in "
         ".cairnignore or use --exclude",
         names,
-        rest == ignored.end() ? "" : fmt::format(" and {} more", ignored.size() - names_max)));
+        rest == ignored.end() ? ""
+                              : fmt::format(" and {} more", ignored.size() - shown_names_max)));
 }
 
 }  // namespace
