@@ -354,10 +354,22 @@ std::string tokens_text(const Json& list) {
     return table(rows);
 }
 
+// Lines of the status: why the answering node isn't ready, and whose disk has a problem.
+std::string problems_text(const Json& cluster) {
+    const std::string reason = string_of(cluster, "not_ready_reason");
+    std::string text = reason.empty() ? "" : "problem  " + server::printable(reason) + "\n";
+    for (const Json& member : member_of(cluster, "members")) {
+        if (!string_of(member, "disk_problem").empty()) {
+            text += fmt::format("problem  The disk of node {} is {}; its log says more.\n",
+                                shown(member, "id"), shown(member, "disk_problem"));
+        }
+    }
+    return text;
+}
+
 std::string status_text(const Json& cluster) {
     const std::uint64_t leader = number_of(cluster, "leader");
     const std::string founding_id = string_of(cluster, "founding_id");
-    const std::string reason = string_of(cluster, "not_ready_reason");
     return fmt::format(
                "cluster  {}{}\n"
                "leader   {}, term {}\n"
@@ -369,8 +381,7 @@ std::string status_text(const Json& cluster) {
                founding_id.empty() ? "" : ", founding " + shown(cluster, "founding_id"),
                leader == 0 ? "none" : fmt::format("node {}", leader), shown(cluster, "term"),
                shown(cluster, "node"), shown(cluster, "state"),
-               member_of(cluster, "ready") == true ? "ready" : "not ready",
-               reason.empty() ? "" : "problem  " + server::printable(reason) + "\n",
+               member_of(cluster, "ready") == true ? "ready" : "not ready", problems_text(cluster),
                shown(cluster, "last_index"), shown(cluster, "commit_index"),
                shown(cluster, "applied_index"), data_text(cluster),
                versions_text(member_of(cluster, "members")), restart_text(cluster)) +

@@ -117,6 +117,9 @@ MemberStatus Replica::member_status(raft::NodeId id, const std::vector<raft::Pee
     if (const fsm::Limits* limits = limits_.of(id)) {
         member.max_data_bytes = limits->data_bytes_max;
     }
+    if (!disks_.is_healthy(id)) {
+        member.disk_problem = disks_.state_of(id) == v1::DiskReport::FULL ? "full" : "failing";
+    }
     if (member.match_index) {
         member.lag = last_index - std::min(last_index, *member.match_index);
     }

@@ -31,6 +31,7 @@ class MemberDisks {
     void on_report(raft::NodeId from, DiskState state, std::int64_t now_ns);
     void on_connected(raft::NodeId peer);
 
+    DiskState state_of(raft::NodeId member) const;
     bool is_healthy(raft::NodeId member) const { return !problems_.contains(member); }
     // Whether a disk is full and the reachable voters with room are no quorum. What is left of the
     // log is then kept for deletes.
@@ -45,7 +46,6 @@ class MemberDisks {
         std::int64_t reported_ns = 0;
     };
 
-    DiskState state_of(raft::NodeId member) const;
     bool is_reachable(raft::NodeId member) const;
     void report_to(raft::NodeId member);
 

@@ -131,6 +131,7 @@ struct MemberStatus {
     std::optional<bool> hears;                    // messages from the member arrive here
     std::optional<bool> reaches;                  // messages from here arrive at the member
     std::optional<std::uint64_t> max_data_bytes;  // its own limit, if it has told this node
+    std::string disk_problem;                     // "full" or "failing"; empty: none is known
 };
 
 struct ClusterStatus {

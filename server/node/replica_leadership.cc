@@ -73,6 +73,13 @@ void Replica::start(AskedPointer<TransferLeadership> asked) {
         answer(asked, Failure::not_member);
         return;
     }
+    const raft::NodeId leader = node_.core().leader_id();
+    if (!disks_.is_healthy(asked->query.member) && leader != 0 && disks_.is_healthy(leader)) {
+        asked->error = "Node " + std::to_string(asked->query.member) +
+                       " can't lead because its disk is full or failing; its log says why.";
+        answer(asked, Failure::conflict);
+        return;
+    }
     transfers_.push_back({std::move(asked)});
     ask_for_transfer(transfers_.back());
 }

@@ -7,6 +7,7 @@ import subprocess
 import cluster as harness
 import metrics
 from client import wait_until
+from test_cli import run
 from test_full_disk import BIG, small_disk
 from test_snapshots import check_values, fill
 
@@ -87,6 +88,9 @@ def test_a_leader_that_can_take_no_snapshots_hands_over(make_cluster, name):
     writers.wait_for(20)
     writers.stop().check(cluster)
     assert figure(node, "cairn_disk_failing") == 1
+    status = run("status", "--endpoint", f"{others[0].host}:{others[0].http_port}")
+    assert f"The disk of node {node.id} is failing" in status.stdout, status
+    assert others[0].client().request("POST", "/v1/cluster/leader", {"id": node.id}).status == 409
     os.unlink(directory)
     take_snapshot(node)
     assert figure(node, "cairn_disk_failing") == 0

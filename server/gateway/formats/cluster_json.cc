@@ -29,6 +29,9 @@ Json member_json(const MemberStatus& member) {
     if (member.disk_id != 0) {
         json["disk_id"] = hexadecimal(member.disk_id);
     }
+    if (!member.disk_problem.empty()) {
+        json["disk_problem"] = member.disk_problem;
+    }
     if (member.match_index) {
         json["match_index"] = *member.match_index;
     }
