@@ -238,6 +238,7 @@ client_sources = files(
   'client/text.cc',
   'client/usage.cc',
   'client/files/change.cc',
+  'client/files/exclude_checks.cc',
   'client/files/export_folder.cc',
   'client/files/folder_reader.cc',
   'client/files/folder_writer.cc',

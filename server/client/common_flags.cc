@@ -10,6 +10,7 @@
 #include "server/base/base64.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
+#include "server/client/files/exclude_checks.h"
 #include "server/client/flags.h"
 #include "server/client/programs/variables.h"
 #include "server/settings/cli_option.h"
@@ -78,6 +79,14 @@ void check_allowed_variables(const Options& options) {
     }
 }
 
+void check_exclude_patterns(const Options& options) {
+    for (const std::string& pattern : options.excluded) {
+        if (const std::string fault = exclusion_fault(options.directory, pattern); !fault.empty()) {
+            throw CLI::ValidationError("--exclude", fault);
+        }
+    }
+}
+
 // Checks that need more than one option.
 void finish(const CLI::App& command, Options& options) {
     const Verb verb = options.verb;
@@ -93,6 +102,7 @@ void finish(const CLI::App& command, Options& options) {
         options.name += '/';
     }
     check_allowed_variables(options);
+    check_exclude_patterns(options);
     options.has_stop_timeout =
         (verb == Verb::run || verb == Verb::watch) && command.count("--stop-timeout") > 0;
     if (verb == Verb::remove && options.dry_run) {
@@ -110,6 +120,9 @@ void finish(const CLI::App& command, Options& options) {
     }
     if (verb == Verb::set || verb == Verb::update) {
         if (command.count("--file") > 0) {
+            if (options.value.empty()) {
+                throw CLI::ValidationError("--file", "the path is empty");
+            }
             options.source = ValueSource::file;
         } else if (command.count("VALUE") == 0) {
             throw CLI::ValidationError(

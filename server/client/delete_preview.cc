@@ -92,7 +92,7 @@ int list_deletions(const Options& options, Endpoints& endpoints, DeletePreview& 
 
 int preview_delete(const Options& options, Endpoints& endpoints) {
     if (options.name.empty()) {
-        complain("--prefix: the prefix is empty; name one, such as app/");
+        complain(empty_prefix_text);
         return exit_refused;
     }
     DeletePreview preview;

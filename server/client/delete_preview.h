@@ -6,6 +6,9 @@
 
 namespace cairn::client {
 
+inline constexpr const char* empty_prefix_text =
+    "--prefix: the prefix is empty; name one, such as app/";
+
 // Prints the names that would be deleted. Returns the exit status that the deletion would have.
 int preview_delete(const Options& options, Endpoints& endpoints);
 

@@ -2,6 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "server/client/delete_preview.h"
 #include "server/client/name_hints.h"
 #include "server/client/output.h"
 #include "server/client/text.h"
@@ -27,6 +28,9 @@ int fail(const Options& options, const Asked& asked) {
     }
     if (verdict.exit_status == exit_not_found) {
         return fail(options, asked, verdict.reason + missing_name_hint(options));
+    }
+    if (options.verb == Verb::remove && options.name.empty() && asked.reply.status == 400) {
+        return fail(options, asked, empty_prefix_text);
     }
     return fail(options, asked, asked.reply.failure.empty() ? verdict.reason : who);
 }

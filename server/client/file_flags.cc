@@ -26,6 +26,12 @@ CLI::Option& add_stop_timeout(CLI::App& command, Options& options) {
         "How long the command has from the signal to end until SIGKILL\n[default 10s]");
 }
 
+void add_exclude(CLI::App& command, Options& options) {
+    add_repeated(command, "--exclude", "PATTERN", options.excluded,
+                 "Skip the files that match this pattern, as in .gitignore or\n"
+                 "DIR/.cairnignore. Can be repeated");
+}
+
 void add_streams(CLI::App& app, Options& options) {
     CLI::App& watch =
         add(Verb::watch, app, "watch", "Print the current value, then every update", options);
@@ -75,9 +81,7 @@ void add_sync(CLI::App& app, Options& options) {
         .required();
     add_prefix(command, options, "Folder of the values, such as app/");
     command.get_option("PREFIX")->required();
-    add_repeated(command, "--exclude", "PATTERN", options.excluded,
-                 "Skip the files that match this pattern, as in .gitignore or\n"
-                 "DIR/.cairnignore. Can be repeated");
+    add_exclude(command, options);
     command.add_flag("--prune", options.prune, "Also delete values that have no file");
     command.add_flag("--allow-empty", options.allow_empty, "Prune even if DIR has no files")
         ->needs("--prune");
@@ -96,6 +100,8 @@ void add_export(CLI::App& app, Options& options) {
     add_prefix(command, options, "Export only names that start with this");
     add_option(command, "--dir", "DIR", options.directory, server::parse_path,
                "Write each value to a file in this folder, as cairn sync reads them");
+    add_exclude(command, options);
+    command.get_option("--exclude")->needs("--dir");
     command.add_flag("--prune", options.prune, "Also delete files that have no value")
         ->needs("--dir");
     command.add_flag("--allow-empty", options.allow_empty, "Prune even if there are no values")

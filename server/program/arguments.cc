@@ -32,12 +32,6 @@ bool takes_next_word(const CLI::Option& option, const std::string& word) {
     return option.get_items_expected_max() > 0 && word == option_name_of(word);
 }
 
-// The value of an unknown option such as --token= may be a secret.
-std::string unexpected_argument(const std::string& word) {
-    return "unexpected argument " +
-           in_quotes(is_secret_option(word) ? word.substr(0, word.find('=')) : word);
-}
-
 class ArgumentSorter {
  public:
     explicit ArgumentSorter(const CLI::App& program) : program_(program), command_(&program) {}
@@ -50,7 +44,11 @@ class ArgumentSorter {
     void take_words(std::span<const std::string> words);
     // Takes words[0], and returns how many more it has taken.
     std::size_t take_option(std::span<const std::string> words);
-    void note_fault(std::string fault);
+    // `missing` are the operands before COMMAND that are still to come, and `words` follow "--".
+    void check_operands_after_dashes(std::span<const CLI::Option* const> missing,
+                                     std::span<const std::string> words);
+    void note_unexpected(const std::string& word);
+    void note_fault(std::string fault, bool has_advice = false);
 
     const CLI::App& program_;
     const CLI::App* command_;
@@ -58,6 +56,7 @@ class ArgumentSorter {
     std::vector<std::string> options_;  // with their values
     std::vector<std::string> operands_;
     std::set<const CLI::Option*> given_;
+    std::optional<std::string> script_;  // the value of --exec
     std::string question_;  // "--help" or "--version", which make the other words irrelevant
 };
 
@@ -124,7 +123,7 @@ void ArgumentSorter::take_words(std::span<const std::string> words) {
             const bool is_listed = has_list && operands_.size() + 1 >= places.size();
             operands_.push_back(is_listed ? operand_list_mark + word : word);
             if (!has_list && operands_.size() > places.size()) {
-                note_fault(unexpected_argument(word));
+                note_unexpected(word);
             }
         } else if (runs_program && operands_.size() >= places.size()) {
             // It can be meant for cairn or for the command.
@@ -134,6 +133,11 @@ void ArgumentSorter::take_words(std::span<const std::string> words) {
             return;
         } else if (word == "--") {
             has_dashes = true;
+            if (runs_program) {
+                check_operands_after_dashes(
+                    std::span(places).first(places.size() - 1).subspan(operands_.size()),
+                    words.subspan(at + 1));
+            }
         } else {
             at += take_option(words.subspan(at));
         }
@@ -144,7 +148,7 @@ std::size_t ArgumentSorter::take_option(std::span<const std::string> words) {
     const std::string& word = words.front();
     const CLI::Option* const option = option_of(*command_, word);
     if (option == nullptr) {
-        note_fault(unexpected_argument(word));
+        note_unexpected(word);
         return 0;
     }
     const std::string name = option_name_of(word);
@@ -160,6 +164,9 @@ std::size_t ArgumentSorter::take_option(std::span<const std::string> words) {
         option->get_multi_option_policy() == CLI::MultiOptionPolicy::Throw) {
         note_fault(option->get_name() + ": given more than once");
     }
+    if (name == "--exec") {
+        script_ = takes_next_word(*option, word) && words.size() > 1 ? words[1] : word;
+    }
     if (!takes_next_word(*option, word)) {
         options_.insert(options_.end(),
                         {name, word.substr(name.size() + (name.starts_with("--") ? 1 : 0))});
@@ -173,8 +180,42 @@ std::size_t ArgumentSorter::take_option(std::span<const std::string> words) {
     return 1;
 }
 
-void ArgumentSorter::note_fault(std::string fault) {
+void ArgumentSorter::check_operands_after_dashes(std::span<const CLI::Option* const> missing,
+                                                 std::span<const std::string> words) {
+    // An operand that starts with a dash has no other place than after "--".
+    const bool needs_dashes =
+        std::ranges::any_of(words.first(std::min(missing.size(), words.size())),
+                            [](const std::string& word) { return word.starts_with('-'); });
+    if (missing.empty() || needs_dashes) {
+        return;
+    }
+    std::string names;
+    for (const CLI::Option* operand : missing) {
+        names += (names.empty() ? "" : " and ") + operand->get_name();
+    }
+    note_fault(names +
+                   (missing.size() == 1 ? " is missing; write it" : " are missing; write them") +
+                   " before --, and the command after it",
+               true);
+}
+
+void ArgumentSorter::note_unexpected(const std::string& word) {
+    // The value of an unknown option such as --token= may be a secret.
+    const bool is_secret = is_secret_option(word);
+    const std::string fault =
+        "unexpected argument " + in_quotes(is_secret ? word.substr(0, word.find('=')) : word);
+    // After a command that has its quotes, an unknown option is meant for cairn.
+    if (script_ && !is_secret &&
+        (!is_option_word(word) || script_->find(' ') == std::string::npos)) {
+        note_fault(fault + "; a command with arguments needs quotes, as in --exec 'echo hi'", true);
+    } else {
+        note_fault(fault);
+    }
+}
+
+void ArgumentSorter::note_fault(std::string fault, bool has_advice) {
     if (sorted_.fault.empty()) {
+        sorted_.has_advice = has_advice;
         sorted_.fault = std::move(fault);
     }
 }

@@ -20,7 +20,8 @@ struct SortedArguments {
     std::vector<std::string> for_parser;         // for CLI::App::parse(), so in reverse order
     std::string fault;                           // if not empty, why the arguments are invalid
     std::optional<std::string> unknown_command;  // the word after `path`, if it should be one
-    bool has_help_command = false;               // as in `cairn help set`
+    bool has_advice = false;        // `fault` says what to do, and a guess could change the meaning
+    bool has_help_command = false;  // as in `cairn help set`
 };
 
 // `program` describes the commands.

@@ -26,9 +26,10 @@ struct Draft {
     const CLI::App* command = nullptr;
     Words path;  // such as "members", "add"
     Words operands;
-    Words options;          // with their values
-    Words program;          // what `lock` and others run
-    bool has_typo = false;  // in `path`
+    Words options;           // with their values
+    Words program;           // what `lock` and others run
+    bool has_typo = false;   // in `path`
+    bool is_consul = false;  // it started with `kv`
     bool is_dry_run = false;
     bool is_recursive = false;
     bool means_folder = false;  // as rm -r does, and not any prefix
@@ -126,6 +127,7 @@ bool replace_phrase(const Habit& habit, Words& words) {
 
 // Takes the command off the front of the words. False if there is none.
 bool take_command(const CLI::App& program, Words& words, Draft& draft) {
+    draft.is_consul = !words.empty() && CLI::detail::to_lower(words.front()) == "kv";
     for (const Habit& habit : command_habits) {
         replace_phrase(habit, words);
     }
@@ -240,6 +242,9 @@ bool take_arguments(const Words& words, Draft& draft) {
             return false;  // too many words before the command
         } else {
             const bool is_program = runs_program && draft.operands.size() + 1 >= operands.size();
+            if (runs_program && has_dashes && !is_program && !words[at].starts_with('-')) {
+                return false;  // too few words before the command
+            }
             (is_program ? draft.program : draft.operands).push_back(words[at]);
         }
     }
@@ -259,6 +264,37 @@ std::vector<Words> assignments_of(const Draft& draft) {
     // Two operands are a name and its value, whatever they contain.
     const bool sets = (draft.is("set") || draft.is("update")) && !draft.has("--file");
     return sets && pairs.size() != 2 ? pairs : std::vector<Words>();
+}
+
+// Consul reads the value "@FILE" from that file, and "-" from standard input. False if the hint
+// could store something else than was meant.
+bool mend_value_source(Draft& draft) {
+    Words& operands = draft.operands;
+    const auto is_source = [](const std::string& word) {
+        return word == "-" || word.starts_with('@');
+    };
+    const auto file_of = [](const std::string& word) -> std::string {
+        return word == "-" ? word : word == "@-" ? "./-" : word.substr(1);
+    };
+    if (draft.is("import") && draft.is_consul && !operands.empty() && is_source(operands[0])) {
+        operands[0] = file_of(operands[0]);
+        return !operands[0].empty();
+    }
+    if ((!draft.is("set") && !draft.is("update")) || operands.empty()) {
+        return true;
+    }
+    if (draft.is_consul && operands.size() == 2 && is_source(operands[1])) {
+        draft.options.insert(draft.options.begin(), {"--file", file_of(operands[1])});
+        operands.pop_back();
+        return true;
+    }
+    if (operands.size() == 2 && operands[1] == "-") {
+        return true;
+    }
+    const std::size_t value_at = operands.size() > 2 && operands[1] == "=" ? 2 : 1;
+    return (operands.size() <= value_at || !is_source(operands[value_at])) &&
+           std::ranges::none_of(assignments_of(draft),
+                                [&](const Words& pair) { return is_source(pair[1]); });
 }
 
 // The options of Redis's SET, and a value of several words without quotes.
@@ -448,6 +484,9 @@ CommandHint guess_command(const CLI::App& program, const Words& arguments) {
         if (!take_option(leading, at, draft)) {
             return {.advice = draft.advice};
         }
+    }
+    if (!mend_value_source(draft)) {
+        return {};
     }
     const std::vector<Words> pairs = assignments_of(draft);
     if (!pairs.empty()) {

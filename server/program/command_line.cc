@@ -394,6 +394,9 @@ std::string way_out(const CLI::App& app, const std::vector<std::string>& argumen
     if (sorted.has_help_command) {
         return near.empty() ? "" : "; try: cairn help " + near;
     }
+    if (sorted.has_advice) {
+        return "";
+    }
     const CommandHint hint = guess_command(app, arguments);
     if (!hint.advice.empty()) {
         return "; " + hint.advice;

@@ -52,6 +52,30 @@ def test_a_command_gets_its_arguments(cluster, name):
                  lambda: check("elect", f"{name}-leader", "[me]"))
 
 
+def test_a_missing_operand_starts_no_other_command(cluster, name):
+    _, ports = prepare(cluster)
+    for start, cause in ((("lock",), "NAME is missing"), (("elect", name), "VALUE is missing"), (("Lock",), "unknown command"),
+                         (("elect",), "NAME and VALUE are missing"), (("run",), "PREFIX is missing")):
+        result = cairn(ports, *start, "--", "nice", "env", "echo", "hi")
+        refused(result, cause, status=2)
+        assert not result.stdout and b"try:" not in result.stderr.lower(), result
+    for start in (("lock", "--", f"-{name}"), ("elect", name, "--", "-v"), ("elect", "--", name, "-v"),
+                  ("elect", "--", f"-{name}", "v"), ("run", "--", f"-{name}")):
+        result = cairn(ports, *start, "echo", "hi")
+        assert (result.returncode, result.stdout) == (0, b"hi\n"), result
+
+
+def test_messages_for_empty_and_unquoted_arguments(cluster, name):
+    _, ports = prepare(cluster)
+    for more in ((), ("--batches",), ("--dry-run",), ("--json",)):
+        refused(cairn(ports, "delete", "--prefix", "", *more), "--prefix: the prefix is empty")
+    refused(cairn(ports, "set", "--file", "", name), "--file: the path is empty", status=2)
+    for words in (("echo", "hi"), ("ls", "-r")):
+        result = cairn(ports, "watch", name, "--exec", *words)
+        refused(result, "needs quotes", status=2)
+        assert b"try:" not in result.stderr, result
+
+
 def test_exec_gets_its_script(cluster, name, directory):
     client, ports = prepare(cluster)
     client.put(name, "x")

@@ -128,6 +128,17 @@ def test_no_line_is_shown_that_would_fail_or_has_a_secret(cluster: harness.Clust
     assert "given twice" in shell.error("cairn certs twice a a") and not os.listdir(directory)
 
 
+def test_hints_keep_the_source_of_a_value(cluster: harness.Cluster, directory: str) -> None:
+    shell = Shell(cluster, directory)
+    shell.out("printf content > file")
+    for source, value in (("@file", "content"), ("-", "input")):
+        line = suggestion(shell.error(f"cairn kv put source {source}"))
+        assert shell.out(f"printf input | {{ {line}; }} > /dev/null; cairn get source") == value, line
+    assert suggestion(shell.error("cairn kv import @file")) == "cairn import file"
+    for typed in ("kv put a @", "kv put a @file b", "write a @file", "kv put a=@file", "set a=-", "set a = -"):
+        assert "try:" not in shell.error("cairn " + typed).lower(), typed
+
+
 def test_no_hint_destroys_data(cluster: harness.Cluster, directory: str) -> None:
     shell = Shell(cluster, directory)
     shell.out("cairn set kept/a 1 && mkdir empty")

@@ -229,6 +229,51 @@ def test_what_git_ignores_is_not_printed(cluster, name, directory):
     assert result.returncode == 0 and b"+ shown" in result.stdout and b"tracked" not in result.stderr, result
 
 
+def test_export_names_the_files_that_git_cannot_restore(cluster, name, directory):
+    client, ports = prepare(cluster)
+    files = {".env": b"hunter2", "db.env": b"hunter2", "same.env": b"x", "plain": b"x"}
+    out = fill(f"{directory}/conf", files)
+    fill(directory, {".gitignore": b"*.env\n"})
+    git(directory, "init", "-q")
+    put_all(client, name, {"db.env": "new", "same.env": "x", "new.env": "x"})
+    export = ("export", name, "--dir", out, "--prune")
+    done(cairn(ports, *export, "--exclude", "*.env", "--exclude", "plain"))
+    assert files_in(out) == files
+    for more, status in ((("--dry-run",), 4), ((), 0)):
+        result = cairn(ports, *export, *more)
+        refused(result, 'ignores ".env", which export deletes', 'ignores "db.env", which export overwrites', status=status)
+        assert b"hunter2" not in result.stdout + result.stderr, result
+    refused(cairn(ports, "export", name, "--exclude", "a"), "--dir", status=2)
+
+
+def test_exclusions_that_miss_their_files(cluster, name, directory):
+    _, ports = prepare(cluster)
+    files = dict.fromkeys(("s.key", "a[1]", "sub/t.pem"), b"secret")
+    fill(directory, files)
+    sync = ("sync", directory, name)
+    both = "--exclude '*.key' --exclude '*.log'"
+    for pattern, advice in (
+            ("./s.key", "leave out ./"), (f"{directory}/s.key", "--exclude /s.key"), (f"{directory}/sub/", "--exclude /sub/"),
+            (f"{os.path.relpath(directory)}/s.key", "--exclude /s.key"), ("*.key,*.log", both), ("*.{key,log}", both),
+            ("*.key *.log", both), ("#a#", r"\#"), ("[a", r"\["), ("", "empty"), ("a[1]", r"a\[1]"),
+            (r"sub\t.pem", "--exclude sub/t.pem")):
+        for command in (sync, ("export", name, "--dir", directory, "--prune", "--allow-empty")):
+            refused(cairn(ports, *command, "--exclude", pattern), advice, status=2)
+    inside = subprocess.run([os.path.abspath(harness.binary), "sync", "sub", name, "--exclude", "sub/t.pem", "--endpoint",
+                             endpoints(*ports)], cwd=directory, env=harness.clean_environment(), capture_output=True, check=False)
+    refused(inside, "--exclude /t.pem", status=2)
+    refused(cairn(ports, *sync, "--dry-run", "--exclude", f"{directory}/later"), "warning", "--exclude /later", status=4)
+    for encoding in ("utf-16", "utf-16-be"):
+        fill(directory, {".cairnignore": "s.key\n".encode(encoding)})
+        refused(cairn(ports, *sync), "save it as UTF-8")
+    fill(directory, {".cairnignore": b"./s.key\n"})
+    refused(cairn(ports, *sync, "--dry-run"), "warning", "leave out ./", status=4)
+    assert not stored(ports, name)
+    fill(directory, {".cairnignore": b"# comment\n\n"})
+    done(cairn(ports, *sync, *(f"--exclude={each}" for each in ("/s.key", r"a\[1]", "none", "x,y", "/no/ne", "!other"))))
+    assert list(stored(ports, name)) == ["sub/t.pem"]
+
+
 def test_the_diff_shows_every_change(cluster, name, directory):
     client, ports = prepare(cluster)
     long = ",".join(str(i) for i in range(3000))

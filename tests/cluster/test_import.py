@@ -377,3 +377,13 @@ def test_a_slow_import_shows_its_progress() -> None:
     with StandIn(respond) as node:
         result = cairn([node.port], "import", stdin="".join(f"K{number}=\n" for number in range(2000)).encode())
     assert result.stdout == b"imported 2000 values\n" and b" of 2000 values\n" in result.stderr, result
+
+
+def test_windows_paths_in_properties_get_a_warning(cluster, name):
+    cluster.wait_for_transactions()
+    paths = (r"C:\temp\new", r"C\:\temp", r"\\host\temp", r".\new", r"%HOME%\temp", r"conf\app", r"-Dlog=d:\temp")
+    others = (r"C:\\temp\\new", r"C\:\\gr\u00fcn", "C:/temp", r"one\ntwo", r"Error:\tnone", r"http\://host")
+    for value in paths + others:
+        result = cairn(ports_of(cluster), "import", "--format", "properties", "--prefix", name, "--dry-run",
+                       stdin=f"p={value}\n".encode())
+        assert result.returncode == 0 and (b"Windows path" in result.stderr) == (value in paths), (value, result)

@@ -15,7 +15,9 @@
 #include "server/client/failure.h"
 #include "server/client/faults.h"
 #include "server/client/files/change.h"
+#include "server/client/files/exclude_checks.h"
 #include "server/client/files/folder_writer.h"
+#include "server/client/files/git_ignored.h"
 #include "server/client/files/write_checks.h"
 #include "server/client/listing.h"
 #include "server/client/output.h"
@@ -52,6 +54,7 @@ class FolderExport {
     std::string plan_creation(const std::string& rest, const Found& found);
     std::string pass_on_access(const std::string& rest, bool changes_kind);
     void plan(const std::map<std::string, Found>& differing);
+    void warn_of_ignored_files() const;
 
     std::string write(const FileChange& change);
     int write_all();
@@ -308,6 +311,25 @@ void FolderExport::plan(const std::map<std::string, Found>& differing) {
     }
 }
 
+// git can't restore these files.
+void FolderExport::warn_of_ignored_files() const {
+    for (const bool is_deleted : {true, false}) {
+        std::vector<std::string> paths;
+        for (const FileChange& change : changes_) {
+            if (change.before && change.after.has_value() != is_deleted) {
+                paths.push_back(change.rest);
+            }
+        }
+        const std::set<std::string> ignored =
+            paths.empty() ? std::set<std::string>() : ignored_by_git(options_.directory, paths);
+        if (!ignored.empty()) {
+            complain("warning: git ignores " + listed_paths(ignored) + ", which export " +
+                     (is_deleted ? "deletes" : "overwrites") +
+                     "; to keep files, list them in .cairnignore or use --exclude");
+        }
+    }
+}
+
 std::string FolderExport::write(const FileChange& change) {
     const auto access = access_.find(change.rest);
     if (!change.after) {
@@ -383,6 +405,9 @@ int FolderExport::run() {
         complain("--dir: " + fault);
         return exit_refused;
     }
+    if (!check_exclusions(options_, rules_, values_)) {
+        return exit_usage;
+    }
     if (!options_.prune && values_.empty()) {
         complain("there are no values under " + server::in_quotes(options_.name));
     }
@@ -400,6 +425,7 @@ int FolderExport::run() {
         faults_.report("no file was changed");
         return exit_refused;
     }
+    warn_of_ignored_files();
     if (!print_changes(options_, folder_.path_of(""), changes_, false)) {
         return exit_refused;
     }

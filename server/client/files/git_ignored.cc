@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "server/base/printable.h"
 #include "server/client/descriptor.h"
 #include "server/client/files/ignore_rules.h"
 #include "server/client/output.h"
@@ -109,6 +110,18 @@ std::set<std::string> ignored_by_git(const std::string& directory,
         }
     }
     return ignored;
+}
+
+std::string listed_paths(const std::set<std::string>& paths) {
+    constexpr std::size_t shown_paths_max = 10;
+    std::string text;
+    auto path = paths.begin();
+    for (std::size_t i = 0; i < shown_paths_max && path != paths.end(); ++i, ++path) {
+        text += (i == 0 ? "" : ", ") + server::in_quotes(*path);
+    }
+    return path == paths.end()
+               ? text
+               : text + " and " + std::to_string(paths.size() - shown_paths_max) + " more";
 }
 
 }  // namespace cairn::client

@@ -12,4 +12,7 @@ namespace cairn::client {
 std::set<std::string> ignored_by_git(const std::string& directory,
                                      const std::vector<std::string>& paths);
 
+// The first few of them in quotes, for a warning.
+std::string listed_paths(const std::set<std::string>& paths);
+
 }  // namespace cairn::client

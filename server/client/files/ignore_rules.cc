@@ -95,6 +95,29 @@ bool matches_parts(PathParts pattern, PathParts path) {
 
 }  // namespace
 
+std::string pattern_fault(std::string_view line) {
+    if (line.starts_with('#')) {
+        return "# starts a comment; write \\# for the character";
+    }
+    line = without_trailing_spaces(line);
+    line.remove_prefix(line.starts_with('!') ? 1 : 0);
+    line.remove_suffix(line.ends_with('/') ? 1 : 0);
+    line.remove_prefix(line.starts_with('/') ? 1 : 0);
+    if (line.empty()) {
+        return "the pattern is empty; name a file, or write a pattern such as *.key";
+    }
+    const std::vector<std::string> parts = pattern_parts(line);
+    if (parts.empty()) {
+        return R"(it has a [ without ], or ends with \; write \[ or \\ for the character)";
+    }
+    const auto is_no_name = [](const std::string& part) {
+        return part.empty() || part == "." || part == "..";
+    };
+    return std::ranges::any_of(parts, is_no_name)
+               ? "a pattern is relative to the folder, so leave out ./, ../ and double slashes"
+               : "";
+}
+
 IgnoreRules::IgnoreRules(std::string directory, std::string_view file_name,
                          const std::vector<std::string>& patterns, Faults& faults)
     : directory_(std::move(directory)), file_name_(file_name), faults_(faults) {
@@ -147,6 +170,11 @@ const IgnoreRules::Patterns& IgnoreRules::patterns_in(const std::string& folder)
         faults_.add(text.error().text);
         return patterns;
     }
+    if (text->find('\0') != std::string::npos || text->starts_with("\xff\xfe") ||
+        text->starts_with("\xfe\xff")) {
+        faults_.add(server::printable(path) + ": is UTF-16 or binary; save it as UTF-8");
+        return patterns;
+    }
     std::string_view left = *text;
     left.remove_prefix(left.starts_with("\xef\xbb\xbf") ? 3 : 0);
     while (!left.empty()) {
@@ -154,8 +182,31 @@ const IgnoreRules::Patterns& IgnoreRules::patterns_in(const std::string& folder)
         left.remove_prefix(std::min(line.size() + 1, left.size()));
         line.remove_suffix(line.ends_with('\r') ? 1 : 0);
         add_pattern(line, patterns);
+        if (const std::string fault = pattern_fault(line);
+            !fault.empty() && file_name_ == ignore_file_name && !line.starts_with('#') &&
+            !without_trailing_spaces(line).empty()) {
+            complain("warning: " + server::printable(path) + ": " + server::in_quotes(line) +
+                     " can't match: " + fault);
+        }
     }
     return patterns;
+}
+
+bool IgnoreRules::matches_any(std::string_view line, const std::vector<std::string>& paths) {
+    Patterns patterns;
+    add_pattern(line, patterns);
+    return !patterns.empty() && std::ranges::any_of(paths, [&](const std::string& path) {
+        std::vector<std::string> parts;
+        for (std::size_t at = 0; at < path.size(); at += parts.back().size() + 1) {
+            const std::size_t end = path.find('/', at);
+            parts.push_back(path.substr(at, end - at));
+            if ((end != std::string::npos || !patterns[0].needs_folder) &&
+                matches_parts(patterns[0].parts, parts)) {
+                return true;
+            }
+        }
+        return false;
+    });
 }
 
 bool IgnoreRules::excludes(std::string_view rest, bool is_folder) {

@@ -14,16 +14,24 @@ namespace cairn::client {
 
 constexpr std::string_view ignore_file_name = ".cairnignore";
 
+// Why no path can match this pattern, and what to do; empty: one can.
+std::string pattern_fault(std::string_view line);
+
 class IgnoreRules {
  public:
     // Each folder can have a file `file_name` with patterns for what is below it. `patterns`
-    // override them. `faults` gets the files that can't be read.
+    // override them. `faults` gets the files that can't be read. A line of a .cairnignore that
+    // can't match gets a warning.
     IgnoreRules(std::string directory, std::string_view file_name,
                 const std::vector<std::string>& patterns, Faults& faults);
 
     // `rest` is a path within the folder, which need not exist. Everything in an excluded folder is
     // excluded, and so is every .cairnignore.
     bool excludes(std::string_view rest, bool is_folder);
+
+    // Whether the pattern, negated or not, applies to one of the paths or to a folder above one.
+    // The paths of folders end with a slash.
+    static bool matches_any(std::string_view line, const std::vector<std::string>& paths);
 
  private:
     struct Pattern {

@@ -17,6 +17,7 @@
 #include "server/base/printable.h"
 #include "server/client/failure.h"
 #include "server/client/files/change.h"
+#include "server/client/files/exclude_checks.h"
 #include "server/client/files/folder_reader.h"
 #include "server/client/files/folder_writer.h"
 #include "server/client/files/git_ignored.h"
@@ -387,18 +388,8 @@ void hide_ignored_by_git(const Options& options, const FolderFiles& files, SyncP
     if (ignored.empty()) {
         return;
     }
-    constexpr std::size_t shown_names_max = 10;
-    std::string names;
-    auto rest = ignored.begin();
-    for (std::size_t i = 0; i < shown_names_max && rest != ignored.end(); ++i, ++rest) {
-        names += (i == 0 ? "" : ", ") + server::in_quotes(*rest);
-    }
-    complain(fmt::format(
-        "warning: git ignores {}{}, but sync doesn't; to leave files out, list them in "
-        ".cairnignore or use --exclude",
-        names,
-        rest == ignored.end() ? ""
-                              : fmt::format(" and {} more", ignored.size() - shown_names_max)));
+    complain("warning: git ignores " + listed_paths(ignored) +
+             ", but sync doesn't; to leave files out, list them in .cairnignore or use --exclude");
 }
 
 }  // namespace
@@ -420,6 +411,9 @@ int sync_folder(const Options& options, Endpoints& endpoints) {
     StoredValues values;
     if (const int status = read_stored_values(options, endpoints, values); status != exit_done) {
         return status;
+    }
+    if (!check_exclusions(options, rules, values)) {
+        return exit_usage;
     }
     std::erase_if(values, [&](const auto& value) { return rules.excludes(value.first, false); });
     if (!rule_faults.empty()) {

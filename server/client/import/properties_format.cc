@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <cctype>
 #include <charconv>
 
 #include "fsm/text.h"
@@ -95,14 +96,44 @@ std::string unescape_property(std::string_view text, std::string& out) {
     return decoder.is_complete() ? "" : half_pair;
 }
 
-// Returns an empty string, or what is wrong.
-std::string split_property(std::string_view line, Entry& entry) {
+// Whether the value, as it is written, looks like a Windows path that loses a backslash.
+bool is_unescaped_windows_path(std::string_view text) {
+    const auto is_letter = [](char byte) { return std::isalpha(static_cast<unsigned char>(byte)); };
+    const auto is_word = [](char byte) {
+        return std::isalnum(static_cast<unsigned char>(byte)) != 0 ||
+               static_cast<unsigned char>(byte) >= 0x80;
+    };
+    bool is_path = text.starts_with(R"(\\)") || text.starts_with(".\\") || text.starts_with("..\\");
+    std::size_t plain_at = 0;  // after the last escape
+    for (std::size_t at = text.find('\\'); at != std::string_view::npos && at + 1 < text.size();
+         plain_at = at + 2, at = text.find('\\', plain_at)) {
+        std::string_view before = text.substr(0, at);
+        if (before.ends_with(':')) {  // a drive, which Java writes as C\:
+            before.remove_suffix(before.ends_with("\\:") ? 2 : 1);
+            is_path = is_path || (!before.empty() && is_letter(before.back()) != 0 &&
+                                  (before.size() == 1 || !is_word(before[before.size() - 2])));
+        }
+        is_path = is_path || (before.size() > 2 && before.front() == '%' && before.back() == '%');
+        const char next = text[at + 1];
+        // In conf\app, the backslash escapes nothing.
+        const bool separates_words = at > plain_at &&
+                                     (is_word(text[at - 1]) || text[at - 1] == '}') &&
+                                     std::string_view("tnrf").find(next) == std::string_view::npos;
+        if (is_word(next) && next != 'u' && (is_path || separates_words)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Returns an empty string, or what is wrong. `value` gets the value as it is written.
+std::string split_property(std::string_view line, Entry& entry, std::string_view& value) {
     std::size_t key_bytes = 0;
     while (key_bytes < line.size() &&
            std::string_view("=: \t\f").find(line[key_bytes]) == std::string_view::npos) {
         key_bytes = std::min(key_bytes + (line[key_bytes] == '\\' ? 2 : 1), line.size());
     }
-    std::string_view value = without_indent(line.substr(key_bytes));
+    value = without_indent(line.substr(key_bytes));
     if (value.starts_with('=') || value.starts_with(':')) {
         value = without_indent(value.substr(1));
     }
@@ -125,12 +156,18 @@ void read_properties(const Spool& text, const EntrySink& sink, Report& report) {
             continue;
         }
         Entry entry{.place = place};
-        if (const std::string fault = split_property(line, entry); !fault.empty()) {
+        std::string_view written;
+        if (const std::string fault = split_property(line, entry, written); !fault.empty()) {
             report.error(place, entry.name, fault);
             continue;
         }
         if (!is_utf8) {
             report.warn(place, entry.name, "the text is not UTF-8, so it is read as ISO-8859-1");
+        }
+        if (is_unescaped_windows_path(written)) {
+            report.warn(
+                place, entry.name,
+                R"(a backslash starts an escape, as in Java; in a Windows path, write \\ or /)");
         }
         if (entry.value.size() >= 2 && entry.value.front() == entry.value.back() &&
             (entry.value.front() == '"' || entry.value.front() == '\'')) {

@@ -1,0 +1,21 @@
+// Finds --exclude patterns that miss the files they are meant for, which are often secrets.
+//
+// For the main thread; blocks.
+#pragma once
+
+#include <string>
+
+#include "server/client/files/ignore_rules.h"
+#include "server/client/listing.h"
+#include "server/client/options.h"
+
+namespace cairn::client {
+
+// Why `pattern` can't match in any state of `directory`, and what to write; empty: it can.
+std::string exclusion_fault(const std::string& directory, const std::string& pattern);
+
+// False, after complain(), if a pattern matches no file or value but would as a path or as a list.
+// Call it before excluded names are removed from `values`.
+bool check_exclusions(const Options& options, IgnoreRules& rules, const StoredValues& values);
+
+}  // namespace cairn::client
