@@ -17,6 +17,7 @@
 #include <utility>
 
 #include "raft/core/random.h"
+#include "raft/disk/wal_batch.h"
 #include "raft/disk/wal_format.h"
 #include "raft/disk/wal_record_writer.h"
 #include "raft/disk/wal_recovery.h"
@@ -29,15 +30,6 @@ namespace errc = boost::system::errc;
 
 constexpr std::size_t zero_fill_piece_bytes = 1U << 20;
 constexpr std::uint64_t no_limit = ~std::uint64_t{0};
-// The list of a larger append gives its memory back.
-constexpr std::size_t kept_records_max = 8192;
-
-WalRecordHeader hard_state_record(GroupId group, const HardState& state) {
-    return {.type = WalRecordType::hard_state,
-            .group = group,
-            .term = state.term,
-            .index = state.voted_for};
-}
 
 std::uint64_t in_whole_blocks(std::uint64_t bytes) {
     constexpr std::uint64_t block = wal_segment_header_bytes;
@@ -85,7 +77,8 @@ class WalImpl final : public Wal {
           segment_bytes_(options.segment_bytes),
           salts_(options.salt + state.epoch),
           log_(std::move(state)),
-          scrubber_(files, directory_, options.sync) {
+          scrubber_(files, directory_, options.sync),
+          batch_(options.record_bytes_max) {
         if (log_.file != nullptr) {
             bypass_cache(*log_.file);
         }
@@ -108,14 +101,20 @@ class WalImpl final : public Wal {
         if (failed_ || !damage_.empty()) {
             return errc::make_error_code(errc::io_error);
         }
-        if (const IoResult<void> collected = collect(parts); !collected) {
+        if (const IoResult<void> collected = batch_.collect(parts, log_.next_index, released_);
+            !collected) {
             failed_ = true;
             return collected;
         }
-        const IoResult<void> written = write_pending();
-        if (pending_.capacity() > kept_records_max) {
-            pending_ = std::vector<WalPendingRecord>();
+        // A record must fit a segment of its own even when all groups' hard states precede it.
+        for (const WalPendingRecord& record : batch_.records()) {
+            const std::uint64_t size = wal_record_bytes(record.payload.size());
+            if (size > empty_segment_bytes()) {
+                make_larger_segments(size);
+            }
         }
+        const IoResult<void> written = write_batch();
+        batch_.clear();
         return written;
     }
 
@@ -212,66 +211,7 @@ class WalImpl final : public Wal {
         return {};
     }
 
-    // ---- what to write
-
-    // Makes records of the parts, in pending_.
-    IoResult<void> collect(std::span<const WalAppend> parts) {
-        pending_.clear();
-        planned_next_index_ = log_.next_index;
-        for (const WalAppend& part : parts) {
-            if (part.hard_state) {
-                pending_.push_back({hard_state_record(part.group, *part.hard_state), {}});
-            }
-            if (part.log_start) {
-                collect_log_start(part.group, *part.log_start);
-            }
-            for (const Entry& entry : part.entries) {
-                RAFT_RETURN_IF_FAILED(collect_entry(part.group, entry));
-            }
-        }
-        // A record must fit a segment of its own even when all groups' hard states precede it.
-        for (const WalPendingRecord& record : pending_) {
-            const std::uint64_t size = wal_record_bytes(record.payload.size());
-            if (size > empty_segment_bytes()) {
-                make_larger_segments(size);
-            }
-        }
-        return {};
-    }
-
-    void collect_log_start(GroupId group, Index index) {
-        pending_.push_back(
-            {{.type = WalRecordType::log_start, .group = group, .index = index}, {}});
-        planned_next_index_[group] = index;
-    }
-
-    IoResult<void> collect_entry(GroupId group, const Entry& entry) {
-        if (entry.index == 0) {
-            return errc::make_error_code(errc::invalid_argument);
-        }
-        if (entry.payload.size() > options_.record_bytes_max) {
-            return errc::make_error_code(errc::message_size);
-        }
-        const auto next = planned_next_index_.find(group);
-        if (next != planned_next_index_.end() && entry.index > next->second) {
-            const auto released = released_.find(group);
-            if (released == released_.end() || entry.index > released->second) {
-                return errc::make_error_code(errc::invalid_argument);
-            }
-            collect_log_start(group, entry.index);
-        }
-        pending_.push_back({{.payload_crc = wal_payload_crc(entry.payload.view()),
-                             .payload_bytes = static_cast<std::uint32_t>(entry.payload.size()),
-                             .type = WalRecordType::entry,
-                             .kind = entry.kind,
-                             .group = group,
-                             .term = entry.term,
-                             .index = entry.index,
-                             .stamp_ns = entry.stamp_ns},
-                            entry.payload.view()});
-        planned_next_index_[group] = entry.index + 1;
-        return {};
-    }
+    // ---- room in a segment
 
     // How many of the records, from the first on, `bytes` hold.
     static std::size_t fitting_records(std::span<const WalPendingRecord> records,
@@ -313,8 +253,8 @@ class WalImpl final : public Wal {
 
     // ---- writing
 
-    IoResult<void> write_pending() {
-        std::span<const WalPendingRecord> rest = pending_;
+    IoResult<void> write_batch() {
+        std::span<const WalPendingRecord> rest = batch_.records();
         while (!rest.empty()) {
             const std::size_t count = fitting_records(rest, free_bytes());
             // Not split if the next segment can take all of it.
@@ -608,9 +548,7 @@ class WalImpl final : public Wal {
     std::map<GroupId, Index> released_;  // first index that is still needed
     bool owes_recycling_ = false;        // a full disk interrupted it
 
-    // For the current append; members, to keep their memory.
-    std::map<GroupId, Index> planned_next_index_;
-    std::vector<WalPendingRecord> pending_;
+    WalBatch batch_;  // the current append
     WalRecordWriter writer_;
 };
 

@@ -23,10 +23,12 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
     '../../raft/disk/snapshot_reader.cc',
     '../../raft/disk/snapshot_store.cc',
     '../../raft/disk/wal.cc',
+    '../../raft/disk/wal_batch.cc',
     '../../raft/disk/wal_format.cc',
     '../../raft/disk/wal_reader.cc',
     '../../raft/disk/wal_record_writer.cc',
     '../../raft/disk/wal_recovery.cc',
+    '../../raft/disk/wal_scrubber.cc',
     '../support/memory_file_system.cc',
   )
   fuzz_service_sources = []
