@@ -250,10 +250,11 @@ void SnapshotService::answer_waiting(raft::Index index, const std::string& error
 raft::Index SnapshotService::oldest_sent_index() const {
     raft::Index oldest = last_index_;
     for (const std::shared_ptr<Sending>& sending : sending_) {
-        // Writers must not be slowed for a member that has stopped.
-        const bool is_installing =
-            sending->sent_all && (!trimmer_.is_tight() ||
-                                  trimmer_.is_heard(sending->peer, limits_.keep_log_ns, now_ns_));
+        // Writers must not be slowed for a member that has stopped. A snapshot that fits the window
+        // is all sent even to a member that is down, and takes no time to install.
+        const bool is_installing = sending->sent_all && sending->furthest_offset > 0 &&
+                                   (!trimmer_.is_tight() ||
+                                    trimmer_.is_heard(sending->peer, limits_.keep_log_ns, now_ns_));
         if (!trimmer_.gives_up_on(sending->peer) &&
             now_ns_ - sending->progress_ns <
                 (is_installing ? limits_.install_ns : limits_.keep_log_ns)) {

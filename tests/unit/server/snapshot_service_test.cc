@@ -297,6 +297,21 @@ TEST_CASE("snapshots: the log is kept for a member that was sent all of one and 
     }
 }
 
+TEST_CASE("snapshots: the log is not kept for a member that acknowledges nothing of a small one") {
+    SnapshotLimits limits = small_limits();
+    limits.window_bytes = 1U << 20;
+    Rig rig({1, 2, 3}, limits);
+    rig.lead_far_ahead();
+    const std::vector<raft::InstallSnapshot> chunks = rig.sent_chunks();
+    REQUIRE_FALSE(chunks.empty());
+    REQUIRE(chunks.back().offset + chunks.back().data.size() == chunks.back().content_bytes);
+    rig.pass(rig.limits.keep_log_ns);
+    rig.write(5, 50);
+    rig.ask();
+    rig.settle();
+    CHECK(rig.node.node.core().log().base().index == 36);
+}
+
 TEST_CASE("snapshots: the log is kept for a member that is heard and lacks some of it") {
     SnapshotLimits limits = small_limits();
     limits.kept_for_member_bytes_max = 4000;
