@@ -45,7 +45,8 @@ def reset(connection):
 
 
 def refusal(problem):
-    return Answer(problem["status"], problem["code"], problem.get("outcome"), detail=problem["detail"], reason=problem["reason"])
+    return Answer(problem["status"], problem["code"], problem.get("outcome"), detail=problem["detail"],
+                  reason=problem["reason"])
 
 
 def in_base64(value):

@@ -88,11 +88,11 @@ class FolderExport {
     Untouched untouched_;
 };
 
-const std::string& path_in(const std::string& entry) {
+std::string_view path_in(const std::string& entry) {
     return entry;
 }
 
-const std::string& path_in(const StoredValues::value_type& entry) {
+std::string_view path_in(const StoredValues::value_type& entry) {
     return entry.first;
 }
 
@@ -102,7 +102,7 @@ std::vector<std::string> paths_below(const Sorted& sorted, const std::string& re
     std::vector<std::string> paths;
     for (auto entry = sorted.lower_bound(rest + "/");
          entry != sorted.end() && path_in(*entry).starts_with(rest + "/"); ++entry) {
-        paths.push_back(path_in(*entry));
+        paths.emplace_back(path_in(*entry));
     }
     return paths;
 }

@@ -203,7 +203,7 @@ TEST_CASE("backup: a client that is gone before it was opened leaves nothing") {
     CHECK(rig.service.size() == 0);
 }
 
-TEST_CASE("backup: damage on the disk is an error before it is sent, and one while it is") {
+TEST_CASE("backup: a damaged snapshot is replaced before it is sent, and an error while it is") {
     Rig rig;
     for (int i = 0; i < 30; ++i) {
         rig.write("name" + std::to_string(i));
@@ -218,12 +218,11 @@ TEST_CASE("backup: damage on the disk is an error before it is sent, and one whi
     rig.settle();
     const auto download = take(rig, good);
     rig.files.flip_bit(path, rig.files.content(path).size() * 4);
-    const auto bad = rig.open();
+    const auto repaired = rig.open();
     rig.settle();
-    REQUIRE(rig.is_done(bad));
-    CHECK(bad->failure == Failure::disk_error);
-    CHECK(bad->answer == nullptr);
-    CHECK(bad->error.find("corrupt chunk") != std::string::npos);
+    const auto fresh = take(rig, repaired);
+    CHECK(raft::crc32c(rig.all_of(fresh)) == download->crc);
+    const std::size_t downloads = rig.service.size();
     bool seen = false;
     for (std::uint64_t number = 0; number < download->piece_count && !seen; ++number) {
         const auto piece = rig.ask(download, number);
@@ -232,7 +231,7 @@ TEST_CASE("backup: damage on the disk is an error before it is sent, and one whi
         seen = piece->failure == Failure::disk_error && !piece->error.empty();
     }
     CHECK(seen);
-    CHECK(rig.service.size() == 0);
+    CHECK(rig.service.size() == downloads - 1);
     const auto after = rig.ask(download, 0);
     CHECK(after->failure == Failure::interrupted);
 }

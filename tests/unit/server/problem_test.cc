@@ -55,7 +55,8 @@ TEST_CASE("problem: what isn't known is left out") {
     const auto body = Json::parse(response.body);
     CHECK(body["code"] == "NOT_FOUND");
     CHECK(body["status"] == 412);
-    CHECK(body.size() == 5);
+    CHECK(body.contains("reason"));
+    CHECK(body.size() == 6);
     CHECK(json_of(Problem{Cause::timeout, "x", Reason::none, Outcome::unknown})["outcome"] ==
           "unknown");
 }
