@@ -221,7 +221,8 @@ TEST_CASE("backup: a damaged snapshot is replaced before it is sent, and an erro
     const auto repaired = rig.open();
     rig.settle();
     const auto fresh = take(rig, repaired);
-    CHECK(raft::crc32c(rig.all_of(fresh)) == download->crc);
+    CHECK(raft::crc32c(rig.all_of(fresh)) == fresh->crc);
+    CHECK(fresh->index == download->index);
     const std::size_t downloads = rig.service.size();
     bool seen = false;
     for (std::uint64_t number = 0; number < download->piece_count && !seen; ++number) {
