@@ -25,10 +25,14 @@ namespace cairn::server {
 // leaps fit into a number in JSON (2^53).
 inline constexpr raft::Index index_leap = 1'000'000'000'000;
 
-// The index after which a cluster continues that inherits the state at `inherited_index`: the time
-// in microseconds since 1970, which stays below 2^53 until the year 2255. No cluster writes that
-// fast, so it is higher than every index so far, whichever state is restored and however often. If
-// the clock is obviously wrong, it is at least index_leap above `inherited_index`.
+// The index after which a cluster continues that inherits the state at `inherited_index`. It grows
+// by 200,000 a second since 2026. No cluster keeps up that rate, so it is higher than every index
+// so far, whichever state is restored and however often. It stays below 10^14 until 2041, because
+// Lua's JSON encoder writes only 14 digits. If the clock is obviously wrong, it is at least
+// index_leap above `inherited_index`.
+//
+// Releases before cluster version 11 took the microseconds since 1970. A state with such an index
+// keeps that clock, which stays below 2^53 until the year 2255.
 raft::Index leap_index(raft::Index inherited_index, std::int64_t utc_ns);
 
 struct ClusterBeginning {

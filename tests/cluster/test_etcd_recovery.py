@@ -85,7 +85,8 @@ def test_a_restored_cluster_continues_with_higher_revisions(make_cluster, direct
     restore(file, cluster.nodes[0], "--initial-cluster", cluster.initial_cluster)
     with etcd.client(cluster.start().nodes[0], Grpc) as client:
         assert written.read_keys(client) == written.keys
-        assert client.revision() > lost and client.keep_alive(written.lease)["TTL"] == 600
+        assert lost < client.revision() < 10 ** 14, "Lua writes only 14 digits"
+        assert client.keep_alive(written.lease)["TTL"] == 600
         # A client that has seen the lost write must not just go on.
         with client.watch(**prefix("/k/"), start_revision=lost + 1) as watch:
             assert watch.receive()["compact_revision"] > lost

@@ -187,9 +187,16 @@ TEST_CASE("restore: with the power lost at any operation no start takes what the
 
 TEST_CASE("restore: the first index grows with the time, and with a wrong clock too") {
     constexpr std::int64_t now_ns = 1'800'000'000'000'000'000;
-    constexpr raft::Index now = now_ns / 1000;
-    CHECK(leap_index(5, now_ns) == now);
+    constexpr raft::Index now = now_ns / 1000;  // an earlier release restored it
     CHECK(leap_index(now - 1, now_ns) == now);
+    const raft::Index first = leap_index(5, now_ns);
+    CHECK(leap_index(first + 100'000, now_ns + 1'000'000'000) == first + 200'000);
+    CHECK(leap_index(5, now_ns + 1'000'000'000) == first + 200'000);
+    constexpr std::int64_t year_2041_ns = 2'240'611'200'000'000'000;
+    for (const std::int64_t time_ns : {std::int64_t{0}, now_ns, year_2041_ns}) {
+        CHECK(leap_index(first, time_ns) > first);
+        CHECK(leap_index(first, time_ns) < 100'000'000'000'000);
+    }
     for (const std::int64_t wrong_ns : {std::int64_t{-1}, std::int64_t{0}, INT64_MAX - 1'000'000}) {
         for (const raft::Index inherited : {raft::Index{5}, now}) {
             CHECK(leap_index(inherited, wrong_ns) >= inherited + index_leap);
