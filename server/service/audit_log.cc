@@ -64,6 +64,9 @@ std::string audit_text(const AuditLine& line) {
         text += '}';
     }
     text += line.operations.empty() ? "" : "]";
+    if (!line.branch.empty()) {
+        append_audit_member("branch", line.branch, text);
+    }
     if (line.index != 0) {
         text += fmt::format(",\"index\":{}", line.index);
     }

@@ -59,6 +59,7 @@ Awaitable<std::optional<Problem>> Auditor::write(const Context& context, const C
                    .route = context.route,
                    .name = claim.name,
                    .operations = claim.operations,
+                   .branch = claim.branch,
                    .index = served && claim.is_change ? served->index : 0,
                    .status = status};
     if (is_stranger) {

@@ -88,6 +88,7 @@ struct Claim {
     enum class Who : std::uint8_t {
         anybody,        // also without a token
         token,          // any that has the rights in `uses`
+        writer,         // any that can write some name
         administrator,  // is audited
         backup,         // also a token for backups; is audited
     };
@@ -105,6 +106,7 @@ struct Claim {
     // For the audit log.
     std::string name = {};
     std::vector<AuditedOperation> operations = {};
+    std::string_view branch = {};  // of an etcd transaction with comparisons, once it has run
     bool is_continuation = false;  // of a call that has its line
 };
 
@@ -121,6 +123,10 @@ template <class Value>
 int success_status(const Value& /*result*/) {
     return 200;
 }
+
+// Corrects what the audit log says about a call, now that its result is known.
+template <class Call, class Value>
+void amend_claim(const Call& /*call*/, const Value& /*result*/, Claim& /*claim*/) {}
 
 // Adds to the problem of a call that the node didn't carry out.
 template <class Call>

@@ -34,20 +34,32 @@ void add_txn(const etcdserverpb::TxnRequest& txn, Claim& claim) {
     }
 }
 
-void add_operations(const etcdserverpb::TxnRequest& txn, Claim& claim) {
-    fsm::for_each_request_op(txn, [&claim](const etcdserverpb::RequestOp& operation) {
-        if (operation.has_request_put()) {
-            claim.operations.push_back({"put", operation.request_put().key()});
-        } else if (operation.has_request_range()) {
-            claim.operations.push_back({"get", operation.request_range().key()});
-        } else {
-            const fsm::NameRange names = fsm::range_of(operation.request_delete_range());
-            claim.operations.push_back({names.is_one() ? "delete" : "delete_range", names.first});
-            if (!names.is_one()) {
-                claim.operations.push_back({"range_end", names.end});
-            }
+void add_operation(const etcdserverpb::RequestOp& operation, Claim& claim) {
+    if (operation.has_request_put()) {
+        claim.operations.push_back({"put", operation.request_put().key()});
+    } else if (operation.has_request_range()) {
+        claim.operations.push_back({"get", operation.request_range().key()});
+    } else {
+        const fsm::NameRange names = fsm::range_of(operation.request_delete_range());
+        claim.operations.push_back({names.is_one() ? "delete" : "delete_range", names.first});
+        if (!names.is_one()) {
+            claim.operations.push_back({"range_end", names.end});
         }
-    });
+    }
+}
+
+// The response has one part for each operation of the branch that ran.
+void add_operations_that_ran(const etcdserverpb::TxnRequest& txn,
+                             const etcdserverpb::TxnResponse& response, Claim& claim) {
+    const auto& branch = response.succeeded() ? txn.success() : txn.failure();
+    for (int i = 0; i < std::min(branch.size(), response.responses_size()); ++i) {
+        if (branch[i].has_request_txn()) {
+            add_operations_that_ran(branch[i].request_txn(), response.responses(i).response_txn(),
+                                    claim);
+        } else {
+            add_operation(branch[i], claim);
+        }
+    }
 }
 
 }  // namespace
@@ -66,6 +78,9 @@ Result<Write> query_of(WriteEtcd& call, const Terms& terms) {
         call.command.clear_etcd();  // it can have any size, too much for a claim
         return refused(fault);
     }
+    if (call.command.etcd().grant_lease().ttl_s() > fsm::lease_ttl_s_max) {
+        return refused(fsm::Refusal::ttl_too_large);
+    }
     if (std::optional<Problem> problem = check_value_size(largest_bytes, terms)) {
         return std::move(*problem);
     }
@@ -77,17 +92,33 @@ Claim claim_of(const WriteEtcd& call) {
     Claim claim{.is_change = true};
     if (command.has_txn()) {
         add_txn(command.txn(), claim);
-        add_operations(command.txn(), claim);
+        fsm::for_each_request_op(command.txn(),
+                                 [&claim](const auto& each) { add_operation(each, claim); });
     } else if (command.has_compact()) {
         claim.uses.push_back({fsm::Access::write, {}, true});
         claim.name = std::to_string(command.compact());
     } else if (command.command_case() != v1::EtcdCommand::COMMAND_NOT_SET) {
-        // The state machine knows whose lease it is.
+        claim.who = Claim::Who::writer;  // the state machine knows whose lease it is
         claim.name = fsm::lease_name(command.has_grant_lease()   ? command.grant_lease().id()
                                      : command.has_renew_lease() ? command.renew_lease()
                                                                  : command.revoke_lease());
     }
     return claim;
+}
+
+void amend_claim(const WriteEtcd& call, const EtcdWritten& written, Claim& claim) {
+    const etcdserverpb::TxnRequest& txn = call.command.etcd().txn();
+    claim.operations.clear();
+    add_operations_that_ran(txn, written.output.txn(), claim);
+    if (txn.compare_size() > 0) {
+        claim.branch = written.output.txn().succeeded() ? "success" : "failure";
+    }
+    const auto write = std::ranges::find_if(
+        claim.operations, [](const AuditedOperation& each) { return each.type != "get"; });
+    if (write != claim.operations.end()) {
+        const bool is_range = write->type == "delete_range";  // its end follows it
+        claim.name = fsm::NameRange{write->name, is_range ? write[1].name : ""}.prefix();
+    }
 }
 
 Result<EtcdWritten> result_of(const WriteEtcd& /*call*/, Write::Answer& answer,

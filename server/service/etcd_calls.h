@@ -25,6 +25,7 @@ struct EtcdWritten {
 std::size_t bytes_of(const WriteEtcd& call);
 Result<Write> query_of(WriteEtcd& call, const Terms& terms);
 Claim claim_of(const WriteEtcd& call);
+void amend_claim(const WriteEtcd& call, const EtcdWritten& written, Claim& claim);
 Result<EtcdWritten> result_of(const WriteEtcd& call, Write::Answer& answer, const Context& context);
 
 // A transaction without puts and deletes, which can be anything else. One without operations reads

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "fsm/command.h"
+#include "fsm/etcd/leases.h"
 #include "server/base/name_check.h"
 
 namespace cairn::server {
@@ -80,6 +81,9 @@ std::optional<Problem> Service::authorize(Context& context, const Claim& claim) 
     if (claim.who == Claim::Who::backup && !caller.allows(fsm::Access::backup, {})) {
         return Problem{Cause::forbidden,
                        "Only tokens of administrators and tokens for backups allow this."};
+    }
+    if (claim.who == Claim::Who::writer && !fsm::may_grant_leases(caller.token())) {
+        return Problem{Cause::forbidden, "Your token doesn't allow writing."};
     }
     for (const Claim::Use& use : claim.uses) {
         if (!caller.allows(use.access, use.name)) {

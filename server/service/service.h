@@ -173,7 +173,7 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
     };
     Result<Query> query =
         co_await worker_.run(bytes_of(call) > Worker::small_request_bytes_max, make_query);
-    const Claim claim = claim_of(call);
+    Claim claim = claim_of(call);
     std::optional<Problem> problem = query ? admit(context, claim) : query.error();
 
     AskedPointer<Query> asked;
@@ -202,6 +202,9 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
         problem ? ResultOf<Call>(std::move(*problem)) : result_of(call, asked->answer, context);
     const int status = result ? success_status(*result) : status_of(result.error().cause);
     if (auditor_.is_due(claim, status)) {
+        if (result) {
+            amend_claim(call, *result, claim);
+        }
         problem = co_await auditor_.write(context, claim, status);
         if (problem) {
             result = std::move(*problem);
