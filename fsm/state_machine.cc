@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "fsm/command.h"
+#include "fsm/etcd/leases.h"
 #include "fsm/interpreter.h"
 #include "fsm/invariant.h"
 #include "fsm/name_range.h"
@@ -69,6 +70,24 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
         history_.note_overdue(index, time_ns_);
     }
     return output;
+}
+
+void StateMachine::restart_leases(std::int64_t stamp_ns) {
+    if (version_ < etcd_leases_version) {
+        return;
+    }
+    const std::int64_t now_ns = std::max(time_ns_, stamp_ns);
+    for (auto next = values_.lower_bound(reserved_prefix);
+         next != values_.end() && is_reserved(next->name()); ++next) {
+        note_progress();
+        // One that is overdue has been invisible to the HTTP API, and must not come back.
+        if (lease_id_of(next->name()) != 0 && next->deadline_ns() > time_ns_) {
+            const std::int64_t ttl_ns =
+                std::min(lease_ttl_ns(granted_ttl_s(*next)) + lease_grace_ns, INT64_MAX - now_ns);
+            set_deadline(*values_.find(next->name()),
+                         std::max(next->deadline_ns(), now_ns + ttl_ns));
+        }
+    }
 }
 
 void StateMachine::prefetch(std::span<const std::string_view> commands) const {
@@ -182,9 +201,28 @@ std::vector<std::string> StateMachine::tied_names(std::string_view lease) const 
     if (const auto tied = tied_.find(lease); tied != tied_.end()) {
         for (const Stored* const stored : tied->second) {
             names.emplace_back(stored->name());
+            note_progress();
         }
     }
     return names;
+}
+
+bool StateMachine::may_write_tied(const Token& token, std::string_view lease) const {
+    const auto tied = tied_.find(lease);
+    if (tied == tied_.end()) {
+        return true;
+    }
+    for (auto next = tied->second.begin(); next != tied->second.end();) {
+        const auto grant = std::ranges::find_if(token.grants, [&](const Grant& each) {
+            return (*next)->name().starts_with(each.prefix) &&
+                   token.allows(Access::write, each.prefix);
+        });
+        if (grant == token.grants.end()) {
+            return false;
+        }
+        next = tied->second.upper_bound(*grant);
+    }
+    return true;
 }
 
 void StateMachine::count_lease(const Stored& stored, int change) {
@@ -283,6 +321,7 @@ void StateMachine::replace(Stored& stored, StoredValue&& value, std::vector<Even
 }
 
 Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event>& events) {
+    note_progress();
     deleted_.prefetch(stored.name());
     note_change(stored.name());
     if (pinned_) {

@@ -40,6 +40,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "fsm/deleted_values.h"
@@ -91,6 +92,22 @@ class StateMachine {
     Output apply(Index index, std::int64_t stamp_ns, std::string_view command,
                  std::vector<Event>& events);
 
+    // Call it right before apply() of a leader's first entry, with its timestamp. From version 11
+    // on, it gives the holders of etcd's leases time to reach the new leader (etcd/leases.h).
+    void restart_leases(std::int64_t stamp_ns);
+
+    // One entry or read can take seconds. `handler` is called every few thousand values meanwhile,
+    // in the middle of a change, so it must not use the state machine.
+    void set_progress_handler(std::function<void()> handler) { on_progress_ = std::move(handler); }
+    // For loops that have no small limit.
+    void note_progress(std::size_t values = 1) const {
+        constexpr std::size_t values_per_call = 4096;
+        if ((progress_values_ += values) >= values_per_call && on_progress_) {
+            progress_values_ = 0;
+            on_progress_();
+        }
+    }
+
     // Makes apply() faster for these commands, at most prefetched_max, and changes nothing. Most of
     // its time is waiting for memory, which this does for all of them at once.
     static constexpr std::size_t prefetched_max = StoredValues::prefetched_max;
@@ -122,6 +139,8 @@ class StateMachine {
     // Of the values that end with this one, including overdue ones.
     std::size_t tied_count(std::string_view lease) const;
     std::vector<std::string> tied_names(std::string_view lease) const;
+    // The time depends on the token's grants, not on the number of values.
+    bool may_write_tied(const Token& token, std::string_view lease) const;
     // The indexes that list() selects values from. They include overdue ones.
     const auto& tied_by_lease() const { return tied_; }
     const auto& deadlines() const { return deadlines_; }
@@ -188,7 +207,13 @@ class StateMachine {
     class WriteEngine;  // the conditions and effects of writes
 
     struct NameOrder {
+        using is_transparent = void;
         bool operator()(const Stored* a, const Stored* b) const { return a->name() < b->name(); }
+        // A grant is equivalent to the names that it covers.
+        bool operator()(const Grant& a, const Stored* b) const {
+            return a.prefix < b->name().substr(0, a.prefix.size());
+        }
+        bool operator()(const Stored* a, const Grant& b) const { return a->name() < b.prefix; }
     };
     struct Deadline {
         std::int64_t at_ns = 0;
@@ -284,7 +309,9 @@ class StateMachine {
     std::int64_t time_ns_ = 0;
     std::int64_t utc_offset_ns_ = 0;
     Version version_ = 1;
-    std::unique_ptr<PinnedState> pinned_;  // null while no snapshot is taken
+    std::function<void()> on_progress_;
+    mutable std::size_t progress_values_ = 0;  // since its last call
+    std::unique_ptr<PinnedState> pinned_;      // null while no snapshot is taken
 };
 
 }  // namespace cairn::fsm

@@ -35,8 +35,10 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //   9  grants for backups (tokens.h)
 //  10  any names (text.h); create index and version of values; the commands of the etcd API
 //      (etcd/commands.h); tokens for client certificates
+//  11  a new leader restarts etcd's leases; revoking one needs the rights for its keys; a million
+//      keys in one command of the etcd API (etcd/leases.h)
 using Version = std::uint32_t;
-constexpr Version latest_version = 10;
+constexpr Version latest_version = 11;
 constexpr Version tokens_version = 4;
 constexpr Version transactions_version = 5;
 constexpr Version short_turns_version = 6;
@@ -45,6 +47,7 @@ constexpr Version strict_access_version = 7;
 constexpr Version limits_version = 8;
 constexpr Version backup_access_version = 9;
 constexpr Version etcd_version = 10;
+constexpr Version etcd_leases_version = 11;
 
 using Index = std::uint64_t;
 

@@ -3,10 +3,15 @@
 #include <algorithm>
 #include <utility>
 
+#include "fsm/etcd/leases.h"
 #include "fsm/invariant.h"
 #include "fsm/quota.h"
 
 namespace cairn::fsm {
+
+std::size_t tied_values_max_of(std::string_view lease, Version version) {
+    return lease_id_of(lease) != 0 ? etcd_keys_max(version) : tied_values_max;
+}
 
 std::vector<NameUse> uses_of(const Write& write, Version version) {
     // A tie restricts what the owner of the lease can do with it.
@@ -161,7 +166,7 @@ void StateMachine::WriteEngine::check_lease(const Operation& put) {
         fail(put, put.lease, Reason::no_lease);
     } else if (is_tied || is_lease) {
         fail(put, put.lease, Reason::lease_tied);
-    } else if (count > tied_values_max) {
+    } else if (count > tied_values_max_of(put.lease, machine_.version_)) {
         fail(put, put.lease, Reason::lease_full);
     }
 }
@@ -184,7 +189,9 @@ bool StateMachine::WriteEngine::deletes_too_many(const Operation& operation, boo
             return false;
         }
         ending_values_ += tied->second.size();
-        return ending_values_ > tied_values_max;
+        ending_named_values_ += lease_id_of(name) == 0 ? tied->second.size() : 0;
+        return ending_named_values_ > tied_values_max ||
+               ending_values_ > etcd_keys_max(machine_.version_);
     };
     if (operation.action == Action::remove_prefix) {
         const std::vector<std::string_view> names = names_with(operation.name);
@@ -269,6 +276,7 @@ std::size_t StateMachine::WriteEngine::remove_range(const NameRange& names) {
     std::vector<std::string> found;
     for (RangeCursor cursor(machine_.values_, names); cursor.get() != nullptr; cursor.next()) {
         found.emplace_back(cursor.get()->name());
+        machine_.note_progress();
     }
     for (const std::string& name : found) {
         remove(name);  // and what is tied to it

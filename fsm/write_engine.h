@@ -15,8 +15,11 @@
 
 namespace cairn::fsm {
 
-// Of one lease; from cluster version 6 on also of all leases that one write deletes.
+// The values of one named lease; from cluster version 6 on also those of all named leases that one
+// write deletes.
 constexpr std::size_t tied_values_max = 10'000;
+// The same for any lease: those of etcd can have more.
+std::size_t tied_values_max_of(std::string_view lease, Version version = latest_version);
 constexpr std::size_t deleted_together_max = 10'000;
 // Of the values that a write returns, unless it is only one. From cluster version 6 on.
 constexpr std::size_t returned_bytes_max = std::size_t{4} << 20;
@@ -161,7 +164,10 @@ class StateMachine::WriteEngine {
     const Write& write_;
     std::vector<Event>& events_;
     Write::Outcome outcome_;
-    std::size_t ending_values_ = 0;  // tied to the names that the checked operations delete
+    // Values that are tied to the names that the checked operations delete, and those of them whose
+    // lease is a named one.
+    std::size_t ending_values_ = 0;
+    std::size_t ending_named_values_ = 0;
 };
 
 }  // namespace cairn::fsm

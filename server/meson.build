@@ -36,6 +36,7 @@ node_sources = files(
   'node/backend.cc',
   'node/backup_service.cc',
   'node/cluster_status.cc',
+  'node/busy_members.cc',
   'node/disk_monitor.cc',
   'node/etcd_reads.cc',
   'node/held_replies.cc',

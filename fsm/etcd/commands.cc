@@ -136,9 +136,8 @@ void StateMachine::EtcdCommands::respond(const etcdserverpb::RequestOp& operatio
 }
 
 std::int64_t StateMachine::EtcdCommands::from_stamp_ns(std::int64_t ttl_s) const {
-    constexpr std::int64_t ns_per_s = 1'000'000'000;
     const std::int64_t held_ns = std::min(stamp_ns_ - machine_.time_ns_, ttl_ns_max);
-    return std::min(std::min(ttl_s, ttl_ns_max / ns_per_s) * ns_per_s + held_ns, ttl_ns_max);
+    return std::min(lease_ttl_ns(ttl_s) + held_ns, ttl_ns_max);
 }
 
 Status StateMachine::EtcdCommands::grant_lease(LeaseId id, std::int64_t ttl_s) {
@@ -166,7 +165,7 @@ Status StateMachine::EtcdCommands::grant_lease(LeaseId id, std::int64_t ttl_s) {
 Status StateMachine::EtcdCommands::renew_lease(LeaseId id) {
     const std::string name = lease_name(id);
     const Stored* const lease = machine_.values_.find(name);
-    if (lease != nullptr && !may_use_lease(sender_, *lease)) {
+    if (lease != nullptr && !may_change_lease(sender_, *lease, false, machine_)) {
         return Status::forbidden;
     }
     if (lease == nullptr || (lease->deadline_ns() != 0 && lease->deadline_ns() <= stamp_ns_)) {
@@ -183,7 +182,7 @@ Status StateMachine::EtcdCommands::revoke_lease(LeaseId id) {
     if (lease == nullptr) {
         return refuse(Refusal::lease_not_found);
     }
-    return may_use_lease(sender_, *lease)
+    return may_change_lease(sender_, *lease, true, machine_)
                ? carry_out(Write::Operation{.action = Write::Action::remove, .name = name})
                : Status::forbidden;
 }

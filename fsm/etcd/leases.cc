@@ -5,6 +5,7 @@
 #include <cstddef>
 
 #include "fsm/name_range.h"
+#include "fsm/state_machine.h"
 
 namespace cairn::fsm {
 
@@ -49,6 +50,11 @@ std::int64_t granted_ttl_s(const Stored& lease) {
     return std::clamp(ttl_s, lease_ttl_s_min, lease_ttl_s_max);
 }
 
+std::int64_t lease_ttl_ns(std::int64_t ttl_s) {
+    constexpr std::int64_t ns_per_s = 1'000'000'000;
+    return std::min(ttl_s, ttl_ns_max / ns_per_s) * ns_per_s;
+}
+
 bool may_grant_leases(const Token* token) {
     return token == nullptr ||
            (token->kind != Token::Kind::login && std::ranges::any_of(token->grants, allows_writes));
@@ -60,6 +66,14 @@ bool may_use_lease(const Token* token, const Stored& lease) {
     }
     const Bytes owner = lease.notes().by;
     return may_grant_leases(token) && (!owner || *owner == token->name);
+}
+
+bool may_change_lease(const Token* token, const Stored& lease, bool revokes,
+                      const StateMachine& machine) {
+    const bool needs_keys = token != nullptr && machine.version() >= etcd_leases_version &&
+                            (revokes || !lease.notes().by);
+    return may_use_lease(token, lease) &&
+           (!needs_keys || machine.may_write_tied(*token, lease.name()));
 }
 
 std::uint64_t leases_max(const Token& token) {

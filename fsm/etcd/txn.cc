@@ -174,13 +174,16 @@ bool holds_for(const Compare& compare, const Stored* stored) {
                                                     : true;
 }
 
-bool holds(const Compare& compare, const StoredValues& values, std::size_t& looked_at) {
-    RangeCursor cursor(values, range_of(compare));
+bool holds(const Compare& compare, const StateMachine& machine, std::size_t& looked_at) {
+    RangeCursor cursor(machine.values(), range_of(compare));
     if (cursor.get() == nullptr) {
         return compare.target() != Compare::VALUE && holds_for(compare, nullptr);
     }
-    for (; cursor.get() != nullptr && looked_at <= txn_looked_at_max; cursor.next()) {
-        looked_at += 1 + compare.value().size() / compared_bytes_per_value;
+    const std::size_t work = 1 + compare.value().size() / compared_bytes_per_value;
+    const std::size_t looked_at_max = txn_looked_at_max(machine.version());
+    for (; cursor.get() != nullptr && looked_at <= looked_at_max; cursor.next()) {
+        looked_at += work;
+        machine.note_progress(work);
         if (!holds_for(compare, cursor.get())) {
             return false;
         }
@@ -188,13 +191,13 @@ bool holds(const Compare& compare, const StoredValues& values, std::size_t& look
     return true;
 }
 
-void extend_path(const TxnRequest& txn, const StoredValues& values, TxnPath& path) {
+void extend_path(const TxnRequest& txn, const StateMachine& machine, TxnPath& path) {
     const bool is_success = std::ranges::all_of(
-        txn.compare(), [&](const Compare& each) { return holds(each, values, path.looked_at); });
+        txn.compare(), [&](const Compare& each) { return holds(each, machine, path.looked_at); });
     path.successes.push_back(is_success);
     for (const RequestOp& operation : is_success ? txn.success() : txn.failure()) {
         if (operation.has_request_txn()) {
-            extend_path(operation.request_txn(), values, path);
+            extend_path(operation.request_txn(), machine, path);
         } else {
             path.operations.push_back(&operation);
         }
@@ -246,9 +249,9 @@ std::vector<NameUse> uses_of(const TxnRequest& txn) {
     return uses;
 }
 
-TxnPath choose_path(const TxnRequest& txn, const StoredValues& values) {
+TxnPath choose_path(const TxnRequest& txn, const StateMachine& machine) {
     TxnPath path;
-    extend_path(txn, values, path);
+    extend_path(txn, machine, path);
     return path;
 }
 

@@ -19,7 +19,9 @@ constexpr std::size_t txn_path_size_max = 256;
 constexpr std::size_t txn_size_max = 1024;
 // Values that its comparisons look at, and if it writes also its ranges. Comparing 4 KiB of a value
 // counts as one more.
-constexpr std::size_t txn_looked_at_max = 10'000;
+constexpr std::size_t txn_looked_at_max(Version version) {
+    return version >= etcd_leases_version ? 2'000'000 : 10'000;
+}
 constexpr std::size_t compared_bytes_per_value = 4096;
 
 // Calls `use` with each range, put and delete of both branches.
@@ -51,7 +53,7 @@ struct TxnPath {
     std::vector<const etcdserverpb::RequestOp*> operations;  // without those
     std::size_t looked_at = 0;  // more than txn_looked_at_max: the rest is incomplete
 };
-TxnPath choose_path(const etcdserverpb::TxnRequest& txn, const StoredValues& values);
+TxnPath choose_path(const etcdserverpb::TxnRequest& txn, const StateMachine& machine);
 
 // Fills in what an empty response says about the way. Returns the place for the response to each of
 // TxnPath::operations.

@@ -14,9 +14,10 @@ namespace cairn::fsm {
 // As in etcd, the faults of puts come first.
 TxnPlan::TxnPlan(const etcdserverpb::TxnRequest& txn, const StateMachine& machine,
                  const Token* sender)
-    : machine_(machine), sender_(sender), path_(choose_path(txn, machine.values())) {
+    : machine_(machine), sender_(sender), path_(choose_path(txn, machine)) {
     const bool is_alone = txn.compare_size() == 0 && path_.operations.size() == 1;
-    refuse(path_.looked_at > txn_looked_at_max ? Refusal::too_many_keys : Refusal::none);
+    refuse(path_.looked_at > txn_looked_at_max(machine_.version()) ? Refusal::too_many_keys
+                                                                   : Refusal::none);
     for (const etcdserverpb::RequestOp* const operation : path_.operations) {
         if (operation->has_request_put()) {
             refuse(check_put(operation->request_put(), is_alone));
@@ -45,7 +46,8 @@ Refusal TxnPlan::check_put(const etcdserverpb::PutRequest& put, bool is_alone) {
     const bool lacks_key =
         (put.ignore_value() || put.ignore_lease()) && values.find(put.key()) == nullptr;
     const Stored* const lease = put.lease() == 0 ? nullptr : values.find(lease_name(put.lease()));
-    is_forbidden_ = is_forbidden_ || (lease != nullptr && !may_use_lease(sender_, *lease));
+    is_forbidden_ =
+        is_forbidden_ || (lease != nullptr && !may_change_lease(sender_, *lease, false, machine_));
     if (put.lease() != 0 && lease == nullptr && (is_alone || !lacks_key)) {
         return Refusal::lease_not_found;
     }
@@ -79,7 +81,8 @@ void TxnPlan::add_delete(const etcdserverpb::DeleteRangeRequest& remove) {
     for (RangeCursor cursor(machine_.values(), names); cursor.get() != nullptr; cursor.next()) {
         const Stored& stored = *cursor.get();
         deleted_ += 1 + machine_.tied_count(stored.name());
-        if (deleted_ > deleted_together_max) {
+        machine_.note_progress();
+        if (deleted_ > etcd_keys_max(machine_.version())) {
             return refuse(Refusal::too_many_keys);
         }
         if (remove.prev_kv()) {
@@ -105,11 +108,12 @@ void TxnPlan::add_range(const etcdserverpb::RangeRequest& range) {
     const bool compares_values = range.sort_target() == etcdserverpb::RangeRequest::VALUE;
     std::vector<std::size_t> sizes;  // of all that it might return
     const auto add = [&](std::string_view name, std::size_t bytes) {
+        machine_.note_progress();
         sizes.push_back(name.size() + (range.keys_only() ? 0 : bytes));
         path_.looked_at += 1 + (compares_values ? bytes / compared_bytes_per_value : 0);
     };
     for (RangeCursor cursor(machine_.values(), names);
-         cursor.get() != nullptr && path_.looked_at <= txn_looked_at_max &&
+         cursor.get() != nullptr && path_.looked_at <= txn_looked_at_max(machine_.version()) &&
          !(ends_early && sizes.size() >= limit + deleted_);
          cursor.next()) {
         add(cursor.get()->name(), cursor.get()->bytes().size());
@@ -120,7 +124,8 @@ void TxnPlan::add_range(const etcdserverpb::RangeRequest& range) {
             add(earlier.name, earlier.value.size());
         }
     }
-    refuse(path_.looked_at > txn_looked_at_max ? Refusal::too_many_keys : Refusal::none);
+    refuse(path_.looked_at > txn_looked_at_max(machine_.version()) ? Refusal::too_many_keys
+                                                                   : Refusal::none);
     if (limit != 0 && limit < sizes.size()) {
         std::ranges::nth_element(sizes, sizes.begin() + static_cast<std::ptrdiff_t>(limit),
                                  std::greater<>());

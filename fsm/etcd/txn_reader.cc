@@ -23,7 +23,7 @@ Refusal revision_fault(const etcdserverpb::RangeRequest& range, const StateMachi
 }
 
 TxnReader::TxnReader(const etcdserverpb::TxnRequest& txn, const StateMachine& machine)
-    : path_(choose_path(txn, machine.values())),
+    : path_(choose_path(txn, machine)),
       applied_index_(machine.applied_index()),
       bytes_left_(
           std::min(machine.values().usage().bytes + repeated_bytes_max, message_bytes_max)) {
@@ -32,7 +32,7 @@ TxnReader::TxnReader(const etcdserverpb::TxnRequest& txn, const StateMachine& ma
     reading_.revision = machine.revision();
     reading_.first_watchable = std::max(machine.compact_index(), oldest + 1);
     reading_.successes = std::move(path_.successes);
-    if (path_.looked_at > txn_looked_at_max) {
+    if (path_.looked_at > txn_looked_at_max(machine.version())) {
         refuse(Refusal::too_many_keys);
     }
     for (const etcdserverpb::RequestOp* const operation : path_.operations) {

@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/etcd/leases.h"
 #include "fsm/write_engine.h"
 #include "server/base/printable.h"
 #include "server/client/failure.h"
@@ -24,6 +25,7 @@ struct DeletePreview {
         const std::string name = name_of(value);
         ++values;
         tied += number_of(value, "tied");
+        tied_to_named += fsm::lease_id_of(name) == 0 ? number_of(value, "tied") : 0;
         tied_inside += name_of(value, "lease").starts_with(options.name) ? 1 : 0;
         Json line{{"change", "delete"}};
         set_bytes(line, "name", name);
@@ -31,9 +33,10 @@ struct DeletePreview {
     }
 
     std::uint64_t values = 0;
-    std::uint64_t tied = 0;         // values whose lease is one of these
-    std::uint64_t tied_inside = 0;  // those of them that have the prefix themselves
-    std::string lines;              // not printed yet
+    std::uint64_t tied = 0;           // values whose lease is one of these
+    std::uint64_t tied_to_named = 0;  // those of them whose lease isn't one of etcd's
+    std::uint64_t tied_inside = 0;    // those of them that have the prefix themselves
+    std::string lines;                // not printed yet
 };
 
 // A prefix needs the same rights as the name that equals it. No value has this index, so the
@@ -69,10 +72,13 @@ int list_deletions(const Options& options, Endpoints& endpoints, DeletePreview& 
             preview.add(options, value);
         }
         const bool are_too_many = preview.values > fsm::deleted_together_max;
-        if (options.atomic && (are_too_many || preview.tied > fsm::tied_values_max)) {
+        const std::size_t tied_max = preview.tied_to_named > fsm::tied_values_max
+                                         ? fsm::tied_values_max
+                                         : fsm::etcd_keys_max(fsm::latest_version);
+        if (options.atomic && (are_too_many || preview.tied > tied_max)) {
             complain(fmt::format(
                 "more than {} values {} {}; to delete them in several steps, add --batches",
-                are_too_many ? fsm::deleted_together_max : fsm::tied_values_max,
+                are_too_many ? fsm::deleted_together_max : tied_max,
                 are_too_many ? "start with" : "are tied to the leases under",
                 server::in_quotes(options.name)));
             return exit_refused;

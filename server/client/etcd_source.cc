@@ -243,8 +243,8 @@ bool EtcdSource::add_key(const mvccpb::KeyValue& found, EtcdState& state) {
         if (state.machine.values().find(*value.lease) == nullptr) {
             return true;  // it has just ended with its lease
         }
-        if (state.machine.tied_count(*value.lease) == fsm::tied_values_max) {
-            return refuse("has a lease with more than 10000 keys, which is the limit in Cairn");
+        if (state.machine.tied_count(*value.lease) == fsm::tied_values_max_of(*value.lease)) {
+            return refuse("has a lease with more than 1000000 keys, which is the limit in Cairn");
         }
     }
     state.machine.inherit(found.key(), std::move(value));

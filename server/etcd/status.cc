@@ -34,14 +34,15 @@ constexpr Error refusal_errors[] = {
     {GrpcCode::invalid_argument, "etcdserver: key not found"},
     {GrpcCode::not_found, "etcdserver: requested lease not found"},
     {GrpcCode::failed_precondition, "etcdserver: lease already exists"},
-    {GrpcCode::failed_precondition, "cairn: a lease can have at most 10000 keys; use another"},
+    {GrpcCode::failed_precondition,
+     "cairn: a lease can have at most 1000000 keys (10000 before cluster version 11); use another"},
     {GrpcCode::failed_precondition,
      "cairn: a key that is the lease of other values can't have a lease itself"},
     {GrpcCode::out_of_range, "etcdserver: mvcc: required revision has been compacted"},
     {GrpcCode::out_of_range, "etcdserver: mvcc: required revision is a future revision"},
     {GrpcCode::failed_precondition,
-     "cairn: one request can delete or compare at most 10000 keys, and read as many if it can "
-     "write; use smaller ranges, or cairn delete --prefix --batches"},
+     "cairn: one request can delete at most 1000000 keys, and compare or read 2000000 if it can "
+     "write (10000 before cluster version 11); use smaller ranges"},
     {GrpcCode::failed_precondition,
      "cairn: the response would be too large (4 MiB of values for a request that can write, "
      "otherwise 2 GB); use a limit or smaller ranges"},

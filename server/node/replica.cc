@@ -12,6 +12,7 @@
 #include "fsm/snapshot.h"
 #include "server/base/byte_size.h"
 #include "server/base/duration.h"
+#include "server/node/apply_entry.h"
 
 namespace cairn::server {
 
@@ -85,12 +86,12 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, raft::Storage& storag
       disk_(node_, storage, snapshots_, runner, options.disk, clock.steady_ns()),
       disks_(node_, transport),
       hand_overs_(options.disk.stall_ns),
+      busy_(node_, transport),
       links_(transport, node_.core().id(), clock.steady_ns()),
       steady_ns_(clock.steady_ns()),
       leaderless_since_ns_(steady_ns_),
       started_utc_ns_(clock.utc_ns()) {
-    state_machine_.limit_history(options_.history);
-    note_version();
+    adopt_state();
     visible_tokens_ = view_.tokens.get();
     recover_tokens();
     view_.node = node_.core().id();
@@ -243,6 +244,7 @@ void Replica::request_next_turn(bool has_more) {
 void Replica::tick() {
     steady_ns_ = clock_.steady_ns();
     watch_disk();
+    busy_.tick(steady_ns_);
     if (lineage_.tick(steady_ns_, clock_.utc_ns())) {
         node_.set_may_campaign(!disk_.is_stalled() && lineage_.may_lead());
         node_.on_tick(steady_ns_);
@@ -307,6 +309,13 @@ void Replica::maybe_propose_clock() {
     clock_proposed_ns_ = now_ns;
 }
 
+void Replica::adopt_state() {
+    state_machine_.limit_history(options_.history);
+    state_machine_.set_progress_handler(
+        [this] { busy_.on_progress(steady_ns_, clock_.steady_ns()); });
+    note_version();
+}
+
 void Replica::note_version() {
     if (version_ == state_machine_.version()) {
         return;
@@ -362,8 +371,7 @@ bool Replica::on_committed(const raft::Entry& entry) {
     const bool command = entry.kind == raft::EntryKind::command;
     const std::size_t events_before = events_.size();
     const bool has_leapt = entry.index > state_machine_.applied_index() + 1;
-    const fsm::Output output = state_machine_.apply(
-        entry.index, entry.stamp_ns, command ? entry.payload.view() : std::string_view(), events_);
+    const fsm::Output output = apply_entry(entry, state_machine_, events_);
     if (has_leapt) {
         state_machine_.forget_history();  // cursors from below the leap are another cluster's
     }
@@ -406,8 +414,7 @@ void Replica::on_leadership_changed() {
 fsm::StateMachine Replica::install(fsm::StateMachine state) {
     reads_.publish(events_, steady_ns_);
     std::swap(state_machine_, state);
-    state_machine_.limit_history(options_.history);
-    note_version();
+    adopt_state();
     note_tokens();
     reads_.on_installed(state.applied_index());
     writes_.on_installed(state_machine_.applied_index());
@@ -475,6 +482,8 @@ void Replica::on_application(raft::NodeId from, std::string_view bytes) {
         log_room_.on_told(from, note_.log_room(), steady_ns_);
     } else if (note_.has_disk()) {
         disks_.on_report(from, note_.disk().state(), steady_ns_);
+    } else if (note_.has_busy()) {
+        busy_.on_report(from, clock_.steady_ns());
     }
 }
 
@@ -494,6 +503,7 @@ void Replica::on_peer_connected(raft::NodeId peer) {
 
 void Replica::on_peer_disconnected(raft::NodeId peer) {
     node_.on_peer_disconnected(peer);
+    busy_.on_disconnected(peer);
     writes_.on_peer_disconnected(peer);
     request_turn_();
 }

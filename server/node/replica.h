@@ -25,6 +25,7 @@
 #include "server/node/backend.h"
 #include "server/node/backoff.h"
 #include "server/node/backup_service.h"
+#include "server/node/busy_members.h"
 #include "server/node/disk_monitor.h"
 #include "server/node/lineage.h"
 #include "server/node/link_probe.h"
@@ -196,6 +197,8 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     void maybe_propose_clock();
     bool may_propose() const;
     void prefetch_from(raft::Index first);
+    // Prepares a state machine that was loaded or installed.
+    void adopt_state();
     void note_version();
     void note_data_limit();
     void recover_tokens();
@@ -235,6 +238,7 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     DiskMonitor disk_;
     MemberDisks disks_;
     Backoff hand_overs_;  // because of the disk
+    BusyMembers busy_;
     LinkProbe links_;
     std::vector<ReplyChannel*> channels_;
     std::vector<Transfer> transfers_;

@@ -31,7 +31,8 @@ Problem operation_problem(const TransactionFailure& failure, const WriteSubject&
                     Reason::no_such_lease};
         case TransactionFailure::LEASE_FULL:
             return {Cause::conflict,
-                    "The lease " + name + " has " + std::to_string(fsm::tied_values_max) +
+                    "The lease " + name + " has " +
+                        std::to_string(fsm::tied_values_max_of(fsm::any_name(failure))) +
                         " values already.",
                     Reason::lease_full};
         case TransactionFailure::LEASE_TIED:

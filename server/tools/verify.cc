@@ -12,6 +12,7 @@
 #include "raft/disk/wal_reader.h"
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
+#include "server/node/apply_entry.h"
 #include "server/node/snapshot_service.h"
 #include "server/node/value_group.h"
 
@@ -325,9 +326,7 @@ void Verifier::apply_log(const raft::CoreStart& start) {
     result_.configuration = start.configuration;
     std::vector<fsm::Event> events;
     for (const raft::Entry& entry : start.entries) {
-        const bool is_command = entry.kind == raft::EntryKind::command;
-        state.apply(entry.index, entry.stamp_ns,
-                    is_command ? entry.payload.view() : std::string_view(), events);
+        apply_entry(entry, state, events);
         events.clear();
         result_.last = {entry.index, entry.term, entry.stamp_ns};
         if (entry.kind == raft::EntryKind::configuration &&

@@ -152,24 +152,6 @@ def test_limits_of_transactions(etcd_cluster, name):
         check_refused(client, "revision", "Txn", success=[*puts([name]), {"request_range": {"key": name, "revision": past}}])
 
 
-@harness.long
-def test_limits_of_key_counts(etcd_cluster, name):
-    with etcd.client(etcd_cluster.leader(), Grpc) as client:
-        lease, keys = client.grant(600), [f"{name}/{number:05}" for number in range(10_001)]
-        put_many(client, keys[:-1], lease=lease)
-        check_refused(client, "10000", "Put", key=keys[-1], lease=lease)
-        full = client.put(keys[-1], "")
-        check_refused(client, "10000", "DeleteRange", **prefix(name))
-        check_refused(client, "10000", "Txn", compare=[{**prefix(name), "result": "GREATER"}], success=puts([name]))
-        check_refused(client, "10000", "Txn", success=[*puts([name]), {"request_range": prefix(name)}])
-        with client.watch(**prefix(name)) as watch:
-            client.call("LeaseRevoke", ID=lease)
-            assert len(watch.receive()["events"]) == 10_000, "one revision is one message"
-        assert [key.decode() for key in client.values(name, revision=full)] == keys
-        page = client.call("Range", **prefix(name), revision=full, limit=2, sort_target="MOD", sort_order="DESCEND")
-        assert (page["count"], page["more"], page["kvs"][0]["mod_revision"]) == (10_001, True, full)
-
-
 def test_a_sort_target_without_an_order_sorts_before_the_limit(etcd_cluster, name):
     with etcd.client(etcd_cluster.nodes[0]) as client:
         for key, value in zip("abcd", "4321"):

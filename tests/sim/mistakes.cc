@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "fsm/command.h"
+#include "server/node/apply_entry.h"
 #include "server/node/new_cluster.h"
 #include "tests/sim/node.h"
 
@@ -135,8 +136,7 @@ class MistakeRun final : public BatchListener {
         fsm::StateMachine state;
         std::vector<fsm::Event> events;
         for (const auto& [index, entry] : log) {
-            const bool is_command = entry.kind == raft::EntryKind::command;
-            state.apply(index, entry.stamp_ns, is_command ? entry.payload.view() : "", events);
+            server::apply_entry(entry, state, events);
         }
         return state;
     }

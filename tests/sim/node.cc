@@ -11,7 +11,7 @@ namespace cairn::sim {
 
 namespace {
 
-constexpr std::int64_t begin_of_utc_ns = 1'700'000'000LL * second;
+constexpr std::int64_t begin_of_utc_ns = 1'800'000'000LL * second;
 
 }  // namespace
 
@@ -166,7 +166,8 @@ fsm::Version SimNode::supported_version() const {
     if (starts_ > 1 || identity_.joined || !random.chance(3000)) {
         return fsm::latest_version;
     }
-    static const std::vector<fsm::Version> older{1, fsm::limits_version - 1, fsm::etcd_version - 1};
+    static const std::vector<fsm::Version> older{1, fsm::limits_version - 1, fsm::etcd_version - 1,
+                                                 fsm::etcd_leases_version - 1};
     return random.pick(older);
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "fsm/etcd/txn.h"
+#include "server/node/apply_entry.h"
 #include "tests/sim/disk.h"
 
 namespace cairn::sim {
@@ -81,8 +82,7 @@ void Reference::append(const raft::Entry& entry, std::int64_t now_ns, raft::Term
     const fsm::Limits limits_before = machine_.limits();
     const std::uint64_t data_bytes_before = machine_.values().usage().bytes;
     const fsm::Version version_before = machine_.version();
-    committed.output = machine_.apply(entry.index, entry.stamp_ns,
-                                      command ? entry.payload.view() : std::string_view(), events);
+    committed.output = server::apply_entry(entry, machine_, events);
     committed.outcome = digest_of(committed.output, events);
     check_against_model(entry, committed.output, events);
     check_limits(limits_before, data_bytes_before);
@@ -130,6 +130,12 @@ void Reference::check_against_model(const raft::Entry& entry, const fsm::Output&
         entry.kind == raft::EntryKind::command ? entry.payload.view() : std::string_view();
     const std::size_t forgotten_results = model_.results.forgotten();
     fsm::test::Circumstances circumstances = circumstances_of(command, output);
+    if (entry.kind == raft::EntryKind::no_op) {
+        for (const auto& [lease, deadline_ns] : model_.restart_leases(entry.stamp_ns)) {
+            etcd_.set_deadline(lease, deadline_ns);
+            trace_.sometimes("etcd lease restarted by a new leader");
+        }
+    }
     std::optional<fsm::test::EtcdOutcome> etcd;
     if (server::v1::Command parsed;
         parsed.ParseFromArray(command.data(), static_cast<int>(command.size())) &&

@@ -52,6 +52,9 @@ class EtcdModel {
     EtcdOutcome predict(const server::v1::EtcdCommand& command, Index index,
                         std::int64_t stamp_ns) const;
     void take(const EtcdOutcome& outcome, Index index);
+    void set_deadline(const std::string& lease, std::int64_t deadline_ns) {
+        keys_.at(lease).deadline_ns = deadline_ns;
+    }
     // For any other entry. `version` is the cluster's after it.
     std::vector<ModelChange> follow(std::span<const Event> events, Index index, Version version);
 

@@ -158,6 +158,20 @@ std::string ValueModel::apply(Index index, std::int64_t stamp_ns, std::string_vi
     return output;
 }
 
+std::map<std::string, std::int64_t> ValueModel::restart_leases(std::int64_t stamp_ns) {
+    constexpr std::int64_t second_ns = 1'000'000'000;
+    std::map<std::string, std::int64_t> deadlines;
+    for (auto& [name, value] : values) {
+        if (version_ >= etcd_leases_version && name.starts_with(".etcd-leases/")) {
+            value.deadline_ns =
+                std::max(value.deadline_ns,
+                         std::max(stamp_ns, time_ns) + (std::stoll(value.bytes) + 1) * second_ns);
+            deadlines[name] = value.deadline_ns;
+        }
+    }
+    return deadlines;
+}
+
 std::string ValueModel::run(std::string_view command) {
     server::v1::Command parsed;
     if (!parsed.ParseFromArray(command.data(), static_cast<int>(command.size()))) {

@@ -55,6 +55,9 @@ class ValueModel {
     std::string apply(Index index, std::int64_t stamp_ns, std::string_view command,
                       const Circumstances& circumstances = {});
 
+    // Before a leader's first entry. Returns the deadlines of etcd's leases.
+    std::map<std::string, std::int64_t> restart_leases(std::int64_t stamp_ns);
+
     // Newest first, as StateMachine::versions().
     std::vector<std::string> versions(const std::string& name) const;
     Usage usage(std::string_view prefix) const;

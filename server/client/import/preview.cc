@@ -193,7 +193,7 @@ bool Preview::can_tie(const Entry& entry) {
     }
     const bool may_be_lease = stored != stored_.end() && stored->second.lease.empty();
     return !(may_be_lease && tied_count(entry.name) > 0) &&
-           std::cmp_less(tied_count(entry.lease), fsm::tied_values_max);
+           std::cmp_less(tied_count(entry.lease), fsm::tied_values_max_of(entry.lease));
 }
 
 std::int64_t Preview::tied_count(const std::string& lease) {

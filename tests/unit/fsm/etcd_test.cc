@@ -152,8 +152,8 @@ TEST_CASE("etcd: the numbers of operations in a list, on a way and in all are li
     CHECK(teams.refusal(all) == Refusal::too_many_operations);
 }
 
-TEST_CASE("etcd: a write deletes, ties or looks at no more than 10,000 keys") {
-    EtcdTeams teams;
+TEST_CASE("etcd: before version 11, a write deletes, ties or looks at no more than 10,000 keys") {
+    EtcdTeams teams({}, etcd_leases_version - 1);
     teams.refusal(grant_command(7));
     teams.fill(10'000, "x", 7);
     CHECK(teams.refusal(txn_of({put_op("k/more", "x", 7)})) == Refusal::lease_full);
@@ -180,6 +180,23 @@ TEST_CASE("etcd: a write deletes, ties or looks at no more than 10,000 keys") {
     CHECK(teams.refusal(txn_of({delete_op("k/", "k/5")})) == Refusal::none);
     CHECK(teams.result.txn().responses(0).response_delete_range().deleted() == 10'000);
     CHECK(teams.machine.tied_count(lease_name(7)) == 0);
+}
+
+TEST_CASE("etcd: a new leader restarts the leases, from version 11 on") {
+    constexpr std::int64_t second_ns = 1'000'000'000;
+    for (const Version version : {etcd_leases_version - 1, etcd_leases_version}) {
+        EtcdTeams teams({}, version);
+        teams.refusal(grant_command(7));
+        const std::int64_t granted_ns = teams.deadline_ns(7);
+        const std::int64_t ttl_ns = granted_ns - teams.machine.time_ns();
+        const std::int64_t elected_ns = granted_ns + 5 * second_ns;
+        teams.machine.restart_leases(elected_ns);
+        CHECK(teams.deadline_ns(7) ==
+              (version < etcd_leases_version ? granted_ns : elected_ns + ttl_ns + second_ns));
+        teams.now_ns = teams.deadline_ns(7);
+        teams.apply({});
+        CHECK(teams.machine.get(lease_name(7)) == std::nullopt);
+    }
 }
 
 TEST_CASE("etcd: a write returns no more than 4 MiB, unless that is one value") {
