@@ -56,7 +56,7 @@ GrpcCall::~GrpcCall() {
     close_stream();
     clear(input_);
     clear(output_);
-    session_.call_count_ -= hold_ && !is_stream() ? 1 : 0;
+    session_.call_count_ -= hold_ && !is_stream() && !head_.method->waits ? 1 : 0;
 }
 
 void GrpcCall::begin() {
@@ -80,9 +80,7 @@ void GrpcCall::begin() {
         input_.deadline = TimePoint::max();
     }
     if (head_.timeout_ms) {
-        constexpr std::int64_t timeout_ms_max = std::int64_t{100} * 365 * 86'400'000;
-        deadline_ = std::chrono::steady_clock::now() +
-                    milliseconds(std::min(*head_.timeout_ms, timeout_ms_max));
+        deadline_ = deadline_after(*head_.timeout_ms);
         if (is_stream()) {
             session_.check_at(deadline_);
         } else {
@@ -129,6 +127,8 @@ void GrpcCall::interrupt() {
     input_.memory.cancel();
     output_.memory.cancel();
     changed_.notify();
+    waiting_.is_client_gone = true;
+    waiting_.notify();
 }
 
 bool GrpcCall::is_over() const {
@@ -140,6 +140,7 @@ void GrpcCall::proceed() {
         nghttp2_session_resume_data(session_.http2_.get(), stream_id_);  // fails unless it waits
     }
     if (is_running_) {
+        waiting_.notify();
         changed_.resume();
     } else if (hold_ && !is_over() && !std::exchange(has_begun_, true)) {
         is_running_ = true;
@@ -279,7 +280,11 @@ Task GrpcCall::call_method() {
         }
         co_return;
     }
-    Call call{service, context_, head_.needs_leader};
+    if (method.waits) {
+        work.reset();  // other large writes would wait as long as this call
+        waiting_ = {gateway_.service, deadline_};
+    }
+    Call call{service, context_, head_.needs_leader, &waiting_};
     Reply reply = co_await method.call(call, input_.rest().substr(grpc_prefix_bytes));
     if (reply.status.code == GrpcCode::ok) {
         respond(std::move(reply.message));

@@ -113,6 +113,7 @@ class GrpcCall : public AutoUnlinkHook {
     Context context_;
     SharedCount::Hold hold_;  // null: it wasn't admitted
     std::shared_ptr<Stream> stream_;
+    Waiting waiting_;
     Event changed_;
 
     Buffer input_;

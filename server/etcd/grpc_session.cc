@@ -483,7 +483,7 @@ Status GrpcSession::admit(const GrpcHead& head, Context& context, SharedCount::H
     }
     // Streams are counted apart, so that they leave room for other calls.
     const ServiceOptions& options = service.options();
-    if (head.method->open != nullptr) {
+    if (head.method->open != nullptr || head.method->waits) {
         hold = streams_.open.take(context.user(), 1, options.streams.subscriptions_max);
     } else if (call_count_ < calls_max) {
         hold = options.commands.take(context.user(), 1, options.commands_max);

@@ -64,6 +64,8 @@ void JsonSession::close() {
     reader_.wake();
     memory_.cancel();
     stream_ready_.notify();
+    waiting_.is_client_gone = true;
+    waiting_.notify();
 }
 
 void JsonSession::expire() {
@@ -92,6 +94,7 @@ void JsonSession::drain() {
         close();
     }
     stream_ready_.notify();
+    waiting_.notify();
 }
 
 void JsonSession::review_access() {
@@ -160,7 +163,9 @@ void JsonSession::begin() {
     context_.trace_id = trace.trace_id;
     context_.timeout_ms = context_.waited_ms = 0;
     context_.receipt = {};
+    waiting_ = {gateway_->service};
     if (const auto timeout_ms = parse_timeout_ms(http.header("Grpc-Timeout"))) {
+        waiting_.deadline = deadline_after(*timeout_ms);
         set_timeout(*timeout_ms, service, context_);
     }
     reader_.set_user(context_.user());
@@ -299,8 +304,9 @@ Awaitable<JsonRequests> JsonSession::read_requests() {
 Task JsonSession::call_method(std::string_view request) {
     Service& service = *gateway_->service;
     const Method& method = *exchange_.method;
-    Call call{service, context_, exchange_.needs_leader};
-    Reply reply = co_await method.call(call, request);
+    Call call{service, context_, exchange_.needs_leader, &waiting_};
+    Reply reply =
+        co_await (method.waits ? call_waiting_method(call, request) : method.call(call, request));
     if (reply.status.code != GrpcCode::ok) {
         fail(co_await settle_failure(service, context_, method, std::move(reply.status)));
         co_return;
@@ -318,6 +324,19 @@ Task JsonSession::call_method(std::string_view request) {
         co_return;
     }
     exchange_.response.body = std::move(reply.message);
+}
+
+Awaitable<Reply> JsonSession::call_waiting_method(Call& call, std::string_view request) {
+    exchange_.response.close |= reader_.has_more();
+    reader_.end_request();  // other large writes would wait as long as this call
+    if (!hold(request.size())) {
+        co_return Reply{overloaded_status()};
+    }
+    spawn(gateway_->executor, watch_client(shared_from_this(), ++stream_number_), "etcd call");
+    Reply reply = co_await exchange_.method->call(call, request);
+    ++stream_number_;
+    socket_.cancel();
+    co_return reply;
 }
 
 // The head waits for the first message, so that a stream that fails at once gets an error status.

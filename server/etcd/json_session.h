@@ -61,6 +61,7 @@ class JsonSession : public Connection, public std::enable_shared_from_this<JsonS
     bool check_destination();
     Task report_health();
     Task call_method(std::string_view request);
+    Awaitable<Reply> call_waiting_method(Call& call, std::string_view request);
     Task serve_stream(std::vector<std::string> requests);
     void fail(const Status& status);
     // Counts this much for the response. False if there is no room.
@@ -83,6 +84,7 @@ class JsonSession : public Connection, public std::enable_shared_from_this<JsonS
     Context context_;
     MessageMemory memory_;  // of a large response
     Exchange exchange_;
+    Waiting waiting_;
     bool is_writing_ = false;
 
     SharedCount::Hold overdraft_;  // of the chunks that a stream has gathered

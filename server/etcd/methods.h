@@ -5,6 +5,7 @@
 // server/service/service.h.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -54,13 +55,29 @@ Status status_for(const Problem& problem);
 // The largest request that a method takes; a larger one gets etcd's error.
 std::size_t request_bytes_max(const ServiceOptions& options);
 
+// What a transport tells a method that waits for other clients, such as Lock.
+struct Waiting {
+    void notify() const {
+        if (on_change) {
+            on_change();
+        }
+    }
+
+    std::shared_ptr<Service> service;  // for work that goes on after the method has returned
+    std::chrono::steady_clock::time_point deadline = std::chrono::steady_clock::time_point::max();
+    bool is_client_gone = false;
+    // Set by the method. Called when the client is gone or the service drains, and at other times.
+    std::function<void()> on_change = nullptr;
+};
+
 // One call. The transport owns it and its context, and keeps them and the request until the method
 // has returned, also if the client is gone. It has set the context's caller, address, timeout and
 // room, and the method and route for the audit log.
 struct Call {
     Service& service;
     Context& context;
-    bool needs_leader = false;  // the metadata "hasleader: true"
+    bool needs_leader = false;   // the metadata "hasleader: true"
+    Waiting* waiting = nullptr;  // not null if Method::waits
 };
 
 struct Reply {
@@ -99,6 +116,9 @@ struct Method {
     // One of these two is null. A stream copies what it needs of the call, but not its room.
     Awaitable<Reply> (*call)(Call& call, std::string_view request) = nullptr;
     std::shared_ptr<Stream> (*open)(const Call& call, std::shared_ptr<Service> service) = nullptr;
+    // `call` can take any time. It counts as a stream, so that it can't keep out the calls that it
+    // waits for.
+    bool waits = false;
 };
 
 // A method that has two JSON paths is listed twice.

@@ -116,6 +116,12 @@ std::optional<std::int64_t> parse_timeout_ms(std::string_view value) {
     }
 }
 
+TimePoint deadline_after(std::int64_t timeout_ms) {
+    constexpr std::int64_t timeout_ms_max = std::int64_t{100} * 365 * 86'400'000;
+    return std::chrono::steady_clock::now() +
+           std::chrono::milliseconds(std::min(timeout_ms, timeout_ms_max));
+}
+
 void set_timeout(std::int64_t timeout_ms, const Service& service, Context& context) {
     context.timeout_ms = static_cast<int>(
         std::clamp<std::int64_t>(timeout_ms, 1, service.options().default_timeout_ms));

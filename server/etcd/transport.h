@@ -51,6 +51,7 @@ const Method* find_json_method(std::string_view path);
 std::optional<std::string_view> token_in(std::string_view value);
 // The value of grpc-timeout, rounded up; none if it is invalid.
 std::optional<std::int64_t> parse_timeout_ms(std::string_view value);
+TimePoint deadline_after(std::int64_t timeout_ms);
 // A client's deadline only shortens the node's timeout, so that it has time to try another node.
 void set_timeout(std::int64_t timeout_ms, const Service& service, Context& context);
 
