@@ -10,6 +10,8 @@ protoc_outputs = ['@BASENAME@.pb.cc', '@BASENAME@.pb.h']
 subdir('atomix/multiraft/atomic/value/v1')
 subdir('mvccpb')
 subdir('etcdserverpb')
+subdir('v3lockpb')
+subdir('v3electionpb')
 subdir('cairn/server/v1')
 subdir('cairn/raft/v1')
 

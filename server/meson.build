@@ -96,10 +96,14 @@ service_sources = files(
 # the methods of the etcd API
 etcd_method_sources = files(
   'etcd/cluster_methods.cc',
+  'etcd/contender.cc',
   'etcd/keep_alive_stream.cc',
   'etcd/key_methods.cc',
   'etcd/lease_methods.cc',
+  'etcd/lock_methods.cc',
+  'etcd/lock_support.cc',
   'etcd/methods.cc',
+  'etcd/observe_stream.cc',
   'etcd/status.cc',
   'etcd/watch.cc',
   'etcd/watch_stream.cc',

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <array>
+#include <iterator>
 #include <vector>
 
+#include "server/etcd/lock_methods.h"
 #include "server/etcd/method_support.h"
 
 namespace cairn::server::etcd {
@@ -52,6 +54,7 @@ std::vector<Method> list_methods() {
         all.push_back(method<LeaseLeasesRequest, LeaseLeasesResponse>(
             "/etcdserverpb.Lease/LeaseLeases", path, list_leases));
     }
+    std::ranges::copy(lock_methods(), std::back_inserter(all));
     return all;
 }
 

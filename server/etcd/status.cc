@@ -99,8 +99,6 @@ constexpr auto hints = std::to_array<Hint>({
     {"defragment", "Cairn needs no defragmentation"},
     {"hash", "cairn verify checks a node's data"},
     {"alarm", "Cairn has no alarms: writes work again as soon as there is room"},
-    {"lock", "use the lock recipe of your client library, or cairn lock"},
-    {"election", "use the election recipe of your client library, or cairn lock"},
     {"leader", "move the leadership with cairn members lead"},
     {"rangestream", "use Range"},
 });

@@ -23,7 +23,8 @@ const Method* find_method_by(std::string_view Method::* member, std::string_view
 // Its failures get a line in the audit log.
 bool is_changing_method(const Method& method) {
     constexpr auto names = std::to_array<std::string_view>(
-        {"/Put", "/DeleteRange", "/Txn", "/Compact", "/LeaseGrant", "/LeaseRevoke"});
+        {"/Put", "/DeleteRange", "/Txn", "/Compact", "/LeaseGrant", "/LeaseRevoke", "/Lock",
+         "/Unlock", "/Campaign", "/Proclaim", "/Resign"});
     return std::ranges::any_of(
         names, [&](std::string_view name) { return method.grpc_path.ends_with(name); });
 }
@@ -52,6 +53,7 @@ Code problem_code_of(GrpcCode code) {
         case GrpcCode::resource_exhausted:
             return Code::overloaded;
         case GrpcCode::failed_precondition:
+        case GrpcCode::unknown:  // the refusals of locks and elections
             return Code::conflict;
         case GrpcCode::unimplemented:
             return Code::method_not_allowed;

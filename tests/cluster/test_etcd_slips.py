@@ -15,7 +15,6 @@ def test_each_port_points_to_the_other(etcd_cluster):
     assert "--etcd" in node.client().request("GET", "/version").json["detail"]
     with etcd.client(node) as client:
         assert b"--http" in client.request("GET", "/metrics")[1]
-        assert "election recipe" in etcd.error_of(client.call, "election/leader").message
         assert "cairn members lead" in etcd.error_of(client.call, "maintenance/transfer-leadership").message
     refused(run("serve", "--etcd", "http://127.0.0.1:2379"), "without a scheme")
 

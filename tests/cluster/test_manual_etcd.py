@@ -40,6 +40,11 @@ def test_try_it(etcd_cluster, directory):
     follow_locally(etcd_cluster, directory, ["etcd.md#Try it"], PATH=path)
 
 
+@manual.covers("etcd-locks.md")
+def test_locks(etcd_cluster, directory):
+    follow_locally(etcd_cluster, directory, ["etcd-locks.md"])
+
+
 def needs_python_library():
     if importlib.util.find_spec("etcd3") is None:
         raise unittest.SkipTest("python3-etcd3 is not installed")
