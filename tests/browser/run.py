@@ -89,7 +89,7 @@ class Nodes:
             return {"bases": bases, "token": secure.token, "ca": os.path.join(secure.certs, "ca.crt")}
         if verb == "cluster":
             self.end()
-            self.cluster = clusters.Cluster(request.get("nodes", 3), request.get("options", ()))
+            self.cluster = clusters.Cluster(request.get("nodes", 3), request.get("options", ()), request.get("etcd", False))
             if request.get("relay"):
                 self.relay = self.relays.enter_context(Relay(self.cluster))
             self.cluster.start()
@@ -97,7 +97,8 @@ class Nodes:
                 self.cluster.require_tokens()
             self.cluster.wait_for_transactions()  # and the history of values
             bases = {node.id: f"http://127.0.0.1:{node.http_port}" for node in self.cluster.nodes}
-            return {"bases": bases, "token": self.cluster.token}
+            etcd_bases = [f"http://{node.etcd_address}" for node in self.cluster.nodes if request.get("etcd")]
+            return {"bases": bases, "token": self.cluster.token, "etcd_bases": etcd_bases}
         if verb == "check":
             found = self.cluster.problems() if self.cluster else []
             assert not found, "\n".join(found)

@@ -144,6 +144,35 @@ longScenario("locks: etcd's locks, search, kinds and the keyboard, wide and on a
   }
 });
 
+scenario("locks: holder and queue of etcd's Lock and Election services", async (browser) => {
+  const { bases, etcd_bases } = await ask({ do: "cluster", nodes: 1, etcd: true });
+  const etcd = (path, body) => send(etcd_bases[0], "POST", `/v3/${path}`, body);
+  const { page, close } = await open(browser, { bases, ids: [1], base: bases[1] }, "#/locks");
+  const join = async (path, name, lease, badge, value = "") => {
+    await etcd("lease/grant", { ID: lease, TTL: 600 });
+    const acquired = etcd(path, { name: btoa(name), lease, value: btoa(value) });
+    await rowOf(page, `${name}/${lease.toString(16)}`).getByText(badge).waitFor();
+    return { acquired };
+  };
+  const calls = [
+    await join("lock/lock", "/jobs/backup", 0xc3, "holds"),
+    await join("lock/lock", "/jobs/backup", -0xb2, "waits, 1 ahead"),
+    await join("lock/lock", "/jobs", 0xa1, "waits, 2 ahead"),
+    await join("election/campaign", "/primary", 0xd4, "holds", "db-1"),
+  ];
+  await rowOf(page, "/primary/d4").getByText("db-1").waitFor();
+  await row(page, "/jobs/a1").click();
+  await panel(page, "/jobs/a1").getByText("3 contenders").waitFor();
+  const queue = await panel(page).locator(".names a").allTextContents();
+  equal(queue.join(), "/jobs/backup/c3,/jobs/backup/-b2,/jobs/a1", "the queue");
+  await page.screenshot({ path: "/tmp/dev/locks-shot.png" });
+  await page.mouse.move(0, 0);
+  for (const { acquired } of calls.slice(0, 2)) await etcd("lock/unlock", { key: (await acquired).key });
+  await rowOf(page, "/jobs/a1").getByText("holds").waitFor();
+  await Promise.all(calls.map(({ acquired }) => acquired));
+  await close();
+});
+
 longScenario("locks: the list holds still under the pointer", async (browser) => {
   const cluster = await startCluster(1);
   for (const name of ["b", "c"]) await put(cluster.base, name, "host", { ttl: "1h" });

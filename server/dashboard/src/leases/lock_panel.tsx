@@ -14,7 +14,7 @@ import { SidePanel } from "../parts/side_panel";
 import { closeValue, formatPlace, type Place } from "../shell/place";
 import { readTied, restText } from "./ends_with";
 import { LeaseName } from "./lease_facts";
-import { contenders, etcdLeaseId, etcdQueueOf, holderText, lockRowOf, timeMeaning, type LockRow } from "./lock_rows";
+import { etcdLeaseId, etcdQueueOf, holderText, inQueueOrder, lockRowOf, timeMeaning, type LockRow } from "./lock_rows";
 import { readDetails, readPage, usePolled } from "./reading";
 import { Release } from "./release";
 
@@ -65,13 +65,17 @@ function Facts({ row, addressOf }: PartProps) {
   );
 }
 
-function NameLink({ name, href, badge }: { name: string; href: string; badge?: string }) {
+export function QueueBadge({ ahead }: { ahead: number }) {
+  return ahead === 0 ? <span class="badge good">holds</span> : <span class="badge">waits, {count(ahead)} ahead</span>;
+}
+
+function NameLink({ name, href, ahead }: { name: string; href: string; ahead?: number }) {
   return (
     <li>
       <a class="mono cut" href={href} title={visibleName(name)}>
         {visibleName(name)}
       </a>
-      {badge && <span class={badge === "holds" ? "badge good" : "badge"}>{badge}</span>}
+      {ahead !== undefined && <QueueBadge ahead={ahead} />}
     </li>
   );
 }
@@ -96,10 +100,10 @@ function TiedValues({ row: { name, tied = 0 }, addressOf }: PartProps) {
 }
 
 function Contenders({ queue, addressOf }: { queue: string } & Pick<PartProps, "addressOf">) {
-  const query = { prefix: queue, only: "tied", keys_only: "true", details: "true", limit: contenders_max };
+  const query = { prefix: queue, keys_only: "true", details: "true", limit: contenders_max };
   const { result, error } = usePolled(queue, interval_ms, (signal) => readPage(query, signal));
   if (!result || result.next !== undefined) return <Failure error={error} />;
-  const all = contenders(result.values, queue);
+  const all = inQueueOrder(result.values);
   return (
     <>
       <h3>
@@ -108,7 +112,7 @@ function Contenders({ queue, addressOf }: { queue: string } & Pick<PartProps, "a
       <Failure error={error} />
       <ul class="names">
         {all.slice(0, names_max).map(({ name }, i) => (
-          <NameLink key={name} name={name} href={addressOf(name)} badge={i === 0 ? "holds" : "waits"} />
+          <NameLink key={name} name={name} href={addressOf(name)} ahead={i} />
         ))}
         {all.length > names_max && <li class="note">and {count(all.length - names_max)} more</li>}
       </ul>

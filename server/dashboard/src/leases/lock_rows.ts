@@ -24,23 +24,30 @@ export function etcdLeaseId(name: string | undefined): string | null {
 /** etcd's locks and elections have a key PREFIX/LEASE_ID for each contender. That prefix with its slash, or null. */
 export function etcdQueueOf({ name, lease }: Pick<LockRow, "name" | "lease">): string | null {
   const id = etcdLeaseId(lease);
-  return id !== null && name.endsWith(`/${id}`) ? name.slice(0, -id.length) : null;
+  const signed_id = id === null ? null : BigInt.asIntN(64, BigInt(`0x${id}`)).toString(16);
+  return signed_id !== null && name.endsWith(`/${signed_id}`) ? name.slice(0, -signed_id.length) : null;
 }
 
-/** The contenders for that prefix in their order. The first holds the lock. */
-export function contenders<Row extends Listed | LockRow>(rows: readonly Row[], queue: string): Row[] {
-  return rows.filter((row) => etcdQueueOf(row) === queue).sort((a, b) => (a.create_index ?? 0) - (b.create_index ?? 0));
+/** The keys under the prefix of a lock are its queue, in this order. The first holds the lock. */
+export function inQueueOrder<Row extends Listed | LockRow>(rows: readonly Row[]): Row[] {
+  return [...rows].sort((a, b) => (a.create_index ?? 0) - (b.create_index ?? 0));
 }
 
-/** By prefix, the contender that holds it. */
-export function etcdHolders(rows: readonly LockRow[]): Map<string, LockRow> {
-  const holders = new Map<string, LockRow>();
-  for (const row of rows) {
-    const queue = etcdQueueOf(row);
-    if (queue === null || row.is_gone) continue;
-    if ((row.create_index ?? 0) < (holders.get(queue)?.create_index ?? Infinity)) holders.set(queue, row);
+/** By the name of a contender, how many keys are ahead of it. Those of a nested lock count too. */
+export function etcdPlaces(rows: readonly LockRow[]): Map<string, number> {
+  const lengths = new Map(rows.map((row) => [etcdQueueOf(row), 0]));
+  const places = new Map<string, number>();
+  for (const row of inQueueOrder(rows.filter((each) => !each.is_gone))) {
+    const own = etcdQueueOf(row);
+    for (let end = row.name.indexOf("/"); end >= 0; end = row.name.indexOf("/", end + 1)) {
+      const queue = row.name.slice(0, end + 1);
+      const ahead = lengths.get(queue);
+      if (ahead === undefined) continue;
+      if (queue === own) places.set(row.name, ahead);
+      lengths.set(queue, ahead + 1);
+    }
   }
-  return holders;
+  return places;
 }
 
 export function holderText({ name, text = "" }: LockRow): string {

@@ -6,7 +6,7 @@ import { binaryOf } from "cairn-client/names";
 import { Store } from "../base/store";
 import { problemText } from "../connection/api";
 import { containsWords, nodeSearch } from "../values/value_rows";
-import { etcdHolders, etcdQueueOf, lockRowOf, positionAfter, type LockRow } from "./lock_rows";
+import { etcdPlaces, etcdQueueOf, lockRowOf, positionAfter, type LockRow } from "./lock_rows";
 import { Pace, readPage, repeat, retry_after_ms, type Page } from "./reading";
 
 export interface LocksState {
@@ -42,7 +42,7 @@ export class LocksModel {
   private sight = { first: 0, room: 0 };
   private is_held = false;
   private readonly pace = new Pace(1_300_000);
-  private holders = new Map<string, LockRow>();
+  private places = new Map<string, number>();
   private wants_more = true;
   private due_at_ms = 0;
   private is_heavy = false;
@@ -97,13 +97,13 @@ export class LocksModel {
     this.due_at_ms = Math.min(this.due_at_ms, performance.now() + 3 * tick_ms);
   }
 
-  /** Of a key of an etcd lock or election; null: it is none, or not all contenders are known. */
-  holds(row: LockRow): boolean | null {
+  /** How many are ahead of a key of an etcd lock or election; null: it is none, or not all contenders are known. */
+  aheadOf(row: LockRow): number | null {
     const queue = etcdQueueOf(row);
     const { next, waiting } = this.state.get();
     if (queue === null || waiting > 0 || this.search || !queue.startsWith(this.prefix)) return null;
-    if (next !== null && binaryOf(next) < binaryOf(`${queue}g`)) return null;
-    return this.holders.get(queue)?.name === row.name;
+    if (next !== null && binaryOf(next) < binaryOf(`${queue.slice(0, -1)}0`)) return null;
+    return this.places.get(row.name) ?? null;
   }
 
   private async step(signal: AbortSignal): Promise<number> {
@@ -191,7 +191,7 @@ export class LocksModel {
     const waiting = read.length - shown.filter((row) => !row.is_gone).length;
     const rows = earlier.concat(shown, later);
     const is_within = page.next !== undefined && (next === null || binaryOf(page.next) < binaryOf(next));
-    this.holders = etcdHolders(rows);
+    this.places = etcdPlaces(rows);
     this.state.set({ rows, next: is_within ? next : (page.next ?? null), status: "read", failure: "", waiting });
     return page;
   }

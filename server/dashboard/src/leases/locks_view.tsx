@@ -14,7 +14,7 @@ import { NameCell } from "../parts/name_cell";
 import { VirtualList, type Column } from "../parts/virtual_list";
 import { filterBy, openValue, type Place } from "../shell/place";
 import { MarkBar, useMarks, type Marks } from "../values/marks";
-import { Ago, LockPanel } from "./lock_panel";
+import { Ago, LockPanel, QueueBadge } from "./lock_panel";
 import { etcdLeaseId, etcdQueueOf, holderText, timeMeaning, type LockRow } from "./lock_rows";
 import { LocksModel, type LocksState } from "./locks_model";
 import { useDeadline } from "./renewals";
@@ -49,7 +49,7 @@ function tiesText({ tied, lease }: LockRow): string {
 function Cells({ row, model, marked, onMark }: { row: LockRow; model: LocksModel; marked: boolean; onMark(): void }) {
   const { name, index, expire, lease, time, by, is_gone } = row;
   const meaning = timeMeaning(row);
-  const holds = model.holds(row);
+  const ahead = model.aheadOf(row);
   return (
     <>
       <span class="cell-mark" role="gridcell">
@@ -57,7 +57,7 @@ function Cells({ row, model, marked, onMark }: { row: LockRow; model: LocksModel
       </span>
       <NameCell name={name} sign={lease && !etcdQueueOf(row) ? "file" : "lock"} />
       <span class={is_gone ? "cell-value gone" : "cell-value"} role="gridcell">
-        {holds !== null && <span class={holds ? "badge good" : "badge"}>{holds ? "holds" : "waits"}</span>}
+        {ahead !== null && <QueueBadge ahead={ahead} />}
         {is_gone ? "no longer held" : holderText(row)}
       </span>
       <span class="cell-ties" role="gridcell" title={tiesText(row)}>
