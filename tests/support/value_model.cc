@@ -165,7 +165,7 @@ std::map<std::string, std::int64_t> ValueModel::restart_leases(std::int64_t stam
         if (version_ >= etcd_leases_version && name.starts_with(".etcd-leases/")) {
             value.deadline_ns =
                 std::max(value.deadline_ns,
-                         std::max(stamp_ns, time_ns) + (std::stoll(value.bytes) + 1) * second_ns);
+                         std::max(stamp_ns, time_ns) + (std::stol(value.bytes) + 1) * second_ns);
             deadlines[name] = value.deadline_ns;
         }
     }

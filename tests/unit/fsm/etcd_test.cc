@@ -183,7 +183,6 @@ TEST_CASE("etcd: before version 11, a write deletes, ties or looks at no more th
 }
 
 TEST_CASE("etcd: a new leader restarts the leases, from version 11 on") {
-    constexpr std::int64_t second_ns = 1'000'000'000;
     for (const Version version : {etcd_leases_version - 1, etcd_leases_version}) {
         EtcdTeams teams({}, version);
         teams.refusal(grant_command(7));
