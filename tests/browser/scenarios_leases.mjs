@@ -165,7 +165,6 @@ scenario("locks: holder and queue of etcd's Lock and Election services", async (
   await panel(page, "/jobs/a1").getByText("3 contenders").waitFor();
   const queue = await panel(page).locator(".names a").allTextContents();
   equal(queue.join(), "/jobs/backup/c3,/jobs/backup/-b2,/jobs/a1", "the queue");
-  await page.screenshot({ path: "/tmp/dev/locks-shot.png" });
   await page.mouse.move(0, 0);
   for (const { acquired } of calls.slice(0, 2)) await etcd("lock/unlock", { key: (await acquired).key });
   await rowOf(page, "/jobs/a1").getByText("holds").waitFor();
