@@ -1,5 +1,7 @@
 // The service Lease, but for its stream.
+#include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "server/base/random_number.h"
 #include "server/etcd/method_support.h"
@@ -67,7 +69,7 @@ Awaitable<Reply> list_leases(Call& call, std::string_view bytes) {
     if (status.code != GrpcCode::ok) {
         co_return Reply{std::move(status)};
     }
-    std::string listed;  // messages can be joined
+    std::vector<ListLeases::Lease> leases;
     std::string after;
     do {
         Result<ListLeases::Answer> page =
@@ -75,17 +77,23 @@ Awaitable<Reply> list_leases(Call& call, std::string_view bytes) {
         if (!page) {
             co_return failure(call, page.error());
         }
-        etcdserverpb::LeaseLeasesResponse part;
-        for (const fsm::LeaseId id : page->ids) {
-            part.add_leases()->set_id(id);
-        }
-        part.AppendToString(&listed);
+        leases.insert(leases.end(), page->leases.begin(), page->leases.end());
         after = std::move(page->next);
     } while (!after.empty());
-    Reply reply =
-        success(call, call.context.receipt.served->revision, etcdserverpb::LeaseLeasesResponse());
-    reply.message += listed;
-    co_return reply;
+    const auto render = [&] {
+        std::ranges::sort(leases);
+        Reply reply = success(call, call.context.receipt.served->revision,
+                              etcdserverpb::LeaseLeasesResponse());
+        etcdserverpb::LeaseLeasesResponse one;  // messages can be joined
+        one.add_leases();
+        for (const ListLeases::Lease& lease : leases) {
+            one.mutable_leases(0)->set_id(lease.id);
+            one.AppendToString(&reply.message);
+        }
+        return reply;
+    };
+    constexpr std::size_t few_leases_max = 2'500;
+    co_return co_await call.service.worker().run(leases.size() > few_leases_max, render);
 }
 
 }  // namespace cairn::server::etcd

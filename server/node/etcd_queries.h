@@ -2,6 +2,7 @@
 // version 10. Plain values, for any thread.
 #pragma once
 
+#include <compare>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -46,9 +47,18 @@ struct ListLeases {
     std::string after;
     fsm::TokenId sender = 0;
 
+    // In the order of expiry.
+    struct Lease {
+        std::int64_t deadline_ns = 0;  // INT64_MAX: none
+        fsm::Index index = 0;          // of its grant or last renewal
+        fsm::LeaseId id = 0;
+
+        friend auto operator<=>(const Lease&, const Lease&) = default;
+    };
+
     struct Answer {
-        std::vector<fsm::LeaseId> ids;
-        std::string next;  // the `after` of the next page; empty: this is the last
+        std::vector<Lease> leases;  // unsorted
+        std::string next;           // the `after` of the next page; empty: this is the last
     };
 };
 

@@ -129,7 +129,9 @@ std::size_t EtcdReads::serve(AskedPointer<ListLeases> asked) {
         const fsm::LeaseId id = fsm::lease_id_of(lease->name());
         if (id != 0 && (sender != nullptr || tokens.empty()) &&
             fsm::may_use_lease(sender, *lease)) {
-            asked->answer.ids.push_back(id);
+            const std::int64_t deadline_ns = lease->deadline_ns();
+            asked->answer.leases.push_back(
+                {deadline_ns != 0 ? deadline_ns : INT64_MAX, lease->index(), id});
         }
         if (++work == leases_per_page) {
             asked->answer.next = lease->name();

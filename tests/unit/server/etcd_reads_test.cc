@@ -156,9 +156,12 @@ TEST_CASE("etcd reads: leases are listed in pages, for those who may use them") 
         const ListLeases::Answer first = bench.ask(ListLeases{"", sender})->answer;
         const ListLeases::Answer second = bench.ask(ListLeases{first.next, sender})->answer;
         CHECK((!first.next.empty() && second.next.empty()));
-        std::set<fsm::LeaseId> ids(first.ids.begin(), first.ids.end());
-        ids.insert(second.ids.begin(), second.ids.end());
-        CHECK(ids.size() == first.ids.size() + second.ids.size());
+        std::set<fsm::LeaseId> ids;
+        for (const ListLeases::Answer* const page : {&first, &second}) {
+            for (const ListLeases::Lease& lease : page->leases) {
+                CHECK(ids.insert(lease.id).second);
+            }
+        }
         return ids.size();
     };
     CHECK(count(admin) == 2'600);
