@@ -104,6 +104,7 @@ etcd_method_sources = files(
   'etcd/lock_support.cc',
   'etcd/methods.cc',
   'etcd/observe_stream.cc',
+  'etcd/range_stream.cc',
   'etcd/status.cc',
   'etcd/watch.cc',
   'etcd/watch_stream.cc',

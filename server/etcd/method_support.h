@@ -83,6 +83,7 @@ Awaitable<Reply> alarm(Call& call, std::string_view bytes);
 Awaitable<Reply> authenticate(Call& call, std::string_view bytes);
 
 std::shared_ptr<Stream> open_keep_alive(const Call& call, std::shared_ptr<Service> service);
+std::shared_ptr<Stream> open_range_stream(const Call& call, std::shared_ptr<Service> service);
 std::shared_ptr<Stream> open_watch(const Call& call, std::shared_ptr<Service> service);
 
 // What a stream keeps of its call, for its own calls to the service.

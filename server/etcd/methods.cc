@@ -22,6 +22,8 @@ std::vector<Method> list_methods() {
     using namespace etcdserverpb;  // NOLINT(google-build-using-namespace): every type is from there
     std::vector<Method> all = {
         method<RangeRequest, RangeResponse>("/etcdserverpb.KV/Range", "/kv/range", range),
+        method<RangeRequest, RangeStreamResponse>("/etcdserverpb.KV/RangeStream", "", nullptr,
+                                                  open_range_stream),
         method<PutRequest, PutResponse>("/etcdserverpb.KV/Put", "/kv/put", put),
         method<TxnRequest, TxnResponse>("/etcdserverpb.KV/Txn", "/kv/txn", txn),
         method<DeleteRangeRequest, DeleteRangeResponse>("/etcdserverpb.KV/DeleteRange",
