@@ -9,12 +9,18 @@
 namespace cairn::server::etcd {
 namespace {
 
-class KeepAliveStream final : public Stream, public std::enable_shared_from_this<KeepAliveStream> {
+class KeepAliveStream final : public Stream,
+                              public NeedsLeader,
+                              public std::enable_shared_from_this<KeepAliveStream> {
  public:
     KeepAliveStream(const Call& call, std::shared_ptr<Service> service)
-        : service_(std::move(service)), context_(stream_context(call)) {}
+        : service_(std::move(service)), context_(stream_context(call)) {
+        if (call.needs_leader) {
+            service_->require_leader(*this);
+        }
+    }
 
-    bool wants_request() const override { return renewals_.size() < renewals_max; }
+    bool wants_request() const override { return !failure_ && renewals_.size() < renewals_max; }
     void take_request(std::string_view bytes) override;
     void end_requests() override {
         has_all_requests_ = true;
@@ -23,6 +29,10 @@ class KeepAliveStream final : public Stream, public std::enable_shared_from_this
     bool next(std::string& out) override;
     std::optional<Status> end() const override;
     void close() override { on_ready = nullptr; }
+    void end_without_leader(const Problem& problem) override {
+        failure_ = status_for(problem);
+        announce();
+    }
 
  private:
     static constexpr std::size_t renewals_max = 64;
@@ -42,6 +52,7 @@ class KeepAliveStream final : public Stream, public std::enable_shared_from_this
     const Context context_;
     std::deque<Renewal> renewals_;  // their addresses stay the same
     bool has_all_requests_ = false;
+    std::optional<Status> failure_;  // ends it without waiting for renewals
 };
 
 void KeepAliveStream::take_request(std::string_view bytes) {
@@ -92,6 +103,9 @@ bool KeepAliveStream::next(std::string& out) {
 }
 
 std::optional<Status> KeepAliveStream::end() const {
+    if (failure_) {
+        return failure_;
+    }
     if (renewals_.empty()) {
         return has_all_requests_ ? std::optional(Status()) : std::nullopt;
     }

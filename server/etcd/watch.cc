@@ -10,15 +10,20 @@
 namespace cairn::server::etcd {
 namespace {
 
-// A response has several revisions up to these sizes.
-constexpr std::size_t response_events_max = 1000;
-constexpr std::size_t response_bytes_max = std::size_t{256} << 10;
+// One poll gathers this much. New events are sent then.
+constexpr std::size_t poll_events_max = 1000;
+constexpr std::size_t poll_bytes_max = std::size_t{256} << 10;
+// As in etcd, old events share a response, here up to these sizes. Most gRPC libraries refuse a
+// message over 4 MiB by default, so only a single revision makes a larger one.
+constexpr std::size_t replay_events_max = 10'000;
+constexpr std::size_t unfragmented_bytes_max = (std::size_t{4} << 20) - 1024;
+constexpr std::size_t fragmented_bytes_max = std::size_t{16} << 20;
 constexpr std::size_t fragment_bytes_max = std::size_t{1536} << 10;
 constexpr std::size_t revision_bytes_max = std::size_t{64} << 20;
 
 // A message of the subscription starts with one of these. That of an event goes on with the size of
 // its name in two bytes, the name, and the event as a field of a WatchResponse.
-enum class Tag : char { put = 'p', deletion = 'd', progress = 'q', gap = 'g', other = 'o' };
+enum class Tag : char { put = 'p', deletion = 'd', gap = 'g', other = 'o' };
 constexpr std::size_t event_head_bytes = 3;
 
 std::string_view name_in(std::string_view message) {
@@ -72,9 +77,7 @@ class WatchFormat final : public StreamFormat {
 
     SharedMessage mark(StreamMark mark, const fsm::Cursor& /*cursor*/,
                        std::uint64_t /*cluster*/) const override {
-        return tagged(mark == StreamMark::gap        ? Tag::gap
-                      : mark == StreamMark::progress ? Tag::progress
-                                                     : Tag::other);
+        return tagged(mark == StreamMark::gap ? Tag::gap : Tag::other);
     }
 
  private:
@@ -102,7 +105,8 @@ Watch::Watch(const etcdserverpb::WatchCreateRequest& request)
       start_revision_(static_cast<fsm::Index>(std::max<std::int64_t>(request.start_revision(), 0))),
       wants_previous_(request.prev_kv()),
       wants_progress_(request.progress_notify()),
-      allows_fragments_(request.fragment()) {
+      allows_fragments_(request.fragment()),
+      is_replaying_(start_revision_ != 0) {
     for (const int filter : request.filters()) {
         wants_puts_ = wants_puts_ && filter != etcdserverpb::WatchCreateRequest::NOPUT;
         wants_deletes_ = wants_deletes_ && filter != etcdserverpb::WatchCreateRequest::NODELETE;
@@ -129,10 +133,11 @@ void Watch::start(std::unique_ptr<Subscription> subscription, std::function<void
 
 Watch::Next Watch::poll(Service& service) {
     std::size_t taken = 0;
+    const std::size_t enough_bytes =
+        poll_bytes_max + (waits_for_more(service) ? gathered_bytes_ : 0);
     bool has_more = true;
-    while (has_more && taken++ < response_events_max &&
-           !(gathered_bytes_ >= response_bytes_max && has_whole_revision()) &&
-           !holds_too_much(service)) {
+    while (has_more && taken++ < poll_events_max && !is_in_fragments() &&
+           !(gathered_bytes_ >= enough_bytes && has_whole_revision()) && !holds_too_much(service)) {
         has_more = gather_one(service);
     }
     const bool has_failed = !subscription_ || subscription_->state() == Subscription::State::failed;
@@ -143,7 +148,10 @@ Watch::Next Watch::poll(Service& service) {
         return Next::failed;
     }
     if (has_whole_revision()) {
-        return Next::events;
+        if (!waits_for_more(service) || !(has_more || is_catching_up())) {
+            return Next::events;
+        }
+        return has_more ? Next::later : Next::nothing;
     }
     if (has_gap_ || holds_too_much(service)) {
         return Next::compacted;
@@ -154,8 +162,15 @@ Watch::Next Watch::poll(Service& service) {
     if (!gathered_.empty()) {
         subscription_->signal_progress();
     }
-    return std::exchange(is_quiet_, false) && wants_progress_ && gathered_.empty() ? Next::progress
-                                                                                   : Next::nothing;
+    const bool has_sent_all = gathered_.empty() && !is_catching_up();
+    is_replaying_ = is_replaying_ && !has_sent_all;
+    return std::exchange(owes_progress_, false) && has_sent_all ? Next::progress : Next::nothing;
+}
+
+// As in etcd, only events that the client gets put off progress.
+bool Watch::end_interval() {
+    owes_progress_ = std::exchange(is_quiet_, true) && wants_progress_;
+    return owes_progress_;
 }
 
 bool Watch::gather_one(Service& service) {
@@ -175,7 +190,6 @@ bool Watch::gather_one(Service& service) {
     }
     const auto tag = static_cast<Tag>(message->front());
     has_gap_ = tag == Tag::gap;
-    is_quiet_ = tag == Tag::progress;
     if (tag != Tag::put && tag != Tag::deletion) {
         return !has_gap_;
     }
@@ -201,25 +215,64 @@ bool Watch::holds_too_much(const Service& service) const {
             all.queued_bytes.value() > all.queued_bytes_max.value() + revision_bytes_max);
 }
 
+bool Watch::is_in_fragments() const {
+    return !gathered_.empty() && gathered_.front().index <= sent_index_;
+}
+
+bool Watch::is_catching_up() const {
+    return subscription_ && subscription_->is_catching_up();
+}
+
+// The hub can't take gathered events away, so they get only a small part of its memory.
+bool Watch::waits_for_more(const Service& service) const {
+    const StreamStatistics& all = service.statistics()->streams;
+    return is_replaying_ && !has_gap_ && !is_in_fragments() &&
+           gathered_.size() < replay_events_max &&
+           gathered_bytes_ < (allows_fragments_ ? fragmented_bytes_max : unfragmented_bytes_max) &&
+           all.queued_bytes.value() < all.queued_bytes_max.value() / 4;
+}
+
+// etcd gives old events the newest revision, even if more of them follow. Here only the last do.
+fsm::Index Watch::choose_revision(fsm::Index newest) const {
+    fsm::Index last = gathered_.front().index;
+    std::size_t bytes = 0;
+    fsm::Index fitting = last;  // the one before `last`, or the first, which always fits
+    for (const Gathered& event : gathered_) {
+        if (event.index > whole_index_) {
+            break;
+        }
+        fitting = event.index == last ? fitting : std::exchange(last, event.index);
+        bytes += event.message->size();
+        if (!allows_fragments_ && bytes > unfragmented_bytes_max) {
+            return fitting;
+        }
+    }
+    return is_replaying_ ? std::max(last, std::min(whole_index_, newest)) : last;
+}
+
 bool Watch::take_events(etcdserverpb::WatchResponse& response, std::string& out) {
+    if (!is_in_fragments()) {
+        sent_index_ = choose_revision(static_cast<fsm::Index>(response.header().revision()));
+    }
+    is_quiet_ = owes_progress_ = false;
     auto end = gathered_.begin();
     std::size_t bytes = 0;
-    for (; end != gathered_.end() && end->index <= whole_index_; ++end) {
+    for (; end != gathered_.end() && end->index <= sent_index_; ++end) {
         if (allows_fragments_ && bytes > 0 && bytes + end->message->size() > fragment_bytes_max) {
             break;
         }
         bytes += end->message->size();
     }
-    sent_index_ = std::prev(end)->index;
     response.mutable_header()->set_revision(static_cast<std::int64_t>(sent_index_));
-    response.set_fragment(end != gathered_.end() && end->index == sent_index_);
+    response.set_fragment(end != gathered_.end() && end->index <= sent_index_);
     response.AppendToString(&out);
     for (auto event = gathered_.begin(); event != end; ++event) {
         out += field_in(*event->message);
     }
     gathered_.erase(gathered_.begin(), end);
     gathered_bytes_ -= bytes;
-    if (gathered_.empty() && gathered_.capacity() > response_events_max / 10) {
+    is_replaying_ = is_replaying_ && (!gathered_.empty() || is_catching_up());
+    if (gathered_.empty() && gathered_.capacity() > poll_events_max / 10) {
         gathered_.shrink_to_fit();  // most watches are idle most of the time
     }
     return response.fragment();

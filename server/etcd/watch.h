@@ -3,6 +3,9 @@
 // Owned by its stream, on the gateway thread. It subscribes to the longest prefix of its range and
 // leaves the rest out. If the client is too slow for the subscription, it goes on from the node's
 // history; when that doesn't reach back far enough, it ends as compacted.
+//
+// Some clients resume after the revision in a response's header, so the watch has no unsent event
+// up to that revision, except in the response's later fragments.
 #pragma once
 
 #include <cstddef>
@@ -37,10 +40,14 @@ class Watch {
     void start(std::unique_ptr<Subscription> subscription, std::function<void()> on_ready);
 
     Next poll(Service& service);
-    // After Next::events: appends a response with them. `response` has its id and header. If it is
-    // a fragment, which this returns, the stream must send nothing else before the rest.
+    // After Next::events: appends a response with them. `response` has its id, and the node's
+    // revision. If it is a fragment, which this returns, the stream must send nothing else before
+    // the rest.
     bool take_events(etcdserverpb::WatchResponse& response, std::string& out);
     Problem problem() const;
+
+    // Ends an interval of progress messages. Returns whether one is due; poll() then says so.
+    bool end_interval();
 
     // It has sent everything up to this entry, and nothing after sent_index().
     fsm::Index complete_index() const;
@@ -64,6 +71,12 @@ class Watch {
     bool gather_one(Service& service);
     bool has_whole_revision() const;
     bool holds_too_much(const Service& service) const;
+    bool is_in_fragments() const;
+    bool is_catching_up() const;
+    // Whether old events wait for more, to share a response with them.
+    bool waits_for_more(const Service& service) const;
+    // For the next response's header. `newest` is the node's revision.
+    fsm::Index choose_revision(fsm::Index newest) const;
 
     std::string first_;
     std::string end_;
@@ -80,7 +93,9 @@ class Watch {
     std::size_t gathered_bytes_ = 0;
     fsm::Index whole_index_ = 0;  // gathered_ lacks nothing up to this entry
     fsm::Index sent_index_ = 0;
-    bool is_quiet_ = false;
+    bool is_replaying_;     // it hasn't sent all events from before its creation
+    bool is_quiet_ = true;  // it has sent no events in this interval
+    bool owes_progress_ = false;
     bool has_gap_ = false;
 };
 

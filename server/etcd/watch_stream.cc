@@ -1,6 +1,7 @@
 // Watch: one stream with many watches, which take turns. Requests are carried out one at a time, so
 // their responses are in order.
 #include <algorithm>
+#include <chrono>
 #include <deque>
 #include <map>
 #include <memory>
@@ -16,12 +17,18 @@ using etcdserverpb::WatchResponse;
 using WatchId = std::int64_t;
 constexpr WatchId no_watch = -1;
 
-class WatchStream final : public Stream, public std::enable_shared_from_this<WatchStream> {
+class WatchStream final : public Stream,
+                          public NeedsLeader,
+                          public std::enable_shared_from_this<WatchStream> {
  public:
     WatchStream(const Call& call, std::shared_ptr<Service> service)
         : service_(std::move(service)),
           context_(stream_context(call)),
-          needs_leader_(call.needs_leader) {}
+          needs_leader_(call.needs_leader) {
+        if (needs_leader_) {
+            service_->require_leader(*this);
+        }
+    }
 
     bool wants_request() const override { return !is_busy_ && replies_.size() < replies_max; }
     void take_request(std::string_view bytes) override;
@@ -32,6 +39,7 @@ class WatchStream final : public Stream, public std::enable_shared_from_this<Wat
         on_ready = nullptr;
         finish({});
     }
+    void end_without_leader(const Problem& problem) override { finish(status_for(problem)); }
 
  private:
     static constexpr std::size_t replies_max = 16;
@@ -51,6 +59,7 @@ class WatchStream final : public Stream, public std::enable_shared_from_this<Wat
     void refuse_watch(std::string reason);
     void refuse_watch(const Problem& problem);
     void mark_ready(WatchId id);
+    void start_interval();
 
     // These return whether they have appended a response.
     bool serve_watch(WatchId id, std::string& out);
@@ -75,6 +84,7 @@ class WatchStream final : public Stream, public std::enable_shared_from_this<Wat
     std::deque<WatchResponse> replies_;
     bool is_busy_ = false;
     fsm::Index progress_wanted_ = 0;  // the revision that a progress request waits for; 0: none
+    std::unique_ptr<Timer> interval_timer_;  // from the first watch with progress_notify on
     std::optional<Status> end_;
 };
 
@@ -143,7 +153,29 @@ Task WatchStream::create(const etcdserverpb::WatchCreateRequest& request) {
         // An earlier progress would make a client resume this watch before its creation.
         progress_wanted_ = progress_wanted_ == 0 ? 0 : revisions->revision;
         mark_ready(id);
+        if (request.progress_notify() && !interval_timer_) {
+            interval_timer_ = std::make_unique<Timer>(service_->executor());
+            start_interval();
+        }
     }
+}
+
+// As in etcd, all watches of a stream have the same intervals.
+void WatchStream::start_interval() {
+    interval_timer_->expires_after(
+        std::chrono::milliseconds(service_->options().etcd_progress_interval_ms));
+    interval_timer_->async_wait([weak = weak_from_this()](boost::system::error_code /*canceled*/) {
+        const std::shared_ptr<WatchStream> self = weak.lock();
+        if (!self || self->end_) {
+            return;
+        }
+        for (const auto& [id, entry] : self->watches_) {
+            if (entry.watch->end_interval()) {
+                self->mark_ready(id);
+            }
+        }
+        self->start_interval();
+    });
 }
 
 WatchId WatchStream::choose_id(WatchId wanted) {
@@ -258,7 +290,7 @@ bool WatchStream::serve_watch(WatchId id, std::string& out) {
         response.set_compact_revision(static_cast<std::int64_t>(
             std::max({revision, complete + 2, watch.start_revision() + 1})));
         watches_.erase(found);
-    } else if (watch.start_revision() <= complete + 1) {
+    } else if (watch.start_revision() <= complete) {
         response.mutable_header()->set_revision(static_cast<std::int64_t>(complete));
     } else {
         return false;
@@ -303,6 +335,7 @@ void WatchStream::finish(Status status) {
     }
     watches_.clear();
     ready_.clear();
+    interval_timer_ = nullptr;
     announce();
 }
 

@@ -97,6 +97,7 @@ void set_client_limits(const ServeOptions& options, const ClientLimits& limits,
                        ServiceOptions& service) {
     service.long_polls_max = long_polls_max(options, limits.connections_max);
     service.commands_max = limits.commands_max;
+    service.etcd_progress_interval_ms = options.etcd_progress_interval_ms;
     service.streams.subscriptions_max = limits.streams_max;
     service.streams.queued_bytes_max = 2 * limits.buffered_bytes_max / limits.gateways();
     apply_deprecated_options(options, limits.gateways(), service);

@@ -36,7 +36,8 @@ inline constexpr std::string_view too_much_buffered =
 struct ServiceOptions {
     std::size_t max_value_bytes = std::size_t{1} << 20;
     int default_timeout_ms = 5000;
-    bool lease_reads = false;  // otherwise Consistency::lease is linearizable
+    bool lease_reads = false;              // otherwise Consistency::lease is linearizable
+    int etcd_progress_interval_ms = 9000;  // of quiet watches with progress_notify
     StreamLimits streams;
     std::shared_ptr<AuditLog> audit_log;  // null: none
     // Of all services that have copies of these options. Valid tokens always work, so that a broken
@@ -123,6 +124,8 @@ class Service {
     const std::shared_ptr<GatewayStatistics>& statistics() const { return statistics_; }
     // See StreamHub::note_blocked().
     void note_blocked(BlockedReader& reader) { hub_.note_blocked(reader); }
+    // See StreamHub::require_leader().
+    void require_leader(NeedsLeader& stream) { hub_.require_leader(stream); }
     std::size_t stream_count() const { return hub_.size(); }
 
  private:

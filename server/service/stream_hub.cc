@@ -164,6 +164,11 @@ void StreamHub::beat(std::chrono::steady_clock::time_point now) {
         subscription->beat(beat);
         beat_interval_ = std::min(beat_interval_, subscription->beat_interval());
     }
+    while (beat.is_cut_off && !needing_leader_.empty()) {
+        NeedsLeader& stream = needing_leader_.front();
+        needing_leader_.pop_front();
+        stream.end_without_leader(problem_of(Failure::no_leader, {}, view_.leader.load(), false));
+    }
 }
 
 // Frees what no client needs any more, and ends the streams of those who need more than is kept.

@@ -41,6 +41,14 @@ class BlockedReader : public AutoUnlinkHook {
     virtual void give_up() = 0;
 };
 
+// A stream that ends when the node is cut off from its cluster, with or without subscriptions.
+class NeedsLeader : public AutoUnlinkHook {
+ public:
+    virtual ~NeedsLeader() = default;
+    // Called once, from a beat. May destroy subscriptions.
+    virtual void end_without_leader(const Problem& problem) = 0;
+};
+
 class StreamHub : public EventListener {
  public:
     // Registers itself as the backend's listener until it is stopped or destroyed.
@@ -63,6 +71,8 @@ class StreamHub : public EventListener {
 
     // Until it unlinks itself. It may have to give up, also at once.
     void note_blocked(BlockedReader& reader);
+    // Until it unlinks itself or is ended.
+    void require_leader(NeedsLeader& stream) { needing_leader_.push_back(stream); }
 
     // Frees memory, then beats. To be called a few times per second.
     void tick(std::chrono::steady_clock::time_point now);
@@ -127,6 +137,7 @@ class StreamHub : public EventListener {
     fsm::Index applied_index_ = 0;  // of the newest batch
     fsm::Cursor newest_{0, 0};      // of the first event in the newest batch that had any
     AutoUnlinkList<BlockedReader> blocked_;
+    AutoUnlinkList<NeedsLeader> needing_leader_;
     std::size_t owed_bytes_ = 0;  // of all subscriptions
     std::size_t relieve_above_;   // queued bytes, without those
     std::uint64_t ticks_ = 0;

@@ -78,6 +78,8 @@ class Subscription : public AutoUnlinkHook {
     // The next message to send; null if there is none now. After null, on_ready announces more.
     SharedMessage next();
     bool has_next() const;
+    // More of what happened before now is on its way.
+    bool is_catching_up() const { return !owed_.empty() || (!topic_ && !is_undecided_); }
 
     // Where to resume: the place after the last message taken. None before the first message of a
     // stream that began without a cursor.

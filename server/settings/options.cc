@@ -228,6 +228,10 @@ void add_client_options(CLI::App& app, ServeOptions& options) {
         "Time for a client to send a request, 100 to 600000. Other limits\n"
         "follow: twice as long to read a response, 6 times for a silent\n"
         "WebSocket, 7.5 times between two requests");
+    add(app, "etcd-progress-interval-ms", "MS", options.etcd_progress_interval_ms,
+        whole_number(100, 86'400'000),
+        "Interval of progress messages to quiet etcd watches that set\n"
+        "progress_notify, 100 to 86400000");
     add(app, "max-buffered-bytes", "BYTES", options.max_buffered_bytes,
         whole_number<std::uint64_t>(1U << 20U, std::uint64_t{1} << 40U),
         "Memory for large requests in progress and unread responses,\n"

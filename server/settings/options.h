@@ -70,6 +70,7 @@ struct ServeOptions {
     std::optional<int> max_connections_per_address;  // none: see Seat
     int default_timeout_ms = 5000;
     int client_timeout_ms = 10000;
+    int etcd_progress_interval_ms = 9000;
     std::optional<std::uint64_t> max_buffered_bytes;  // none: what fits into the memory
 
     // Those that were given, by name. See server/program/deprecated_options.h.

@@ -63,8 +63,10 @@ std::string response_text(const WatchResponse& response) {
 // The first entry raises the version, so the first write has revision 2.
 class WatchBench {
  public:
-    explicit WatchBench(const StreamLimits& limits = {})
-        : service_(Service::start(loop_.get_executor(), node_, {.streams = limits})) {
+    explicit WatchBench(const StreamLimits& limits = {}, int progress_interval_ms = 600'000)
+        : service_(Service::start(
+              loop_.get_executor(), node_,
+              {.etcd_progress_interval_ms = progress_interval_ms, .streams = limits})) {
         std::string raise;
         fsm::encode_version(fsm::latest_version, raise);
         apply(raise);
@@ -354,7 +356,7 @@ TEST_CASE("etcd watch: progress that was asked for earlier isn't below the start
 }
 
 TEST_CASE("etcd watch: only a quiet watch with progress_notify gets progress unasked") {
-    WatchBench bench({.progress_interval_ms = 1});
+    WatchBench bench({}, 1);
     WatchCreateRequest notified = watch_of("a");
     notified.set_progress_notify(true);
     bench.create(watch_of("a"));
@@ -403,7 +405,7 @@ TEST_CASE("etcd watch: events have previous values if asked, and filters leave s
     CHECK(bench.lines() == Texts{"1 at 4 created", "1 at 4 -a@4"});
     request.set_filters(0, WatchCreateRequest::NODELETE);
     bench.create(request);
-    CHECK(bench.lines() == Texts{"2 at 4 created", "2 at 3 +a@2 +a@3"});
+    CHECK(bench.lines() == Texts{"2 at 4 created", "2 at 4 +a@2 +a@3"});
 }
 
 TEST_CASE("etcd watch: one that starts too early is compacted, and the stream goes on") {
@@ -476,8 +478,7 @@ TEST_CASE("etcd watch: a long history of other keys is passed in several parts")
     bench.write(last);
     bench.create(watch_of("a", "b", 2));
     bench.ask_for_progress();
-    CHECK(bench.lines() ==
-          Texts{"0 at 802 created", "0 at 2 +a@2", "0 at 802 +a1@802 +a2@802", "-1 at 802"});
+    CHECK(bench.lines() == Texts{"0 at 802 created", "0 at 802 +a@2 +a1@802 +a2@802", "-1 at 802"});
     CHECK(bench.parts_answered == 2);
 }
 
