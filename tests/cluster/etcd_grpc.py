@@ -30,6 +30,7 @@ def _factory():
 @functools.cache
 def message_type(method, suffix):
     name = {"Compact": "Compaction"}.get(method, method) + suffix
+    name = {"RangeStreamRequest": "RangeRequest"}.get(name, name)
     return _factory().GetPrototype(_factory().pool.FindMessageTypeByName(f"etcdserverpb.{name}"))
 
 
@@ -68,11 +69,11 @@ def _error_for(error):
 
 
 class Grpc(etcd.Calls):
-    """One connection. `tls` has the arguments of grpc.ssl_channel_credentials."""
+    """One connection. `tls` has the arguments of grpc.ssl_channel_credentials, `options` those of the channel."""
 
-    def __init__(self, port, host="127.0.0.1", token=None, tls=None, needs_leader=False):
+    def __init__(self, port, host="127.0.0.1", token=None, tls=None, needs_leader=False, options=()):
         options = [("grpc.enable_http_proxy", 0), ("grpc.max_receive_message_length", -1),
-                   ("grpc.use_local_subchannel_pool", 1)]
+                   ("grpc.use_local_subchannel_pool", 1), *options]
         if tls:
             self.channel = grpc.secure_channel(f"ipv4:{host}:{port}", grpc.ssl_channel_credentials(*tls), options)
         else:
@@ -91,6 +92,15 @@ class Grpc(etcd.Calls):
 
     def call(self, method, **request):
         return decode(method, self.request(path_of(method), encode(method, request)))
+
+    def chunks(self, **request):
+        """Yields the parts of RangeStream. They are taken from the connection only as they are asked for."""
+        call = self.channel.unary_stream("/etcdserverpb.KV/RangeStream")
+        try:
+            for response in call(encode("RangeStream", request), timeout=60.0 * harness.slowness, metadata=self.metadata):
+                yield decode("RangeStream", response)["range_response"]
+        except grpc.RpcError as error:
+            raise _error_for(error) from None
 
     def stream(self, method, *requests):
         """More requests can follow with send()."""
@@ -117,6 +127,9 @@ class GrpcStream(etcd.Messages):
 
     def send(self, request):
         self.requests.put(encode(self.method, request))
+
+    def end_requests(self):
+        self.requests.put(None)
 
     def receive(self, timeout=15.0):
         try:

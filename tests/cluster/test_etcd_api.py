@@ -115,6 +115,17 @@ def test_a_lease_expires_unless_it_is_renewed(etcd_cluster, name):
         client.call("LeaseRevoke", ID=renewed)  # its expiry would change the revision in the middle of a later test
 
 
+def test_leases_are_listed_by_expiry(etcd_cluster):
+    with etcd.client(etcd_cluster.nodes[0]) as client:
+        def listed():
+            return [lease["ID"] for lease in client.call("LeaseLeases")["leases"] if lease["ID"] in leases]
+
+        leases = [client.grant(ttl) for ttl in (9000, 600, 600, 600, 600, 600)]
+        assert listed() == [*leases[1:], leases[0]]
+        client.keep_alive(leases[1])
+        assert listed() == [*leases[2:], leases[1], leases[0]]
+
+
 def test_compaction_leaves_the_history_of_the_http_api(etcd_cluster, name):
     with etcd.client(etcd_cluster.nodes[0]) as client:
         old, new = client.put(name, "old"), client.put(name, "new")
@@ -193,5 +204,3 @@ def test_other_methods_name_the_way_in_cairn(etcd_cluster):
                                    ("Maintenance/Defragment", "maintenance/defragment", "defragment")):
             for error in (error_of(grpc.request, f"/etcdserverpb.{method}"), error_of(gateway.call, path)):
                 assert error.code == etcd.UNIMPLEMENTED and hint in error.message, (method, error)
-        # Kubernetes tries it, and falls back to Range on exactly this code.
-        assert error_of(grpc.request, "/etcdserverpb.KV/RangeStream").code == etcd.UNIMPLEMENTED

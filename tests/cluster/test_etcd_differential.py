@@ -1,11 +1,13 @@
 """The same random requests and watches go to a real etcd and to three nodes of Cairn, over gRPC and JSON. Responses, events
-and errors must be equal, except for the numbering of revisions.
+and errors must be equal, except for the numbering of revisions. So must the progress messages of each kind of watch, and the
+ways in which streams end.
 
 TEST_ETCD names another etcd program than the one on PATH. TEST_ETCD_SEED is the first seed of the long test.
 """
 import bisect
 import collections
 import contextlib
+import functools
 import os
 import pprint
 import random
@@ -13,6 +15,7 @@ import time
 
 import cluster as harness
 import etcd
+import etcd_streams
 from etcd_grpc import Grpc
 from etcd_requests import FAR_FUTURE, FEW_KEYS, LEASES, MANY_KEYS, Requests, contains
 
@@ -336,3 +339,71 @@ def test_many_seeds(make_cluster):
 
 
 test_many_seeds.deadline_seconds = 600
+
+
+@contextlib.contextmanager
+def single_nodes(make_cluster):
+    """One of etcd and one of Cairn, with progress messages every 100 ms."""
+    cluster = make_cluster(1, etcd=True, options=["--unsafe-no-fsync", "--etcd-progress-interval-ms=100"])
+    with etcd.Reference("--unsafe-no-fsync", "--experimental-watch-progress-notify-interval=100ms") as reference:
+        yield reference, cluster.nodes[0]
+
+
+def observe_scenario(scenario, kind, server):
+    with kind(server.etcd_port) as client:
+        return scenario(client, f"/{scenario.__name__}/{kind.__name__}/")
+
+
+def compare_scenarios(reference, node, scenarios):
+    """All at once, since they mostly wait."""
+    results = [(scenario, kind, *(harness.in_background(functools.partial(observe_scenario, scenario, kind, server))
+                                  for server in (reference, node)))
+               for scenario, kind in scenarios]
+    for scenario, kind, of_reference, own in results:
+        check_equal(of_reference(), own(), f"{scenario.__name__} over {kind.__name__}")
+
+
+def test_progress_messages_and_ends_of_streams(make_cluster):
+    with single_nodes(make_cluster) as (reference, node):
+        compare_scenarios(reference, node, [(etcd_streams.headers_of_old_events, Grpc)])
+        compare_scenarios(reference, node, [
+            *((scenario, Grpc) for scenario in etcd_streams.OVER_GRPC),
+            *((scenario, kind) for scenario in etcd_streams.OVER_BOTH for kind in (Grpc, etcd.Json))])
+
+
+@harness.long
+def test_progress_of_watches_that_start_in_the_future(make_cluster):
+    with single_nodes(make_cluster) as (reference, node):
+        for scenario, expected in etcd_streams.SINCE_3_5_22.items():
+            for server in (reference, node) if reference.version >= (3, 5, 22) else (node,):
+                check_equal(expected, observe_scenario(scenario, Grpc, server), scenario.__name__)
+
+
+@harness.long
+def test_streams_without_a_leader(make_cluster):
+    def observe(server, lose_leader):
+        with Grpc(server.etcd_port, needs_leader=True) as strict, Grpc(server.etcd_port) as patient:
+            ending, lasting = etcd_streams.idle_streams(strict), etcd_streams.idle_streams(patient)
+            lose_leader()
+            ends = {name: etcd_streams.rest(stream) for name, stream in ending.items()}
+            ends |= {f"new {method}": etcd_streams.rest(strict.stream(method)) for method in ("Watch", "LeaseKeepAlive")}
+            return ends, {name: etcd_streams.is_silent(stream) for name, stream in lasting.items()}
+
+    cluster = make_cluster(etcd=True)
+    with etcd.Reference() as reference, etcd.Json(reference.etcd_port) as client:
+        absent = {"peerURLs": [f"http://127.0.0.1:{harness.free_port()}"]}
+        expected = observe(reference, lambda: client.call("cluster/member/add", **absent))
+    check_equal(expected, observe(cluster.nodes[0], lambda: [node.kill() for node in cluster.nodes[1:]]), "without a leader")
+
+
+@harness.long
+def test_streams_of_a_server_that_stops(make_cluster):
+    """Clients open a stream again if it ends with this code, whatever the text."""
+    def observe(server, stop):
+        with Grpc(server.etcd_port) as client:
+            streams = etcd_streams.idle_streams(client)
+            stop()
+            return {name: etcd.error_of(stream.receive).code for name, stream in streams.items()}
+
+    with single_nodes(make_cluster) as (reference, node):
+        check_equal(observe(reference, reference.process.terminate), observe(node, node.terminate), "stopping")

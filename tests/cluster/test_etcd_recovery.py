@@ -104,12 +104,12 @@ def test_without_a_majority(make_cluster):
         renewals = strict.stream("LeaseKeepAlive", {"ID": lease})
         assert renewals.receive()["TTL"] == 600
         ending, lasting = strict.watch(key="/k"), patient.watch(key="/k")
+        without_watches = strict.stream("Watch")
         others = [node for node in cluster.nodes if node is not left]
         for node in others:
             node.kill()
-        assert error_of(ending.receive).args == NO_LEADER
-        renewals.send({"ID": lease})
-        assert error_of(renewals.receive).args == NO_LEADER
+        for stream in (ending, without_watches, renewals, strict.stream("Watch")):
+            assert error_of(stream.receive).args == NO_LEADER
         assert error_of(strict.get, "/k").args == error_of(strict.watch, key="/k").args == NO_LEADER
         assert patient.get("/k", serializable=True)["value"] == b"before"
         assert "leader" not in patient.call("Status") and not left.serves_etcd()
