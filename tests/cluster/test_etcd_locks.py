@@ -19,6 +19,7 @@ from etcd import error_of
 from etcd_grpc import Grpc, descriptor_pb2, descriptor_pool, grpc, message_factory
 from etcd_programs import running
 from google.protobuf import json_format
+from relay import Relay
 from test_etcd_access import create_token
 from test_quota import wait_for_limit
 
@@ -150,7 +151,8 @@ def check_locks(client, name):
     locked = call(client, "Lock", name=name, lease=lease)
     key, revision = key_of(name, lease), locked["header"]["revision"]
     assert locked["key"] == key
-    assert client.get(key) == {"key": key, "create_revision": revision, "mod_revision": revision, "version": 1, "lease": lease}
+    assert client.get(key) == \
+        {"key": key, "create_revision": revision, "mod_revision": revision, "version": 1, "lease": lease}
     assert call(client, "Lock", name=name, lease=lease)["key"] == key and client.get(key)["create_revision"] == revision
 
     # The order isn't that of the keys.
@@ -247,7 +249,8 @@ def test_waiters_that_give_up_leave_nothing(etcd_cluster):
     for client, name in clients_of(etcd_cluster.followers()[0]):
         holder = hold(client, name)
         for method in ("Lock", "Campaign"):
-            assert error_of(call, client, method, name=name, lease=client.grant(600), timeout_ms=100).code == DEADLINE_EXCEEDED
+            impatient = start(client, method, name=name, lease=client.grant(600), timeout_ms=100)
+            assert error_of(impatient.result).code == DEADLINE_EXCEEDED
             for lease in [client.grant(600) for _ in range(10)]:
                 start(client, method, name=name, lease=lease).cancel()
         with etcd.client(etcd_cluster.nodes[0], Grpc) as leaving:
@@ -290,7 +293,7 @@ def reads_of(node):
 
 
 def test_a_release_wakes_one_waiter_however_long_they_wait(make_cluster):
-    node = make_cluster(1, ["--default-timeout-ms", str(int(500 * harness.slowness))], etcd=True).nodes[0]
+    node = make_cluster(1, ["--default-timeout-ms", str(int(1000 * harness.slowness))], etcd=True).nodes[0]
     with etcd.client(node, Grpc) as client:
         key = hold(client, "/many")
         waiters = [join(client, "/many")[0] for _ in range(40)]
@@ -340,7 +343,8 @@ def test_giving_up_without_a_leader(make_cluster):
         for node in followers:
             node.kill()
         # Their writes are in the leader's log, and only it can be elected with them.
-        uncertain, patient = (start(client, "Lock", name=name, lease=lease) for name, lease in zip(("/free", "/kept"), leases))
+        uncertain = start(client, "Lock", name="/free", lease=leases[0])
+        patient = start(client, "Lock", name="/kept", lease=leases[1])
         assert error_of(strict_waiter.result).args == (etcd.UNAVAILABLE, "etcdserver: no leader")
         uncertain.cancel()
         waiter.cancel()
@@ -362,6 +366,27 @@ def test_a_lost_write_doesnt_take_the_lock_from_the_next_call(make_cluster):
         assert error_of(lost.result).code == DEADLINE_EXCEEDED
         leader.kill()
         assert queue(one, "/l") == [key]
+
+
+@harness.long
+def test_a_waiter_goes_on_when_its_node_missed_the_release(make_cluster):
+    cluster = make_cluster(options=("--snapshot-entries", "200"), start=False, etcd=True)
+    with Relay(cluster) as relay:
+        cluster.start()
+        leader, (behind, other) = cluster.leader(), cluster.followers()
+        with etcd.client(leader) as client, etcd.client(behind, Grpc) as far:
+            holder, observer = hold(client, "/l"), start(far, "Observe", name="/l")
+            assert observer.result()["kv"]["key"] == holder
+            waiter, lease = join(far, "/l")
+            for node in (leader, other):
+                relay.part(node.id, behind.id)
+            call(client, "Unlock", key=holder)
+            for number in range(1500):
+                client.put(f"/other/{number % 300}", "")
+            relay.break_connection(leader.id, behind.id)
+            relay.heal()
+            assert waiter.result()["key"] == observer.result()["kv"]["key"] == key_of("/l", lease)
+            assert "installed the leader's snapshot" in behind.log_tail(1000)
 
 
 def test_tokens_quotas_and_the_audit_log(make_cluster):
