@@ -19,7 +19,12 @@ class RangeStream final : public Stream,
     RangeStream(const Call& call, std::shared_ptr<Service> service)
         : service_(std::move(service)),
           context_(stream_context(call)),
-          needs_leader_(call.needs_leader) {}
+          needs_leader_(call.needs_leader) {
+        ++open_count;
+    }
+    ~RangeStream() override { --open_count; }
+    RangeStream(const RangeStream&) = delete;
+    RangeStream& operator=(const RangeStream&) = delete;
 
     bool wants_request() const override { return !has_request_; }
     void take_request(std::string_view bytes) override;
@@ -42,11 +47,13 @@ class RangeStream final : public Stream,
     void give_up() override { finish({GrpcCode::unavailable, std::string(too_much_buffered)}); }
 
  private:
-    static constexpr std::size_t chunk_bytes_max = std::size_t{1} << 20;  // or one key
+    static inline thread_local std::size_t open_count = 0;  // of this gateway
     static constexpr std::size_t item_overhead_bytes = sizeof(fsm::RangeItem);
     static constexpr std::int64_t first_chunk_keys_max = 1000;
 
     static Task read_chunk(std::shared_ptr<RangeStream> self);
+    // A single key can exceed it.
+    std::size_t chunk_bytes_max() const;
     void keep_chunk(fsm::TxnReading reading);
     void drop_chunk();
     void finish(Status status);
@@ -109,7 +116,15 @@ Task RangeStream::read_chunk(std::shared_ptr<RangeStream> self) {
     }
 }
 
+// Large chunks need fewer reads of the past. But Kubernetes opens dozens of streams at once, and
+// all of them must fit into the memory.
+std::size_t RangeStream::chunk_bytes_max() const {
+    const std::size_t share = service_->options().streams.queued_bytes_max / 8 / open_count;
+    return std::clamp(share, std::size_t{16} << 10, std::size_t{1} << 20);
+}
+
 void RangeStream::keep_chunk(fsm::TxnReading reading) {
+    const std::size_t bytes_max = chunk_bytes_max();
     fsm::RangeResult& result = reading.ranges.front();
     if (!summary_.has_header()) {
         set_header(service_->view(), reading.revision, *summary_.mutable_header());
@@ -123,7 +138,7 @@ void RangeStream::keep_chunk(fsm::TxnReading reading) {
     for (fsm::RangeItem& item : result.items) {
         const std::size_t bytes =
             item_overhead_bytes + item.name.size() + item.value.bytes.or_empty().size();
-        if (keys > 0 && (keys == rest_.limit() || chunk_bytes_ + bytes > chunk_bytes_max)) {
+        if (keys > 0 && (keys == rest_.limit() || chunk_bytes_ + bytes > bytes_max)) {
             break;
         }
         chunk_.push_back(std::move(item));
@@ -135,8 +150,7 @@ void RangeStream::keep_chunk(fsm::TxnReading reading) {
         rest_.set_key(chunk_.back().name + '\0');
         rest_.set_limit(rest_.limit() > 0 ? rest_.limit() - keys : 0);
         // As many as fill a chunk, if the next keys are like these.
-        chunk_keys_max_ =
-            1 + static_cast<std::int64_t>(chunk_.size() * chunk_bytes_max / chunk_bytes_);
+        chunk_keys_max_ = 1 + static_cast<std::int64_t>(chunk_.size() * bytes_max / chunk_bytes_);
     }
     has_chunk_ = true;
     service_->statistics()->streams.queued_bytes.add(chunk_bytes_);

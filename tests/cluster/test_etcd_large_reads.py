@@ -1,4 +1,5 @@
 """What is too much for one message of the etcd API: RangeStream, and the old events of a watch."""
+import contextlib
 import itertools
 
 import cluster as harness
@@ -54,6 +55,17 @@ def test_a_range_stream_is_read_at_one_revision_as_the_client_takes_it(make_clus
         client.call("Compact", revision=newest)
         assert error_of(list, overtaken).args == error_of(client.get, "app/", revision=revision).args
         assert error_of(list, reader.chunks(**prefix(""))).args == DENIED
+
+
+@harness.long
+def test_many_range_streams_share_little_memory(make_cluster):
+    node = make_cluster(1, etcd=True, options=[f"--max-buffered-bytes={16 * MIB}"]).nodes[0]
+    with etcd.client(node, Grpc) as client, contextlib.ExitStack() as readers:
+        put_many(client, [str(number) for number in range(600)], value=bytes(5000))
+        streams = [readers.enter_context(etcd.client(node, Grpc, options=SMALL_WINDOW)).chunks(**prefix(""))
+                   for _ in range(60)]
+        begun = [itertools.chain([next(stream)], stream) for stream in streams]
+        assert [len(merged(chunks)["kvs"]) for chunks in begun] == [600] * 60
 
 
 def test_range_streams_that_are_refused(etcd_cluster):
