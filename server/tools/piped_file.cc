@@ -12,6 +12,7 @@
 
 #include "raft/disk/snapshot_format.h"
 #include "server/base/machine.h"
+#include "server/tools/read_only_files.h"
 
 namespace cairn::server {
 namespace {
@@ -22,11 +23,7 @@ constexpr std::size_t piped_piece_bytes = std::size_t{1} << 20;
 // All but the last have piped_piece_bytes. There is at least one.
 using Pieces = std::vector<std::string>;
 
-boost::system::error_code read_only() {
-    return make_error_code(boost::system::errc::read_only_file_system);
-}
-
-class PipedFile final : public raft::File {
+class PipedFile final : public ReadOnlyFile {
  public:
     explicit PipedFile(const Pieces& pieces) : pieces_(pieces) {}
 
@@ -42,32 +39,18 @@ class PipedFile final : public raft::File {
     raft::IoResult<std::uint64_t> size() override {
         return (pieces_.size() - 1) * piped_piece_bytes + pieces_.back().size();
     }
-    raft::IoResult<void> write_at(std::uint64_t, std::span<const std::string_view>) override {
-        return read_only();
-    }
-    raft::IoResult<void> sync() override { return read_only(); }
 
  private:
     const Pieces& pieces_;
 };
 
-class PipedFileSystem final : public raft::FileSystem {
+class PipedFileSystem final : public OneFileSystem {
  public:
     explicit PipedFileSystem(Pieces pieces) : pieces_(std::move(pieces)) {}
 
     raft::IoResult<std::unique_ptr<raft::File>> open(const std::string&, OpenMode) override {
         return std::unique_ptr<raft::File>(std::make_unique<PipedFile>(pieces_));
     }
-    raft::IoResult<bool> exists(const std::string&) override { return true; }
-    raft::IoResult<void> create_directories(const std::string&) override { return read_only(); }
-    raft::IoResult<void> rename(const std::string&, const std::string&) override {
-        return read_only();
-    }
-    raft::IoResult<void> remove(const std::string&) override { return read_only(); }
-    raft::IoResult<std::vector<std::string>> list(const std::string&) override {
-        return make_error_code(boost::system::errc::not_a_directory);
-    }
-    raft::IoResult<void> sync_directory(const std::string&) override { return read_only(); }
 
  private:
     const Pieces pieces_;

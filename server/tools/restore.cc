@@ -1,16 +1,92 @@
 #include "server/tools/restore.h"
 
 #include <algorithm>
+#include <memory>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "raft/disk/data_directory.h"
+#include "server/base/backup_trailer.h"
 #include "server/node/new_cluster.h"
 #include "server/node/value_group.h"
+#include "server/tools/read_only_files.h"
 
 namespace cairn::server {
 namespace {
+
+// The first bytes of a file.
+class FileBeginning final : public ReadOnlyFile {
+ public:
+    FileBeginning(raft::File& file, std::uint64_t bytes) : file_(file), bytes_(bytes) {}
+
+    raft::IoResult<void> read_at(std::uint64_t offset, std::size_t bytes,
+                                 std::string& out) override {
+        const std::uint64_t left = bytes_ - std::min(offset, bytes_);
+        return file_.read_at(offset, std::min<std::uint64_t>(bytes, left), out);
+    }
+    raft::IoResult<std::uint64_t> size() override { return bytes_; }
+
+ private:
+    raft::File& file_;
+    const std::uint64_t bytes_;
+};
+
+// The backup in a file of `etcdctl snapshot save`; see backup_trailer.h.
+class BackupBeforeTrailer final : public OneFileSystem {
+ public:
+    BackupBeforeTrailer(std::unique_ptr<raft::File> file, std::uint64_t file_bytes,
+                        std::uint64_t backup_bytes)
+        : file_(std::move(file)), file_bytes_(file_bytes), backup_bytes_(backup_bytes) {}
+
+    // Null if the file has no trailer, or can't be read: reading it as a backup then says why.
+    static std::unique_ptr<BackupBeforeTrailer> find(raft::FileSystem& files,
+                                                     const std::string& path) {
+        auto file = files.open(path, OpenMode::read);
+        if (!file) {
+            return nullptr;
+        }
+        const raft::IoResult<std::uint64_t> size = (*file)->size();
+        std::string end;
+        if (!size || *size < backup_trailer_end_bytes ||
+            !(*file)->read_at(*size - backup_trailer_end_bytes, backup_trailer_end_bytes, end)) {
+            return nullptr;
+        }
+        const std::optional<std::uint64_t> bytes = backup_bytes_before_trailer(*size, end);
+        return bytes ? std::make_unique<BackupBeforeTrailer>(std::move(*file), *size, *bytes)
+                     : nullptr;
+    }
+
+    raft::IoResult<std::unique_ptr<raft::File>> open(const std::string&, OpenMode) override {
+        return std::unique_ptr<raft::File>(std::make_unique<FileBeginning>(*file_, backup_bytes_));
+    }
+    std::uint64_t file_bytes() const { return file_bytes_; }
+
+    // Returns what is wrong, or an empty string.
+    std::string check_sha256() {
+        constexpr std::uint64_t step_bytes = std::uint64_t{1} << 20;
+        const std::uint64_t hashed_bytes = file_bytes_ - Sha256::digest_bytes;
+        Sha256 hash;
+        std::string bytes;
+        raft::IoResult<void> read;
+        for (std::uint64_t at = 0; read && at < hashed_bytes; at += step_bytes) {
+            read = file_->read_at(at, std::min(step_bytes, hashed_bytes - at), bytes);
+            hash.add(bytes);
+        }
+        if (read) {
+            read = file_->read_at(hashed_bytes, Sha256::digest_bytes, bytes);
+        }
+        if (!read) {
+            return "can't be read: " + read.error().message();
+        }
+        return bytes == hash.finish() ? "" : "corrupt: the SHA-256 at its end doesn't match";
+    }
+
+ private:
+    const std::unique_ptr<raft::File> file_;
+    const std::uint64_t file_bytes_;
+    const std::uint64_t backup_bytes_;
+};
 
 // What a file is that can't be read as a backup, if its first bytes say so; otherwise empty.
 std::string other_kind_of(raft::FileSystem& files, const std::string& path) {
@@ -52,7 +128,16 @@ std::optional<LoadedSnapshot> read_backup(raft::FileSystem& files, const std::st
                    : "not a Cairn backup";
     };
     raft::SnapshotFailure failure;
-    std::optional<LoadedSnapshot> backup = load_snapshot(files, path, objection, failure);
+    const std::unique_ptr<BackupBeforeTrailer> inner = BackupBeforeTrailer::find(files, path);
+    if (const std::string damage = inner ? inner->check_sha256() : ""; !damage.empty()) {
+        error = path + ": " + damage;
+        return std::nullopt;
+    }
+    std::optional<LoadedSnapshot> backup =
+        load_snapshot(inner ? *inner : files, path, objection, failure);
+    if (backup && inner) {
+        backup->file_bytes = inner->file_bytes();
+    }
     const std::string kind = backup ? "" : other_kind_of(files, path);
     error = kind.empty() ? failure.detail : path + ": " + kind;
     return backup;
