@@ -98,6 +98,7 @@ service_sources = files(
 etcd_method_sources = files(
   'etcd/cluster_methods.cc',
   'etcd/contender.cc',
+  'etcd/health_methods.cc',
   'etcd/keep_alive_stream.cc',
   'etcd/key_methods.cc',
   'etcd/lease_methods.cc',
@@ -106,6 +107,7 @@ etcd_method_sources = files(
   'etcd/methods.cc',
   'etcd/observe_stream.cc',
   'etcd/range_stream.cc',
+  'etcd/snapshot_stream.cc',
   'etcd/status.cc',
   'etcd/watch.cc',
   'etcd/watch_stream.cc',
@@ -176,8 +178,12 @@ etcd_transport_sources = files(
   'etcd/grpc_call.cc',
   'etcd/grpc_format.cc',
   'etcd/grpc_session.cc',
+  'etcd/http2_stream.cc',
   'etcd/json_format.cc',
+  'etcd/json_routes.cc',
   'etcd/json_session.cc',
+  'etcd/json_stream.cc',
+  'etcd/json_websocket.cc',
   'etcd/transport.cc',
 )
 

@@ -81,6 +81,22 @@ Awaitable<Reply> alarm(Call& call, std::string_view bytes) {
     co_return success(call, call.service.view().revision, etcdserverpb::AlarmResponse());
 }
 
+// Cairn has nothing to defragment. It succeeds so that the maintenance jobs of etcd go on.
+Awaitable<Reply> defragment(Call& call, std::string_view bytes) {
+    etcdserverpb::DefragmentRequest request;
+    Status status = co_await parse(call, bytes, request);
+    if (status.code != GrpcCode::ok) {
+        co_return Reply{std::move(status)};
+    }
+    const Result<ClusterStatus> cluster =
+        co_await ask(call.service, call.context, GetStatus{{Consistency::local}});
+    if (!cluster) {
+        co_return failure(call, cluster.error());
+    }
+    co_return success(call, call.context.receipt.served->revision,
+                      etcdserverpb::DefragmentResponse());
+}
+
 // The password is a token, which the client then sends with each call.
 Awaitable<Reply> authenticate(Call& call, std::string_view bytes) {
     etcdserverpb::AuthenticateRequest request;

@@ -6,9 +6,9 @@
 
 namespace cairn::server::etcd {
 
-// gRPC clients offer only h2. Clients that also offer HTTP/1.1, such as curl, want JSON.
+// Some gRPC clients also offer HTTP/1.1, so h2 comes first. Clients such as curl get JSON over it.
 FrontEnd front_end() {
-    return {.protocols = "\x08http/1.1\x02h2",
+    return {.protocols = "\x02h2\x08http/1.1",
             .start = [streams = StreamCounts()](std::shared_ptr<GatewayState> gateway,
                                                 ClientSocket socket) {
                 socket.keep_alive(gateway->options.websocket_idle_timeout_ms);

@@ -1,4 +1,4 @@
-// The port of the etcd API: gRPC and JSON, told apart by a connection's first bytes.
+// The port of the etcd API: HTTP/2 and HTTP/1.1, told apart by a connection's first bytes.
 #pragma once
 
 #include "server/gateway/connection.h"

@@ -1,14 +1,19 @@
 #include "server/etcd/grpc_call.h"
 
 #include <algorithm>
-#include <array>
+#include <charconv>
 #include <chrono>
 #include <exception>
+#include <tuple>
 #include <utility>
 
 #include "server/base/clock.h"
 #include "server/etcd/grpc_session.h"
+#include "server/etcd/json_routes.h"
+#include "server/etcd/json_stream.h"
 #include "server/etcd/transport.h"
+#include "server/gateway/http/allowed_origins.h"
+#include "server/gateway/http/gzip.h"
 
 namespace cairn::server::etcd {
 namespace {
@@ -18,34 +23,11 @@ using std::chrono::milliseconds;
 // A request up to this size always fits into its stream's window: libnghttp2 renews a window when
 // half of it is used.
 constexpr std::size_t windowed_bytes_max = NGHTTP2_INITIAL_WINDOW_SIZE / 2;
-// Buffers up to this size are part of what any call costs.
-constexpr std::size_t free_buffer_bytes_max = 1024;
-
-Status deadline_status() {
-    return {GrpcCode::deadline_exceeded, "context deadline exceeded"};
-}
-
-// The name has static storage.
-nghttp2_nv header_field(std::string_view name, std::string_view value) {
-    const auto bytes = [](std::string_view text) {
-        return reinterpret_cast<std::uint8_t*>(const_cast<char*>(text.data()));  // only read
-    };
-    return {bytes(name), bytes(value), name.size(), value.size(), NGHTTP2_NV_FLAG_NO_COPY_NAME};
-}
 
 }  // namespace
 
-GrpcCall::Buffer::Buffer(GrpcCall& call, Budget& budget)
-    : memory(call.session_, budget, [this, &call] { return call.evict(*this); }) {}
-
 GrpcCall::GrpcCall(GrpcSession& session, std::int32_t stream_id)
-    : session_(session),
-      gateway_(session.gateway()),
-      stream_id_(stream_id),
-      changed_(gateway_.executor),
-      input_(*this, gateway_.memory),
-      input_began_(gateway_.now),
-      output_(*this, gateway_.memory) {
+    : Http2Stream(session, stream_id), changed_(gateway_.executor), input_began_(gateway_.now) {
     context_.method = "POST";
     context_.route = no_route;
     context_.room = &output_.memory;
@@ -53,20 +35,23 @@ GrpcCall::GrpcCall(GrpcSession& session, std::int32_t stream_id)
 }
 
 GrpcCall::~GrpcCall() {
-    close_stream();
-    clear(input_);
-    clear(output_);
-    session_.call_count_ -= hold_ && !is_stream() && !head_.method->waits ? 1 : 0;
+    const bool waits = head_.method != nullptr && head_.method->waits;
+    session_.call_count_ -= hold_ && !is_stream() && !waits ? 1 : 0;
 }
 
 void GrpcCall::begin() {
     if (is_over()) {
         return;
     }
-    context_.route = head_.method != nullptr ? head_.method->grpc_path : no_route;
-    context_.request_id = std::move(head_.request_id);
-    context_.trace_id = std::move(head_.trace_id);
-    Status status = head_.check();
+    Status status;
+    if (head_.is_json()) {
+        begin_json();
+    } else {
+        context_.route = head_.method != nullptr ? head_.method->grpc_path : no_route;
+        context_.request_id = std::move(head_.request_id);
+        context_.trace_id = std::move(head_.trace_id);
+        status = head_.check();
+    }
     if (status.code == GrpcCode::ok) {
         status = session_.admit(head_, context_, hold_);
     }
@@ -74,20 +59,27 @@ void GrpcCall::begin() {
         finish(std::move(status));
         return;
     }
+    if (json_ && !origin_allowed(json_->request, {})) {  // see ClientCertificate
+        context_.caller.set_certificate({});
+        context_.caller.identify(token_in(head_.token), gateway_.service->view().tokens);
+    }
     input_.memory.set_user(context_.user());
     output_.memory.set_user(context_.user());
+    deadline_ = deadline_after(head_.timeout);
     if (is_stream()) {
         input_.deadline = TimePoint::max();
-    }
-    if (head_.timeout_ms) {
-        deadline_ = deadline_after(*head_.timeout_ms);
-        if (is_stream()) {
-            session_.check_at(deadline_);
-        } else {
-            set_timeout(*head_.timeout_ms, *gateway_.service, context_);
-        }
+        session_.check_at(deadline_);
     }
     session_.touch(*this);
+}
+
+void GrpcCall::begin_json() {
+    json_ = std::make_unique<JsonExchange>();
+    const HttpRequest& http = json_->request = head_.json_request();
+    head_.method = route_json(http, context_);
+    head_.timeout = json_timeout_of(http);
+    head_.needs_leader = json_needs_leader(http);
+    add_cors_headers(http, gateway_.options.api.origins, json_->response);
 }
 
 void GrpcCall::take_data(std::string_view bytes) {
@@ -131,10 +123,6 @@ void GrpcCall::interrupt() {
     waiting_.notify();
 }
 
-bool GrpcCall::is_over() const {
-    return status_ || !has_client_ || is_reset_ || session_.is_closed();
-}
-
 void GrpcCall::proceed() {
     if (has_sent_headers_ && has_client_ && !session_.is_closed()) {
         nghttp2_session_resume_data(session_.http2_.get(), stream_id_);  // fails unless it waits
@@ -150,7 +138,16 @@ void GrpcCall::proceed() {
 
 Task GrpcCall::run(std::shared_ptr<GrpcSession> /*owner*/, GrpcCall& call) {
     try {
-        if (call.is_stream()) {
+        std::optional<GrpcCode> code;
+        if (call.json_) {
+            call.input_.deadline = TimePoint::max();
+            code = co_await answer_without_method(call.gateway_, call.json_->request,
+                                                  call.head_.method, call.context_,
+                                                  call.json_->response);
+        }
+        if (code) {
+            call.respond_with_json(*code);
+        } else if (call.is_stream()) {
             co_await call.serve_stream();
         } else {
             co_await call.call_method();
@@ -180,7 +177,7 @@ GrpcCall::Input GrpcCall::examine_input() {
     const std::string_view rest = input_.rest();
     const std::optional<std::size_t> framed = framed_bytes();
     if (framed) {
-        Status status = check_grpc_prefix(rest, request_bytes_max(gateway_.service->options()));
+        Status status = head_.check_prefix(rest, request_bytes_max(gateway_.service->options()));
         if (status.code != GrpcCode::ok) {
             finish(std::move(status));
             return Input::refused;
@@ -205,21 +202,28 @@ GrpcCall::Input GrpcCall::examine_input() {
         *framed > windowed_bytes_max) {
         return Input::needs_room;
     }
+    expect_more_input();
+    return Input::incomplete;
+}
+
+void GrpcCall::expect_more_input() {
     const GatewayOptions& options = gateway_.options;
     set_deadline(input_.deadline, input_began_ + milliseconds(options.body_timeout_ms) +
-                                      options.time_for(rest.size()));
-    return Input::incomplete;
+                                      options.time_for(input_.rest().size()));
 }
 
 Task GrpcCall::prepare_large(Input input) {
     if (input == Input::of_stranger) {
         finish_unless_ok(co_await require_token(*gateway_.service, context_));
-        co_return;
+    } else {
+        co_await make_room(*framed_bytes());
     }
-    const std::size_t framed = *framed_bytes();
+}
+
+Task GrpcCall::make_room(std::size_t bytes) {
     const TimePoint began = std::chrono::steady_clock::now();
     input_.deadline = TimePoint::max();
-    has_room_ = co_await input_.memory.grow_to(framed, gateway_.options.large_bodies_read_max);
+    has_room_ = co_await input_.memory.grow_to(bytes, gateway_.options.large_bodies_read_max);
     if (!has_room_ || is_over()) {
         finish(overloaded_status());
         co_return;
@@ -228,15 +232,86 @@ Task GrpcCall::prepare_large(Input input) {
     if (!is_stream()) {
         add_waited(began);
     }
-    input_.bytes.reserve(input_.used + framed);
+    input_.bytes.reserve(input_.used + bytes);
     // Twice the size, because up to half of a window can be used and not yet renewed.
     nghttp2_session* const http2 = session_.http2_.get();
-    const auto window_bytes = static_cast<std::int32_t>(2 * framed);
+    const auto window_bytes = static_cast<std::int32_t>(2 * bytes);
     if (window_bytes > nghttp2_session_get_stream_effective_local_window_size(http2, stream_id_)) {
         session_.check(nghttp2_session_set_local_window_size(http2, NGHTTP2_FLAG_NONE, stream_id_,
                                                              window_bytes));
     }
     session_.wake();
+}
+
+Awaitable<std::string> GrpcCall::decompress_request(MessageMemory& memory) {
+    Service& service = *gateway_.service;
+    const auto compressed = [this] {
+        return input_.rest().substr(0, *framed_bytes()).substr(grpc_prefix_bytes);
+    };
+    const std::size_t bytes = decompressed_bytes(compressed());
+    if (bytes > request_bytes_max(service.options())) {
+        finish(request_too_large_status());
+    } else if (bytes > strangers_request_bytes_max && !context_.caller.is_admitted()) {
+        finish_unless_ok(co_await require_token(service, context_));
+    }
+    const std::size_t work_bytes = bytes + compressed().size();
+    if (!is_over() && work_bytes > strangers_request_bytes_max) {
+        memory.set_user(context_.user());
+        const bool has_room =
+            co_await memory.grow_to(work_bytes, gateway_.options.large_bodies_read_max);
+        finish_unless_ok(has_room ? Status() : overloaded_status());
+    }
+    if (is_over()) {
+        co_return std::string();
+    }
+    const std::string copy(compressed());  // more input can arrive meanwhile
+    std::optional<std::string> content = co_await service.worker().run(
+        work_bytes > Worker::small_request_bytes_max, [&copy] { return decompress(copy); });
+    if (!content) {
+        finish({GrpcCode::internal, "grpc: failed to decompress the message: it is no valid gzip"});
+        co_return std::string();
+    }
+    co_return std::move(*content);
+}
+
+Task GrpcCall::read_json_body() {
+    Service& service = *gateway_.service;
+    const std::size_t bytes_max = json_body_bytes_max(service.options());
+    const std::string_view length = json_->request.header("content-length");
+    std::size_t announced_bytes = bytes_max;  // unless the header has a number
+    std::from_chars(length.data(), length.data() + length.size(), announced_bytes);
+    while (!is_over()) {
+        const std::size_t bytes = input_.bytes.size();
+        if (bytes > strangers_request_bytes_max && !context_.caller.is_admitted()) {
+            co_await prepare_large(Input::of_stranger);
+        } else if (std::max(bytes, announced_bytes) > bytes_max) {
+            finish(request_too_large_status());
+        } else if (has_all_input_) {
+            input_.deadline = TimePoint::max();
+            break;
+        } else if (!has_room_ && bytes >= windowed_bytes_max) {
+            co_await make_room(std::max(bytes, announced_bytes));
+        } else {
+            expect_more_input();
+            co_await changed_.wait();
+        }
+    }
+}
+
+Task GrpcCall::convert_json_body() {
+    co_await read_json_body();
+    if (is_over()) {
+        co_return;
+    }
+    JsonRequests requests =
+        co_await convert_requests(*gateway_.service, *head_.method, input_.bytes);
+    finish_unless_ok(std::move(requests.status));
+    std::string framed;
+    for (const std::string& message : requests.messages) {
+        framed.append(grpc_prefix_for(message.size()).data(), grpc_prefix_bytes) += message;
+    }
+    input_.bytes.swap(framed);
+    count(input_, input_.bytes.size());
 }
 
 void GrpcCall::add_waited(TimePoint began) {
@@ -247,6 +322,9 @@ void GrpcCall::add_waited(TimePoint began) {
 Task GrpcCall::call_method() {
     Service& service = *gateway_.service;
     const Method& method = *head_.method;
+    if (json_) {
+        co_await convert_json_body();
+    }
     while (!is_over()) {
         const Input input = examine_input();
         if (input == Input::complete) {
@@ -259,6 +337,12 @@ Task GrpcCall::call_method() {
         }
     }
     received_ns_ = system_clock().steady_ns();
+    if (!is_over() && is_grpc_message_compressed(input_.rest())) {
+        MessageMemory memory(session_, gateway_.memory, nullptr);
+        const std::string request = co_await decompress_request(memory);
+        input_.bytes.assign(grpc_prefix_for(request.size()).data(), grpc_prefix_bytes) += request;
+        count(input_, input_.bytes.size());
+    }
     const std::size_t bytes = input_.bytes.size();
     // The leader accepts only so many large writes at a time.
     std::optional<MessageMemory> work;
@@ -274,6 +358,9 @@ Task GrpcCall::call_method() {
             finish(overloaded_status());
         }
     }
+    if (!is_over() && !apply_deadline(deadline_, service, context_)) {
+        finish(deadline_status());
+    }
     if (is_over()) {
         if (status_) {  // the refusal stands, with or without its line
             std::ignore = co_await settle_failure(service, context_, method, *status_);
@@ -286,6 +373,19 @@ Task GrpcCall::call_method() {
     }
     Call call{service, context_, head_.needs_leader, &waiting_};
     Reply reply = co_await method.call(call, input_.rest().substr(grpc_prefix_bytes));
+    co_await respond_to(std::move(reply));
+}
+
+Task GrpcCall::respond_to(Reply reply) {
+    Service& service = *gateway_.service;
+    const Method& method = *head_.method;
+    if (json_ && reply.status.code == GrpcCode::ok) {
+        if (count(output_, json_factor * reply.message.size()) || is_result_of_write(context_)) {
+            reply = co_await convert_response(service, method, reply.message);
+        } else {
+            reply = {overloaded_status()};
+        }
+    }
     if (reply.status.code == GrpcCode::ok) {
         respond(std::move(reply.message));
         co_return;
@@ -297,37 +397,80 @@ Task GrpcCall::call_method() {
     finish(std::move(status));
 }
 
-Task GrpcCall::serve_stream() {
-    finish_unless_ok(co_await require_token(*gateway_.service, context_));
-    if (!is_over() && !gateway_.draining) {
-        stream_ =
-            head_.method->open({*gateway_.service, context_, head_.needs_leader}, gateway_.service);
-        stream_->on_ready = [this] { session_.touch(*this); };
+Task GrpcCall::open_stream() {
+    const Method& method = *head_.method;
+    if (!method.is_open_to_all) {
+        finish_unless_ok(co_await require_token(*gateway_.service, context_));
+    }
+    if (json_) {
+        co_await convert_json_body();
+    }
+    if (is_over() || gateway_.draining) {
+        co_return;
+    }
+    const Call call{*gateway_.service, context_, head_.needs_leader};
+    stream_ = json_ ? open_json_stream(method, call, session_, session_.streams_)
+                    : method.open(call, gateway_.service);
+    stream_->on_ready = [this] { session_.touch(*this); };
+    if (!json_) {
         submit_headers();
         log(GrpcCode::ok, 0);
     }
+}
+
+Task GrpcCall::serve_stream() {
+    co_await open_stream();
     bool has_ended_requests = false;
     while (!is_over()) {
         if (gateway_.draining) {
             finish(stopped_status());
             break;
         }
+        if (deadline_ != TimePoint::max() && deadline_ <= std::chrono::steady_clock::now()) {
+            finish(deadline_status());
+            break;
+        }
         const Input input = examine_input();
         if (input == Input::complete && stream_->wants_request()) {
-            const std::size_t framed = *framed_bytes();
-            stream_->take_request(input_.rest().substr(0, framed).substr(grpc_prefix_bytes));
-            drop_request(framed);
+            co_await pass_request();
         } else if (input == Input::complete || input == Input::incomplete) {
             if (has_all_input_ && input_.rest().empty() &&
                 !std::exchange(has_ended_requests, true)) {
                 stream_->end_requests();
                 session_.touch(*this);
             }
+            // JSON's head waits for a message, so that a stream that fails at once gets an error
+            // status.
+            if (!has_sent_headers_) {
+                take_responses(1);
+            }
+            if (!has_sent_headers_ && !output_.bytes.empty()) {
+                submit_headers();
+                log(GrpcCode::ok, 0);
+            }
             co_await changed_.wait();
         } else if (input != Input::refused) {
             co_await prepare_large(input);
         }
     }
+}
+
+Task GrpcCall::pass_request() {
+    const std::size_t framed = *framed_bytes();
+    if (is_grpc_message_compressed(input_.rest())) {
+        MessageMemory memory(session_, gateway_.memory, nullptr);
+        const std::string request = co_await decompress_request(memory);
+        while (!is_over() && !stream_->wants_request()) {
+            co_await changed_.wait();
+        }
+        if (is_over()) {
+            co_return;
+        }
+        stream_->take_request(request);
+    } else {
+        stream_->take_request(input_.rest().substr(0, framed).substr(grpc_prefix_bytes));
+    }
+    drop_request(framed);
 }
 
 void GrpcCall::drop_request(std::size_t framed) {
@@ -345,256 +488,9 @@ void GrpcCall::drop_request(std::size_t framed) {
     session_.touch(*this);
 }
 
-// ---- responses
-
-void GrpcCall::respond(std::string message) {
-    if (message.size() > INT32_MAX) {
-        finish({GrpcCode::resource_exhausted, "The response is larger than 2 GiB; set a limit."});
-        return;
-    }
-    if (is_over()) {
-        log(GrpcCode::ok, 0);
-        return;
-    }
-    if (!count(output_, message.capacity()) && !is_result_of_write(context_)) {
-        finish(overloaded_status());
-        return;
-    }
-    log(GrpcCode::ok, message.size());
-    output_.bytes = std::move(message);
-    prefix_bytes_left_ = grpc_prefix_bytes;
-    submit_headers();
-    finish({});
-}
-
-void GrpcCall::finish(Status status) {
-    log(status.code, 0);
-    if (is_over()) {
-        return;
-    }
-    status_ = std::move(status);
-    input_.deadline = TimePoint::max();
-    if (has_sent_headers_) {
-        wait_for_reader();
-    } else {
-        clear(output_);
-        submit_status();
-    }
-    input_.memory.cancel();
-    session_.touch(*this);
-}
-
-void GrpcCall::finish_unless_ok(Status status) {
-    if (status.code != GrpcCode::ok) {
-        finish(std::move(status));
-    }
-}
-
-void GrpcCall::submit_headers() {
-    has_sent_headers_ = true;
-    nghttp2_session* const http2 = session_.http2_.get();
-    // Calls take turns frame by frame. By default, each would wait for all older ones.
-    const nghttp2_extpri priority{NGHTTP2_EXTPRI_DEFAULT_URGENCY, 1};
-    session_.check(nghttp2_session_change_extpri_stream_priority(http2, stream_id_, &priority, 1));
-    const std::array fields{header_field(":status", "200"),
-                            header_field("content-type", "application/grpc")};
-    const nghttp2_data_provider provider{{.ptr = this}, read_data};
-    session_.check(
-        nghttp2_submit_response(http2, stream_id_, fields.data(), fields.size(), &provider));
-    session_.wake();
-}
-
-// As trailers, or with the headers if there was no message.
-void GrpcCall::submit_status() {
-    nghttp2_session* const http2 = session_.http2_.get();
-    const std::string code = std::to_string(static_cast<int>(status_->code));
-    const std::string message = encode_grpc_message(status_->message);
-    const std::array fields{header_field(":status", head_.http_status()),
-                            header_field("content-type", "application/grpc"),
-                            header_field("grpc-status", code),
-                            header_field("grpc-message", message)};
-    const std::size_t count = fields.size() - (message.empty() ? 1 : 0);
-    session_.check(has_sent_headers_
-                       ? nghttp2_submit_trailer(http2, stream_id_, &fields[2], count - 2)
-                       : nghttp2_submit_response(http2, stream_id_, fields.data(), count, nullptr));
-}
-
-ssize_t GrpcCall::read_data(nghttp2_session* /*http2*/, std::int32_t /*stream_id*/,
-                            std::uint8_t* /*unused*/, std::size_t bytes_max, std::uint32_t* flags,
-                            nghttp2_data_source* source, void* /*user*/) noexcept {
-    try {
-        return static_cast<GrpcCall*>(source->ptr)->prepare_data(bytes_max, *flags);
-    } catch (const std::exception& exception) {
-        spdlog::error("gRPC call failed: {}", exception.what());
-        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;  // resets the stream
-    }
-}
-
-// Called only while the client's windows have room, so a stream is read at the client's pace.
-ssize_t GrpcCall::prepare_data(std::size_t bytes_max, std::uint32_t& flags) {
-    if (session_.is_output_full()) {
-        return NGHTTP2_ERR_PAUSE;
-    }
-    if (stream_ && !status_ && output_.rest().empty()) {
-        take_responses(bytes_max);
-    }
-    const std::size_t unsent = prefix_bytes_left_ + output_.rest().size();
-    if (status_ && unsent <= bytes_max) {
-        flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
-        submit_status();
-    } else if (unsent == 0) {
-        return NGHTTP2_ERR_DEFERRED;
-    }
-    flags |= NGHTTP2_DATA_FLAG_NO_COPY;
-    return static_cast<ssize_t>(std::min(unsent, bytes_max));
-}
-
-void GrpcCall::take_responses(std::size_t bytes_wanted) {
-    // One change can be for thousands of streams. While memory is short, they go one at a time.
-    // Renewals of leases are small, and can't wait.
-    if (session_.counted_streams_ > 0 && output_.memory.is_short() &&
-        !head_.path().ends_with("/LeaseKeepAlive")) {
-        if (!is_linked()) {
-            session_.starved_.push_back(*this);
-            session_.check_at(gateway_.now);
-        }
-        return;
-    }
-    std::string& bytes = output_.bytes;
-    std::optional<Status> status;
-    while (bytes.size() < bytes_wanted) {
-        const std::size_t before = bytes.size();
-        bytes.resize(before + grpc_prefix_bytes);
-        if (!stream_->next(bytes)) {
-            bytes.resize(before);
-            status = stream_->end();
-            break;
-        }
-        std::ranges::copy(grpc_prefix_for(bytes.size() - before - grpc_prefix_bytes),
-                          &bytes[before]);
-    }
-    if (bytes.size() > bytes_wanted) {
-        if (!count(output_, bytes.capacity())) {
-            overdraft_ = session_.streams_.overdraw(gateway_, context_.user(), bytes.capacity());
-            if (!overdraft_) {
-                clear(output_);
-                status = {GrpcCode::unavailable, std::string(too_much_buffered)};
-            }
-        }
-        is_counted_stream_ = output_.memory.bytes() > 0;
-        session_.counted_streams_ += is_counted_stream_ ? 1 : 0;
-    }
-    if (status) {
-        finish(std::move(*status));
-    }
-}
-
-void GrpcCall::write_data(std::size_t bytes, std::string& out) {
-    const std::size_t of_prefix = std::min(bytes, prefix_bytes_left_);
-    out.append(
-        grpc_prefix_for(output_.bytes.size()).data() + grpc_prefix_bytes - prefix_bytes_left_,
-        of_prefix);
-    prefix_bytes_left_ -= of_prefix;
-    out += output_.rest().substr(0, bytes - of_prefix);
-    output_.used += bytes - of_prefix;
-    if (prefix_bytes_left_ == 0 && output_.rest().empty()) {
-        clear(output_);
-    }
-    if (status_ || !output_.bytes.empty()) {
-        wait_for_reader();
-    }
-}
-
-void GrpcCall::close_stream() {
-    if (stream_) {
-        std::exchange(stream_, nullptr)->close();
-    }
-}
-
-// ---- memory and time
-
-bool GrpcCall::count(Buffer& buffer, std::size_t bytes) {
-    std::size_t& of_session = session_.uncounted_bytes_;
-    of_session -= std::exchange(buffer.uncounted_bytes, 0);
-    if (bytes <= free_buffer_bytes_max) {
-        return buffer.memory.hold(0);
-    }
-    if (of_session + bytes <= gateway_.options.uncounted_bytes_max) {
-        buffer.uncounted_bytes = bytes;
-        of_session += bytes;
-        return buffer.memory.hold(0);
-    }
-    return buffer.memory.hold(bytes);
-}
-
-void GrpcCall::clear(Buffer& buffer) {
-    std::string().swap(buffer.bytes);
-    buffer.used = 0;
-    buffer.deadline = TimePoint::max();
-    count(buffer, 0);
-    if (&buffer == &output_ && std::exchange(is_counted_stream_, false)) {
-        overdraft_ = nullptr;
-        --session_.counted_streams_;
-        session_.retry_starved();
-    }
-}
-
-void GrpcCall::wait_for_reader() {
-    set_deadline(output_.deadline, gateway_.now + milliseconds(gateway_.options.write_timeout_ms));
-}
-
-void GrpcCall::set_deadline(TimePoint& deadline, TimePoint time) {
-    deadline = time;
-    session_.check_at(time);
-}
-
-bool GrpcCall::evict(const Buffer& buffer) {
-    if (buffer.deadline != TimePoint::max()) {
-        is_evicted_ = true;
-        session_.check_at(gateway_.now);
-    }
-    return is_evicted_;
-}
-
-void GrpcCall::check_deadlines() {
-    const TimePoint now = gateway_.now;
-    if (!has_client_ || is_reset_ || session_.is_closed()) {
-        return;
-    }
-    // A client may leave a stream unread for as long as nobody needs its memory.
-    if (output_.deadline <= now && !status_ && !(is_counted_stream_ && output_.memory.is_short())) {
-        wait_for_reader();
-    }
-    if (is_evicted_ || output_.deadline <= now) {
-        // Clients resume their watches after this code.
-        is_reset_ = true;
-        session_.check(nghttp2_submit_rst_stream(session_.http2_.get(), NGHTTP2_FLAG_NONE,
-                                                 stream_id_, NGHTTP2_INTERNAL_ERROR));
-        session_.wake();
-        return;
-    }
-    if (input_.deadline <= now) {
-        finish({GrpcCode::deadline_exceeded,
-                "The request took too long to arrive (--client-timeout-ms)."});
-    } else if (is_stream() && deadline_ <= now) {
-        finish(deadline_status());
-    }
-    const bool has_deadline = is_stream() && !status_;
-    session_.check_at(
-        std::min({input_.deadline, output_.deadline, has_deadline ? deadline_ : TimePoint::max()}));
-}
-
 void GrpcCall::review_access() {
-    if (stream_) {
+    if (stream_ && !head_.method->is_open_to_all) {
         finish_unless_ok(review_token(*gateway_.service, context_.caller));
-    }
-}
-
-void GrpcCall::log(GrpcCode code, std::size_t bytes) {
-    if (!std::exchange(is_logged_, true)) {
-        log_call(
-            session_, context_,
-            {.target = head_.path(), .code = code, .bytes = bytes, .received_ns = received_ns_});
     }
 }
 

@@ -8,7 +8,7 @@
 namespace cairn::server::etcd {
 namespace {
 
-// No path or token is as long. A longer one is cut off, and matches none.
+// No token is as long. A longer one is cut off, and matches none.
 constexpr std::size_t kept_value_bytes_max = 256;
 
 bool is_grpc_type(std::string_view type) {
@@ -23,19 +23,24 @@ void GrpcHead::take(std::string_view name, std::string_view value) {
     if (bytes_ > grpc_header_bytes_max) {
         return;
     }
-    value = value.substr(0, kept_value_bytes_max);
     if (name.starts_with(':')) {
         take_pseudo_header(name, value);
         return;
     }
+    if (method == nullptr) {
+        headers_.emplace_back(name, value);
+    }
+    value = value.substr(0, kept_value_bytes_max);
     has_metadata_ = true;
     if (name == "content-type") {
         is_grpc_ = is_grpc_type(value);
     } else if (name == "token" || (name == "authorization" && token.empty())) {
         token = token_in(value).value_or("");
     } else if (name == "grpc-timeout") {
-        timeout_ms = parse_timeout_ms(value);
-        is_malformed_ = is_malformed_ || !timeout_ms;
+        timeout = parse_timeout(value);
+        is_malformed_ = is_malformed_ || (!timeout && method != nullptr);
+    } else if (name == "grpc-encoding") {
+        is_gzip_ = value == "gzip";
     } else if (name == "hasleader") {
         needs_leader = value == "true";
     } else if (name == "x-request-id" && is_request_id(value)) {
@@ -48,12 +53,27 @@ void GrpcHead::take(std::string_view name, std::string_view value) {
 void GrpcHead::take_pseudo_header(std::string_view name, std::string_view value) {
     is_malformed_ = is_malformed_ || has_metadata_;
     if (name == ":method") {
-        is_post_ = value == "POST";
+        verb_ = value;
+    } else if (name == ":authority") {
+        authority_ = value;
     } else if (name == ":path") {
         is_malformed_ = std::exchange(has_path_, true) || is_malformed_;
         method = find_grpc_method(value);
-        unknown_path_ = method == nullptr ? value : std::string_view();
+        other_path_ = method == nullptr ? value : std::string_view();
     }
+}
+
+bool GrpcHead::is_json() const {
+    return !other_path_.empty() && !is_grpc_ && !is_malformed_ && bytes_ <= grpc_header_bytes_max;
+}
+
+HttpRequest GrpcHead::json_request() const {
+    HttpRequest http;
+    http.method = verb_;
+    http.target = other_path_;
+    http.authority = authority_ ? std::string_view(*authority_) : std::string_view();
+    http.headers.assign(headers_.begin(), headers_.end());
+    return http;
 }
 
 Status GrpcHead::check() const {
@@ -62,14 +82,14 @@ Status GrpcHead::check() const {
                                                   std::to_string(grpc_header_bytes_max) +
                                                   " bytes."};
     }
-    if (!is_post_ || !is_grpc_) {
+    if (verb_ != "POST" || !is_grpc_) {
         return {GrpcCode::invalid_argument,
-                "HTTP/2 is only for gRPC on this port; use HTTP/1.1 for JSON."};
+                "gRPC needs POST and application/grpc; the paths for JSON start with /v3/."};
     }
     if (is_malformed_ || !has_path_) {
         return {GrpcCode::invalid_argument, "The pseudo-headers or grpc-timeout are invalid."};
     }
-    return method != nullptr ? Status() : unimplemented(unknown_path_);
+    return method != nullptr ? Status() : unimplemented(other_path_);
 }
 
 GrpcPrefix grpc_prefix_for(std::size_t message_bytes) {
@@ -87,11 +107,12 @@ std::size_t grpc_message_bytes(std::string_view bytes) {
     return size;
 }
 
-Status check_grpc_prefix(std::string_view bytes, std::size_t message_bytes_max) {
-    if (bytes.front() == 1) {
-        return {GrpcCode::unimplemented, "Compressed messages are not supported."};
-    }
-    if (bytes.front() != 0) {
+Status GrpcHead::check_prefix(std::string_view bytes, std::size_t message_bytes_max) const {
+    if (is_grpc_message_compressed(bytes)) {
+        if (!is_gzip_) {
+            return {GrpcCode::unimplemented, "A compressed message needs grpc-encoding: gzip."};
+        }
+    } else if (bytes.front() != 0) {
         return {GrpcCode::invalid_argument, "A message begins with an invalid flag."};
     }
     return grpc_message_bytes(bytes) > message_bytes_max ? request_too_large_status() : Status();

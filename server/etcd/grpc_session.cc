@@ -150,7 +150,7 @@ struct GrpcSession::Callbacks {
                          void* user) {
         return guarded(user, [&](GrpcSession& session) {
             session.output_ += text_of_bytes(header, frame_header_bytes);
-            static_cast<GrpcCall*>(source->ptr)->write_data(bytes, session.output_);
+            static_cast<Http2Stream*>(source->ptr)->write_data(bytes, session.output_);
         });
     }
 
@@ -374,10 +374,10 @@ void GrpcSession::note_frame(const nghttp2_frame_hd& frame) {
 }
 
 void GrpcSession::serve() {
-    AutoUnlinkList<GrpcCall> due;
+    AutoUnlinkList<Http2Stream> due;
     due.swap(touched_);
     while (!due.empty()) {
-        GrpcCall& call = due.front();
+        Http2Stream& call = due.front();
         due.pop_front();
         call.proceed();
     }
@@ -475,15 +475,22 @@ Status GrpcSession::admit(const GrpcHead& head, Context& context, SharedCount::H
     context.address_key = context_.address_key;
     // The first valid token keeps the seat: losing it would end the calls of all tokens.
     if (!has_user_) {
-        if (const auto surplus = take_seat(context, [] { return Reserve::Purpose::refused; })) {
+        const std::optional<Problem> surplus = take_seat(context, [&context] {
+            const bool is_probe =
+                context.route == health_path || context.route.ends_with(".Health/Check");
+            return is_probe ? Reserve::Purpose::monitoring : Reserve::Purpose::refused;
+        });
+        if (surplus || !socket_.seat().is_taken()) {
             go_away();
+        }
+        if (surplus) {
             return {GrpcCode::unavailable, surplus->detail};
         }
         has_user_ = context.caller.is_admitted();
     }
     // Streams are counted apart, so that they leave room for other calls.
     const ServiceOptions& options = service.options();
-    if (head.method->open != nullptr || head.method->waits) {
+    if (head.method != nullptr && (head.method->open != nullptr || head.method->waits)) {
         hold = streams_.open.take(context.user(), 1, options.streams.subscriptions_max);
     } else if (call_count_ < calls_max) {
         hold = options.commands.take(context.user(), 1, options.commands_max);
@@ -505,7 +512,7 @@ void GrpcSession::wake() {
     }
 }
 
-void GrpcSession::touch(GrpcCall& call) {
+void GrpcSession::touch(Http2Stream& call) {
     call.unlink();
     touched_.push_back(call);
     wake();

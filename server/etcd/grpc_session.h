@@ -1,4 +1,4 @@
-// One HTTP/2 connection of a gRPC client: moves bytes between the socket and libnghttp2, and owns
+// One HTTP/2 connection, for gRPC and JSON: moves bytes between the socket and libnghttp2, and owns
 // the calls.
 //
 // Used on the gateway thread and owned by its coroutines and those of its calls. Calls never run
@@ -47,6 +47,7 @@ class GrpcSession final : public Connection,
 
  private:
     friend class GrpcCall;
+    friend class Http2Stream;
     struct Callbacks;
 
     static Task read_all(std::shared_ptr<GrpcSession> self, std::string input);
@@ -74,7 +75,7 @@ class GrpcSession final : public Connection,
     void check(int result);
     void wake();
     // The call gets proceed() in the next turn.
-    void touch(GrpcCall& call);
+    void touch(Http2Stream& call);
     void retry_starved();
     // Destroys the call.
     void remove(GrpcCall& call);
@@ -88,8 +89,8 @@ class GrpcSession final : public Connection,
     std::size_t call_count_ = 0;       // for calls_max
     std::size_t uncounted_bytes_ = 0;  // that calls have buffered outside the gateway's memory
     std::size_t counted_streams_ = 0;  // whose unsent messages count in the gateway's memory
-    AutoUnlinkList<GrpcCall> touched_;
-    AutoUnlinkList<GrpcCall> starved_;  // streams that wait for those, or for memory
+    AutoUnlinkList<Http2Stream> touched_;
+    AutoUnlinkList<Http2Stream> starved_;  // streams that wait for those, or for memory
     std::list<GrpcCall> calls_;
     std::unique_ptr<nghttp2_session, void (*)(nghttp2_session*)> http2_;
 

@@ -1,7 +1,10 @@
 #include "server/etcd/json_format.h"
 
 #include <algorithm>
+#include <cmath>
+#include <cstdlib>
 #include <memory>
+#include <optional>
 
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
@@ -56,8 +59,53 @@ std::size_t json_object_bytes(std::string_view text) {
     return text.size();
 }
 
+// Lua's cjson writes 14 digits, so it rounds from 10^14 on. Protobuf reads a number with a point or
+// an exponent as a double, which rounds from 2^53 on.
+bool may_be_rounded(std::string_view number) {
+    constexpr double exact_below = 1e14;
+    constexpr double double_exact_below = 0x1p53;
+    if (number.find_first_of(".eE") == std::string_view::npos) {
+        return false;
+    }
+    const double size = std::abs(std::strtod(std::string(number).c_str(), nullptr));
+    if (size < exact_below || size >= double_exact_below) {
+        return size >= double_exact_below;
+    }
+    std::string_view digits = number.substr(0, number.find_first_of("eE"));
+    digits.remove_prefix(digits.find_first_of("123456789"));
+    const std::size_t written = digits.size() - (digits.find('.') != digits.npos ? 1 : 0);
+    return written < std::to_string(static_cast<std::uint64_t>(size)).size();
+}
+
+// All numbers of the API are integers, and a rounded one means another revision or lease.
+std::optional<std::string_view> find_rounded_number(std::string_view text) {
+    bool is_in_string = false;
+    for (std::size_t i = 0; i < text.size(); ++i) {
+        const char c = text[i];
+        if (is_in_string) {
+            i += c == '\\' ? 1 : 0;
+            is_in_string = c != '"';
+        } else if (c == '"') {
+            is_in_string = true;
+        } else if (c >= '0' && c <= '9') {
+            const std::string_view number =
+                text.substr(i, text.find_first_not_of("0123456789.eE+-", i) - i);
+            if (may_be_rounded(number)) {
+                return number;
+            }
+            i += number.size() - 1;
+        }
+    }
+    return std::nullopt;
+}
+
 Status parse_json_request(const Method& method, std::string_view object, std::string& message) {
     constexpr std::size_t reason_bytes_max = 200;  // it may quote the request
+    if (const auto number = find_rounded_number(object)) {
+        return {GrpcCode::invalid_argument,
+                "invalid JSON: the number " + std::string(number->substr(0, reason_bytes_max)) +
+                    " may have lost digits; send it as a string with all its digits"};
+    }
     json_util::JsonParseOptions options;
     options.ignore_unknown_fields = true;
     const auto result =

@@ -2,24 +2,18 @@
 
 #include <algorithm>
 #include <array>
-#include <tuple>
 #include <utility>
 
 #include <boost/asio/write.hpp>
 
 #include "server/base/append.h"
 #include "server/base/clock.h"
-#include "server/base/json_text.h"
-#include "server/base/percent.h"
 #include "server/etcd/grpc_session.h"
+#include "server/etcd/json_routes.h"
+#include "server/etcd/json_websocket.h"
 
 namespace cairn::server::etcd {
 namespace {
-
-// Protobuf's conversion needs about a millisecond for this much.
-constexpr std::size_t small_conversion_bytes_max = 16 * 1024;
-// JSON takes up to this many times the size of a message, which it is held beside.
-constexpr std::size_t json_factor = 3;
 
 Status status_of_refusal(const HttpProblem& refusal) {
     switch (refusal.status) {
@@ -122,6 +116,9 @@ Task JsonSession::run(std::shared_ptr<JsonSession> self) {
             session.fail(status_of_refusal(*reader.refusal()));
             session.exchange_.response.close = true;
         }
+        if (session.exchange_.is_upgraded) {
+            co_return;
+        }
         reader.end_request();
         if (!session.exchange_.has_sent_head) {
             co_await session.send_response();
@@ -139,35 +136,25 @@ Task JsonSession::run(std::shared_ptr<JsonSession> self) {
 void JsonSession::begin() {
     const RequestHead& head = reader_.head();
     const HttpRequest& http = head.request;
-    const std::string_view path = split_target(http.target).first;
     exchange_ = {.target = std::string(http.target),
-                 .method = find_json_method(path),
-                 .needs_leader = http.header("Grpc-Metadata-Hasleader") == "true",
+                 .method = route_json(http, context_),
+                 .needs_leader = json_needs_leader(http),
                  .wants_body = http.method != "HEAD",
                  .understands_chunks = head.minor_version > 0,
-                 .received_ns = system_clock().steady_ns()};
+                 .received_ns = system_clock().steady_ns(),
+                 .deadline = deadline_after(json_timeout_of(http))};
     // Until the body is read.
     exchange_.response.close = !head.keep_alive || head.has_body();
     add_cors_headers(http, gateway_->options.api.origins, exchange_.response);
 
     const Service& service = *gateway_->service;
     certificate_.apply(http, context_.caller);
-    context_.caller.identify(token_in(http.header("Authorization")), service.view().tokens);
-    context_.method = method_names[method_number(http.method)];
-    context_.route = exchange_.method != nullptr ? exchange_.method->grpc_path
-                     : path == version_path      ? version_path
-                     : path == health_path       ? health_path
-                                                 : no_route;
-    const RequestTrace trace = trace_of(http);
-    context_.request_id = trace.request_id;
-    context_.trace_id = trace.trace_id;
+    const std::optional<std::string_view> token = token_in(http.header("Authorization"));
+    context_.caller.identify(token || !http.upgrade_websocket ? token : websocket_token_of(http),
+                             service.view().tokens);
     context_.timeout_ms = context_.waited_ms = 0;
     context_.receipt = {};
-    waiting_ = {gateway_->service};
-    if (const auto timeout_ms = parse_timeout_ms(http.header("Grpc-Timeout"))) {
-        waiting_.deadline = deadline_after(*timeout_ms);
-        set_timeout(*timeout_ms, service, context_);
-    }
+    waiting_ = {gateway_->service, exchange_.deadline};
     reader_.set_user(context_.user());
     memory_.set_user(context_.user());
 }
@@ -181,17 +168,19 @@ Task JsonSession::respond() {
         fail({GrpcCode::unavailable, surplus->detail});
         co_return;
     }
-    if (!check_destination()) {
-        if (exchange_.code == GrpcCode::permission_denied) {  // refused with or without its line
-            std::ignore = co_await gateway_->service->settle(context_, {}, 403, false);
-        }
-    } else if (context_.route == version_path) {
-        append_all(exchange_.response.body, R"({"etcdserver":")", server_version,
-                   R"(","etcdcluster":")", cluster_version, R"("})");
-    } else if (context_.route == health_path) {
-        co_await report_health();
+    const HttpRequest& http = reader_.head().request;
+    const std::optional<GrpcCode> code = co_await answer_without_method(
+        *gateway_, http, exchange_.method, context_, exchange_.response);
+    if (code) {
+        exchange_.code = *code;
+    } else if (http.upgrade_websocket) {
+        co_await upgrade();
     } else {
         JsonRequests requests = co_await read_requests();
+        if (requests.status.code == GrpcCode::ok &&
+            !apply_deadline(exchange_.deadline, *gateway_->service, context_)) {
+            requests.status = deadline_status();
+        }
         if (requests.status.code != GrpcCode::ok) {
             fail(co_await settle_failure(*gateway_->service, context_, *exchange_.method,
                                          std::move(requests.status)));
@@ -203,56 +192,22 @@ Task JsonSession::respond() {
     }
 }
 
-// Any Content-Type is accepted, so any web page could send these requests without a preflight.
-bool JsonSession::check_destination() {
-    const HttpRequest& http = reader_.head().request;
-    const ApiOptions& api = gateway_->options.api;
-    const std::string_view allowed = exchange_.method != nullptr ? "POST" : "GET, HEAD";
-    const bool is_allowed = exchange_.method != nullptr
-                                ? http.method == "POST"
-                                : http.method == "GET" || http.method == "HEAD";
-    if (http.host().data() != nullptr && !host_allowed(http.host(), api.allowed_hosts)) {
-        fail({GrpcCode::permission_denied,
-              "The host " + shown(http.host()) +
-                  " is not allowed; use this node's IP address, or allow the host with "
-                  "--allowed-host."});
-    } else if (context_.route == no_route) {
-        const std::string_view path = split_target(http.target).first;
-        const bool is_of_api = path.starts_with("/v3/") || path.starts_with("/v3beta/");
-        fail(is_of_api
-                 ? unimplemented(path)
-                 : Status{GrpcCode::not_found,
-                          "This port serves the etcd v3 API, whose paths start with /v3/. The HTTP "
-                          "API, metrics and the cairn command use the port of --http."});
-    } else if (http.method == "OPTIONS") {
-        exchange_.response.status = 204;
-        exchange_.response.add_header("Allow", allowed);
-        add_preflight_headers(http, api.origins, allowed, exchange_.response);
-    } else if (!is_allowed) {
-        fail({GrpcCode::unimplemented, "Method Not Allowed"});
-        exchange_.response.status = 405;
-        exchange_.response.add_header("Allow", allowed);
-    } else if (exchange_.method != nullptr && !origin_allowed(http, api.origins)) {
-        fail({GrpcCode::permission_denied,
-              "Web pages of other origins can't use the etcd API; allow an origin with "
-              "--allowed-origin."});
-    } else {
-        return true;
+Task JsonSession::upgrade() {
+    Status status = co_await require_token(*gateway_->service, context_);
+    if (status.code == GrpcCode::ok && reader_.has_more()) {
+        status = {GrpcCode::invalid_argument,
+                  "A WebSocket client must wait for the response before it sends messages."};
     }
-    return false;
-}
-
-Task JsonSession::report_health() {
-    Call call{*gateway_->service, context_};
-    const std::string query = "&" + std::string(split_target(exchange_.target).second) + "&";
-    const bool is_serializable = query.find("&serializable=true&") != std::string::npos;
-    const std::string reason = co_await check_health(call, is_serializable);
-    HttpResponse& response = exchange_.response;
-    response.status = reason.empty() ? 200 : 503;
-    response.body =
-        reason.empty() ? R"({"health":"true","reason":)" : R"({"health":"false","reason":)";
-    append_json_string(reason, response.body);
-    response.body += "}";
+    if (status.code != GrpcCode::ok || is_closed()) {
+        fail(status);
+        exchange_.response.close = true;
+        co_return;
+    }
+    exchange_.response.status = 101;
+    exchange_.is_upgraded = true;
+    log(0);
+    start_json_websocket(*this, reader_.head().request, *exchange_.method, context_, streams_,
+                         exchange_.response);
 }
 
 Awaitable<JsonRequests> JsonSession::read_requests() {
@@ -267,9 +222,8 @@ Awaitable<JsonRequests> JsonSession::read_requests() {
             co_return JsonRequests{std::move(status)};
         }
     }
-    // Twice the size is enough for base64 and the names of fields.
     reader_.set_body_bytes_max(context_.caller.is_admitted()
-                                   ? 2 * request_bytes_max(service.options())
+                                   ? json_body_bytes_max(service.options())
                                    : strangers_request_bytes_max);
     bool is_ready = true;
     if (head.has_body()) {
@@ -288,17 +242,7 @@ Awaitable<JsonRequests> JsonSession::read_requests() {
     }
     memory_.set_request_bytes(reader_.counted_bytes());
     context_.waited_ms = static_cast<int>(reader_.waited().count());
-    // Each request of a stream has the cost of a conversion, however small it is.
-    const std::size_t small_bytes_max = small_conversion_bytes_max / (method.open ? 64 : 1);
-    JsonRequests requests = co_await service.worker().run(
-        body.size() > small_bytes_max, [&] { return parse_json_requests(method, body); });
-    const std::size_t bytes_max = request_bytes_max(service.options());
-    if (std::ranges::any_of(requests.messages, [bytes_max](const std::string& message) {
-            return message.size() > bytes_max;
-        })) {
-        co_return JsonRequests{request_too_large_status()};
-    }
-    co_return requests;
+    co_return co_await convert_requests(service, method, body);
 }
 
 Task JsonSession::call_method(std::string_view request) {
@@ -316,9 +260,7 @@ Task JsonSession::call_method(std::string_view request) {
         fail(overloaded_status());
         co_return;
     }
-    reply = co_await service.worker().run(bytes > small_conversion_bytes_max, [&] {
-        return format_json_response(method, reply.message);
-    });
+    reply = co_await convert_response(service, method, reply.message);
     if (reply.status.code != GrpcCode::ok) {
         fail(reply.status);
         co_return;
@@ -405,9 +347,7 @@ Awaitable<std::optional<Status>> JsonSession::gather(Stream& stream, std::string
                 co_return Status{GrpcCode::unavailable, std::string(too_much_buffered)};
             }
         }
-        const Reply json = co_await service.worker().run(
-            message.size() > small_conversion_bytes_max,
-            [&] { return format_json_response(*exchange_.method, message); });
+        const Reply json = co_await convert_response(service, *exchange_.method, message);
         if (json.status.code != GrpcCode::ok) {
             co_return json.status;
         }
@@ -451,8 +391,7 @@ bool JsonSession::hold(std::size_t bytes) {
 
 void JsonSession::fail(const Status& status) {
     exchange_.code = status.code;
-    exchange_.response.status = http_status_of(status.code);
-    exchange_.response.body = format_json_error(status);
+    set_json_error(status, exchange_.response);
 }
 
 Task JsonSession::send_chunks(std::string_view chunks) {

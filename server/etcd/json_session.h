@@ -1,5 +1,6 @@
 // One HTTP/1.1 connection to the port of the etcd API: the JSON gateway, /version and /health. A
-// connection that begins with the preface of HTTP/2 becomes a GrpcSession.
+// connection that begins with the preface of HTTP/2 becomes a GrpcSession. One that asks for an
+// upgrade becomes a WebSocket.
 //
 // Used on the gateway thread and owned by its coroutines. A stream gets all its requests in one
 // body. After it has ended, the connection can have more requests.
@@ -46,7 +47,9 @@ class JsonSession : public Connection, public std::enable_shared_from_this<JsonS
         bool wants_body = true;
         bool understands_chunks = true;
         bool has_sent_head = false;
+        bool is_upgraded = false;  // the socket belongs to a WebSocket
         std::int64_t received_ns = 0;
+        TimePoint deadline = TimePoint::max();
         GrpcCode code = GrpcCode::ok;
         HttpResponse response;
     };
@@ -58,8 +61,7 @@ class JsonSession : public Connection, public std::enable_shared_from_this<JsonS
     void begin();
     // These set the response. Only a stream sends it.
     Task respond();
-    bool check_destination();
-    Task report_health();
+    Task upgrade();
     Task call_method(std::string_view request);
     Awaitable<Reply> call_waiting_method(Call& call, std::string_view request);
     Task serve_stream(std::vector<std::string> requests);

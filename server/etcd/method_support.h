@@ -80,7 +80,13 @@ Awaitable<Reply> list_leases(Call& call, std::string_view bytes);
 Awaitable<Reply> member_list(Call& call, std::string_view bytes);
 Awaitable<Reply> node_status(Call& call, std::string_view bytes);
 Awaitable<Reply> alarm(Call& call, std::string_view bytes);
+Awaitable<Reply> defragment(Call& call, std::string_view bytes);
 Awaitable<Reply> authenticate(Call& call, std::string_view bytes);
+
+std::shared_ptr<Stream> open_snapshot(const Call& call, std::shared_ptr<Service> service);
+
+Awaitable<Reply> check_serving(Call& call, std::string_view bytes);
+std::shared_ptr<Stream> open_serving_watch(const Call& call, std::shared_ptr<Service> service);
 
 std::shared_ptr<Stream> open_keep_alive(const Call& call, std::shared_ptr<Service> service);
 std::shared_ptr<Stream> open_range_stream(const Call& call, std::shared_ptr<Service> service);

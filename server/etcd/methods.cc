@@ -44,6 +44,15 @@ std::vector<Method> list_methods() {
                                             alarm),
         method<AuthenticateRequest, AuthenticateResponse>("/etcdserverpb.Auth/Authenticate",
                                                           "/auth/authenticate", authenticate)};
+    all.push_back(method<DefragmentRequest, DefragmentResponse>(
+        "/etcdserverpb.Maintenance/Defragment", "/maintenance/defragment", defragment));
+    all.push_back(method<SnapshotRequest, SnapshotResponse>(
+        "/etcdserverpb.Maintenance/Snapshot", "/maintenance/snapshot", nullptr, open_snapshot));
+    all.push_back(method<HealthCheckRequest, HealthCheckResponse>("/grpc.health.v1.Health/Check",
+                                                                  "", check_serving));
+    all.push_back(method<HealthCheckRequest, HealthCheckResponse>("/grpc.health.v1.Health/Watch",
+                                                                  "", nullptr, open_serving_watch));
+    all.back().is_open_to_all = true;
     for (const std::string_view path : {"/lease/revoke", "/kv/lease/revoke"}) {
         all.push_back(method<LeaseRevokeRequest, LeaseRevokeResponse>(
             "/etcdserverpb.Lease/LeaseRevoke", path, revoke_lease));

@@ -23,8 +23,9 @@ class Message;
 
 namespace cairn::server::etcd {
 
-// Clients choose their features by it. Kubernetes asks for progress from 3.5.13 on.
-inline constexpr std::string_view server_version = "3.5.16";
+// Clients choose their features by it. Kubernetes asks for progress from 3.5.13 on, and kubeadm
+// refuses less than 3.5.24. Version 3.6 has other errors in JSON, and more fields in Status.
+inline constexpr std::string_view server_version = "3.5.33";
 inline constexpr std::string_view cluster_version = "3.5.0";
 
 enum class GrpcCode : std::uint8_t {
@@ -119,6 +120,7 @@ struct Method {
     // `call` can take any time. It counts as a stream, so that it can't keep out the calls that it
     // waits for.
     bool waits = false;
+    bool is_open_to_all = false;  // a stream that needs no token
 };
 
 // A method that has two JSON paths is listed twice.

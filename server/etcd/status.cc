@@ -95,8 +95,6 @@ struct Hint {
 constexpr auto hints = std::to_array<Hint>({
     {"auth", "Cairn has tokens instead of users and roles: see cairn token --help"},
     {"member", "change the members with cairn serve --join and cairn members"},
-    {"snapshot", "take a backup with cairn backup"},
-    {"defragment", "Cairn needs no defragmentation"},
     {"hash", "cairn verify checks a node's data"},
     {"alarm", "Cairn has no alarms: writes work again as soon as there is room"},
     {"leader", "move the leadership with cairn members lead"},

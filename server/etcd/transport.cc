@@ -90,7 +90,7 @@ std::optional<std::string_view> token_in(std::string_view value) {
 }
 
 // At most 8 digits and a unit.
-std::optional<std::int64_t> parse_timeout_ms(std::string_view value) {
+std::optional<std::chrono::nanoseconds> parse_timeout(std::string_view value) {
     if (value.size() < 2 || value.size() > 9) {
         return std::nullopt;
     }
@@ -99,34 +99,33 @@ std::optional<std::int64_t> parse_timeout_ms(std::string_view value) {
     if (error != std::errc() || end != &value.back()) {
         return std::nullopt;
     }
-    const std::int64_t number = digits;
-    switch (value.back()) {
-        case 'H':
-            return number * 3'600'000;
-        case 'M':
-            return number * 60'000;
-        case 'S':
-            return number * 1000;
-        case 'm':
-            return number;
-        case 'u':
-            return (number + 999) / 1000;
-        case 'n':
-            return (number + 999'999) / 1'000'000;
-        default:
-            return std::nullopt;
+    using namespace std::chrono_literals;
+    constexpr std::string_view unit_letters = "HMSmun";
+    constexpr auto units = std::to_array<std::chrono::nanoseconds>({1h, 1min, 1s, 1ms, 1us, 1ns});
+    constexpr std::chrono::nanoseconds timeout_max = std::chrono::years(100);
+    const std::size_t place = unit_letters.find(value.back());
+    if (place == std::string_view::npos) {
+        return std::nullopt;
     }
+    return units[place] * std::min<std::int64_t>(digits, timeout_max / units[place]);
 }
 
-TimePoint deadline_after(std::int64_t timeout_ms) {
-    constexpr std::int64_t timeout_ms_max = std::int64_t{100} * 365 * 86'400'000;
-    return std::chrono::steady_clock::now() +
-           std::chrono::milliseconds(std::min(timeout_ms, timeout_ms_max));
+TimePoint deadline_after(std::optional<std::chrono::nanoseconds> timeout) {
+    return timeout ? std::chrono::steady_clock::now() + *timeout : TimePoint::max();
 }
 
-void set_timeout(std::int64_t timeout_ms, const Service& service, Context& context) {
-    context.timeout_ms = static_cast<int>(
-        std::clamp<std::int64_t>(timeout_ms, 1, service.options().default_timeout_ms));
+bool apply_deadline(TimePoint deadline, const Service& service, Context& context) {
+    if (deadline == TimePoint::max()) {
+        return true;
+    }
+    const std::int64_t left_ms =
+        std::chrono::ceil<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now())
+            .count();
+    if (left_ms > 0 && left_ms < service.options().default_timeout_ms) {
+        context.timeout_ms = static_cast<int>(left_ms);
+        context.waited_ms = 0;  // that time is deducted already
+    }
+    return left_ms > 0;
 }
 
 Awaitable<Status> require_token(Service& service, Context& context) {

@@ -3,6 +3,7 @@
 // For the gateway thread.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -24,6 +25,9 @@ inline Status request_too_large_status() {
 }
 inline Status overloaded_status() {
     return {GrpcCode::resource_exhausted, "etcdserver: too many requests"};
+}
+inline Status deadline_status() {
+    return {GrpcCode::deadline_exceeded, "context deadline exceeded"};
 }
 inline Status stopped_status() {
     return {GrpcCode::unavailable, "etcdserver: server stopped"};
@@ -49,11 +53,13 @@ const Method* find_json_method(std::string_view path);
 // The token in the value of `token` or Authorization, with or without "Bearer ". None if it is
 // empty.
 std::optional<std::string_view> token_in(std::string_view value);
-// The value of grpc-timeout, rounded up; none if it is invalid.
-std::optional<std::int64_t> parse_timeout_ms(std::string_view value);
-TimePoint deadline_after(std::int64_t timeout_ms);
-// A client's deadline only shortens the node's timeout, so that it has time to try another node.
-void set_timeout(std::int64_t timeout_ms, const Service& service, Context& context);
+// The value of grpc-timeout, but at most 100 years; none if it is invalid.
+std::optional<std::chrono::nanoseconds> parse_timeout(std::string_view value);
+// From now on; TimePoint::max() without a timeout.
+TimePoint deadline_after(std::optional<std::chrono::nanoseconds> timeout);
+// Right before a method is called. False if the deadline has passed. A client's deadline only
+// shortens the node's timeout, so that the client has time to try another node.
+bool apply_deadline(TimePoint deadline, const Service& service, Context& context);
 
 // Before a stream or a large request: not ok, with a line in the audit log, unless the caller is
 // admitted. Asks the cluster about a token that this node doesn't know, which may be new.

@@ -33,11 +33,12 @@ class Call:
         self.headers = {}
         self.data = bytearray()
         self.reset = None  # the error code of RST_STREAM
+        self.is_ended = False  # by END_STREAM
         self.window = 65535  # for sending
 
     @property
     def is_over(self):
-        return "grpc-status" in self.headers or self.reset is not None
+        return self.is_ended or self.reset is not None
 
     @property
     def status(self):
@@ -149,6 +150,8 @@ class RawGrpc:
             return
         kind, flags, stream = struct.unpack(">BBI", header[3:])
         payload = self.input.read(int.from_bytes(header[:3], "big"))
+        if kind in (DATA, HEADERS) and flags & END_STREAM:
+            self.calls[stream].is_ended = True
         if kind == DATA:
             self.calls[stream].data += payload
         elif kind == HEADERS:

@@ -191,16 +191,15 @@ def test_members_and_status(etcd_cluster):
             members, status = client.call("MemberList")["members"], client.call("Status")
             assert [(member["ID"], member["clientURLs"]) for member in members] == \
                 [(each.id, [f"http://{each.etcd_address}"]) for each in etcd_cluster.nodes]
-            assert (status["header"]["member_id"], status["leader"], status["version"]) == (node.id, leader.id, "3.5.16")
+            assert (status["header"]["member_id"], status["leader"], status["version"]) == (node.id, leader.id, "3.5.33")
             assert list(client.call("Alarm")) == ["header"]
-            assert json.loads(client.request("GET", "/version")[1]) == {"etcdserver": "3.5.16", "etcdcluster": "3.5.0"}
+            assert json.loads(client.request("GET", "/version")[1]) == {"etcdserver": "3.5.33", "etcdcluster": "3.5.0"}
 
 
 def test_other_methods_name_the_way_in_cairn(etcd_cluster):
     with etcd.client(etcd_cluster.nodes[0], Grpc) as grpc, etcd.client(etcd_cluster.nodes[0]) as gateway:
         for method, path, hint in (("Cluster/MemberAdd", "cluster/member/add", "cairn members"),
-                                   ("Maintenance/Snapshot", "maintenance/snapshot", "cairn backup"),
                                    ("Auth/UserAdd", "auth/user/add", "cairn token"),
-                                   ("Maintenance/Defragment", "maintenance/defragment", "defragment")):
+                                   ("Maintenance/HashKV", "maintenance/hashkv", "cairn verify")):
             for error in (error_of(grpc.request, f"/etcdserverpb.{method}"), error_of(gateway.call, path)):
                 assert error.code == etcd.UNIMPLEMENTED and hint in error.message, (method, error)

@@ -33,7 +33,7 @@ def test_etcdctl(make_cluster, directory):
 
     assert [member["clientURLs"][0] for member in json.loads(ctl("member", "list", "-w", "json"))["members"]] == \
         secure.urls.split(",")
-    assert "3.5.16" in ctl("endpoint", "status")
+    assert "3.5.33" in ctl("endpoint", "status")
     ctl("endpoint", "health")
     first = str(json.loads(ctl("put", "/k", "1", "-w", "json"))["header"]["revision"])
     assert ctl("txn", text='value("/k") = "1"\n\nput /k 2\n\nget /k\n\n').split() == ["SUCCESS", "OK"]
@@ -42,7 +42,7 @@ def test_etcdctl(make_cluster, directory):
     lease = ctl("lease", "grant", "600").split()[1]
     ctl("put", "/leased", "3", "--lease", lease)
     assert ctl("lock", "/lock", "echo", "locked") == "locked\n"
-    assert "cairn backup" in ctl("snapshot", "save", f"{directory}/snapshot", status=5)
+    assert "permission denied" in ctl("snapshot", "save", f"{directory}/snapshot", status=5)
 
     with running([*certified, f"--endpoints={secure.urls}", "watch", "/k", "--rev", first], directory) as watched:
         eventually(lambda: "/k\n2" in watched(), "the watch has the past")

@@ -1,10 +1,12 @@
 """The port of the etcd API: bad input, flow control and limits of gRPC and JSON, with clients on bare sockets."""
 import contextlib
+import gzip
 import json
 import os
 import signal
 import socket
 import struct
+import time
 
 import cluster as harness
 import etcd
@@ -16,6 +18,7 @@ from raw_grpc import (CANCEL, CONTINUATION, DATA, DEADLINE_EXCEEDED, END_STREAM,
 OK = (0, "")
 TOO_LARGE = (etcd.INVALID_ARGUMENT, "etcdserver: request is too large")
 TOO_MANY = (etcd.RESOURCE_EXHAUSTED, "etcdserver: too many requests")
+INTERNAL = 13
 MIB = 1 << 20
 
 
@@ -52,7 +55,7 @@ def test_bad_calls_get_a_status_and_leave_the_connection_usable(etcd_cluster, na
                 (put, {"grpc-timeout": "-1S"}, etcd.INVALID_ARGUMENT, "200"),
                 (put, {"grpc-timeout": "123456789m"}, etcd.INVALID_ARGUMENT, "200"),
                 (put, {"large": "x" * 20000}, etcd.RESOURCE_EXHAUSTED, "200"),
-                (b"\1" + put[1:], {"grpc-encoding": "gzip"}, etcd.UNIMPLEMENTED, "200"),
+                (b"\1" + put[1:], {"grpc-encoding": "snappy"}, etcd.UNIMPLEMENTED, "200"),
                 (b"\2" + put[1:], {}, etcd.INVALID_ARGUMENT, "200"),
                 (b"", {}, etcd.INVALID_ARGUMENT, "200"),
                 (put[:3], {}, etcd.INVALID_ARGUMENT, "200"),
@@ -138,7 +141,7 @@ def test_floods_of_frames_end_the_connection(etcd_cluster):
 
 def test_json_requests(etcd_cluster):
     node = etcd_cluster.nodes[1]
-    assert json.loads(exchange(node, "/version", verb="GET")[1]) == {"etcdserver": "3.5.16", "etcdcluster": "3.5.0"}
+    assert json.loads(exchange(node, "/version", verb="GET")[1]) == {"etcdserver": "3.5.33", "etcdcluster": "3.5.0"}
     assert json.loads(exchange(node, "/health?serializable=true", verb="GET")[1])["health"] == "true"
     for path, body, status, code in [
             ("/v3beta/kv/put", '{"key":"anNvbg==","value":"fQ","prevKv":true,"new":{"a":"}\\""},"lease":null} x', 200, None),
@@ -174,6 +177,94 @@ def test_web_pages_cannot_use_json(etcd_cluster):
     assert status == 403 and b"--allowed-host" in text
     with etcd.client(node) as client:
         assert client.get("page") is None
+    for path in ("/version", "/health"):
+        assert exchange(node, path, verb="GET", host="other.example")[0] == 200
+
+
+def test_json_numbers_that_may_have_lost_digits_are_refused(etcd_cluster):
+    node = etcd_cluster.nodes[0]
+    large = 1798325412652345
+    for number, exact in (("1e3", 1000), ("12.0", 12), ("9.9999999999999E+13", 10**14 - 1), (str(large), large),
+                          ("1.798325412652345e15", large), ("1.7983254126523e+15", None), ("1e+14", None),
+                          ("-1e+15", None), ("9007199254740993.0", None), ("1.5", None), ('"1.7983254126523e+15"', None)):
+        status, text = exchange(node, "/v3/lease/timetolive", '{"a":"\\"1e20","ID":%s}' % number)
+        assert (status, json.loads(text).get("ID")) == ((200, str(exact)) if exact else (400, None)), (number, text)
+    status, text = exchange(node, "/v3/watch", '{"create_request":{"key":"YQ==","start_revision":1.7983254126523e+15}}')
+    assert status == 400 and b"may have lost digits" in text
+
+
+def compressed(message, change=lambda data: data):
+    data = change(gzip.compress(message[5:]))
+    return struct.pack(">BI", 1, len(data)) + data
+
+
+def test_gzip_messages(etcd_cluster, name):
+    encoding = {"grpc-encoding": "gzip"}
+    with RawGrpc(etcd_cluster.nodes[0]) as client:
+        def put(value, *change):
+            message = compressed(framed("Put", key=name, value=value), *change)
+            return client.finish(client.begin("Put", message, headers=encoding)).status
+
+        create = framed("Watch", create_request={"key": name})
+        watch = client.calls[client.begin("Watch", compressed(create) + create, ends=False, headers=encoding)]
+        client.wait(lambda: len(watch.messages("Watch")) == 2)
+        for value in (b"small", b"x" * MIB, os.urandom(100000)):
+            assert put(value) == OK
+            assert client.call("Range", encoding, key=name).messages("Range")[0]["kvs"][0]["value"] == value
+        assert client.finish(client.begin("Status", compressed(framed("Status")), headers=encoding)).status == OK
+        assert put("named", lambda data: data[:3] + b"\x0c" + data[4:10] + b"\2\0ab" + b"file\0" + data[10:]) == OK
+        assert put(bytes(8 * MIB)) == TOO_LARGE
+        assert put(bytes(8 * MIB), lambda data: data[:-4] + struct.pack("<I", 100))[0] == INTERNAL
+        for change in (lambda data: b"", lambda data: data[:12], lambda data: data[:-8] + bytes(4) + data[-4:],
+                       lambda data: data[:10] + b"\xff" + data[11:]):
+            assert put("damaged", change)[0] == INTERNAL
+        assert client.call("Range", key=name).messages("Range")[0]["kvs"][0]["value"] == b"named"
+
+
+def test_a_call_after_its_deadline_is_refused(etcd_cluster, name):
+    with RawGrpc(etcd_cluster.leader()) as client:
+        for timeout in ("0S", "0n", "1n"):
+            assert client.call("Put", {"grpc-timeout": timeout}, key=name).status[0] == DEADLINE_EXCEEDED
+            assert client.call("LeaseKeepAlive", {"grpc-timeout": timeout}, ID=1).status[0] == DEADLINE_EXCEEDED
+        late = client.begin("Put", ends=False, headers={"grpc-timeout": "20m"})
+        client.ping()
+        time.sleep(0.03)
+        client.send_data(late, framed("Put", key=name), True)
+        assert client.finish(late).status[0] == DEADLINE_EXCEEDED
+        assert client.call("Put", key=name).status == OK
+        assert client.call("Range", key=name).messages("Range")[0]["kvs"][0]["version"] == 1
+
+
+def begin_json(client, path, body="", **headers):
+    return client.begin(path, body.encode(), headers={"content-type": "application/json", **headers})
+
+
+def test_json_over_http2(etcd_cluster, name):
+    node, value = etcd_cluster.nodes[1], os.urandom(300000)
+    key = json.dumps(etcd.to_json({"key": name}))
+    with RawGrpc(node) as client:
+        def answer(*arguments, **headers):
+            call = client.finish(begin_json(client, *arguments, **headers))
+            return int(call.headers[":status"]), bytes(call.data)
+
+        watch = client.calls[begin_json(client, "/v3/watch", '{"create_request":%s}' % key)]
+        client.wait(lambda: b'"created":true' in watch.data)
+        assert answer("/v3/kv/put", json.dumps(etcd.to_json({"key": name, "value": value})))[0] == 200
+        client.wait(lambda: watch.data.count(b"\n") == 2)
+        assert etcd.from_json(json.loads(watch.data.split(b"\n")[1]))["result"]["events"][0]["kv"]["value"] == value
+        assert etcd.from_json(json.loads(answer("/v3/kv/range", key)[1]))["kvs"][0]["value"] == value
+        status, text = answer("/v3/lease/keepalive", '{"ID":5}{"ID":6}')
+        assert (status, [json.loads(line)["result"]["ID"] for line in text.splitlines()]) == (200, ["5", "6"])
+
+        for verb, path, body in (("GET", "/version", ""), ("HEAD", "/version", ""), ("GET", "/health?serializable=true", ""),
+                                 ("GET", "/metrics", ""), ("GET", "/v3/kv/put", ""), ("OPTIONS", "/v3/kv/put", ""),
+                                 ("POST", "/v3/kv/range", "{"), ("POST", "/v3/kv/range", ""), ("POST", "/v3/watch", "x"),
+                                 ("POST", "/v3/auth/enable", "")):
+            assert answer(path, body, **{":method": verb}) == exchange(node, path, body, verb=verb), (verb, path)
+        for headers in ({"origin": "https://other.example"}, {"sec-fetch-site": "cross-site"}, {":authority": "a.test"}):
+            assert answer("/v3/kv/deleterange", key, **headers)[0] == 403
+        assert b"too large" in answer("/v3/kv/put", " " * (4 * MIB))[1]
+        assert client.call("Range", key=name).messages("Range")[0]["count"] == 1
 
 
 def test_members_know_each_others_urls(etcd_cluster):
@@ -194,6 +285,10 @@ def test_logs_strangers_and_shutdown(make_cluster, directory):
             assert stranger.send_data(stream, put, True) <= 65535 and stranger.finish(stream).status[0] == code
             assert stranger.finish(stranger.begin("Watch", ends=False, headers={"token": token})).status[0] == code
         assert stranger.call("MemberList").status == OK
+        assert b"user name is empty" in stranger.finish(begin_json(stranger, "/v3/kv/range", " " * MIB)).data
+        large = compressed(framed("Authenticate", name="x" * MIB))
+        assert "user name is empty" in stranger.finish(
+            stranger.begin("Authenticate", large, headers={"grpc-encoding": "gzip"})).status[1]
         metadata = {"authorization": f"Bearer {cluster.token}", "x-request-id": "mine"}
         assert stranger.call("Put", metadata, key="a").status == OK
     for headers in ("Content-Length: 1000000\r\n\r\n", "Transfer-Encoding: chunked\r\n\r\nfffff\r\n" + "x" * 5000):

@@ -14,6 +14,7 @@ from client import wait_until
 from raw_grpc import RawGrpc
 from test_certificates import DAY, Certificate
 from test_deploy import Scripts, two_free_ports
+from test_etcd_transport import begin_json
 
 
 def context_for(ca, certificate=None, protocols=()):
@@ -78,13 +79,25 @@ def test_client_certificates(make_cluster, directory):
     assert status_of(node.http_port, own, "GET", "/v1/watch/k", Origin="https://app.example", **upgrade) == 401
     assert {status_of(node.http_port, context_for(ca, nobody), "GET", "/livez") for _ in range(25)} == {200}
 
-    with RawGrpc(node, tls=context_for(ca, kube, ["h2"])) as client:
+    with RawGrpc(node, tls=context_for(ca, kube, ["h2", "http/1.1"])) as client:
         assert client.socket.selected_alpn_protocol() == "h2"
         assert client.call("Put", key="k", value="x" * 300000).status == (0, "")
         assert client.call("Range", key="k").messages("Range")[0]["kvs"][0]["value"] == b"x" * 300000
         assert client.call("Put", key="other").status[0] == etcd.PERMISSION_DENIED
         assert not client.socket.session.has_ticket
-    for port, chosen in ((node.etcd_port, "http/1.1"), (node.http_port, None)):
+        for headers, status in (({}, "200"), ({"origin": "https://app.example"}, "400"), ({}, "200")):
+            call = client.finish(begin_json(client, "/v3/kv/put", '{"key":"aw=="}', **headers))
+            assert call.headers[":status"] == status
+            assert call.headers.get("access-control-allow-origin") == headers.get("origin")
+    for path, options, text in (("/version", [], "etcdserver"), ("/health", [], '"true"'),
+                                ("/v3/kv/range", ["-d", '{"key":"aw=="}'], '"count":"1"')):
+        for version in ("2", "1.1"):
+            answer = subprocess.run(
+                ["curl", "-sSf", "--noproxy", "*", f"--http{version}", "-w", " %{http_version}", "--cacert", "ca.crt",
+                 "--cert", "./kube.crt", "--key", "kube.key", *options, f"https://127.0.0.1:{node.etcd_port}{path}"],
+                cwd=directory, capture_output=True, text=True, check=False)
+            assert text in answer.stdout and answer.stdout.endswith(f" {version}"), answer
+    for port, chosen in ((node.etcd_port, "h2"), (node.http_port, None)):
         with context_for(ca, None, ["h2", "http/1.1"]).wrap_socket(socket.create_connection((node.host, port)),
                                                                    server_hostname=node.host) as connection:
             assert connection.selected_alpn_protocol() == chosen
