@@ -15,7 +15,7 @@
 namespace cairn::server {
 
 // Route 0 is for unknown paths and invalid requests.
-inline constexpr std::size_t route_count_max = 72;
+inline constexpr std::size_t route_count_max = 96;
 inline constexpr auto method_names = std::to_array<std::string_view>(
     {"other", "GET", "HEAD", "PUT", "DELETE", "POST", "OPTIONS", "PATCH"});
 inline constexpr std::size_t status_class_count = 5;  // 1xx to 5xx

@@ -11,6 +11,7 @@ import unittest
 
 import cluster as harness
 import etcd
+import metrics
 import etcd_grpc
 import metrics
 from audit_log import AuditLog
@@ -381,8 +382,14 @@ def test_a_waiter_goes_on_when_its_node_missed_the_release(make_cluster):
             for node in (leader, other):
                 relay.part(node.id, behind.id)
             call(client, "Unlock", key=holder)
-            for number in range(1500):
-                client.put(f"/other/{number % 300}", "")
+            missed = behind.applied()
+
+            def is_trimmed():
+                for number in range(300):
+                    client.put(f"/other/{number}", "")
+                return metrics.of(leader)["cairn_raft_first_index"].value() > missed + 300
+
+            wait_until(is_trimmed, 60 * harness.slowness, "the leader has trimmed its log")
             relay.break_connection(leader.id, behind.id)
             relay.heal()
             assert waiter.result()["key"] == observer.result()["kv"]["key"] == key_of("/l", lease)
