@@ -118,6 +118,8 @@ void amend_claim(const WriteEtcd& call, const EtcdWritten& written, Claim& claim
     if (write != claim.operations.end()) {
         const bool is_range = write->type == "delete_range";  // its end follows it
         claim.name = fsm::NameRange{write->name, is_range ? write[1].name : ""}.prefix();
+    } else if (txn.compare_size() > 0) {
+        claim.name = fsm::range_of(txn.compare(0)).prefix();
     }
 }
 

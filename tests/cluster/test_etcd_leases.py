@@ -71,7 +71,7 @@ def test_refusals_before_the_log_and_the_branch_in_the_audit_log(make_cluster):
             admin.call("Txn", compare=compare, success=[*puts(["/then"]), nested], failure=failure)
             line = log.lines()[-1]
             assert (line["branch"], [each["name"] for each in line.get("operations", [])]) == (branch, names), line
-            assert not names or line["name"] == names[0], line
+            assert line["name"] == (names or ["/none"])[0], line
 
 
 def check_many_keys(cluster, count):
