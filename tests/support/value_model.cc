@@ -159,13 +159,13 @@ std::string ValueModel::apply(Index index, std::int64_t stamp_ns, std::string_vi
 }
 
 std::map<std::string, std::int64_t> ValueModel::restart_leases(std::int64_t stamp_ns) {
-    constexpr std::int64_t second_ns = 1'000'000'000;
+    constexpr std::int64_t ns_per_second = 1'000'000'000;
     std::map<std::string, std::int64_t> deadlines;
     for (auto& [name, value] : values) {
         if (version_ >= etcd_leases_version && name.starts_with(".etcd-leases/")) {
             value.deadline_ns =
-                std::max(value.deadline_ns,
-                         std::max(stamp_ns, time_ns) + (std::stol(value.bytes) + 1) * second_ns);
+                std::max(value.deadline_ns, std::max(stamp_ns, time_ns) +
+                                                (std::stol(value.bytes) + 1) * ns_per_second);
             deadlines[name] = value.deadline_ns;
         }
     }
