@@ -7,7 +7,9 @@ import contextlib
 import http.client
 import itertools
 import json
+import os
 import resource
+import shlex
 import socket
 import threading
 import unittest
@@ -15,6 +17,7 @@ import uuid
 
 import websocket
 
+import cgroup
 import cluster as harness
 from client import bearer, wait_until
 
@@ -22,10 +25,38 @@ MIB = 1 << 20
 LARGE = b"x" * 1_000_000
 
 
+def _limit_memory(node, memory_bytes, kind, cleanup):
+    """Returns the name of the limit. A script applies it, since Node.enter needs fork(): see dying_with_parent()."""
+    option = {resource.RLIMIT_RSS: "rss", resource.RLIMIT_DATA: "data", resource.RLIMIT_AS: "as"}[kind]
+    name, start = f"RLIMIT_{option.upper()}", f"exec /usr/bin/prlimit --{option}={memory_bytes} --"
+    if kind == resource.RLIMIT_RSS and not has_sanitizer():
+        try:
+            group = cgroup.MemoryCgroup(memory_bytes)
+        except OSError as error:
+            name += f", which the kernel doesn't enforce (no cgroup: {error})"
+        else:
+            cleanup.callback(group.remove)
+            name, start = f"cgroup v{group.version}", f"echo $$ > {shlex.quote(group.processes_path)} && exec"
+    script = os.path.join(node.cluster.directory, f"start-{node.id}")
+    with open(script, "x", encoding="utf-8", opener=lambda path, flags: os.open(path, flags, 0o700)) as file:
+        file.write(f'#!/bin/sh\n{start} {shlex.quote(node.program or harness.binary)} "$@"\n')
+    node.program = script
+    return name
+
+
 def start_with_memory(cluster, memory_bytes, kind=resource.RLIMIT_RSS):
-    """The kernel doesn't enforce RLIMIT_RSS, but a node plans with it. peak_bytes() shows whether that was enough."""
-    for node in cluster.nodes:
-        node.enter = lambda: resource.setrlimit(kind, (memory_bytes, memory_bytes))
+    """Prints which limit the nodes have. Instead of RLIMIT_RSS, each gets a cgroup where the machine allows it.
+
+    The kernel doesn't enforce RLIMIT_RSS, but a node plans with it. peak_bytes() shows whether that was enough.
+    """
+    cleanup, stop = contextlib.ExitStack(), cluster.stop
+
+    def stop_and_clean_up():
+        with cleanup:
+            stop()
+    cluster.stop = stop_and_clean_up
+    names = {_limit_memory(node, memory_bytes, kind, cleanup) for node in cluster.nodes}
+    print(f"    {memory_bytes // MIB} MiB for each node, by {min(names)}")
     cluster.start()
     for node in cluster.nodes:
         wait_until(lambda n=node: "max_bytes" in usage(n), 20 * harness.slowness, "the cluster has a limit")
