@@ -13,7 +13,6 @@ import cluster as harness
 import etcd
 import metrics
 import etcd_grpc
-import metrics
 from audit_log import AuditLog
 from client import wait_until
 from etcd import error_of

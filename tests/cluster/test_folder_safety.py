@@ -253,14 +253,16 @@ def test_exclusions_that_miss_their_files(cluster, name, directory):
     sync = ("sync", directory, name)
     both = "--exclude '*.key' --exclude '*.log'"
     for pattern, advice in (
-            ("./s.key", "leave out ./"), (f"{directory}/s.key", "--exclude /s.key"), (f"{directory}/sub/", "--exclude /sub/"),
+            ("./s.key", "leave out ./"), (f"{directory}/s.key", "--exclude /s.key"),
+            (f"{directory}/sub/", "--exclude /sub/"),
             (f"{os.path.relpath(directory)}/s.key", "--exclude /s.key"), ("*.key,*.log", both), ("*.{key,log}", both),
             ("*.key *.log", both), ("#a#", r"\#"), ("[a", r"\["), ("", "empty"), ("a[1]", r"a\[1]"),
             (r"sub\t.pem", "--exclude sub/t.pem")):
         for command in (sync, ("export", name, "--dir", directory, "--prune", "--allow-empty")):
             refused(cairn(ports, *command, "--exclude", pattern), advice, status=2)
     inside = subprocess.run([os.path.abspath(harness.binary), "sync", "sub", name, "--exclude", "sub/t.pem", "--endpoint",
-                             endpoints(*ports)], cwd=directory, env=harness.clean_environment(), capture_output=True, check=False)
+                             endpoints(*ports)], cwd=directory, env=harness.clean_environment(),
+                            capture_output=True, check=False)
     refused(inside, "--exclude /t.pem", status=2)
     refused(cairn(ports, *sync, "--dry-run", "--exclude", f"{directory}/later"), "warning", "--exclude /later", status=4)
     for encoding in ("utf-16", "utf-16-be"):
