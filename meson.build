@@ -113,7 +113,7 @@ if not has_sanitizer
   )
 endif
 
-# Asio and Beast are compiled once each (raft/peers/asio_source.cc, server/gateway/beast_source.cc).
+# Asio and Beast are compiled once each (raft/peers/asio_source.cc, server/connections/beast_source.cc).
 boost_asio = declare_dependency(
   dependencies: [boost_headers, threads],
   compile_args: [

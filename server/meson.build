@@ -76,15 +76,25 @@ observe_sources = files(
   'observe/process_metrics.cc',
 )
 
+# the memory for clients, with an account for each user
+budget_sources = files(
+  'budget/account.cc',
+  'budget/charge_queue.cc',
+  'budget/connection_slot.cc',
+  'budget/pool.cc',
+)
+
 # the only way to the node: typed calls and subscriptions, with rights and audit
 service_sources = files(
   'service/audit_log.cc',
   'service/auditor.cc',
   'service/caller.cc',
+  'service/catch_up.cc',
   'service/cluster_calls.cc',
   'service/etcd_calls.cc',
   'service/gateway_port.cc',
   'service/problem.cc',
+  'service/queued_event.cc',
   'service/service.cc',
   'service/stream_hub.cc',
   'service/subscription.cc',
@@ -101,53 +111,61 @@ etcd_method_sources = files(
   'etcd/health_methods.cc',
   'etcd/keep_alive_stream.cc',
   'etcd/key_methods.cc',
+  'etcd/key_value.cc',
   'etcd/lease_methods.cc',
   'etcd/lock_methods.cc',
   'etcd/lock_support.cc',
   'etcd/methods.cc',
   'etcd/observe_stream.cc',
-  'etcd/range_stream.cc',
+  'etcd/range_methods.cc',
+  'etcd/range_reader.cc',
   'etcd/snapshot_stream.cc',
   'etcd/status.cc',
   'etcd/watch.cc',
   'etcd/watch_stream.cc',
 )
 
-# HTTP and WebSocket: connections, routes and their formats; the OpenAPI document
+# what both front ends need: listeners, TLS, reading HTTP requests, WebSockets
+connection_sources = files(
+  'connections/beast_source.cc',
+  'connections/client_socket.cc',
+  'connections/connection.cc',
+  'connections/excess_connections.cc',
+  'connections/gateway.cc',
+  'connections/http_connection.cc',
+  'connections/request_reader.cc',
+  'connections/tls_handshake.cc',
+  'connections/http/allowed_origins.cc',
+  'connections/http/chunked_body.cc',
+  'connections/http/credentials.cc',
+  'connections/http/gzip.cc',
+  'connections/http/http_problem.cc',
+  'connections/http/http_response.cc',
+  'connections/http/http_types.cc',
+  'connections/http/json_body.cc',
+  'connections/http/json_hints.cc',
+  'connections/http/request_gate.cc',
+  'connections/http/request_trace.cc',
+  'connections/streams/frame_guard.cc',
+  'connections/streams/stream_output.cc',
+  'connections/streams/stream_session.cc',
+  'connections/streams/websocket_session.cc',
+)
+
+# the HTTP API: its session, routes and formats; the OpenAPI document
 gateway_sources = files(
-  'gateway/beast_source.cc',
-  'gateway/budget.cc',
-  'gateway/client_socket.cc',
-  'gateway/connection.cc',
-  'gateway/connection_count.cc',
-  'gateway/gateway.cc',
   'gateway/http_session.cc',
-  'gateway/message_memory.cc',
   'gateway/request_log.cc',
-  'gateway/request_reader.cc',
-  'gateway/reserve.cc',
   'gateway/standard_headers.cc',
-  'gateway/tls_handshake.cc',
   'gateway/formats/atomic_value.cc',
   'gateway/formats/cluster_json.cc',
-  'gateway/formats/json_body.cc',
-  'gateway/formats/json_hints.cc',
   'gateway/formats/parameters.cc',
   'gateway/formats/socket_message.cc',
   'gateway/formats/stream_message.cc',
   'gateway/formats/transaction_json.cc',
   'gateway/formats/value_json.cc',
-  'gateway/http/allowed_origins.cc',
-  'gateway/http/chunked_body.cc',
-  'gateway/http/credentials.cc',
-  'gateway/http/gzip.cc',
-  'gateway/http/http_problem.cc',
-  'gateway/http/http_response.cc',
-  'gateway/http/http_types.cc',
-  'gateway/http/precondition.cc',
-  'gateway/http/request_gate.cc',
-  'gateway/http/request_trace.cc',
-  'gateway/http/stream_transport.cc',
+  'gateway/formats/precondition.cc',
+  'gateway/streams/stream_transport.cc',
   'gateway/routes/cluster_routes.cc',
   'gateway/routes/dashboard_routes.cc',
   'gateway/routes/request_hints.cc',
@@ -156,13 +174,9 @@ gateway_sources = files(
   'gateway/routes/token_routes.cc',
   'gateway/routes/transaction_routes.cc',
   'gateway/routes/value_routes.cc',
-  'gateway/streams/frame_guard.cc',
   'gateway/streams/http_stream_session.cc',
+  'gateway/streams/single_stream.cc',
   'gateway/streams/stream_multiplexer.cc',
-  'gateway/streams/stream_output.cc',
-  'gateway/streams/stream_session.cc',
-  'gateway/streams/stream_source.cc',
-  'gateway/streams/websocket_session.cc',
 )
 openapi_source = custom_target(
   'openapi',
@@ -338,13 +352,13 @@ if is_release
   fast_libraries = [
     static_library(
       'cairn_gateway',
-      gateway_sources + etcd_transport_sources,
+      connection_sources + gateway_sources + etcd_transport_sources,
       override_options: as_one_unit + optimization,
       kwargs: library_options,
     ),
     static_library(
       'cairn_node',
-      base_sources + node_sources + observe_sources + etcd_method_sources + service_sources + busy_sources,
+      base_sources + node_sources + observe_sources + budget_sources + etcd_method_sources + service_sources + busy_sources,
       openapi_source,
       override_options: as_one_unit + optimization,
       kwargs: library_options,
@@ -365,7 +379,9 @@ else
     + node_sources
     + observe_sources
     + etcd_method_sources
+    + budget_sources
     + service_sources
+    + connection_sources
     + gateway_sources
     + etcd_transport_sources
     + tools_sources

@@ -9,6 +9,7 @@ using AutoUnlinkHook =
     boost::intrusive::list_base_hook<boost::intrusive::link_mode<boost::intrusive::auto_unlink>>;
 
 template <class T>
-using AutoUnlinkList = boost::intrusive::list<T, boost::intrusive::constant_time_size<false>>;
+using AutoUnlinkList = boost::intrusive::list<T, boost::intrusive::base_hook<AutoUnlinkHook>,
+                                              boost::intrusive::constant_time_size<false>>;
 
 }  // namespace cairn::server

@@ -305,9 +305,9 @@ Task Contender::leave() {
     pause_.reset();
     std::optional<Problem> problem = co_await remove_key();
     // Its call may end meanwhile, so it has to be counted in another way.
-    const ServiceOptions& options = service_->options();
-    const SharedCount::Hold hold = options.commands.take(context_.user(), 1, options.commands_max);
-    while (problem && is_temporary(*problem) && hold && Steady::now() < until) {
+    Charge charge(Use::call, service_->open_account(context_));
+    const bool has_room = charge.try_set(call_charge_bytes);
+    while (problem && is_temporary(*problem) && has_room && Steady::now() < until) {
         co_await pause_.wait(service_->executor());
         problem = co_await remove_key();
     }

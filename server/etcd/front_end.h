@@ -1,7 +1,7 @@
 // The port of the etcd API: HTTP/2 and HTTP/1.1, told apart by a connection's first bytes.
 #pragma once
 
-#include "server/gateway/connection.h"
+#include "server/connections/connection.h"
 
 namespace cairn::server::etcd {
 

@@ -8,12 +8,12 @@
 #include <utility>
 
 #include "server/base/clock.h"
+#include "server/connections/http/allowed_origins.h"
+#include "server/connections/http/gzip.h"
 #include "server/etcd/grpc_session.h"
 #include "server/etcd/json_routes.h"
 #include "server/etcd/json_stream.h"
 #include "server/etcd/transport.h"
-#include "server/gateway/http/allowed_origins.h"
-#include "server/gateway/http/gzip.h"
 
 namespace cairn::server::etcd {
 namespace {
@@ -30,13 +30,12 @@ GrpcCall::GrpcCall(GrpcSession& session, std::int32_t stream_id)
     : Http2Stream(session, stream_id), changed_(gateway_.executor), input_began_(gateway_.now) {
     context_.method = "POST";
     context_.route = no_route;
-    context_.room = &output_.memory;
+    context_.room = {&output_.charge, json_factor};
     set_deadline(input_.deadline, gateway_.now + milliseconds(gateway_.options.head_timeout_ms));
 }
 
 GrpcCall::~GrpcCall() {
-    const bool waits = head_.method != nullptr && head_.method->waits;
-    session_.call_count_ -= hold_ && !is_stream() && !waits ? 1 : 0;
+    session_.call_count_ -= charge_ && charge_->use() == Use::call ? 1 : 0;
 }
 
 void GrpcCall::begin() {
@@ -53,7 +52,7 @@ void GrpcCall::begin() {
         status = head_.check();
     }
     if (status.code == GrpcCode::ok) {
-        status = session_.admit(head_, context_, hold_);
+        status = session_.admit(head_, context_, charge_);
     }
     if (status.code != GrpcCode::ok) {
         finish(std::move(status));
@@ -63,8 +62,8 @@ void GrpcCall::begin() {
         context_.caller.set_certificate({});
         context_.caller.identify(token_in(head_.token), gateway_.service->view().tokens);
     }
-    input_.memory.set_user(context_.user());
-    output_.memory.set_user(context_.user());
+    input_.charge.set_account(gateway_.service->open_account(context_));
+    output_.charge.set_account(context_.account);
     deadline_ = deadline_after(head_.timeout);
     if (is_stream()) {
         input_.deadline = TimePoint::max();
@@ -90,10 +89,9 @@ void GrpcCall::take_data(std::string_view bytes) {
         input_began_ = gateway_.now;
     }
     input_.bytes += bytes;
+    input_.waiting_since = gateway_.now;
     // What prepare_large() has got stays.
-    const std::size_t size = input_.bytes.size();
-    const std::size_t held = input_.memory.bytes();
-    if (!(held > 0 ? input_.memory.hold(std::max(size, held)) : count(input_, size))) {
+    if (!count(input_, std::max(input_.bytes.size(), input_.charge.bytes()))) {
         finish(overloaded_status());
         return;
     }
@@ -116,8 +114,8 @@ void GrpcCall::lose_client() {
 }
 
 void GrpcCall::interrupt() {
-    input_.memory.cancel();
-    output_.memory.cancel();
+    input_.charge.cancel();
+    output_.charge.cancel();
     changed_.notify();
     waiting_.is_client_gone = true;
     waiting_.notify();
@@ -130,7 +128,7 @@ void GrpcCall::proceed() {
     if (is_running_) {
         waiting_.notify();
         changed_.resume();
-    } else if (hold_ && !is_over() && !std::exchange(has_begun_, true)) {
+    } else if (charge_ && !is_over() && !std::exchange(has_begun_, true)) {
         is_running_ = true;
         spawn(gateway_.executor, run(session_.shared_from_this(), *this), "gRPC call");
     }
@@ -223,12 +221,12 @@ Task GrpcCall::prepare_large(Input input) {
 Task GrpcCall::make_room(std::size_t bytes) {
     const TimePoint began = std::chrono::steady_clock::now();
     input_.deadline = TimePoint::max();
-    has_room_ = co_await input_.memory.grow_to(bytes, gateway_.options.large_bodies_read_max);
+    has_room_ = co_await input_.charge.take(bytes);
     if (!has_room_ || is_over()) {
         finish(overloaded_status());
         co_return;
     }
-    input_began_ = gateway_.now;  // the client couldn't send meanwhile
+    input_.waiting_since = input_began_ = gateway_.now;  // the client couldn't send meanwhile
     if (!is_stream()) {
         add_waited(began);
     }
@@ -243,7 +241,7 @@ Task GrpcCall::make_room(std::size_t bytes) {
     session_.wake();
 }
 
-Awaitable<std::string> GrpcCall::decompress_request(MessageMemory& memory) {
+Awaitable<std::string> GrpcCall::decompress_request(WaitingCharge& charge) {
     Service& service = *gateway_.service;
     const auto compressed = [this] {
         return input_.rest().substr(0, *framed_bytes()).substr(grpc_prefix_bytes);
@@ -256,9 +254,7 @@ Awaitable<std::string> GrpcCall::decompress_request(MessageMemory& memory) {
     }
     const std::size_t work_bytes = bytes + compressed().size();
     if (!is_over() && work_bytes > strangers_request_bytes_max) {
-        memory.set_user(context_.user());
-        const bool has_room =
-            co_await memory.grow_to(work_bytes, gateway_.options.large_bodies_read_max);
+        const bool has_room = co_await charge.take(work_bytes);
         finish_unless_ok(has_room ? Status() : overloaded_status());
     }
     if (is_over()) {
@@ -338,25 +334,20 @@ Task GrpcCall::call_method() {
     }
     received_ns_ = system_clock().steady_ns();
     if (!is_over() && is_grpc_message_compressed(input_.rest())) {
-        MessageMemory memory(session_, gateway_.memory, nullptr);
-        const std::string request = co_await decompress_request(memory);
+        WaitingCharge charge(gateway_.service->charges(), Use::request, context_.account);
+        const std::string request = co_await decompress_request(charge);
         input_.bytes.assign(grpc_prefix_for(request.size()).data(), grpc_prefix_bytes) += request;
         count(input_, input_.bytes.size());
     }
     const std::size_t bytes = input_.bytes.size();
     // The leader accepts only so many large writes at a time.
-    std::optional<MessageMemory> work;
-    if (!is_over() && bytes > gateway_.options.uncounted_bytes_max) {
+    WaitingCharge work(service.charges(), Use::write, context_.account);
+    if (!is_over() && bytes > small_buffer_bytes_max) {
         const TimePoint began = std::chrono::steady_clock::now();
-        work.emplace(session_, gateway_.work, nullptr).set_user(context_.user());
-        const bool has_room = co_await work->grow_to(bytes);
-        if (has_room) {
-            count(input_, 3 * bytes);  // with the value in it, and the command for the log
-            output_.memory.set_request_bytes(3 * bytes);
-            add_waited(began);
-        } else {
-            finish(overloaded_status());
-        }
+        // For the value in it, and the command for the log.
+        const bool has_room = co_await work.take(2 * bytes);
+        finish_unless_ok(has_room ? Status() : overloaded_status());
+        add_waited(began);
     }
     if (!is_over() && !apply_deadline(deadline_, service, context_)) {
         finish(deadline_status());
@@ -368,7 +359,12 @@ Task GrpcCall::call_method() {
         co_return;
     }
     if (method.waits) {
-        work.reset();  // other large writes would wait as long as this call
+        // Other large writes would wait as long as this call.
+        if (!charge_->try_set(charge_->bytes() + work.bytes() + input_.charge.bytes())) {
+            co_return finish(overloaded_status());
+        }
+        work.set(0);
+        input_.charge.set(0);
         waiting_ = {gateway_.service, deadline_};
     }
     Call call{service, context_, head_.needs_leader, &waiting_};
@@ -379,6 +375,9 @@ Task GrpcCall::call_method() {
 Task GrpcCall::respond_to(Reply reply) {
     Service& service = *gateway_.service;
     const Method& method = *head_.method;
+    if (reply.stream) {
+        co_return co_await respond_in_pieces(std::move(reply.stream));
+    }
     if (json_ && reply.status.code == GrpcCode::ok) {
         if (count(output_, json_factor * reply.message.size()) || is_result_of_write(context_)) {
             reply = co_await convert_response(service, method, reply.message);
@@ -397,6 +396,21 @@ Task GrpcCall::respond_to(Reply reply) {
     finish(std::move(status));
 }
 
+Task GrpcCall::respond_in_pieces(std::shared_ptr<Stream> stream) {
+    clear(output_);
+    attach_stream(
+        json_ ? as_json_stream(std::move(stream), *head_.method, {*gateway_.service, context_})
+              : std::move(stream));
+    log(GrpcCode::ok, 0);
+    if (!is_over()) {
+        submit_headers();
+        output_.waiting_since = gateway_.now;
+    }
+    while (!is_over()) {
+        co_await changed_.wait();
+    }
+}
+
 Task GrpcCall::open_stream() {
     const Method& method = *head_.method;
     if (!method.is_open_to_all) {
@@ -409,9 +423,8 @@ Task GrpcCall::open_stream() {
         co_return;
     }
     const Call call{*gateway_.service, context_, head_.needs_leader};
-    stream_ = json_ ? open_json_stream(method, call, session_, session_.streams_)
-                    : method.open(call, gateway_.service);
-    stream_->on_ready = [this] { session_.touch(*this); };
+    std::shared_ptr<Stream> stream = method.open(call, gateway_.service);
+    attach_stream(json_ ? as_json_stream(std::move(stream), method, call) : std::move(stream));
     if (!json_) {
         submit_headers();
         log(GrpcCode::ok, 0);
@@ -458,8 +471,8 @@ Task GrpcCall::serve_stream() {
 Task GrpcCall::pass_request() {
     const std::size_t framed = *framed_bytes();
     if (is_grpc_message_compressed(input_.rest())) {
-        MessageMemory memory(session_, gateway_.memory, nullptr);
-        const std::string request = co_await decompress_request(memory);
+        WaitingCharge charge(gateway_.service->charges(), Use::request, context_.account);
+        const std::string request = co_await decompress_request(charge);
         while (!is_over() && !stream_->wants_request()) {
             co_await changed_.wait();
         }

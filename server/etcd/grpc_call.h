@@ -14,7 +14,6 @@
 #include <string_view>
 
 #include "server/etcd/http2_stream.h"
-#include "server/gateway/message_memory.h"
 
 namespace cairn::server::etcd {
 
@@ -58,9 +57,9 @@ class GrpcCall final : public Http2Stream {
     // fails.
     Task make_room(std::size_t bytes);
     void expect_more_input();
-    // The content of the first request, which is compressed, counted in `memory`. Finishes the call
+    // The content of the first request, which is compressed, counted in `charge`. Finishes the call
     // if that fails.
-    Awaitable<std::string> decompress_request(MessageMemory& memory);
+    Awaitable<std::string> decompress_request(WaitingCharge& charge);
     void begin_json();
     Task read_json_body();
     // Replaces the body by the requests in it, or finishes the call.
@@ -69,11 +68,12 @@ class GrpcCall final : public Http2Stream {
     void drop_request(std::size_t framed);
     Task call_method();
     Task respond_to(Reply reply);
+    Task respond_in_pieces(std::shared_ptr<Stream> stream);
     Task open_stream();
     Task serve_stream();
     Task pass_request();
 
-    SharedCount::Hold hold_;  // null: it wasn't admitted
+    std::optional<Charge> charge_;  // none: it wasn't admitted
     Waiting waiting_;
     Event changed_;
 

@@ -2,8 +2,8 @@
 
 #include <utility>
 
+#include "server/connections/http/request_trace.h"
 #include "server/etcd/transport.h"
-#include "server/gateway/http/request_trace.h"
 
 namespace cairn::server::etcd {
 namespace {

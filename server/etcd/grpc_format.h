@@ -13,8 +13,8 @@
 #include <utility>
 #include <vector>
 
+#include "server/connections/http/http_types.h"
 #include "server/etcd/methods.h"
-#include "server/gateway/http/http_types.h"
 
 namespace cairn::server::etcd {
 

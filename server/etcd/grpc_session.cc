@@ -186,21 +186,18 @@ struct GrpcSession::Callbacks {
 };
 
 void GrpcSession::start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
-                        StreamCounts streams, std::string_view received) {
+                        std::string_view received) {
     const Executor executor = gateway->executor;
-    auto session =
-        std::make_shared<GrpcSession>(std::move(gateway), std::move(socket), std::move(streams));
+    auto session = std::make_shared<GrpcSession>(std::move(gateway), std::move(socket));
     spawn(executor, read_all(std::move(session), std::string(received)), "gRPC session");
 }
 
-GrpcSession::GrpcSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
-                         StreamCounts streams)
+GrpcSession::GrpcSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket)
     : Connection(std::move(gateway), std::move(socket)),
-      streams_(std::move(streams)),
       http2_(Callbacks::new_session(*this), nghttp2_session_del),
       frame_credit_(idle_frames_burst),
       credited_at_(gateway_->now),
-      output_memory_(*this, 0),
+      output_charge_(Use::response, account()),
       output_taken_(gateway_->executor),
       idle_deadline_(gateway_->now + milliseconds(gateway_->options.head_timeout_ms)) {
     context_.address = remote().address().to_string();
@@ -216,9 +213,6 @@ GrpcSession::GrpcSession(std::shared_ptr<GatewayState> gateway, ClientSocket soc
     require_success(nghttp2_session_set_local_window_size(http2_.get(), NGHTTP2_FLAG_NONE, 0,
                                                           connection_window_bytes));
     check_at(idle_deadline_);
-    if (!socket_.seat().is_taken()) {
-        gateway_->reserve.enter(*this);
-    }
     if (gateway_->draining) {
         go_away();
     }
@@ -246,7 +240,6 @@ void GrpcSession::expire() {
         return;
     }
     check_at(write_deadline_);
-    retry_starved();
     if (calls_.empty() && idle_deadline_ <= now) {
         go_away();
     } else if (calls_.empty()) {
@@ -257,11 +250,11 @@ void GrpcSession::expire() {
     }
 }
 
-bool GrpcSession::evict() {
-    if (is_blocked_) {
-        close();
+void GrpcSession::evict(const Pressure& pressure) {
+    Connection::evict(pressure);
+    for (GrpcCall& call : calls_) {
+        call.evict(pressure);
     }
-    return is_closed();
 }
 
 void GrpcSession::drain() {
@@ -320,9 +313,12 @@ Task GrpcSession::read_all(std::shared_ptr<GrpcSession> self, std::string input)
 
 // Data frames stop at a full output. What goes beyond it answers what the client sends.
 bool GrpcSession::is_backed_up() const {
-    const std::size_t full_bytes =
-        output_memory_.is_short() ? gateway_->options.uncounted_bytes_max : write_bytes_max;
-    return output_.size() > 2 * full_bytes + data_frame_bytes_max;
+    return output_.size() > small_buffer_bytes_max &&
+           output_.size() > 2 * output_bytes_max() + data_frame_bytes_max;
+}
+
+std::size_t GrpcSession::output_bytes_max() const {
+    return account()->is_over(Use::response) ? small_buffer_bytes_max : write_bytes_max;
 }
 
 // On the stack, so that connections need only a small buffer.
@@ -381,9 +377,7 @@ void GrpcSession::serve() {
         due.pop_front();
         call.proceed();
     }
-    const std::size_t uncounted_bytes_max = gateway_->options.uncounted_bytes_max;
-    full_output_bytes_ =
-        is_blocked_ || output_memory_.is_short() ? uncounted_bytes_max : write_bytes_max;
+    full_output_bytes_ = is_blocked_ ? small_buffer_bytes_max : output_bytes_max();
     while (!is_closed()) {
         const std::uint8_t* frame = nullptr;
         const ssize_t bytes = nghttp2_session_mem_send(http2_.get(), &frame);
@@ -401,11 +395,9 @@ void GrpcSession::serve() {
 }
 
 void GrpcSession::count_output() {
-    if (output_memory_.bytes() == 0) {
-        output_memory_.set_user(context_.user());
-    }
+    output_charge_.set_account(account());
     const std::size_t bytes = output_.empty() ? 0 : output_.capacity();
-    output_memory_.hold(bytes - std::min(bytes, gateway_->options.uncounted_bytes_max));
+    output_charge_.set(bytes - std::min(bytes, small_buffer_bytes_max));
 }
 
 void GrpcSession::take_turn() {
@@ -453,11 +445,13 @@ void GrpcSession::write_output() {
     output_taken_.notify();
     if (output_.empty()) {
         write_deadline_ = TimePoint::max();
+        stop_waiting_for_client();
         return;
     }
     if (written > 0 || write_deadline_ == TimePoint::max()) {
         write_deadline_ = gateway_->now + milliseconds(gateway_->options.write_timeout_ms);
         check_at(write_deadline_);
+        wait_for_client();
     }
     is_blocked_ = true;
     socket_.async_wait(Socket::wait_write,
@@ -467,20 +461,22 @@ void GrpcSession::write_output() {
                        });
 }
 
-Status GrpcSession::admit(const GrpcHead& head, Context& context, SharedCount::Hold& hold) {
+Status GrpcSession::admit(const GrpcHead& head, Context& context, std::optional<Charge>& charge) {
     const Service& service = *gateway_->service;
     context_.caller.identify(token_in(head.token), service.view().tokens);
     context.caller = context_.caller;
     context.address = context_.address;
     context.address_key = context_.address_key;
-    // The first valid token keeps the seat: losing it would end the calls of all tokens.
+    context.account = service.open_account(context_);
+    // The first valid token keeps the slot: losing it would end the calls of all tokens.
     if (!has_user_) {
-        const std::optional<Problem> surplus = take_seat(context, [&context] {
+        const std::optional<Problem> surplus = take_slot(context, [&context] {
             const bool is_probe =
                 context.route == health_path || context.route.ends_with(".Health/Check");
-            return is_probe ? Reserve::Purpose::monitoring : Reserve::Purpose::refused;
+            return is_probe ? ExcessConnections::Purpose::monitoring
+                            : ExcessConnections::Purpose::refused;
         });
-        if (surplus || !socket_.seat().is_taken()) {
+        if (surplus || !socket_.slot().is_taken()) {
             go_away();
         }
         if (surplus) {
@@ -488,15 +484,17 @@ Status GrpcSession::admit(const GrpcHead& head, Context& context, SharedCount::H
         }
         has_user_ = context.caller.is_admitted();
     }
-    // Streams are counted apart, so that they leave room for other calls.
-    const ServiceOptions& options = service.options();
-    if (head.method != nullptr && (head.method->open != nullptr || head.method->waits)) {
-        hold = streams_.open.take(context.user(), 1, options.streams.subscriptions_max);
-    } else if (call_count_ < calls_max) {
-        hold = options.commands.take(context.user(), 1, options.commands_max);
-        call_count_ += hold ? 1 : 0;
+    // Streams count like watches, so that they leave room for other calls.
+    const bool lasts =
+        head.method != nullptr && (head.method->open != nullptr || head.method->waits);
+    Charge taken(lasts ? Use::watch : Use::call, context.account);
+    if ((!lasts && call_count_ == calls_max) ||
+        !taken.try_set(lasts ? 2 * call_charge_bytes : call_charge_bytes)) {
+        return overloaded_status();
     }
-    return hold ? Status() : overloaded_status();
+    call_count_ += lasts ? 0 : 1;
+    charge.emplace(std::move(taken));
+    return {};
 }
 
 void GrpcSession::check(int result) {
@@ -516,13 +514,6 @@ void GrpcSession::touch(Http2Stream& call) {
     call.unlink();
     touched_.push_back(call);
     wake();
-}
-
-void GrpcSession::retry_starved() {
-    if (!starved_.empty()) {
-        touched_.splice(touched_.end(), starved_);
-        wake();
-    }
 }
 
 void GrpcSession::remove(GrpcCall& call) {

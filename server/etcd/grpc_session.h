@@ -15,10 +15,9 @@
 
 #include <nghttp2/nghttp2.h>
 
+#include "server/connections/connection.h"
 #include "server/etcd/grpc_call.h"
 #include "server/etcd/transport.h"
-#include "server/gateway/connection.h"
-#include "server/gateway/message_memory.h"
 
 namespace cairn::server::etcd {
 
@@ -32,15 +31,15 @@ class GrpcSession final : public Connection,
 
     // `received` is what has been read from the socket.
     static void start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
-                      StreamCounts streams, std::string_view received);
+                      std::string_view received);
 
-    GrpcSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket, StreamCounts streams);
+    GrpcSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
 
     ~GrpcSession() override;
 
     void close() override;
     void expire() override;
-    bool evict() override;
+    void evict(const Pressure& pressure) override;
     void drain() override;
     void review_access() override;
     void take_turn() override;
@@ -63,6 +62,8 @@ class GrpcSession final : public Connection,
     void serve();
     void write_output();
     void count_output();
+    // Data frames go into the output up to this size.
+    std::size_t output_bytes_max() const;
     bool is_output_full() const { return output_.size() >= full_output_bytes_; }
     // Accepts no more calls. The connection ends with the last one.
     void go_away();
@@ -70,27 +71,22 @@ class GrpcSession final : public Connection,
 
     // For the calls.
     // Prepares the context of a call, and counts it. Not ok if it is one too many.
-    Status admit(const GrpcHead& head, Context& context, SharedCount::Hold& hold);
+    Status admit(const GrpcHead& head, Context& context, std::optional<Charge>& charge);
     // For the result of a function of libnghttp2: an error ends the connection.
     void check(int result);
     void wake();
     // The call gets proceed() in the next turn.
     void touch(Http2Stream& call);
-    void retry_starved();
     // Destroys the call.
     void remove(GrpcCall& call);
     // expire() is called soon after this time, if not before.
     void check_at(TimePoint time);
 
-    const StreamCounts streams_;
     Context context_;        // what all calls have in common; with the token of the last one
     bool has_user_ = false;  // the connection counts for an admitted caller
 
-    std::size_t call_count_ = 0;       // for calls_max
-    std::size_t uncounted_bytes_ = 0;  // that calls have buffered outside the gateway's memory
-    std::size_t counted_streams_ = 0;  // whose unsent messages count in the gateway's memory
+    std::size_t call_count_ = 0;  // for calls_max
     AutoUnlinkList<Http2Stream> touched_;
-    AutoUnlinkList<Http2Stream> starved_;  // streams that wait for those, or for memory
     std::list<GrpcCall> calls_;
     std::unique_ptr<nghttp2_session, void (*)(nghttp2_session*)> http2_;
 
@@ -102,7 +98,7 @@ class GrpcSession final : public Connection,
 
     std::string output_;
     std::size_t full_output_bytes_ = 0;            // no data frames are added beyond it
-    MessageMemory output_memory_;                  // of what the socket hasn't taken
+    Charge output_charge_;                         // of what the socket hasn't taken
     Event output_taken_;                           // the reader waits while too much is left
     TimePoint write_deadline_ = TimePoint::max();  // while the socket takes nothing
     TimePoint idle_deadline_;                      // counts while there are no calls

@@ -29,20 +29,15 @@ nghttp2_nv header_field(std::string_view name, std::string_view value) {
 
 }  // namespace
 
-Http2Stream::Buffer::Buffer(Http2Stream& call, Budget& budget)
-    : memory(call.session_, budget, [this, &call] { return call.evict(*this); }) {}
-
 Http2Stream::Http2Stream(GrpcSession& session, std::int32_t stream_id)
     : session_(session),
       gateway_(session.gateway()),
       stream_id_(stream_id),
-      input_(*this, gateway_.memory),
-      output_(*this, gateway_.memory) {}
+      input_(gateway_.service->charges(), Use::request, session.account()),
+      output_(gateway_.service->charges(), Use::response, session.account()) {}
 
 Http2Stream::~Http2Stream() {
     close_stream();
-    clear(input_);
-    clear(output_);
 }
 
 bool Http2Stream::is_over() const {
@@ -52,10 +47,6 @@ bool Http2Stream::is_over() const {
 // ---- responses
 
 void Http2Stream::respond(std::string message) {
-    if (message.size() > INT32_MAX) {
-        finish({GrpcCode::resource_exhausted, "The response is larger than 2 GiB; set a limit."});
-        return;
-    }
     if (is_over()) {
         log(GrpcCode::ok, 0);
         return;
@@ -80,12 +71,17 @@ void Http2Stream::respond_with_json(GrpcCode code) {
     if (!is_over()) {
         clear(output_);
         output_.bytes = std::move(body);
+        count(output_, output_.bytes.size());
         submit_headers();
         finish({});
     }
 }
 
 void Http2Stream::finish(Status status) {
+    if (stream_ && stream_->rest_bytes() > 0 && !is_over()) {
+        reset();  // a status can't follow a part of a message
+        return;
+    }
     if (json_ && !has_sent_headers_ && !is_over()) {
         if (status.code != GrpcCode::ok) {
             set_json_error(status, json_->response);
@@ -105,11 +101,12 @@ void Http2Stream::finish(Status status) {
     }
     if (has_sent_headers_) {
         wait_for_reader();
+        output_.waiting_since = std::min(output_.waiting_since, gateway_.now);
     } else {
         clear(output_);
         submit_status();
     }
-    input_.memory.cancel();
+    input_.charge.cancel();
     session_.touch(*this);
 }
 
@@ -187,6 +184,9 @@ ssize_t Http2Stream::prepare_data(std::size_t bytes_max, std::uint32_t& flags) {
     if (stream_ && !status_ && output_.rest().empty()) {
         take_responses(bytes_max);
     }
+    if (is_reset_) {
+        return NGHTTP2_ERR_DEFERRED;
+    }
     const std::size_t unsent = prefix_bytes_left_ + output_.rest().size();
     if (status_ && unsent <= bytes_max) {
         flags |= NGHTTP2_DATA_FLAG_EOF;
@@ -202,42 +202,27 @@ ssize_t Http2Stream::prepare_data(std::size_t bytes_max, std::uint32_t& flags) {
 }
 
 void Http2Stream::take_responses(std::size_t bytes_wanted) {
-    // One change can be for thousands of streams. While memory is short, they go one at a time.
-    // Renewals of leases are small, and can't wait.
-    if (session_.counted_streams_ > 0 && output_.memory.is_short() &&
-        !context_.route.ends_with("/LeaseKeepAlive")) {
-        if (!is_linked()) {
-            session_.starved_.push_back(*this);
-            session_.check_at(gateway_.now);
-        }
-        return;
-    }
     std::string& bytes = output_.bytes;
     std::optional<Status> status;
     while (bytes.size() < bytes_wanted) {
         const std::size_t before = bytes.size();
-        bytes.resize(before + (json_ ? 0 : grpc_prefix_bytes));
+        const bool has_prefix = !json_ && stream_->rest_bytes() == 0;
+        bytes.resize(before + (has_prefix ? grpc_prefix_bytes : 0));
         if (!stream_->next(bytes)) {
             bytes.resize(before);
             status = stream_->end();
             break;
         }
-        if (!json_) {
-            std::ranges::copy(grpc_prefix_for(bytes.size() - before - grpc_prefix_bytes),
-                              &bytes[before]);
+        if (has_prefix) {
+            const std::size_t message_bytes =
+                bytes.size() - before - grpc_prefix_bytes + stream_->rest_bytes();
+            std::ranges::copy(grpc_prefix_for(message_bytes), &bytes[before]);
         }
     }
     if (bytes.size() > bytes_wanted) {
-        if (!count(output_, bytes.capacity())) {
-            overdraft_ = session_.streams_.overdraw(gateway_, context_.user(), bytes.capacity());
-            if (!overdraft_) {
-                clear(output_);
-                status = {GrpcCode::unavailable, std::string(too_much_buffered)};
-            }
-        }
-        is_counted_stream_ = output_.memory.bytes() > 0;
-        session_.counted_streams_ += is_counted_stream_ ? 1 : 0;
+        count(output_, bytes.capacity());
     }
+    output_.waiting_since = bytes.empty() ? TimePoint::max() : gateway_.now;
     if (status) {
         finish(std::move(*status));
     }
@@ -257,6 +242,15 @@ void Http2Stream::write_data(std::size_t bytes, std::string& out) {
     if (status_ || !output_.bytes.empty()) {
         wait_for_reader();
     }
+    output_.waiting_since = gateway_.now;  // until the stream is asked, and has nothing
+}
+
+void Http2Stream::attach_stream(std::shared_ptr<Stream> stream) {
+    stream_ = std::move(stream);
+    stream_->on_ready = [this] {
+        output_.waiting_since = std::min(output_.waiting_since, gateway_.now);
+        session_.touch(*this);
+    };
 }
 
 void Http2Stream::close_stream() {
@@ -268,29 +262,17 @@ void Http2Stream::close_stream() {
 // ---- memory and time
 
 bool Http2Stream::count(Buffer& buffer, std::size_t bytes) {
-    std::size_t& of_session = session_.uncounted_bytes_;
-    of_session -= std::exchange(buffer.uncounted_bytes, 0);
-    if (bytes <= free_buffer_bytes_max) {
-        return buffer.memory.hold(0);
-    }
-    if (of_session + bytes <= gateway_.options.uncounted_bytes_max) {
-        buffer.uncounted_bytes = bytes;
-        of_session += bytes;
-        return buffer.memory.hold(0);
-    }
-    return buffer.memory.hold(bytes);
+    const bool has_room = bytes <= free_buffer_bytes_max || bytes <= buffer.charge.bytes() ||
+                          !buffer.charge.account()->is_over(Use::call);
+    buffer.charge.set(bytes <= free_buffer_bytes_max ? 0 : bytes);
+    return has_room;
 }
 
 void Http2Stream::clear(Buffer& buffer) {
     std::string().swap(buffer.bytes);
     buffer.used = 0;
-    buffer.deadline = TimePoint::max();
-    count(buffer, 0);
-    if (&buffer == &output_ && std::exchange(is_counted_stream_, false)) {
-        overdraft_ = nullptr;
-        --session_.counted_streams_;
-        session_.retry_starved();
-    }
+    buffer.waiting_since = buffer.deadline = TimePoint::max();
+    buffer.charge.set(0);
 }
 
 void Http2Stream::wait_for_reader() {
@@ -302,12 +284,20 @@ void Http2Stream::set_deadline(TimePoint& deadline, TimePoint time) {
     session_.check_at(time);
 }
 
-bool Http2Stream::evict(const Buffer& buffer) {
-    if (buffer.deadline != TimePoint::max()) {
-        is_evicted_ = true;
-        session_.check_at(gateway_.now);
+void Http2Stream::evict(const Pressure& pressure) {
+    const bool waits_for_input = input_.deadline != TimePoint::max() && input_.charge.bytes() > 0;
+    if (pressure.cuts(*output_.charge.account(), output_.waiting_since) ||
+        (waits_for_input && pressure.cuts(*input_.charge.account(), input_.waiting_since))) {
+        reset();
     }
-    return is_evicted_;
+}
+
+void Http2Stream::reset() {
+    if (has_client_ && !session_.is_closed() && !std::exchange(is_reset_, true)) {
+        session_.check(nghttp2_submit_rst_stream(session_.http2_.get(), NGHTTP2_FLAG_NONE,
+                                                 stream_id_, NGHTTP2_INTERNAL_ERROR));
+        session_.wake();
+    }
 }
 
 void Http2Stream::check_deadlines() {
@@ -316,15 +306,11 @@ void Http2Stream::check_deadlines() {
         return;
     }
     // A client may leave a stream unread for as long as nobody needs its memory.
-    if (output_.deadline <= now && !status_ && !(is_counted_stream_ && output_.memory.is_short())) {
+    if (output_.deadline <= now && !status_) {
         wait_for_reader();
     }
-    if (is_evicted_ || output_.deadline <= now) {
-        // Clients resume their watches after this code.
-        is_reset_ = true;
-        session_.check(nghttp2_submit_rst_stream(session_.http2_.get(), NGHTTP2_FLAG_NONE,
-                                                 stream_id_, NGHTTP2_INTERNAL_ERROR));
-        session_.wake();
+    if (output_.deadline <= now) {
+        reset();
         return;
     }
     if (input_.deadline <= now) {

@@ -14,11 +14,10 @@
 #include <nghttp2/nghttp2.h>
 
 #include "server/base/auto_unlink_hook.h"
+#include "server/connections/connection.h"
+#include "server/connections/http/http_response.h"
 #include "server/etcd/grpc_format.h"
 #include "server/etcd/methods.h"
-#include "server/gateway/connection.h"
-#include "server/gateway/http/http_response.h"
-#include "server/gateway/message_memory.h"
 
 namespace cairn::server::etcd {
 
@@ -34,21 +33,24 @@ class Http2Stream : public AutoUnlinkHook {
     virtual void proceed() = 0;
     // Appends the bytes of a data frame.
     void write_data(std::size_t bytes, std::string& out);
-    // Destroys nothing.
+    // These destroy nothing.
     void check_deadlines();
+    void evict(const Pressure& pressure);
 
  protected:
     // Bytes on their way, and where they are counted.
     struct Buffer {
-        Buffer(Http2Stream& call, Budget& budget);
+        Buffer(ChargeQueue& queue, Use use, const SharedAccount& account)
+            : charge(queue, use, account) {}
 
         std::string_view rest() const { return std::string_view(bytes).substr(used); }
 
         std::string bytes;
         std::size_t used = 0;
-        MessageMemory memory;
-        std::size_t uncounted_bytes = 0;        // of the session's
-        TimePoint deadline = TimePoint::max();  // while it waits for the client
+        WaitingCharge charge;
+        // While it waits for the client: when that was last active, and when its time is over.
+        TimePoint waiting_since = TimePoint::max();
+        TimePoint deadline = TimePoint::max();
     };
 
     struct JsonExchange {
@@ -68,11 +70,13 @@ class Http2Stream : public AutoUnlinkHook {
     void submit_headers();
     // Moves messages of stream_ to the output, which is empty.
     void take_responses(std::size_t bytes_wanted);
+    // Its responses are sent from now on.
+    void attach_stream(std::shared_ptr<Stream> stream);
     void close_stream();
 
-    // False if there is no room for it; it is counted nevertheless.
-    bool count(Buffer& buffer, std::size_t bytes);
-    void clear(Buffer& buffer);
+    // False if its account has too much, and had made no room; it is counted nevertheless.
+    static bool count(Buffer& buffer, std::size_t bytes);
+    static void clear(Buffer& buffer);
     void set_deadline(TimePoint& deadline, TimePoint time);
     void log(GrpcCode code, std::size_t bytes);
     bool is_stream() const { return head_.method != nullptr && head_.method->open != nullptr; }
@@ -103,12 +107,10 @@ class Http2Stream : public AutoUnlinkHook {
     void submit_status();
     ssize_t prepare_data(std::size_t bytes_max, std::uint32_t& flags);
     void wait_for_reader();
-    bool evict(const Buffer& buffer);
+    // Breaks it off. Clients resume their watches after that.
+    void reset();
 
     std::size_t prefix_bytes_left_ = 0;  // of a single response, which isn't moved to make room
-    SharedCount::Hold overdraft_;
-    bool is_counted_stream_ = false;  // in the session
-    bool is_evicted_ = false;
     bool is_reset_ = false;
     bool is_logged_ = false;
 };

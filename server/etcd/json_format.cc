@@ -15,9 +15,9 @@
 
 #include "server/base/append.h"
 #include "server/base/json_text.h"
+#include "server/connections/http/http_problem.h"
+#include "server/connections/http/json_hints.h"
 #include "server/etcd/transport.h"
-#include "server/gateway/formats/json_hints.h"
-#include "server/gateway/http/http_problem.h"
 
 namespace cairn::server::etcd {
 namespace {
@@ -152,18 +152,29 @@ JsonRequests parse_json_requests(const Method& method, std::string_view body) {
     return requests;
 }
 
-Reply format_json_response(const Method& method, std::string_view message) {
+Reply format_json_response(const Method& method, std::string_view message, PiecePlace place) {
     json_util::JsonPrintOptions options;
     options.preserve_proto_field_names = true;
-    Reply reply{.message = method.open != nullptr ? R"({"result":)" : ""};
-    google::protobuf::io::ArrayInputStream input(message.data(), static_cast<int>(message.size()));
-    google::protobuf::io::StringOutputStream output(&reply.message);
-    const auto result = json_util::BinaryToJsonStream(type_resolver(), type_url_of(method.response),
-                                                      &input, &output, options);
-    if (!result.ok()) {
-        return {{GrpcCode::internal, "can't write the response as JSON: " + result.ToString()}};
+    Reply reply{.message = method.open != nullptr && place.number == 0 ? R"({"result":)" : ""};
+    std::string& json = reply.message;
+    {
+        google::protobuf::io::ArrayInputStream input(message.data(),
+                                                     static_cast<int>(message.size()));
+        google::protobuf::io::StringOutputStream output(&json);
+        const auto result = json_util::BinaryToJsonStream(
+            type_resolver(), type_url_of(method.response), &input, &output, options);
+        if (!result.ok()) {
+            return {{GrpcCode::internal, "can't write the response as JSON: " + result.ToString()}};
+        }
     }
-    reply.message += method.open != nullptr ? "}\n" : "";
+    // The pieces are {"header":…}, then {"kvs":[…]} again and again.
+    if (place.number > 0) {
+        json.replace(0, place.number == 1 ? 1 : json.find('[') + 1, ",");
+    }
+    if (!place.is_last) {
+        json.resize(json.size() - (place.number == 0 ? 1 : 2));
+    }
+    json += method.open != nullptr && place.is_last ? "}\n" : "";
     return reply;
 }
 

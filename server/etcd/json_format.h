@@ -23,8 +23,15 @@ struct JsonRequests {
 // result is exactly one message: the first object, or an empty message if the body is empty.
 JsonRequests parse_json_requests(const Method& method, std::string_view body);
 
-// Of a serialized response. That of a stream is in {"result":…}, with a newline after it.
-Reply format_json_response(const Method& method, std::string_view message);
+// Which part of a response some bytes are; see Stream::next().
+struct PiecePlace {
+    std::size_t number = 0;  // the pieces before it
+    bool is_last = true;
+};
+
+// Of a serialized response, or of a piece. That of a stream is in {"result":…}, with a newline
+// after it.
+Reply format_json_response(const Method& method, std::string_view message, PiecePlace place = {});
 
 std::string format_json_error(const Status& status);
 // The last message of a stream that fails.

@@ -7,8 +7,8 @@
 #include "server/base/append.h"
 #include "server/base/json_text.h"
 #include "server/base/percent.h"
+#include "server/connections/http/allowed_origins.h"
 #include "server/etcd/transport.h"
-#include "server/gateway/http/allowed_origins.h"
 
 namespace cairn::server::etcd {
 namespace {
@@ -22,12 +22,9 @@ std::optional<GrpcCode> check_json_destination(const ApiOptions& api, const Http
         set_json_error(status, response);
         return status.code;
     };
-    if (route != version_path && route != health_path && http.host().data() != nullptr &&
-        !host_allowed(http.host(), api.allowed_hosts)) {
-        return fail({GrpcCode::permission_denied,
-                     "The host " + shown(http.host()) +
-                         " is not allowed; use this node's IP address, or allow the host with "
-                         "--allowed-host."});
+    if (const auto refusal = host_refusal(http, api.allowed_hosts);
+        refusal && route != version_path && route != health_path) {
+        return fail({GrpcCode::permission_denied, *refusal});
     }
     if (route == no_route) {
         const std::string_view path = split_target(http.target).first;
@@ -134,11 +131,14 @@ Awaitable<JsonRequests> convert_requests(Service& service, const Method& method,
     co_return requests;
 }
 
-Awaitable<Reply> convert_response(Service& service, const Method& method,
-                                  std::string_view message) {
-    return service.worker().run(message.size() > small_conversion_bytes_max, [&method, message] {
-        return format_json_response(method, message);
-    });
+Awaitable<Reply> convert_response(Service& service, const Method& method, std::string_view message,
+                                  PiecePlace place) {
+    const bool fits = json_factor * message.size() <= 2 * service.pool().limits().bytes_max;
+    return service.worker().run(
+        message.size() > small_conversion_bytes_max, [&method, message, place, fits] {
+            return fits ? format_json_response(method, message, place)
+                        : Reply{status_for({.refusal = fsm::Refusal::result_too_large})};
+        });
 }
 
 void set_json_error(const Status& status, HttpResponse& response) {

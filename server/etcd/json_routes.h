@@ -8,11 +8,11 @@
 #include <optional>
 #include <string_view>
 
+#include "server/connections/connection.h"
+#include "server/connections/http/http_response.h"
+#include "server/connections/http/http_types.h"
 #include "server/etcd/json_format.h"
 #include "server/etcd/methods.h"
-#include "server/gateway/connection.h"
-#include "server/gateway/http/http_response.h"
-#include "server/gateway/http/http_types.h"
 
 namespace cairn::server::etcd {
 
@@ -46,7 +46,8 @@ Awaitable<std::optional<GrpcCode>> answer_without_method(GatewayState& gateway,
 Awaitable<JsonRequests> convert_requests(Service& service, const Method& method,
                                          std::string_view body);
 // format_json_response(), on the worker if the message is large.
-Awaitable<Reply> convert_response(Service& service, const Method& method, std::string_view message);
+Awaitable<Reply> convert_response(Service& service, const Method& method, std::string_view message,
+                                  PiecePlace place = {});
 
 void set_json_error(const Status& status, HttpResponse& response);
 

@@ -4,12 +4,11 @@
 #include <array>
 #include <utility>
 
-#include <boost/asio/write.hpp>
-
 #include "server/base/append.h"
 #include "server/base/clock.h"
 #include "server/etcd/grpc_session.h"
 #include "server/etcd/json_routes.h"
+#include "server/etcd/json_stream.h"
 #include "server/etcd/json_websocket.h"
 
 namespace cairn::server::etcd {
@@ -29,43 +28,20 @@ Status status_of_refusal(const HttpProblem& refusal) {
 
 }  // namespace
 
-void JsonSession::start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
-                        StreamCounts streams) {
+void JsonSession::start(std::shared_ptr<GatewayState> gateway, ClientSocket socket) {
     const Executor executor = gateway->executor;
-    auto session =
-        std::make_shared<JsonSession>(std::move(gateway), std::move(socket), std::move(streams));
+    auto session = std::make_shared<JsonSession>(std::move(gateway), std::move(socket));
     spawn(executor, run(std::move(session)), "etcd JSON session");
 }
 
-JsonSession::JsonSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
-                         StreamCounts streams)
-    : Connection(std::move(gateway), std::move(socket)),
-      streams_(std::move(streams)),
-      reader_(*this),
-      certificate_(socket_.common_name()),
-      memory_(*this, 0),
-      stream_ready_(gateway_->executor) {
-    context_.address = remote().address().to_string();
-    context_.address_key = address_key(remote().address());
-    context_.room = &memory_;
-    if (!socket_.seat().is_taken()) {
-        gateway_->reserve.enter(*this);
-    }
-}
+JsonSession::JsonSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket)
+    : HttpConnection(std::move(gateway), std::move(socket)), stream_ready_(gateway_->executor) {}
 
 void JsonSession::close() {
-    Connection::close();
-    reader_.wake();
-    memory_.cancel();
+    HttpConnection::close();
     stream_ready_.notify();
     waiting_.is_client_gone = true;
     waiting_.notify();
-}
-
-void JsonSession::expire() {
-    if (!reader_.expire()) {
-        close();
-    }
 }
 
 // Which protocol the client speaks may not be known yet.
@@ -76,17 +52,8 @@ void JsonSession::turn_away() {
     close();
 }
 
-bool JsonSession::evict() {
-    if (is_writing_) {
-        close();
-    }
-    return is_closed();
-}
-
 void JsonSession::drain() {
-    if (reader_.is_idle()) {
-        close();
-    }
+    HttpConnection::drain();
     stream_ready_.notify();
     waiting_.notify();
 }
@@ -104,9 +71,7 @@ Task JsonSession::run(std::shared_ptr<JsonSession> self) {
             co_return;
         }
         if (is_first && reader.received().starts_with("PRI ")) {
-            session.gateway_->reserve.leave(session);
-            GrpcSession::start(session.gateway_, std::move(session.socket_), session.streams_,
-                               reader.received());
+            GrpcSession::start(session.gateway_, session.hand_over(), reader.received());
             co_return;
         }
         session.begin();
@@ -123,8 +88,6 @@ Task JsonSession::run(std::shared_ptr<JsonSession> self) {
         if (!session.exchange_.has_sent_head) {
             co_await session.send_response();
         }
-        session.memory_.hold(0);
-        session.overdraft_ = nullptr;
         if (session.is_closed()) {
             co_return;
         }
@@ -147,22 +110,18 @@ void JsonSession::begin() {
     exchange_.response.close = !head.keep_alive || head.has_body();
     add_cors_headers(http, gateway_->options.api.origins, exchange_.response);
 
-    const Service& service = *gateway_->service;
-    certificate_.apply(http, context_.caller);
     const std::optional<std::string_view> token = token_in(http.header("Authorization"));
-    context_.caller.identify(token || !http.upgrade_websocket ? token : websocket_token_of(http),
-                             service.view().tokens);
+    identify(token || !http.upgrade_websocket ? token : websocket_token_of(http));
+    context_.room = {&response_charge_, json_factor};
     context_.timeout_ms = context_.waited_ms = 0;
     context_.receipt = {};
     waiting_ = {gateway_->service, exchange_.deadline};
-    reader_.set_user(context_.user());
-    memory_.set_user(context_.user());
 }
 
 Task JsonSession::respond() {
-    const std::optional<Problem> surplus = take_seat(context_, [this] {
-        return context_.route == health_path ? Reserve::Purpose::monitoring
-                                             : Reserve::Purpose::refused;
+    const std::optional<Problem> surplus = take_slot(context_, [this] {
+        return context_.route == health_path ? ExcessConnections::Purpose::monitoring
+                                             : ExcessConnections::Purpose::refused;
     });
     if (surplus) {
         fail({GrpcCode::unavailable, surplus->detail});
@@ -185,7 +144,9 @@ Task JsonSession::respond() {
             fail(co_await settle_failure(*gateway_->service, context_, *exchange_.method,
                                          std::move(requests.status)));
         } else if (exchange_.method->open != nullptr) {
-            co_await serve_stream(std::move(requests.messages));
+            const Call call{*gateway_->service, context_, exchange_.needs_leader};
+            co_await serve_stream(exchange_.method->open(call, gateway_->service),
+                                  std::move(requests.messages));
         } else {
             co_await call_method(requests.messages.front());
         }
@@ -206,8 +167,8 @@ Task JsonSession::upgrade() {
     exchange_.response.status = 101;
     exchange_.is_upgraded = true;
     log(0);
-    start_json_websocket(*this, reader_.head().request, *exchange_.method, context_, streams_,
-                         exchange_.response);
+    start_json_websocket(*gateway_, hand_over(), reader_.head().request, *exchange_.method,
+                         context_, exchange_.response);
 }
 
 Awaitable<JsonRequests> JsonSession::read_requests() {
@@ -232,7 +193,7 @@ Awaitable<JsonRequests> JsonSession::read_requests() {
     exchange_.response.close = !is_ready || !head.keep_alive;
     exchange_.received_ns = system_clock().steady_ns();
     const std::string_view body = head.request.body;
-    if (is_ready && body.size() > gateway_->options.uncounted_bytes_max) {
+    if (is_ready && body.size() > small_buffer_bytes_max) {
         is_ready = co_await reader_.wait_for_node();
     }
     if (!is_ready) {
@@ -240,7 +201,6 @@ Awaitable<JsonRequests> JsonSession::read_requests() {
                                    ? status_of_refusal(*reader_.refusal())
                                    : Status{GrpcCode::cancelled, "The body is incomplete."}};
     }
-    memory_.set_request_bytes(reader_.counted_bytes());
     context_.waited_ms = static_cast<int>(reader_.waited().count());
     co_return co_await convert_requests(service, method, body);
 }
@@ -255,8 +215,11 @@ Task JsonSession::call_method(std::string_view request) {
         fail(co_await settle_failure(service, context_, method, std::move(reply.status)));
         co_return;
     }
-    const std::size_t bytes = reply.message.size();
-    if (!hold(json_factor * bytes) && !is_result_of_write(context_)) {
+    if (reply.stream) {
+        response_charge_.set(0);
+        co_return co_await serve_stream(std::move(reply.stream), {});
+    }
+    if (!charge_response(json_factor * reply.message.size()) && !is_result_of_write(context_)) {
         fail(overloaded_status());
         co_return;
     }
@@ -271,7 +234,8 @@ Task JsonSession::call_method(std::string_view request) {
 Awaitable<Reply> JsonSession::call_waiting_method(Call& call, std::string_view request) {
     exchange_.response.close |= reader_.has_more();
     reader_.end_request();  // other large writes would wait as long as this call
-    if (!hold(request.size())) {
+    Charge charge(Use::watch, account());
+    if (!charge.try_set(call_charge_bytes + 2 * request.size())) {
         co_return Reply{overloaded_status()};
     }
     spawn(gateway_->executor, watch_client(shared_from_this(), ++stream_number_), "etcd call");
@@ -282,9 +246,9 @@ Awaitable<Reply> JsonSession::call_waiting_method(Call& call, std::string_view r
 }
 
 // The head waits for the first message, so that a stream that fails at once gets an error status.
-Task JsonSession::serve_stream(std::vector<std::string> requests) {
-    const std::shared_ptr<Stream> stream = exchange_.method->open(
-        {*gateway_->service, context_, exchange_.needs_leader}, gateway_->service);
+Task JsonSession::serve_stream(std::shared_ptr<Stream> inner, std::vector<std::string> requests) {
+    const std::shared_ptr<Stream> stream =
+        as_json_stream(std::move(inner), *exchange_.method, {*gateway_->service, context_});
     const auto close_stream = [](Stream* open) { open->close(); };
     const std::unique_ptr<Stream, decltype(close_stream)> closer(stream.get(), close_stream);
     stream->on_ready = [this] { stream_ready_.notify(); };
@@ -302,18 +266,17 @@ Task JsonSession::serve_stream(std::vector<std::string> requests) {
             stream->end_requests();
             reader_.end_request();
         }
-        status = co_await gather(*stream, chunks);
+        status = gather(*stream, chunks);
         if (!status && !chunks.empty()) {
             co_await send_chunks(std::exchange(chunks, {}));
-            memory_.hold(0);
-            overdraft_ = nullptr;
         } else if (!status && !(taken < requests.size() && stream->wants_request())) {
             co_await stream_ready_.wait();
         }
     }
     ++stream_number_;
     socket_.cancel();
-    if (!status) {
+    if (!status || stream->rest_bytes() > 0) {
+        close();  // the client sees that the body is incomplete
         co_return;
     }
     if (status->code != GrpcCode::ok) {
@@ -327,33 +290,23 @@ Task JsonSession::serve_stream(std::vector<std::string> requests) {
     co_await send_chunks(chunks);
 }
 
-Awaitable<std::optional<Status>> JsonSession::gather(Stream& stream, std::string& chunks) {
+std::optional<Status> JsonSession::gather(Stream& stream, std::string& chunks) {
     constexpr int messages_max = 16;  // then others get their turn
-    Service& service = *gateway_->service;
-    if (Status status = review_token(service, context_.caller); status.code != GrpcCode::ok) {
-        co_return status;
+    if (Status status = review_token(*gateway_->service, context_.caller);
+        status.code != GrpcCode::ok) {
+        return status;
     }
-    if (gateway_->draining) {
-        co_return stopped_status();
+    if (gateway_->draining && exchange_.method->open != nullptr) {
+        return stopped_status();
     }
     for (int i = 0; i < messages_max && chunks.size() < small_conversion_bytes_max; ++i) {
-        std::string message;
-        if (!stream.next(message)) {
-            co_return stream.end();
+        std::string json;
+        if (!stream.next(json)) {
+            return stream.end();
         }
-        if (const std::size_t bytes = chunks.size() + json_factor * message.size(); !hold(bytes)) {
-            overdraft_ = streams_.overdraw(*gateway_, context_.user(), bytes);
-            if (!overdraft_) {
-                co_return Status{GrpcCode::unavailable, std::string(too_much_buffered)};
-            }
-        }
-        const Reply json = co_await convert_response(service, *exchange_.method, message);
-        if (json.status.code != GrpcCode::ok) {
-            co_return json.status;
-        }
-        append_chunk(json.message, chunks);
+        append_chunk(json, chunks);
     }
-    co_return std::nullopt;
+    return std::nullopt;
 }
 
 void JsonSession::append_chunk(std::string_view json, std::string& chunks) const {
@@ -385,10 +338,6 @@ Task JsonSession::watch_client(std::shared_ptr<JsonSession> self, std::uint64_t 
     }
 }
 
-bool JsonSession::hold(std::size_t bytes) {
-    return memory_.hold(bytes - std::min(bytes, gateway_->options.uncounted_bytes_max));
-}
-
 void JsonSession::fail(const Status& status) {
     exchange_.code = status.code;
     set_json_error(status, exchange_.response);
@@ -407,18 +356,17 @@ Task JsonSession::send_chunks(std::string_view chunks) {
             append_endless_head(response, false, head);
         }
     }
-    co_await write(head, chunks);
+    co_await send(head, chunks);
 }
 
 Task JsonSession::send_response() {
     HttpResponse& response = exchange_.response;
-    response.close |= !socket_.seat().is_taken() || gateway_->is_draining();
-    hold(response.body.capacity());
+    response.close |= !socket_.slot().is_taken() || gateway_->is_draining();
     log(exchange_.wants_body ? response.body.size() : 0);
     std::string head;
     append_head(response, head);
     const std::string body = std::move(response.body);
-    co_await write(head, exchange_.wants_body ? body : std::string_view());
+    co_await send(head, exchange_.wants_body ? body : std::string_view());
 }
 
 void JsonSession::log(std::size_t bytes) {
@@ -427,17 +375,11 @@ void JsonSession::log(std::size_t bytes) {
               exchange_.received_ns});
 }
 
-Task JsonSession::write(std::string_view head, std::string_view body) {
-    set_write_deadline(head.size() + body.size());
-    const std::array parts{net::buffer(head), net::buffer(body)};
-    const auto piece_bytes = [](const boost::system::error_code& error, std::size_t /*sent*/) {
-        return error ? 0 : std::size_t{256} << 10;
-    };
-    is_writing_ = true;
-    const auto [error, bytes] = co_await net::async_write(socket_, parts, piece_bytes, as_value);
-    is_writing_ = false;
-    clear_deadline();
-    if (error) {
+Task JsonSession::send(std::string_view head, std::string_view body) {
+    charge_response(body.size());
+    const bool is_sent = co_await write(head, body);
+    response_charge_.set(0);
+    if (!is_sent) {
         close();
     }
 }

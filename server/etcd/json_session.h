@@ -13,28 +13,22 @@
 #include <string_view>
 #include <vector>
 
+#include "server/connections/http/http_response.h"
+#include "server/connections/http_connection.h"
 #include "server/etcd/json_format.h"
 #include "server/etcd/methods.h"
 #include "server/etcd/transport.h"
-#include "server/gateway/connection.h"
-#include "server/gateway/http/credentials.h"
-#include "server/gateway/http/http_response.h"
-#include "server/gateway/message_memory.h"
-#include "server/gateway/request_reader.h"
 
 namespace cairn::server::etcd {
 
-class JsonSession : public Connection, public std::enable_shared_from_this<JsonSession> {
+class JsonSession : public HttpConnection, public std::enable_shared_from_this<JsonSession> {
  public:
-    static void start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
-                      StreamCounts streams);
+    static void start(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
 
-    JsonSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket, StreamCounts streams);
+    JsonSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
 
     void close() override;
-    void expire() override;
     void turn_away() override;
-    bool evict() override;
     void drain() override;
     void review_access() override;
 
@@ -64,32 +58,22 @@ class JsonSession : public Connection, public std::enable_shared_from_this<JsonS
     Task upgrade();
     Task call_method(std::string_view request);
     Awaitable<Reply> call_waiting_method(Call& call, std::string_view request);
-    Task serve_stream(std::vector<std::string> requests);
+    Task serve_stream(std::shared_ptr<Stream> inner, std::vector<std::string> requests);
     void fail(const Status& status);
-    // Counts this much for the response. False if there is no room.
-    bool hold(std::size_t bytes);
 
     // Reads the body and converts it.
     Awaitable<JsonRequests> read_requests();
     // Appends a few messages as chunks. Returns the status if the stream is over.
-    Awaitable<std::optional<Status>> gather(Stream& stream, std::string& chunks);
+    std::optional<Status> gather(Stream& stream, std::string& chunks);
     void append_chunk(std::string_view json, std::string& chunks) const;
     Task send_chunks(std::string_view chunks);
     Task send_response();
     void log(std::size_t bytes);
     // Closes the connection if it fails.
-    Task write(std::string_view head, std::string_view body);
+    Task send(std::string_view head, std::string_view body);
 
-    const StreamCounts streams_;
-    RequestReader reader_;
-    ClientCertificate certificate_;
-    Context context_;
-    MessageMemory memory_;  // of a large response
     Exchange exchange_;
     Waiting waiting_;
-    bool is_writing_ = false;
-
-    SharedCount::Hold overdraft_;  // of the chunks that a stream has gathered
     Event stream_ready_;
     std::uint64_t stream_number_ = 0;  // changes when a stream begins or ends
 };

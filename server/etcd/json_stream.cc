@@ -5,20 +5,17 @@
 #include <utility>
 
 #include "server/etcd/json_routes.h"
-#include "server/gateway/message_memory.h"
 
 namespace cairn::server::etcd {
 namespace {
 
 class JsonStream final : public Stream, public std::enable_shared_from_this<JsonStream> {
  public:
-    JsonStream(const Method& method, const Call& call, Connection& connection, StreamCounts counts)
+    JsonStream(std::shared_ptr<Stream> inner, const Method& method, const Call& call)
         : method_(method),
-          gateway_(connection.gateway().shared_from_this()),
-          user_(call.context.user()),
-          counts_(std::move(counts)),
-          inner_(method.open(call, gateway_->service)),
-          memory_(std::in_place, connection, user_) {
+          service_(call.service.shared_from_this()),
+          inner_(std::move(inner)),
+          charge_(Use::response, service_->open_account(call.context)) {
         inner_->on_ready = [this] { on_ready(); };
     }
 
@@ -26,13 +23,14 @@ class JsonStream final : public Stream, public std::enable_shared_from_this<Json
     void take_request(std::string_view request) override { inner_->take_request(request); }
     void end_requests() override { inner_->end_requests(); }
     bool next(std::string& out) override;
+    std::size_t rest_bytes() const override { return sent_pieces_; }
     std::optional<Status> end() const override {
         return failure_ || is_converting_ || converted_ ? failure_ : inner_->end();
     }
     void close() override {
         inner_->close();
         on_ready = nullptr;
-        memory_.reset();
+        charge_.set(0);
     }
 
  private:
@@ -40,13 +38,11 @@ class JsonStream final : public Stream, public std::enable_shared_from_this<Json
     static Task convert(std::shared_ptr<JsonStream> self, std::string message);
 
     const Method& method_;
-    const std::shared_ptr<GatewayState> gateway_;
-    const User user_;
-    const StreamCounts counts_;
+    const std::shared_ptr<Service> service_;
     const std::shared_ptr<Stream> inner_;
-    // These two count a large message until the transport has taken it.
-    std::optional<MessageMemory> memory_;
-    SharedCount::Hold overdraft_;
+    Charge charge_;                // of a large message, until the transport has taken it
+    std::size_t sent_pieces_ = 0;  // of the response that has begun
+    PiecePlace place_;             // of the one that is converted
     bool is_converting_ = false;
     std::optional<Reply> converted_;
     std::optional<Status> failure_;
@@ -60,13 +56,13 @@ bool JsonStream::next(std::string& out) {
         return false;
     }
     const Reply json = *std::exchange(converted_, std::nullopt);
-    memory_->hold(0);
-    overdraft_ = nullptr;
+    charge_.set(0);
     if (json.status.code != GrpcCode::ok) {
         failure_ = json.status;
         return false;
     }
     out += json.message;
+    sent_pieces_ = place_.is_last ? 0 : sent_pieces_ + 1;
     return true;
 }
 
@@ -75,23 +71,20 @@ void JsonStream::take_from_inner() {
     if (!inner_->next(message)) {
         return;
     }
+    place_ = {sent_pieces_, inner_->rest_bytes() == 0};
     if (message.size() <= small_conversion_bytes_max) {
-        converted_ = format_json_response(method_, message);
+        converted_ = format_json_response(method_, message, place_);
         return;
     }
-    if (const std::size_t bytes = json_factor * message.size(); !memory_->hold(bytes)) {
-        overdraft_ = counts_.overdraw(*gateway_, user_, bytes);
-        if (!overdraft_) {
-            converted_ = Reply{{GrpcCode::unavailable, std::string(too_much_buffered)}};
-            return;
-        }
-    }
+    charge_.set(json_factor * message.size());
     is_converting_ = true;
-    spawn(gateway_->executor, convert(shared_from_this(), std::move(message)), "etcd JSON stream");
+    spawn(service_->executor(), convert(shared_from_this(), std::move(message)),
+          "etcd JSON stream");
 }
 
 Task JsonStream::convert(std::shared_ptr<JsonStream> self, std::string message) {
-    self->converted_ = co_await convert_response(*self->gateway_->service, self->method_, message);
+    self->converted_ =
+        co_await convert_response(*self->service_, self->method_, message, self->place_);
     self->is_converting_ = false;
     if (self->on_ready) {
         self->on_ready();
@@ -100,9 +93,9 @@ Task JsonStream::convert(std::shared_ptr<JsonStream> self, std::string message) 
 
 }  // namespace
 
-std::shared_ptr<Stream> open_json_stream(const Method& method, const Call& call,
-                                         Connection& connection, StreamCounts counts) {
-    return std::make_shared<JsonStream>(method, call, connection, std::move(counts));
+std::shared_ptr<Stream> as_json_stream(std::shared_ptr<Stream> stream, const Method& method,
+                                       const Call& call) {
+    return std::make_shared<JsonStream>(std::move(stream), method, call);
 }
 
 }  // namespace cairn::server::etcd

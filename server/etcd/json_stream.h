@@ -1,19 +1,16 @@
-// A method's stream with its responses as JSON, for transports that can't wait for a conversion.
+// The responses of a stream as lines of JSON, for all transports of the JSON gateway.
 //
-// For the gateway thread.
+// For the gateway thread. Large responses are converted on the worker, one at a time.
 #pragma once
 
 #include <memory>
 
 #include "server/etcd/methods.h"
-#include "server/etcd/transport.h"
-#include "server/gateway/connection.h"
 
 namespace cairn::server::etcd {
 
-// The result takes serialized requests. Its responses are those of format_json_response(). Close it
-// before the end of the connection, which counts its memory.
-std::shared_ptr<Stream> open_json_stream(const Method& method, const Call& call,
-                                         Connection& connection, StreamCounts counts);
+// Its requests are still serialized messages. Its rest_bytes() only says whether there is a rest.
+std::shared_ptr<Stream> as_json_stream(std::shared_ptr<Stream> stream, const Method& method,
+                                       const Call& call);
 
 }  // namespace cairn::server::etcd

@@ -4,10 +4,10 @@
 #include <utility>
 #include <vector>
 
+#include "server/connections/http/allowed_origins.h"
+#include "server/connections/streams/websocket_session.h"
 #include "server/etcd/json_routes.h"
 #include "server/etcd/json_stream.h"
-#include "server/gateway/http/allowed_origins.h"
-#include "server/gateway/streams/websocket_session.h"
 
 namespace cairn::server::etcd {
 namespace {
@@ -17,14 +17,12 @@ constexpr std::string_view token_subprotocol = "Bearer";
 // The last message of a stream that fails is its error, as over HTTP.
 class MethodSource final : public StreamSource {
  public:
-    MethodSource(GatewayState& gateway, const Method& method, Context context, bool needs_leader,
-                 StreamCounts counts)
+    MethodSource(GatewayState& gateway, const Method& method, Context context, bool needs_leader)
         : gateway_(gateway),
           method_(method),
           context_(std::move(context)),
-          needs_leader_(needs_leader),
-          counts_(std::move(counts)) {
-        context_.room = nullptr;
+          needs_leader_(needs_leader) {
+        context_.room.charge = nullptr;
     }
     ~MethodSource() override { detach(); }
     MethodSource(const MethodSource&) = delete;
@@ -43,13 +41,12 @@ class MethodSource final : public StreamSource {
  private:
     void pass_requests();
     std::optional<Outgoing> end(const Status& status);
-    static Outgoing outgoing(std::string line);
+    Outgoing outgoing(std::string line, bool is_last = true);
 
     GatewayState& gateway_;
     const Method& method_;
     Context context_;
     const bool needs_leader_;
-    const StreamCounts counts_;
     std::shared_ptr<Stream> stream_;     // from the first message on
     std::vector<std::string> requests_;  // of the last message
     std::size_t taken_ = 0;
@@ -69,8 +66,8 @@ Awaitable<std::optional<CloseReason>> MethodSource::receive(std::shared_ptr<void
     requests_ = std::move(requests.messages);
     taken_ = 0;
     if (!stream_) {
-        stream_ = open_json_stream(method_, {*gateway_.service, context_, needs_leader_},
-                                   *connection, counts_);
+        const Call call{*gateway_.service, context_, needs_leader_};
+        stream_ = as_json_stream(method_.open(call, gateway_.service), method_, call);
         stream_->on_ready = [this] { on_ready(); };
     }
     pass_requests();
@@ -97,9 +94,9 @@ std::optional<Outgoing> MethodSource::take() {
     }
     pass_requests();
     if (std::string line; stream_->next(line)) {
-        return outgoing(std::move(line));
+        return outgoing(std::move(line), stream_->rest_bytes() == 0);
     }
-    if (failure_.code != GrpcCode::ok) {
+    if (failure_.code != GrpcCode::ok && stream_->rest_bytes() == 0) {
         return end(failure_);
     }
     const std::optional<Status> status = stream_->end();
@@ -108,7 +105,12 @@ std::optional<Outgoing> MethodSource::take() {
 
 std::optional<Outgoing> MethodSource::end(const Status& status) {
     constexpr std::uint16_t normal_closure = 1000;
+    const bool is_in_message = stream_ && stream_->rest_bytes() > 0;
     detach();
+    if (is_in_message) {
+        end_reason_ = CloseReason{close_code::try_again_later, "the last message is incomplete"};
+        return std::nullopt;
+    }
     if (status.code == GrpcCode::ok) {
         end_reason_ = CloseReason{normal_closure, {}};
         return std::nullopt;
@@ -120,11 +122,12 @@ std::optional<Outgoing> MethodSource::end(const Status& status) {
     return outgoing(format_json_stream_error(status));
 }
 
-Outgoing MethodSource::outgoing(std::string line) {
-    line.pop_back();  // the newline
-    SharedMessage message = std::make_shared<const std::string>(std::move(line));
+Outgoing MethodSource::outgoing(std::string line, bool is_last) {
+    line.resize(line.size() - (is_last ? 1 : 0));  // the newline
+    SharedMessage message = charged_message(std::make_shared<const std::string>(std::move(line)),
+                                            gateway_.service->open_account(context_));
     const std::string_view whole = *message;
-    return {{}, whole, std::move(message)};
+    return {{}, whole, std::move(message), is_last};
 }
 
 void MethodSource::detach() {
@@ -153,17 +156,15 @@ std::optional<std::string_view> websocket_token_of(const HttpRequest& http) {
     return std::nullopt;
 }
 
-void start_json_websocket(Connection& connection, const HttpRequest& http, const Method& method,
-                          const Context& context, StreamCounts counts, HttpResponse& response) {
-    GatewayState& gateway = connection.gateway();
+void start_json_websocket(GatewayState& gateway, ClientSocket socket, const HttpRequest& http,
+                          const Method& method, const Context& context, HttpResponse& response) {
     const std::vector<std::string_view> offered = http.elements("Sec-WebSocket-Protocol");
     if (!offered.empty() && offered[0] == token_subprotocol) {
         response.add_header("Sec-WebSocket-Protocol", token_subprotocol);
     }
-    start_websocket(gateway.shared_from_this(), std::move(connection.socket()), context.user(),
-                    http.header("Sec-WebSocket-Key"), response, StreamEncoding::json,
-                    std::make_unique<MethodSource>(gateway, method, context,
-                                                   json_needs_leader(http), std::move(counts)));
+    start_websocket(
+        gateway.shared_from_this(), std::move(socket), http.header("Sec-WebSocket-Key"), response,
+        true, std::make_unique<MethodSource>(gateway, method, context, json_needs_leader(http)));
 }
 
 }  // namespace cairn::server::etcd

@@ -7,11 +7,11 @@
 #include <optional>
 #include <string_view>
 
+#include "server/connections/connection.h"
+#include "server/connections/http/http_response.h"
+#include "server/connections/http/http_types.h"
 #include "server/etcd/methods.h"
 #include "server/etcd/transport.h"
-#include "server/gateway/connection.h"
-#include "server/gateway/http/http_response.h"
-#include "server/gateway/http/http_types.h"
 
 namespace cairn::server::etcd {
 
@@ -21,7 +21,7 @@ std::optional<std::string_view> websocket_token_of(const HttpRequest& http);
 
 // Takes over the socket of a connection whose handshake has passed all checks. `response` has the
 // headers for the handshake.
-void start_json_websocket(Connection& connection, const HttpRequest& http, const Method& method,
-                          const Context& context, StreamCounts counts, HttpResponse& response);
+void start_json_websocket(GatewayState& gateway, ClientSocket socket, const HttpRequest& http,
+                          const Method& method, const Context& context, HttpResponse& response);
 
 }  // namespace cairn::server::etcd

@@ -41,7 +41,7 @@ class KeepAliveStream final : public Stream,
     using Renewal = std::optional<Reply>;  // none until it is done
 
     static Task renew(std::shared_ptr<KeepAliveStream> self, fsm::LeaseId id, Renewal& renewal,
-                      SharedCount::Hold hold);
+                      Charge charge);
     void announce() const {
         if (on_ready) {
             on_ready();
@@ -49,7 +49,7 @@ class KeepAliveStream final : public Stream,
     }
 
     const std::shared_ptr<Service> service_;
-    const Context context_;
+    Context context_;
     std::deque<Renewal> renewals_;  // their addresses stay the same
     bool has_all_requests_ = false;
     std::optional<Status> failure_;  // ends it without waiting for renewals
@@ -59,19 +59,21 @@ void KeepAliveStream::take_request(std::string_view bytes) {
     Renewal& renewal = renewals_.emplace_back();
     etcdserverpb::LeaseKeepAliveRequest request;
     Status status = parse(bytes, request_bytes_max, request);
-    const ServiceOptions& options = service_->options();
-    SharedCount::Hold hold = options.commands.take(context_.user(), 1, options.commands_max);
-    if (status.code != GrpcCode::ok || !hold) {
-        renewal = Reply{hold ? std::move(status) : status_for({.cause = Cause::overloaded})};
+    Charge charge(Use::call, service_->open_account(context_));
+    if (!charge.try_set(call_charge_bytes)) {
+        status = status_for({.cause = Cause::overloaded});
+    }
+    if (status.code != GrpcCode::ok) {
+        renewal = Reply{std::move(status)};
         announce();
         return;
     }
-    spawn(service_->executor(), renew(shared_from_this(), request.id(), renewal, std::move(hold)),
+    spawn(service_->executor(), renew(shared_from_this(), request.id(), renewal, std::move(charge)),
           "renewal of a lease");
 }
 
 Task KeepAliveStream::renew(std::shared_ptr<KeepAliveStream> self, fsm::LeaseId id,
-                            Renewal& renewal, SharedCount::Hold /*hold*/) {
+                            Renewal& renewal, Charge /*charge*/) {
     Context context = self->context_;
     const Call call{*self->service_, context};
     WriteEtcd write;

@@ -1,10 +1,13 @@
-// The service KV. A range, a put or a delete is a transaction with one operation.
+// The service KV without its ranges. A put or a delete is a transaction with one operation.
 #include <algorithm>
 #include <memory>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "fsm/etcd/range_scan.h"
 #include "fsm/etcd/txn.h"
+#include "server/etcd/key_value.h"
 #include "server/etcd/method_support.h"
 
 namespace cairn::server::etcd {
@@ -12,78 +15,101 @@ namespace {
 
 using etcdserverpb::TxnRequest;
 
-Consistency consistency_of(const Call& call, const TxnRequest& request) {
-    bool has_range = false;
-    bool is_serializable = true;
-    fsm::for_each_request_op(request, [&](const etcdserverpb::RequestOp& operation) {
-        has_range = true;
-        is_serializable = is_serializable && operation.request_range().serializable();
-    });
-    const bool lacks_leader = call.needs_leader && call.service.view().leader == 0;
-    return has_range && is_serializable && !lacks_leader ? Consistency::local
-                                                         : Consistency::linearizable;
-}
-
-// Runs `render`, on the worker if the answer of the last call is large.
-template <class Render>
-Awaitable<Reply> rendered(Call& call, Render render) {
-    return call.service.worker().run(
-        call.context.receipt.answer_bytes > Worker::small_result_bytes_max, std::move(render));
-}
-
-// One key after the other: a message with all of them would take the memory a second time.
-Reply range_reply(const Call& call, const etcdserverpb::RangeRequest& request,
-                  fsm::TxnReading reading) {
-    constexpr std::size_t numbers_bytes_max = 64;  // of a key, or of the rest
-    fsm::RangeResult& result = reading.ranges.front();
-    etcdserverpb::RangeResponse response;
-    response.set_more(fsm::arrange(request, result.items));
-    response.set_count(static_cast<std::int64_t>(result.count));
-    set_header(call.service.view(), reading.revision, *response.mutable_header());
-    Reply reply;
-    reply.message.reserve(result.bytes + numbers_bytes_max * (result.items.size() + 1));
-    response.AppendToString(&reply.message);
-    mvccpb::KeyValue message;
-    for (const fsm::RangeItem& item : result.items) {
-        fsm::encode_key_value(item.name, item.value, message);
-        append_field_head(etcdserverpb::RangeResponse::kKvsFieldNumber, message.ByteSizeLong(),
-                          reply.message);
-        message.AppendToString(&reply.message);
-    }
-    return reply;
-}
-
-void encode_ranges(const TxnRequest& request, etcdserverpb::TxnResponse& response,
-                   std::vector<fsm::RangeResult>::iterator& result, fsm::Index revision) {
-    const auto& branch = response.succeeded() ? request.success() : request.failure();
-    for (int number = 0; number < branch.size(); ++number) {
-        etcdserverpb::ResponseOp& place = *response.mutable_responses(number);
-        if (branch[number].has_request_txn()) {
-            encode_ranges(branch[number].request_txn(), *place.mutable_response_txn(), result,
-                          revision);
-        } else {
-            etcdserverpb::RangeResponse& range = *place.mutable_response_range();
-            fsm::encode_range(branch[number].request_range(), std::move(*result++), range);
-            range.mutable_header()->set_revision(static_cast<std::int64_t>(revision));
+// The ranges that a transaction has read. The functions append their responses as key_value.h does,
+// in the shape of `layout`, and advance `number` past them.
+struct ReadResponses {
+    std::size_t append(const etcdserverpb::TxnResponse& layout, std::size_t& number,
+                       std::string* out) const {
+        std::size_t bytes = 0;
+        for (const etcdserverpb::ResponseOp& part : layout.responses()) {
+            std::size_t same_number = number;
+            const std::size_t content_bytes = append_part(part, number, nullptr);
+            const int field = part.has_response_txn()
+                                  ? int{etcdserverpb::ResponseOp::kResponseTxnFieldNumber}
+                                  : int{etcdserverpb::ResponseOp::kResponseRangeFieldNumber};
+            bytes += append_field_head(etcdserverpb::TxnResponse::kResponsesFieldNumber,
+                                       append_field_head(field, content_bytes, nullptr), out);
+            if (out != nullptr) {
+                append_field_head(field, content_bytes, out);
+                append_part(part, same_number, out);
+            }
         }
+        return bytes;
+    }
+
+    std::size_t append_part(const etcdserverpb::ResponseOp& part, std::size_t& number,
+                            std::string* out) const {
+        etcdserverpb::TxnResponse nested;
+        nested.mutable_header();  // empty, as in etcd
+        nested.set_succeeded(part.response_txn().succeeded());
+        const std::string head = part.has_response_txn() ? nested.SerializeAsString()
+                                                         : heads[number].SerializeAsString();
+        if (out != nullptr) {
+            *out += head;
+        }
+        if (part.has_response_txn()) {
+            return head.size() + append(part.response_txn(), number, out);
+        }
+        std::size_t bytes = head.size();
+        for (const fsm::RangeItem& item : ranges[number++].items) {
+            bytes += append_key_value(etcdserverpb::RangeResponse::kKvsFieldNumber, item.name,
+                                      item.value, out);
+        }
+        return bytes;
+    }
+
+    std::vector<fsm::RangeResult> ranges;
+    std::vector<etcdserverpb::RangeResponse> heads = {};
+};
+
+// Sorts and limits each range of the branch that ran.
+void arrange_ranges(const TxnRequest& request, const etcdserverpb::TxnResponse& layout,
+                    fsm::Index revision, ReadResponses& responses) {
+    const auto& branch = layout.succeeded() ? request.success() : request.failure();
+    for (int i = 0; i < branch.size(); ++i) {
+        if (branch[i].has_request_txn()) {
+            arrange_ranges(branch[i].request_txn(), layout.responses(i).response_txn(), revision,
+                           responses);
+            continue;
+        }
+        fsm::RangeResult& result = responses.ranges[responses.heads.size()];
+        etcdserverpb::RangeResponse& head = responses.heads.emplace_back();
+        head.set_more(fsm::arrange(branch[i].request_range(), result.items));
+        head.set_count(static_cast<std::int64_t>(result.count));
+        head.mutable_header()->set_revision(static_cast<std::int64_t>(revision));
     }
 }
 
+// Unlike that of Range, its response is in memory as a whole.
 Awaitable<Reply> read_txn(Call& call, std::shared_ptr<const TxnRequest> request,
                           std::size_t bytes) {
+    const std::size_t bytes_max = call.service.pool().limits().bytes_max;
+    call.context.room.formatted_bytes_max = bytes_max;
     Result<fsm::TxnReading> reading = co_await ask(
         call.service, call.context, ReadEtcd{request, consistency_of(call, *request), bytes});
     if (!reading) {
         co_return failure(call, reading.error());
     }
     const auto render = [&] {
-        etcdserverpb::TxnResponse response;
-        fsm::lay_out(*request, reading->successes, response);
-        auto result = reading->ranges.begin();
-        encode_ranges(*request, response, result, reading->revision);
-        return success(call, reading->revision, response);
+        etcdserverpb::TxnResponse layout;
+        fsm::lay_out(*request, reading->successes, layout);
+        ReadResponses responses{std::move(reading->ranges)};
+        arrange_ranges(*request, layout, reading->revision, responses);
+        std::size_t measured = 0;
+        const std::size_t response_bytes = responses.append(layout, measured, nullptr);
+        if (response_bytes > bytes_max) {
+            return Reply{status_for({.refusal = fsm::Refusal::result_too_large})};
+        }
+        etcdserverpb::TxnResponse head;
+        head.set_succeeded(layout.succeeded());
+        Reply reply = success(call, reading->revision, head);
+        reply.message.reserve(reply.message.size() + response_bytes);
+        std::size_t written = 0;
+        responses.append(layout, written, &reply.message);
+        return reply;
     };
-    co_return co_await rendered(call, render);
+    co_return co_await call.service.worker().run(
+        call.context.receipt.answer_bytes > Worker::small_result_bytes_max, render);
 }
 
 // `select` finds the response in the output.
@@ -102,20 +128,16 @@ etcdserverpb::ResponseOp& only_response(etcdserverpb::TxnResponse& response) {
 
 }  // namespace
 
-Awaitable<Reply> range(Call& call, std::string_view bytes) {
-    const auto request = std::make_shared<TxnRequest>();
-    etcdserverpb::RangeRequest& asked = *request->add_success()->mutable_request_range();
-    Status status = co_await parse(call, bytes, asked);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
-    Result<fsm::TxnReading> reading =
-        co_await ask(call.service, call.context, ReadEtcd{request, consistency_of(call, *request)});
-    if (!reading) {
-        co_return failure(call, reading.error());
-    }
-    const auto render = [&] { return range_reply(call, asked, std::move(*reading)); };
-    co_return co_await rendered(call, render);
+Consistency consistency_of(const Call& call, const TxnRequest& request) {
+    bool has_range = false;
+    bool is_serializable = true;
+    fsm::for_each_request_op(request, [&](const etcdserverpb::RequestOp& operation) {
+        has_range = true;
+        is_serializable = is_serializable && operation.request_range().serializable();
+    });
+    const bool lacks_leader = call.needs_leader && call.service.view().leader == 0;
+    return has_range && is_serializable && !lacks_leader ? Consistency::local
+                                                         : Consistency::linearizable;
 }
 
 Awaitable<Reply> put(Call& call, std::string_view bytes) {

@@ -7,51 +7,6 @@
 #include "server/base/random_number.h"
 
 namespace cairn::server::etcd {
-namespace {
-
-// A message is empty if it means nothing here. Otherwise it is a Change::Kind and a KeyValue.
-class KeyChangeFormat final : public StreamFormat {
- public:
-    using Kind = KeyChanges::Change::Kind;
-
-    SharedMessage event(const fsm::Event& event, StreamKind /*kind*/,
-                        std::int64_t /*utc_offset_ns*/,
-                        const fsm::Cursor& /*cursor*/) const override {
-        if (fsm::is_reserved(event.name)) {
-            return nothing();
-        }
-        mvccpb::KeyValue kv;
-        if (event.kind == fsm::Event::Kind::deleted) {
-            kv.set_key(event.name);
-            return message(Kind::deletion, kv);
-        }
-        fsm::encode_key_value(event.name, event.value, kv);
-        return message(Kind::put, kv);
-    }
-
-    // Current values come only after a gap.
-    SharedMessage present(const fsm::ListItem& /*item*/, std::int64_t /*utc_offset_ns*/,
-                          const fsm::Cursor& /*cursor*/) const override {
-        return message(Kind::lost, {});
-    }
-
-    SharedMessage mark(StreamMark mark, const fsm::Cursor& /*cursor*/,
-                       std::uint64_t /*cluster*/) const override {
-        return mark == StreamMark::gap ? message(Kind::lost, {}) : nothing();
-    }
-
- private:
-    static SharedMessage nothing() { return std::make_shared<const std::string>(); }
-    static SharedMessage message(Kind kind, const mvccpb::KeyValue& kv) {
-        std::string bytes(1, static_cast<char>(kind));
-        kv.AppendToString(&bytes);
-        return std::make_shared<const std::string>(std::move(bytes));
-    }
-};
-
-const KeyChangeFormat key_change_format;
-
-}  // namespace
 
 etcdserverpb::RangeRequest& add_first_of_queue(const std::string& prefix, TxnOperations& branch) {
     etcdserverpb::RangeRequest& range = *branch.Add()->mutable_request_range();
@@ -128,7 +83,6 @@ Awaitable<std::optional<Problem>> KeyChanges::follow(Call call, std::string name
                           .name = std::move(name),
                           .prefix = is_prefix,
                           .cursor = fsm::Cursor{after_index},
-                          .format = &key_change_format,
                           .transport = StreamTransport::etcd,
                           .parameters = {.is_local = !call.needs_leader}};
     Result<std::unique_ptr<Subscription>> opened =
@@ -142,19 +96,19 @@ Awaitable<std::optional<Problem>> KeyChanges::follow(Call call, std::string name
 }
 
 std::optional<KeyChanges::Change> KeyChanges::next() {
-    while (const SharedMessage message = subscription_->next()) {
-        if (message->empty()) {
-            continue;
-        }
-        Change change{static_cast<Change::Kind>(message->front())};
-        const bool is_parsed =
-            change.kv.ParseFromArray(message->data() + 1, static_cast<int>(message->size() - 1));
-        return is_parsed ? change : Change();
+    const fsm::Event* event = subscription_->peek();
+    for (; event != nullptr && fsm::is_reserved(event->name); event = subscription_->peek()) {
+        subscription_->pop();
     }
-    const Subscription::State state = subscription_->state();
-    const bool is_over =
-        state == Subscription::State::failed || state == Subscription::State::overflowed;
-    return is_over ? std::optional(Change()) : std::nullopt;
+    if (event == nullptr) {
+        const bool is_over = subscription_->state() > Subscription::State::open;
+        return is_over ? std::optional(Change()) : std::nullopt;
+    }
+    const bool is_deletion = event->kind == fsm::Event::Kind::deleted;
+    Change change{is_deletion ? Change::Kind::deletion : Change::Kind::put, event->name,
+                  is_deletion ? fsm::Value() : event->value};
+    subscription_->pop();
+    return change;
 }
 
 Awaitable<Result<QueueReading>> read_queue(Call call, etcdserverpb::TxnRequest ranges) {

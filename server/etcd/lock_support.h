@@ -58,7 +58,8 @@ class KeyChanges {
             lost,  // changes are missing, or the token is gone: read again. No more follow
         };
         Kind kind = Kind::lost;
-        mvccpb::KeyValue kv = {};  // of a deletion: only the key
+        std::string key = {};
+        fsm::Value value = {};  // of a put
     };
 
     // `on_ready` must not use this object.

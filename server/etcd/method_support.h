@@ -21,8 +21,6 @@ Status status_for(const Problem& problem, const Caller& caller);
 // For any thread. Unknown fields are kept.
 Status parse(std::string_view bytes, std::size_t bytes_max, google::protobuf::MessageLite& request);
 void set_header(const NodeView& view, fsm::Index revision, etcdserverpb::ResponseHeader& header);
-// What comes before the bytes of a message in field 1 to 15 of another.
-void append_field_head(int number, std::size_t bytes, std::string& out);
 
 // parse(), on the worker if the request is large.
 inline Awaitable<Status> parse(Call& call, std::string_view bytes,
@@ -32,6 +30,9 @@ inline Awaitable<Status> parse(Call& call, std::string_view bytes,
         bytes.size() > Worker::small_request_bytes_max,
         [bytes, bytes_max, &request] { return parse(bytes, bytes_max, request); });
 }
+
+// Of a transaction that only reads, or of its only range.
+Consistency consistency_of(const Call& call, const etcdserverpb::TxnRequest& request);
 
 // For a caller whose token this node doesn't know, which may be new. None: the call can go on.
 Awaitable<std::optional<Problem>> confirm_caller(Service& service, Context& context);

@@ -101,14 +101,6 @@ void set_header(const NodeView& view, fsm::Index revision, etcdserverpb::Respons
     header.set_raft_term(view.term.load(std::memory_order_relaxed));
 }
 
-void append_field_head(int number, std::size_t bytes, std::string& out) {
-    out += static_cast<char>(number << 3 | 2);
-    for (; bytes >= 0x80; bytes >>= 7U) {
-        out += static_cast<char>(bytes | 0x80U);
-    }
-    out += static_cast<char>(bytes);
-}
-
 Awaitable<std::optional<Problem>> confirm_caller(Service& service, Context& context) {
     context.receipt = {};
     std::optional<Problem> problem = co_await service.confirm(context);
@@ -123,7 +115,7 @@ Awaitable<std::optional<Problem>> confirm_caller(Service& service, Context& cont
 Context stream_context(const Call& call) {
     Context context = call.context;
     context.timeout_ms = 0;  // the call's is for the whole stream
-    context.room = nullptr;
+    context.room = {};
     return context;
 }
 

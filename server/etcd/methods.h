@@ -81,9 +81,13 @@ struct Call {
     Waiting* waiting = nullptr;  // not null if Method::waits
 };
 
+class Stream;
+
 struct Reply {
     Status status = {};
     std::string message = {};  // the serialized response, if the status is ok
+    // Instead, for a large one: it has that one response in pieces, and takes no requests.
+    std::shared_ptr<Stream> stream = nullptr;
 };
 
 // A call with many requests and responses. The transport takes the responses at the client's pace.
@@ -97,8 +101,12 @@ class Stream {
     virtual void take_request(std::string_view request) = 0;
     // The client sends no more.
     virtual void end_requests() = 0;
-    // Appends one serialized response. False if there is none now; on_ready announces more.
+    // Appends one serialized response, or a piece. False if there is none now; on_ready announces
+    // more. A large response comes in pieces, each a valid message: the first has all but the keys
+    // or events, and the others have only those.
     virtual bool next(std::string& out) = 0;
+    // Of the response that next() has begun. If the stream ends before it, the call is broken off.
+    virtual std::size_t rest_bytes() const { return 0; }
     // After next() was false: the status that the call ends with, if it is over.
     virtual std::optional<Status> end() const = 0;
     // The transport is done with it. on_ready isn't called any more.

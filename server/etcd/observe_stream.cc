@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "fsm/etcd/range_scan.h"
+#include "server/etcd/key_value.h"
 #include "server/etcd/lock_support.h"
 #include "v3electionpb/election.pb.h"
 
@@ -15,6 +16,7 @@ class ObserveStream final : public Stream, public std::enable_shared_from_this<O
         : service_(std::move(service)),
           context_(stream_context(call)),
           call_{*service_, context_, call.needs_leader},
+          charge_(service_->charges(), Use::response, service_->open_account(context_)),
           changed_(service_->executor()) {}
 
     bool wants_request() const override { return true; }
@@ -33,7 +35,7 @@ class ObserveStream final : public Stream, public std::enable_shared_from_this<O
     // Reads who leads, and follows the election until it has to be read again.
     Awaitable<std::optional<Problem>> follow_leader(std::string prefix);
     // Returns when the transport has taken it, so a slow client holds only one response.
-    Task send(mvccpb::KeyValue kv, fsm::Index revision);
+    Task send(std::string key, fsm::Value value, fsm::Index revision);
     void finish(Status status);
     void announce() const {
         if (on_ready) {
@@ -44,13 +46,14 @@ class ObserveStream final : public Stream, public std::enable_shared_from_this<O
     const std::shared_ptr<Service> service_;
     Context context_;
     const Call call_;
+    WaitingCharge charge_;  // of the response
     Event changed_;
     RetryPause pause_;
     bool has_request_ = false;
     bool has_read_ = false;
     std::string response_;  // empty: none
     std::string sent_key_;
-    std::int64_t sent_mod_revision_ = 0;
+    fsm::Index sent_mod_revision_ = 0;
     std::optional<Status> end_;
 };
 
@@ -101,10 +104,9 @@ Awaitable<std::optional<Problem>> ObserveStream::follow_leader(std::string prefi
     }
     has_read_ = true;
     if (!items.empty()) {
-        mvccpb::KeyValue kv;
-        fsm::encode_key_value(leader, items.front().value, kv);
-        reading->found.ranges.clear();  // its value may be replaced while this waits
-        co_await send(std::move(kv), reading->found.revision);
+        fsm::Value value = items.front().value;
+        reading->found.ranges.clear();
+        co_await send(leader, std::move(value), reading->found.revision);
     }
     while (!end_) {
         std::optional<KeyChanges::Change> change = changes.next();
@@ -113,12 +115,12 @@ Awaitable<std::optional<Problem>> ObserveStream::follow_leader(std::string prefi
         } else if (change->kind == Kind::lost) {
             co_await pause_.wait(service_->executor());
             break;
-        } else if (!leader.empty() && change->kv.key() != leader) {
+        } else if (!leader.empty() && change->key != leader) {
             co_await net::post(service_->executor(), net::deferred);  // there can be many
         } else if (change->kind == Kind::put) {
-            leader = change->kv.key();
-            const auto revision = static_cast<fsm::Index>(change->kv.mod_revision());
-            co_await send(std::move(change->kv), revision);
+            leader = change->key;
+            const fsm::Index revision = change->value.index;
+            co_await send(leader, std::move(change->value), revision);
         } else {
             pause_.reset();
             break;
@@ -127,17 +129,21 @@ Awaitable<std::optional<Problem>> ObserveStream::follow_leader(std::string prefi
     co_return std::nullopt;
 }
 
-Task ObserveStream::send(mvccpb::KeyValue kv, fsm::Index revision) {
-    if (kv.key() == sent_key_ && kv.mod_revision() == sent_mod_revision_) {
+Task ObserveStream::send(std::string key, fsm::Value value, fsm::Index revision) {
+    if (key == sent_key_ && value.index == sent_mod_revision_) {
         co_return;
     }
-    sent_key_ = kv.key();
-    sent_mod_revision_ = kv.mod_revision();
-    {
-        v3electionpb::LeaderResponse response;
-        *response.mutable_kv() = std::move(kv);
-        response_ = success(call_, revision, response).message;
+    sent_key_ = std::move(key);
+    sent_mod_revision_ = value.index;
+    if (value.bytes.size() > small_buffer_bytes_max) {
+        const bool has_room = co_await charge_.take(value.bytes.size());
+        if (!has_room) {
+            co_return finish({GrpcCode::unavailable, std::string(too_much_buffered)});
+        }
     }
+    response_ = success(call_, revision, v3electionpb::LeaderResponse()).message;
+    append_key_value(v3electionpb::LeaderResponse::kKvFieldNumber, sent_key_, value, &response_);
+    value = {};  // it may be replaced while this waits
     announce();
     while (!response_.empty() && !end_) {
         co_await changed_.wait();
@@ -149,6 +155,7 @@ bool ObserveStream::next(std::string& out) {
         return false;
     }
     out += std::exchange(response_, {});
+    charge_.set(0);
     changed_.notify();
     return true;
 }
@@ -157,6 +164,7 @@ void ObserveStream::finish(Status status) {
     if (!end_) {
         end_ = std::move(status);
     }
+    charge_.cancel();
     changed_.notify();
     announce();
 }

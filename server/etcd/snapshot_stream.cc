@@ -103,6 +103,8 @@ Awaitable<Status> SnapshotStream::send_backup() {
 
 Awaitable<bool> SnapshotStream::send(std::string piece) {
     piece_ = std::move(piece);
+    Charge charge(Use::response, service_->open_account(context_));
+    charge.set(piece_.size());  // a node serves only a few backups at a time
     sent_bytes_ = 0;
     announce();
     while (!is_closed_ && sent_bytes_ < piece_.size()) {

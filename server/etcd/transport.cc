@@ -8,8 +8,6 @@
 
 #include "server/base/clock.h"
 #include "server/etcd/method_support.h"
-#include "server/gateway/request_log.h"
-#include "server/gateway/routes/router.h"
 
 namespace cairn::server::etcd {
 namespace {
@@ -31,7 +29,7 @@ bool is_changing_method(const Method& method) {
 
 // After the routes of the HTTP API.
 std::size_t route_number_of(std::string_view route) {
-    const std::size_t first = all_routes().size() + 1;
+    const std::size_t first = first_etcd_route;
     if (const Method* const method = find_grpc_method(route)) {
         return first + 2 + static_cast<std::size_t>(method - methods().data());
     }

@@ -9,8 +9,8 @@
 #include <optional>
 #include <string_view>
 
+#include "server/connections/connection.h"
 #include "server/etcd/methods.h"
-#include "server/gateway/connection.h"
 
 namespace cairn::server::etcd {
 
@@ -32,19 +32,6 @@ inline Status deadline_status() {
 inline Status stopped_status() {
     return {GrpcCode::unavailable, "etcdserver: server stopped"};
 }
-
-// What the streams of all connections of a node hold. Copies count together.
-struct StreamCounts {
-    SharedCount open;  // over gRPC; a stream of JSON counts as its connection
-    // Bytes of messages that found no room in their gateway's memory. A stream doesn't know the
-    // size of its next message, and ending it costs more than a burst does.
-    SharedCount overdrawn;
-
-    // Null if the stream has to end.
-    SharedCount::Hold overdraw(const GatewayState& gateway, User user, std::size_t bytes) const {
-        return overdrawn.take(user, bytes, gateway.options.buffered_bytes_max);
-    }
-};
 
 // Null if there is none. A JSON path begins with /v3/ or /v3beta/.
 const Method* find_grpc_method(std::string_view path);

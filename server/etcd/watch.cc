@@ -1,95 +1,24 @@
 #include "server/etcd/watch.h"
 
 #include <algorithm>
-#include <cstring>
 #include <utility>
 
-#include "fsm/etcd/range_scan.h"
-#include "server/etcd/method_support.h"
+#include "server/etcd/key_value.h"
 
 namespace cairn::server::etcd {
 namespace {
 
-// One poll gathers this much. New events are sent then.
-constexpr std::size_t poll_events_max = 1000;
-constexpr std::size_t poll_bytes_max = std::size_t{256} << 10;
-// As in etcd, old events share a response, here up to these sizes. Most gRPC libraries refuse a
-// message over 4 MiB by default, so only a single revision makes a larger one.
-constexpr std::size_t replay_events_max = 10'000;
+// One poll passes over this many events that the client doesn't want.
+constexpr std::size_t skipped_events_max = 1000;
+// Revisions share a response up to these sizes. Most gRPC libraries refuse a message over 4 MiB by
+// default, so only a single revision makes a larger one. As in etcd, old events get large
+// responses.
+constexpr std::size_t response_events_max = 10'000;
+constexpr std::size_t new_events_bytes_max = std::size_t{256} << 10;
 constexpr std::size_t unfragmented_bytes_max = (std::size_t{4} << 20) - 1024;
 constexpr std::size_t fragmented_bytes_max = std::size_t{16} << 20;
 constexpr std::size_t fragment_bytes_max = std::size_t{1536} << 10;
-constexpr std::size_t revision_bytes_max = std::size_t{64} << 20;
-
-// A message of the subscription starts with one of these. That of an event goes on with the size of
-// its name in two bytes, the name, and the event as a field of a WatchResponse.
-enum class Tag : char { put = 'p', deletion = 'd', gap = 'g', other = 'o' };
-constexpr std::size_t event_head_bytes = 3;
-
-std::string_view name_in(std::string_view message) {
-    std::uint16_t bytes = 0;
-    std::memcpy(&bytes, message.data() + 1, sizeof bytes);
-    return message.substr(event_head_bytes, bytes);
-}
-
-std::string_view field_in(std::string_view message) {
-    return message.substr(event_head_bytes + name_in(message).size());
-}
-
-class WatchFormat final : public StreamFormat {
- public:
-    explicit WatchFormat(bool with_previous) : with_previous_(with_previous) {}
-
-    SharedMessage event(const fsm::Event& event, StreamKind /*kind*/,
-                        std::int64_t /*utc_offset_ns*/,
-                        const fsm::Cursor& /*cursor*/) const override {
-        const bool is_deletion = event.kind == fsm::Event::Kind::deleted;
-        mvccpb::Event encoded;
-        if (is_deletion) {
-            encoded.set_type(mvccpb::Event::DELETE);
-            encoded.mutable_kv()->set_key(event.name);
-            encoded.mutable_kv()->set_mod_revision(static_cast<std::int64_t>(event.at_index));
-        } else {
-            fsm::encode_key_value(event.name, event.value, *encoded.mutable_kv());
-        }
-        if (with_previous_ && event.kind != fsm::Event::Kind::created) {
-            fsm::encode_key_value(event.name, is_deletion ? event.value : *event.prev_value,
-                                  *encoded.mutable_prev_kv());
-        }
-        constexpr std::size_t field_head_bytes_max = 6;
-        const std::size_t bytes = encoded.ByteSizeLong();
-        const auto name_bytes = static_cast<std::uint16_t>(event.name.size());
-        std::string message;
-        message.reserve(event_head_bytes + name_bytes + field_head_bytes_max + bytes);
-        message += static_cast<char>(is_deletion ? Tag::deletion : Tag::put);
-        message.append(reinterpret_cast<const char*>(&name_bytes), sizeof name_bytes);
-        message += event.name;
-        append_field_head(etcdserverpb::WatchResponse::kEventsFieldNumber, bytes, message);
-        encoded.AppendToString(&message);
-        return std::make_shared<const std::string>(std::move(message));
-    }
-
-    // Current values come only after a gap.
-    SharedMessage present(const fsm::ListItem& /*item*/, std::int64_t /*utc_offset_ns*/,
-                          const fsm::Cursor& /*cursor*/) const override {
-        return tagged(Tag::gap);
-    }
-
-    SharedMessage mark(StreamMark mark, const fsm::Cursor& /*cursor*/,
-                       std::uint64_t /*cluster*/) const override {
-        return tagged(mark == StreamMark::gap ? Tag::gap : Tag::other);
-    }
-
- private:
-    static SharedMessage tagged(Tag tag) {
-        return std::make_shared<const std::string>(1, static_cast<char>(tag));
-    }
-
-    bool with_previous_;
-};
-
-const WatchFormat plain_watch_format(false);
-const WatchFormat previous_watch_format(true);
+constexpr std::size_t watch_piece_bytes_max = std::size_t{64} << 10;
 
 // One byte more than any name has compares with all names like the whole.
 std::string shortened(const std::string& key) {
@@ -121,48 +50,43 @@ StreamRequest Watch::request(fsm::Index revision, fsm::Index applied_index,
             .name = std::string(names().prefix().substr(0, fsm::any_name_bytes_max)),
             .prefix = !names().is_one(),
             .cursor = fsm::Cursor{is_past ? start_revision_ - 1 : applied_index},
-            .format = wants_previous_ ? &previous_watch_format : &plain_watch_format,
             .transport = StreamTransport::etcd,
             .parameters = {.is_local = !needs_leader}};
 }
 
 void Watch::start(std::unique_ptr<Subscription> subscription, std::function<void()> on_ready) {
     subscription_ = std::move(subscription);
-    subscription_->on_ready = on_ready_ = std::move(on_ready);
+    subscription_->on_ready = std::move(on_ready);
 }
 
-Watch::Next Watch::poll(Service& service) {
-    std::size_t taken = 0;
-    const std::size_t enough_bytes =
-        poll_bytes_max + (waits_for_more(service) ? gathered_bytes_ : 0);
-    bool has_more = true;
-    while (has_more && taken++ < poll_events_max && !is_in_fragments() &&
-           !(gathered_bytes_ >= enough_bytes && has_whole_revision()) && !holds_too_much(service)) {
-        has_more = gather_one(service);
-    }
-    const bool has_failed = !subscription_ || subscription_->state() == Subscription::State::failed;
-    if (!has_failed && !has_gap_) {
-        whole_index_ = std::max(whole_index_, subscription_->complete_index());
-    }
-    if (has_failed && !has_more) {
-        return Next::failed;
-    }
-    if (has_whole_revision()) {
-        if (!waits_for_more(service) || !(has_more || is_catching_up())) {
-            return Next::events;
+std::size_t Watch::append(const fsm::Event& event, std::string* out) const {
+    const bool is_wanted =
+        (event.kind == fsm::Event::Kind::deleted ? wants_deletes_ : wants_puts_) &&
+        event.at_index >= start_revision_ && names().contains(event.name);
+    return is_wanted ? append_event(etcdserverpb::WatchResponse::kEventsFieldNumber, event,
+                                    wants_previous_, out)
+                     : 0;
+}
+
+Watch::Next Watch::poll() {
+    const fsm::Event* event = subscription_->peek();
+    for (std::size_t skipped = 0; event != nullptr && append(*event, nullptr) == 0; ++skipped) {
+        if (skipped == skipped_events_max) {
+            return Next::later;
         }
-        return has_more ? Next::later : Next::nothing;
+        subscription_->pop();
+        event = subscription_->peek();
     }
-    if (has_gap_ || holds_too_much(service)) {
-        return Next::compacted;
+    if (subscription_->state() > Subscription::State::open) {
+        return subscription_->state() == Subscription::State::lost ? Next::compacted : Next::failed;
     }
-    if (has_more) {
-        return Next::later;
+    if (event != nullptr && event->at_index <= subscription_->received_index()) {
+        return Next::events;
     }
-    if (!gathered_.empty()) {
+    if (event != nullptr) {
         subscription_->signal_progress();
     }
-    const bool has_sent_all = gathered_.empty() && !is_catching_up();
+    const bool has_sent_all = event == nullptr && !subscription_->is_catching_up();
     is_replaying_ = is_replaying_ && !has_sent_all;
     return std::exchange(owes_progress_, false) && has_sent_all ? Next::progress : Next::nothing;
 }
@@ -173,122 +97,79 @@ bool Watch::end_interval() {
     return owes_progress_;
 }
 
-bool Watch::gather_one(Service& service) {
-    if (has_gap_ || !subscription_) {
-        return false;
-    }
-    SharedMessage message = subscription_->next();
-    if (!message && subscription_->state() == Subscription::State::overflowed) {
-        subscription_ = service.resume(std::move(subscription_));
-        if (subscription_) {
-            subscription_->on_ready = on_ready_;
-        }
-        return subscription_ != nullptr;
-    }
-    if (!message) {
-        return false;
-    }
-    const auto tag = static_cast<Tag>(message->front());
-    has_gap_ = tag == Tag::gap;
-    if (tag != Tag::put && tag != Tag::deletion) {
-        return !has_gap_;
-    }
-    const fsm::Index index = subscription_->cursor()->index;
-    whole_index_ = std::max(whole_index_, index - 1);
-    if ((tag == Tag::put ? wants_puts_ : wants_deletes_) && index >= start_revision_ &&
-        names().contains(name_in(*message))) {
-        gathered_bytes_ += message->size();
-        gathered_.push_back({std::move(message), index});
-    }
-    return true;
-}
-
-bool Watch::has_whole_revision() const {
-    return !gathered_.empty() && gathered_.front().index <= whole_index_;
-}
-
-// What it holds counts as queued, but the hub can't take it away.
-bool Watch::holds_too_much(const Service& service) const {
-    const StreamStatistics& all = service.statistics()->streams;
-    return gathered_bytes_ > revision_bytes_max ||
-           (gathered_bytes_ > fragment_bytes_max && gathered_.size() > 1 &&
-            all.queued_bytes.value() > all.queued_bytes_max.value() + revision_bytes_max);
-}
-
-bool Watch::is_in_fragments() const {
-    return !gathered_.empty() && gathered_.front().index <= sent_index_;
-}
-
-bool Watch::is_catching_up() const {
-    return subscription_ && subscription_->is_catching_up();
-}
-
-// The hub can't take gathered events away, so they get only a small part of its memory.
-bool Watch::waits_for_more(const Service& service) const {
-    const StreamStatistics& all = service.statistics()->streams;
-    return is_replaying_ && !has_gap_ && !is_in_fragments() &&
-           gathered_.size() < replay_events_max &&
-           gathered_bytes_ < (allows_fragments_ ? fragmented_bytes_max : unfragmented_bytes_max) &&
-           all.queued_bytes.value() < all.queued_bytes_max.value() / 4;
-}
-
-// etcd gives old events the newest revision, even if more of them follow. Here only the last do.
-fsm::Index Watch::choose_revision(fsm::Index newest) const {
-    fsm::Index last = gathered_.front().index;
+Watch::Rest Watch::choose_events(fsm::Index newest) {
+    const fsm::Index received = subscription_->received_index();
+    const std::size_t bytes_max = !is_replaying_      ? new_events_bytes_max
+                                  : allows_fragments_ ? fragmented_bytes_max
+                                                      : unfragmented_bytes_max;
+    Rest chosen;  // the revisions up to sent_index_
+    fsm::Index index = 0;
     std::size_t bytes = 0;
-    fsm::Index fitting = last;  // the one before `last`, or the first, which always fits
-    for (const Gathered& event : gathered_) {
-        if (event.index > whole_index_) {
-            break;
+    std::size_t events = 0;
+    bool has_all = true;
+    const auto choose_up_to_here = [&] {
+        if (std::exchange(chosen.bytes, bytes) != bytes) {
+            sent_index_ = index;
         }
-        fitting = event.index == last ? fitting : std::exchange(last, event.index);
-        bytes += event.message->size();
-        if (!allows_fragments_ && bytes > unfragmented_bytes_max) {
-            return fitting;
+    };
+    subscription_->for_each_unread([&](const fsm::Event& event) {
+        if (event.at_index != index) {
+            choose_up_to_here();
         }
-    }
-    return is_replaying_ ? std::max(last, std::min(whole_index_, newest)) : last;
-}
-
-bool Watch::take_events(etcdserverpb::WatchResponse& response, std::string& out) {
-    if (!is_in_fragments()) {
-        sent_index_ = choose_revision(static_cast<fsm::Index>(response.header().revision()));
+        if (event.at_index > received) {
+            return false;
+        }
+        index = event.at_index;
+        bytes += append(event, nullptr);
+        has_all = chosen.bytes == 0 || (bytes <= bytes_max && ++events <= response_events_max);
+        return has_all;
+    });
+    if (has_all) {
+        choose_up_to_here();
+        // etcd gives old events the newest revision, even if more of them follow.
+        sent_index_ =
+            is_replaying_ ? std::max(sent_index_, std::min(received, newest)) : sent_index_;
     }
     is_quiet_ = owes_progress_ = false;
-    auto end = gathered_.begin();
+    return chosen;
+}
+
+std::size_t Watch::next_fragment_bytes(std::size_t bytes_max) const {
     std::size_t bytes = 0;
-    for (; end != gathered_.end() && end->index <= sent_index_; ++end) {
-        if (allows_fragments_ && bytes > 0 && bytes + end->message->size() > fragment_bytes_max) {
-            break;
+    subscription_->for_each_unread([&](const fsm::Event& event) {
+        const std::size_t grown = bytes + append(event, nullptr);
+        const bool fits = bytes == 0 || grown <= bytes_max;
+        bytes = fits ? grown : bytes;
+        return fits && bytes < bytes_max;
+    });
+    return bytes;
+}
+
+void Watch::append_piece(etcdserverpb::WatchResponse response, Rest& rest, std::string& out) {
+    if (rest.message_bytes == 0) {
+        rest.message_bytes = allows_fragments_
+                                 ? next_fragment_bytes(std::min(rest.bytes, fragment_bytes_max))
+                                 : rest.bytes;
+        response.mutable_header()->set_revision(static_cast<std::int64_t>(sent_index_));
+        response.set_fragment(rest.message_bytes < rest.bytes);
+        response.AppendToString(&out);
+        if (rest.message_bytes > watch_piece_bytes_max) {
+            return;
         }
-        bytes += end->message->size();
     }
-    response.mutable_header()->set_revision(static_cast<std::int64_t>(sent_index_));
-    response.set_fragment(end != gathered_.end() && end->index <= sent_index_);
-    response.AppendToString(&out);
-    for (auto event = gathered_.begin(); event != end; ++event) {
-        out += field_in(*event->message);
+    for (std::size_t bytes = 0; rest.message_bytes > 0 && bytes < watch_piece_bytes_max;) {
+        const fsm::Event* const event = subscription_->peek();
+        if (event == nullptr) {
+            break;  // they have to come again
+        }
+        const std::size_t event_bytes = append(*event, &out);
+        subscription_->pop();
+        bytes += event_bytes;
+        rest.bytes -= event_bytes;
+        rest.message_bytes -= event_bytes;
     }
-    gathered_.erase(gathered_.begin(), end);
-    gathered_bytes_ -= bytes;
-    is_replaying_ = is_replaying_ && (!gathered_.empty() || is_catching_up());
-    if (gathered_.empty() && gathered_.capacity() > poll_events_max / 10) {
-        gathered_.shrink_to_fit();  // most watches are idle most of the time
-    }
-    return response.fragment();
-}
-
-Problem Watch::problem() const {
-    return subscription_ ? subscription_->problem()
-                         : passing(Cause::unavailable, "This node has too many streams.");
-}
-
-fsm::Index Watch::complete_index() const {
-    if (!gathered_.empty()) {
-        return std::min(whole_index_, gathered_.front().index - 1);
-    }
-    return has_gap_ || !subscription_ ? whole_index_
-                                      : std::max(whole_index_, subscription_->complete_index());
+    is_replaying_ = is_replaying_ && (rest.bytes > 0 || subscription_->is_catching_up() ||
+                                      subscription_->peek() != nullptr);
 }
 
 }  // namespace cairn::server::etcd

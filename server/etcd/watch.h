@@ -1,8 +1,8 @@
-// One watch of the etcd API: gathers the events of a subscription into whole revisions.
+// One watch of the etcd API: sends the events of a subscription as whole revisions.
 //
 // Owned by its stream, on the gateway thread. It subscribes to the longest prefix of its range and
-// leaves the rest out. If the client is too slow for the subscription, it goes on from the node's
-// history; when that doesn't reach back far enough, it ends as compacted.
+// leaves the rest out. It keeps no events itself. If the client is too slow, the subscription goes
+// on from the node's history; when that doesn't reach back far enough, the watch ends as compacted.
 //
 // Some clients resume after the revision in a response's header, so the watch has no unsent event
 // up to that revision, except in the response's later fragments.
@@ -13,7 +13,6 @@
 #include <functional>
 #include <memory>
 #include <string>
-#include <vector>
 
 #include "etcdserverpb/rpc.pb.h"
 #include "fsm/name_range.h"
@@ -26,10 +25,15 @@ class Watch {
     enum class Next : std::uint8_t {
         nothing,    // on_ready announces more
         later,      // it has done enough for now: ask again
-        events,     // see take_events()
+        events,     // see choose_events()
         progress,   // it is quiet, and its client wants to know
         compacted,  // it is over
         failed,     // it is over, see problem()
+    };
+    // What is left of the events for one response. The stream must send nothing else before them.
+    struct Rest {
+        std::size_t bytes = 0;
+        std::size_t message_bytes = 0;  // of those, in the fragment or response that has begun
     };
 
     explicit Watch(const etcdserverpb::WatchCreateRequest& request);
@@ -39,64 +43,44 @@ class Watch {
     StreamRequest request(fsm::Index revision, fsm::Index applied_index, bool needs_leader) const;
     void start(std::unique_ptr<Subscription> subscription, std::function<void()> on_ready);
 
-    Next poll(Service& service);
-    // After Next::events: appends a response with them. `response` has its id, and the node's
-    // revision. If it is a fragment, which this returns, the stream must send nothing else before
-    // the rest.
-    bool take_events(etcdserverpb::WatchResponse& response, std::string& out);
-    Problem problem() const;
+    Next poll();
+    // After Next::events: chooses those of the next response, and its sent_index(). `newest` is the
+    // node's revision.
+    Rest choose_events(fsm::Index newest);
+    // After Next::events: appends the next piece of that response, as Stream::next() does.
+    // `response` has its id and header.
+    void append_piece(etcdserverpb::WatchResponse response, Rest& rest, std::string& out);
+    Problem problem() const { return subscription_->problem(); }
 
-    // Ends an interval of progress messages. Returns whether one is due; poll() then says so.
+    // The interval for progress messages is over. Returns whether it should be polled for one.
     bool end_interval();
 
     // It has sent everything up to this entry, and nothing after sent_index().
-    fsm::Index complete_index() const;
+    fsm::Index complete_index() const { return subscription_->complete_index(); }
     fsm::Index sent_index() const { return sent_index_; }
     // Calls on_ready when complete_index() may have grown.
-    void signal_progress() {
-        if (subscription_) {
-            subscription_->signal_progress();
-        }
-    }
+    void signal_progress() { subscription_->signal_progress(); }
     // 0: the revision after its creation.
     fsm::Index start_revision() const { return start_revision_; }
 
  private:
-    struct Gathered {
-        SharedMessage message;
-        fsm::Index index = 0;
-    };
-
-    // False if there is no message now.
-    bool gather_one(Service& service);
-    bool has_whole_revision() const;
-    bool holds_too_much(const Service& service) const;
-    bool is_in_fragments() const;
-    bool is_catching_up() const;
-    // Whether old events wait for more, to share a response with them.
-    bool waits_for_more(const Service& service) const;
-    // For the next response's header. `newest` is the node's revision.
-    fsm::Index choose_revision(fsm::Index newest) const;
+    // Like the functions of key_value.h; 0 if the client doesn't want the event.
+    std::size_t append(const fsm::Event& event, std::string* out) const;
+    std::size_t next_fragment_bytes(std::size_t bytes_max) const;
 
     std::string first_;
     std::string end_;
     fsm::Index start_revision_;
+    std::unique_ptr<Subscription> subscription_;
+    fsm::Index sent_index_ = 0;
     bool wants_puts_ = true;
     bool wants_deletes_ = true;
     const bool wants_previous_;
     const bool wants_progress_;
     const bool allows_fragments_;
-
-    std::unique_ptr<Subscription> subscription_;  // null if it couldn't be resumed
-    std::function<void()> on_ready_;
-    std::vector<Gathered> gathered_;
-    std::size_t gathered_bytes_ = 0;
-    fsm::Index whole_index_ = 0;  // gathered_ lacks nothing up to this entry
-    fsm::Index sent_index_ = 0;
     bool is_replaying_;     // it hasn't sent all events from before its creation
     bool is_quiet_ = true;  // it has sent no events in this interval
     bool owes_progress_ = false;
-    bool has_gap_ = false;
 };
 
 }  // namespace cairn::server::etcd

@@ -24,7 +24,8 @@ class WatchStream final : public Stream,
     WatchStream(const Call& call, std::shared_ptr<Service> service)
         : service_(std::move(service)),
           context_(stream_context(call)),
-          needs_leader_(call.needs_leader) {
+          needs_leader_(call.needs_leader),
+          room_(service_->charges(), Use::response, service_->open_account(context_)) {
         if (needs_leader_) {
             service_->require_leader(*this);
         }
@@ -34,6 +35,7 @@ class WatchStream final : public Stream,
     void take_request(std::string_view bytes) override;
     void end_requests() override {}  // its watches go on
     bool next(std::string& out) override;
+    std::size_t rest_bytes() const override { return rest_.message_bytes; }
     std::optional<Status> end() const override { return end_; }
     void close() override {
         on_ready = nullptr;
@@ -60,9 +62,13 @@ class WatchStream final : public Stream,
     void refuse_watch(const Problem& problem);
     void mark_ready(WatchId id);
     void start_interval();
+    void cancel(WatchId id);
+    // Otherwise on_ready announces that the account can have more unread responses.
+    bool has_room();
 
     // These return whether they have appended a response.
     bool serve_watch(WatchId id, std::string& out);
+    bool continue_response(std::string& out);
     bool report_progress(std::string& out);
 
     // With the node's revision, unless there is one.
@@ -80,7 +86,12 @@ class WatchStream final : public Stream,
     std::map<WatchId, Entry> watches_;
     WatchId next_id_ = 0;
     std::deque<WatchId> ready_;  // may have ids of watches that are gone
-    std::optional<WatchId> in_fragments_;
+    WaitingCharge room_;
+    // The response that has begun. Its watch is in canceled_ once the client has canceled it.
+    Watch* sending_ = nullptr;
+    WatchId sending_id_ = no_watch;
+    Watch::Rest rest_;
+    std::unique_ptr<Watch> canceled_;
     std::deque<WatchResponse> replies_;
     bool is_busy_ = false;
     fsm::Index progress_wanted_ = 0;  // the revision that a progress request waits for; 0: none
@@ -103,13 +114,23 @@ Task WatchStream::serve(std::shared_ptr<WatchStream> self, etcdserverpb::WatchRe
         co_await self->create(request.create_request());
     } else if (request.has_progress_request()) {
         co_await self->begin_progress();
-    } else if (const WatchId id = request.cancel_request().watch_id();
-               request.has_cancel_request() && self->watches_.erase(id) > 0) {
-        self->replies_.push_back(self->response_for(id));
-        self->replies_.back().set_canceled(true);
+    } else if (request.has_cancel_request()) {
+        self->cancel(request.cancel_request().watch_id());
     }
     self->is_busy_ = false;
     self->announce();
+}
+
+void WatchStream::cancel(WatchId id) {
+    auto entry = watches_.extract(id);
+    if (entry.empty()) {
+        return;
+    }
+    if (entry.mapped().watch.get() == sending_) {
+        canceled_ = std::move(entry.mapped().watch);
+    }
+    replies_.push_back(response_for(id));
+    replies_.back().set_canceled(true);
 }
 
 Awaitable<Result<fsm::TxnReading>> WatchStream::read_revisions(Consistency consistency) {
@@ -199,6 +220,10 @@ void WatchStream::refuse_watch(const Problem& problem) {
                                   : status.code == GrpcCode::unauthenticated  ? "Unauthenticated"
                                   : status.code == GrpcCode::invalid_argument ? "InvalidArgument"
                                                                               : "ResourceExhausted";
+    // Only a lack of room for the watch itself lasts.
+    if (problem.cause == Cause::overloaded && problem.reason != Reason::too_many_streams) {
+        status.code = GrpcCode::unavailable;
+    }
     if (status.code == GrpcCode::unavailable) {
         finish(std::move(status));
     } else {
@@ -226,20 +251,56 @@ void WatchStream::mark_ready(WatchId id) {
     if (found != watches_.end() && !std::exchange(found->second.is_ready, true)) {
         ready_.push_back(id);
         announce();
+    } else if (id == sending_id_) {
+        announce();
     }
 }
 
-bool WatchStream::next(std::string& out) {
-    if (const auto id = std::exchange(in_fragments_, std::nullopt); id && serve_watch(*id, out)) {
-        return true;
+bool WatchStream::has_room() {
+    // Enough to wake only as many streams as can go on.
+    constexpr std::size_t usual_bytes = std::size_t{256} << 10;
+    if (room_.is_waiting()) {
+        return false;
     }
-    if (!replies_.empty()) {
+    room_.set(0);
+    const bool has_room = !room_.account()->is_over(Use::response) ||
+                          room_.take_or_wait(usual_bytes, [this] { announce(); });
+    room_.set(0);
+    return has_room;
+}
+
+bool WatchStream::continue_response(std::string& out) {
+    const Watch::Next next = sending_->poll();
+    if (next == Watch::Next::events) {
+        sending_->append_piece(response_for(sending_id_), rest_, out);
+    } else if (next == Watch::Next::later) {
+        announce();
+    } else if (next == Watch::Next::compacted || next == Watch::Next::failed) {
+        // The client resumes before this response, and then learns why.
+        finish({GrpcCode::unavailable, "cairn: the client reads too slowly"});
+    }
+    if (rest_.bytes == 0) {
+        sending_ = nullptr;
+        sending_id_ = no_watch;
+        canceled_ = nullptr;
+    }
+    return next == Watch::Next::events;
+}
+
+bool WatchStream::next(std::string& out) {
+    if (sending_ != nullptr) {
+        return has_room() && continue_response(out);
+    }
+    if (!replies_.empty() && rest_.bytes == 0) {  // else it has ended in the middle
         replies_.front().AppendToString(&out);
         replies_.pop_front();
         if (replies_.size() + 1 == replies_max) {
             announce();
         }
         return true;
+    }
+    if (!ready_.empty() && !has_room()) {
+        return false;
     }
     for (std::size_t polls = std::min(ready_.size(), idle_polls_max); polls > 0 && !end_; --polls) {
         const WatchId id = ready_.front();
@@ -264,7 +325,7 @@ bool WatchStream::serve_watch(WatchId id, std::string& out) {
         return false;
     }
     Watch& watch = *found->second.watch;
-    const Watch::Next next = watch.poll(*service_);
+    const Watch::Next next = watch.poll();
     if (next == Watch::Next::later || next == Watch::Next::events) {
         // The transport asks again after a response.
         if (!std::exchange(found->second.is_ready, true)) {
@@ -272,17 +333,23 @@ bool WatchStream::serve_watch(WatchId id, std::string& out) {
         }
     }
     if (next == Watch::Next::failed) {
-        finish(status_for(watch.problem()));
+        Status status = status_for(watch.problem());
+        // Clients resume their watches only after this code.
+        status.code =
+            status.code == GrpcCode::resource_exhausted ? GrpcCode::unavailable : status.code;
+        finish(std::move(status));
     }
     if (next == Watch::Next::nothing || next == Watch::Next::later || next == Watch::Next::failed) {
         return false;
     }
     const fsm::Index revision = service_->view().revision;
-    WatchResponse response = response_for(id, revision);
     if (next == Watch::Next::events) {
-        in_fragments_ = watch.take_events(response, out) ? std::optional(id) : std::nullopt;
-        return true;
+        rest_ = watch.choose_events(revision);
+        sending_ = &watch;
+        sending_id_ = id;
+        return continue_response(out);
     }
+    WatchResponse response = response_for(id, revision);
     const fsm::Index complete = std::min(watch.complete_index(), revision);
     if (next == Watch::Next::compacted) {
         response.set_canceled(true);
@@ -333,6 +400,10 @@ void WatchStream::finish(Status status) {
     if (!end_) {
         end_ = std::move(status);
     }
+    sending_ = nullptr;
+    canceled_ = nullptr;
+    room_.cancel();
+    room_.set(0);
     watches_.clear();
     ready_.clear();
     interval_timer_ = nullptr;

@@ -1,22 +1,42 @@
 #include "server/gateway/http_session.h"
 
-#include <algorithm>
 #include <array>
 #include <utility>
 
-#include <boost/asio/write.hpp>
-
 #include "server/base/clock.h"
-#include "server/gateway/http/credentials.h"
-#include "server/gateway/http/stream_transport.h"
+#include "server/connections/http/credentials.h"
+#include "server/connections/streams/websocket_session.h"
 #include "server/gateway/request_log.h"
 #include "server/gateway/standard_headers.h"
 #include "server/gateway/streams/http_stream_session.h"
+#include "server/gateway/streams/single_stream.h"
 #include "server/gateway/streams/stream_multiplexer.h"
-#include "server/gateway/streams/websocket_session.h"
+#include "server/gateway/streams/stream_transport.h"
 #include "server/service/cluster_calls.h"
 
 namespace cairn::server {
+namespace {
+
+ExcessConnections::Purpose purpose_of(const ApiRequest& request) {
+    using Purpose = ExcessConnections::Purpose;
+    const std::string_view path = request.context.route;
+    const Caller& caller = request.context.caller;
+    if (path == "/livez" || path == "/readyz" || (path == "/metrics" && caller.is_admitted())) {
+        return Purpose::monitoring;
+    }
+    // Without tokens, everybody has the rights of an administrator.
+    const bool is_administration = caller.state() == Caller::State::anyone
+                                       ? path.starts_with("/v1/cluster") ||
+                                             path.starts_with("/v1/tokens") ||
+                                             path == "/v1/usage" || path == "/v1/clients"
+                                       : caller.allows(fsm::Access::admin, {});
+    // A stream would stay.
+    const bool is_single =
+        request.route != nullptr && (request.route->inputs & Input::websocket) == 0;
+    return is_administration && is_single ? Purpose::administration : Purpose::refused;
+}
+
+}  // namespace
 
 void HttpSession::start(std::shared_ptr<GatewayState> gateway, ClientSocket socket) {
     const Executor executor = gateway->executor;
@@ -25,23 +45,7 @@ void HttpSession::start(std::shared_ptr<GatewayState> gateway, ClientSocket sock
 }
 
 HttpSession::HttpSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket)
-    : Connection(std::move(gateway), std::move(socket)),
-      reader_(*this),
-      certificate_(socket_.common_name()),
-      memory_(*this, 0) {
-    context_.address = remote().address().to_string();
-    context_.address_key = address_key(remote().address());
-    context_.room = &memory_;
-    if (!socket_.seat().is_taken()) {
-        gateway_->reserve.enter(*this);
-    }
-}
-
-void HttpSession::close() {
-    Connection::close();
-    reader_.wake();
-    memory_.cancel();
-}
+    : HttpConnection(std::move(gateway), std::move(socket)) {}
 
 void HttpSession::turn_away() {
     if (reader_.is_reading_head()) {
@@ -56,25 +60,6 @@ void HttpSession::turn_away() {
     }
     gateway_->service->cancel(context_);
     close();
-}
-
-bool HttpSession::evict() {
-    if (is_writing_) {
-        close();
-    }
-    return is_closed();
-}
-
-void HttpSession::expire() {
-    if (!reader_.expire()) {
-        close();
-    }
-}
-
-void HttpSession::drain() {
-    if (reader_.is_idle()) {
-        close();
-    }
 }
 
 Task HttpSession::run(std::shared_ptr<HttpSession> self) {
@@ -108,7 +93,7 @@ Task HttpSession::run(std::shared_ptr<HttpSession> self) {
         if (!is_sent) {
             co_return;
         }
-        session.memory_.hold(0);
+        session.response_charge_.set(0);
         is_last = response->close || session.gateway_->draining;
     }
     co_await reader.linger();
@@ -117,10 +102,10 @@ Task HttpSession::run(std::shared_ptr<HttpSession> self) {
 Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
     Service& service = *gateway_->service;
     const HttpRequest& http = reader_.head().request;
-    certificate_.apply(http, context_.caller);
-    context_.caller.identify(credentials_of(http), service.view().tokens);
+    identify(credentials_of(http));
     ApiRequest request(http, gateway_->options.api, service, context_, socket_.is_secure());
-    std::optional<Problem> surplus = take_seat(request);
+    std::optional<Problem> surplus =
+        take_slot(context_, [&request] { return purpose_of(request); });
     bool is_whole = !surplus && may_send_body();
     if (is_whole && reader_.head().has_body()) {
         is_whole = co_await reader_.read_body();
@@ -151,30 +136,18 @@ Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
         // Clients must wait for the end of the handshake (RFC 6455 §4.1).
         co_return refuse(refusal(400, "Send no data before the WebSocket handshake is complete."));
     }
-    response.close = !is_whole || is_surplus_ || response.status == 429;
+    response.close = !is_whole || !socket_.slot().is_taken() || response.status == 429;
     complete(request, received_ns, response);
     co_return response;
 }
 
-std::optional<Problem> HttpSession::take_seat(const ApiRequest& request) {
-    const User user = context_.user();
-    reader_.set_user(user);
-    // What a client leaves unread must not hide its metrics.
-    memory_.set_user(context_.route == "/metrics" ? ~user : user);
-    std::optional<Problem> refusal =
-        Connection::take_seat(context_, [&request] { return Reserve::purpose_of(request); });
-    is_surplus_ = !socket_.seat().is_taken();
-    return refusal;
-}
-
 Awaitable<HttpResponse> HttpSession::handle(ApiRequest& request) {
-    if (request.http.body.size() > gateway_->options.uncounted_bytes_max) {
+    if (request.http.body.size() > small_buffer_bytes_max) {
         const bool has_room = co_await reader_.wait_for_node();
         if (!has_room) {
             co_return *reader_.refusal();
         }
     }
-    memory_.set_request_bytes(reader_.counted_bytes());
     context_.waited_ms = static_cast<int>(reader_.waited().count());
     // A health check or a page must not fail because its client happens to have a certificate.
     const bool is_public = request.route != nullptr && request.route->is_public &&
@@ -225,13 +198,12 @@ Task HttpSession::watch_client(std::shared_ptr<HttpSession> self) {
 
 void HttpSession::complete(const ApiRequest& request, std::int64_t received_ns,
                            HttpResponse& response) {
-    // Unread responses need memory, too. The result of a write must be sent nevertheless.
-    const std::size_t bytes = response.body.capacity();
-    const std::size_t counted = bytes - std::min(bytes, gateway_->options.uncounted_bytes_max);
-    const bool had_room = memory_.bytes() > 0;
-    if (!memory_.hold(counted) && !had_room && !request.is_write) {
+    // The result of a write must be sent, and what a client leaves unread must not hide the
+    // metrics.
+    if (!charge_response(response.body.capacity()) && !request.is_write &&
+        context_.route != "/metrics") {
         std::ignore = std::exchange(response, passing(Cause::overloaded, too_much_buffered));
-        memory_.hold(0);
+        response_charge_.set(0);
     }
     if (response.problem) {
         explain_problem(request, response.problem->status, response.problem->problem);
@@ -263,8 +235,8 @@ void HttpSession::become_stream(HttpResponse response) {
     const RequestHead& head = reader_.head();
     std::unique_ptr<Subscription> subscription = std::move(response.subscription);
     if (response.status != 101) {
-        HttpStreamSession::start(gateway_, std::move(socket_), std::move(response),
-                                 head.minor_version > 0, std::move(subscription));
+        HttpStreamSession::start(gateway_, hand_over(), std::move(response), head.minor_version > 0,
+                                 std::move(subscription));
         return;
     }
     const Subprotocol subprotocol = choose_subprotocol(head.request);
@@ -279,22 +251,8 @@ void HttpSession::become_stream(HttpResponse response) {
         source = std::make_unique<StreamMultiplexer>(
             *gateway_->service, context_, gateway_->options.multiplex, subprotocol.encoding);
     }
-    start_websocket(gateway_, std::move(socket_), context_.user(),
-                    head.request.header("Sec-WebSocket-Key"), response, subprotocol.encoding,
-                    std::move(source));
-}
-
-Awaitable<bool> HttpSession::write(std::string_view head, std::string_view body) {
-    set_write_deadline(head.size() + body.size());
-    const std::array parts{net::buffer(head), net::buffer(body)};
-    const auto piece_bytes = [](const boost::system::error_code& error, std::size_t /*sent*/) {
-        return error ? 0 : std::size_t{256} << 10;
-    };
-    is_writing_ = true;
-    const auto [error, bytes] = co_await net::async_write(socket_, parts, piece_bytes, as_value);
-    is_writing_ = false;
-    clear_deadline();
-    co_return !error;
+    start_websocket(gateway_, hand_over(), head.request.header("Sec-WebSocket-Key"), response,
+                    subprotocol.encoding == StreamEncoding::json, std::move(source));
 }
 
 // Sends a body piece by piece, at the client's pace. An error ends the connection, and the client
@@ -307,6 +265,7 @@ Awaitable<bool> HttpSession::write_download(std::shared_ptr<const Download> down
         if (!piece) {
             co_return false;
         }
+        response_charge_.set(piece->size());
         is_sent = co_await write({}, *piece);
     }
     co_return is_sent;

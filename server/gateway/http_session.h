@@ -11,25 +11,18 @@
 #include <string>
 #include <string_view>
 
-#include "server/gateway/connection.h"
-#include "server/gateway/http/credentials.h"
-#include "server/gateway/message_memory.h"
-#include "server/gateway/request_reader.h"
+#include "server/connections/http_connection.h"
 #include "server/gateway/routes/router.h"
 
 namespace cairn::server {
 
-class HttpSession : public Connection, public std::enable_shared_from_this<HttpSession> {
+class HttpSession : public HttpConnection, public std::enable_shared_from_this<HttpSession> {
  public:
     static void start(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
 
     HttpSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
 
-    void close() override;
-    void expire() override;
     void turn_away() override;
-    bool evict() override;
-    void drain() override;
 
  private:
     static Task run(std::shared_ptr<HttpSession> self);
@@ -37,9 +30,6 @@ class HttpSession : public Connection, public std::enable_shared_from_this<HttpS
 
     // To a request whose head has come. None if the client is gone before the rest.
     Awaitable<std::optional<HttpResponse>> respond();
-    // Counts the connection for the request's user. If that is one too many, it ends after the
-    // response, and this returns why unless the request is for the reserve.
-    std::optional<Problem> take_seat(const ApiRequest& request);
     bool may_send_body() const;
     // Takes a complete request to its route.
     Awaitable<HttpResponse> handle(ApiRequest& request);
@@ -48,17 +38,10 @@ class HttpSession : public Connection, public std::enable_shared_from_this<HttpS
     // The last response, to a request whose head couldn't be read.
     HttpResponse refuse(HttpProblem problem);
     void become_stream(HttpResponse response);
-    // These return false if the connection is lost.
-    Awaitable<bool> write(std::string_view head, std::string_view body);
+    // False if the connection is lost.
     Awaitable<bool> write_download(std::shared_ptr<const Download> download);
 
-    RequestReader reader_;
-    ClientCertificate certificate_;
-    Context context_;
-    std::string head_;         // of the response; keeps its memory
-    MessageMemory memory_;     // of a large response
-    bool is_surplus_ = false;  // see take_seat()
-    bool is_writing_ = false;
+    std::string head_;  // of the response; keeps its memory
     bool is_polling_ = false;
 };
 

@@ -5,16 +5,10 @@
 
 #include <spdlog/spdlog.h>
 
-#include "server/base/address.h"
 #include "server/base/printable.h"
 
 namespace cairn::server {
 namespace {
-
-std::string remote_text(const Connection& connection) {
-    const net::ip::tcp::endpoint& remote = connection.remote();
-    return Address{remote.address().to_string(), remote.port()}.text();
-}
 
 void count_problem(GatewayState& gateway, const HttpResponse& response) {
     if (response.problem) {
@@ -23,18 +17,6 @@ void count_problem(GatewayState& gateway, const HttpResponse& response) {
 }
 
 }  // namespace
-
-void write_access_line(Connection& connection, AccessLine line, int status) {
-    const GatewayState& gateway = connection.gateway();
-    const NodeView& view = gateway.service->view();
-    const std::string remote = remote_text(connection);
-    line.time = std::chrono::system_clock::now();
-    line.remote = remote;
-    line.status = status;
-    line.node = view.node;
-    line.index = line.index != 0 ? line.index : view.applied_index.load(std::memory_order_relaxed);
-    gateway.options.access_log->write(line);
-}
 
 void log_request(Connection& connection, const ApiRequest& request, std::int64_t duration_ns,
                  HttpResponse& response) {
@@ -55,7 +37,7 @@ void log_request(Connection& connection, const ApiRequest& request, std::int64_t
     response.add_header("X-Request-Id", id);
     if (is_administration) {
         spdlog::info("{} {} from {}: {} request_id={}{}{}", http.method, in_quotes(http.target),
-                     remote_text(connection), response.status, id,
+                     connection.remote_text(), response.status, id,
                      context.trace_id.empty() ? "" : " trace_id=", context.trace_id);
     }
     if (gateway.options.access_log) {

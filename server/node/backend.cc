@@ -74,17 +74,4 @@ std::size_t copied_bytes_of(const fsm::Page& page) {
     return total;
 }
 
-std::size_t StreamOpen::copied_bytes() const {
-    std::size_t total = copied_bytes_of(present);
-    for (const fsm::Event& event : replay) {
-        total += sizeof event + event.name.size();
-    }
-    return total;
-}
-
-void StreamOpen::clear_answer() {
-    replay = std::vector<fsm::Event>();
-    present = {};
-}
-
 }  // namespace cairn::server

@@ -148,8 +148,8 @@ struct EventBatch {
 // together with all batches that follow it is complete, without overlap.
 struct StreamOpen final : Request {
     std::size_t answer_bytes() const override { return SIZE_MAX; }
-    std::size_t copied_bytes() const override;
-    void clear_answer() override;
+    std::size_t copied_bytes() const override { return 0; }  // its asker has made room
+    void clear_answer() override {}
 
     std::string name;
     bool prefix = false;
@@ -266,6 +266,7 @@ struct NodeView {
     std::atomic<std::uint64_t> term{0};
     std::atomic<std::uint64_t> revision{0};  // not before that of any answer to a read, or event
     std::atomic<std::uint64_t> applied_index{0};
+    std::atomic<std::uint64_t> freed_bytes{0};  // what the data has shrunk by in the last minute
     std::atomic<bool> draining{false};
     // Tells this cluster from all others, whose indexes mean something else. 0: not known yet. It
     // changes only from 0.

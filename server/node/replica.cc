@@ -219,6 +219,8 @@ void Replica::turn() {
     view_.term.store(node_.core().term(), std::memory_order_relaxed);
     view_.revision.store(state_machine_.revision(), std::memory_order_relaxed);
     view_.applied_index.store(state_machine_.applied_index(), std::memory_order_relaxed);
+    view_.freed_bytes.store(data_peak_.freed(state_machine_.values().usage().bytes, steady_ns_),
+                            std::memory_order_relaxed);
     writes_.send_held_replies();
     transport_.flush();
     for (ReplyChannel* channel : channels_) {

@@ -33,6 +33,7 @@
 #include "server/node/member_limits.h"
 #include "server/node/membership.h"
 #include "server/node/read_service.h"
+#include "server/node/recent_peak.h"
 #include "server/node/snapshot_service.h"
 #include "server/node/version_keeper.h"
 #include "server/node/write_queue.h"
@@ -239,6 +240,7 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     MemberDisks disks_;
     Backoff hand_overs_;  // because of the disk
     BusyMembers busy_;
+    RecentPeak data_peak_;
     LinkProbe links_;
     std::vector<ReplyChannel*> channels_;
     std::vector<Transfer> transfers_;

@@ -57,6 +57,9 @@ void add_gateway_metrics(const GatewayStatisticsList& gateways, MetricsBuilder& 
     const auto total = [&](auto member) {
         return sum(gateways, [&](const auto& g) -> auto& { return g.*member; });
     };
+    const auto of_pool = [&](auto member) {
+        return gateways.empty() ? 0 : ((*gateways.front()).*member).value();
+    };
     out.gauge("cairn_http_connections", "Open client connections.",
               total(&GatewayStatistics::connections));
     out.counter("cairn_http_connections_accepted_total", "Accepted client connections.",
@@ -70,18 +73,21 @@ void add_gateway_metrics(const GatewayStatisticsList& gateways, MetricsBuilder& 
                 total(&GatewayStatistics::wrong_tokens));
     out.gauge("cairn_http_buffered_bytes",
               "Memory used by large requests in progress and by unread responses.",
-              total(&GatewayStatistics::buffered_bytes));
+              of_pool(&GatewayStatistics::buffered_bytes));
     out.counter("cairn_http_received_bytes_total",
                 "Bytes received from clients, without WebSocket messages.",
                 total(&GatewayStatistics::received_bytes));
     const auto streams = [&](auto member) {
         return sum(gateways, [&](const auto& g) -> auto& { return g.streams.*member; });
     };
-    const MetricsBuilder::Labels queue{{"queue", "stream_bytes"}};
+    const MetricsBuilder::Labels events{{"queue", "stream_bytes"}};
+    const MetricsBuilder::Labels pool{{"queue", "client_bytes"}};
     out.gauge("cairn_queue_depth", "");  // begun in node_metrics.cc
-    out.add(streams(&StreamStatistics::queued_bytes), queue);
+    out.add(of_pool(&GatewayStatistics::events_bytes), events);
+    out.add(of_pool(&GatewayStatistics::pool_bytes), pool);
     out.gauge("cairn_queue_limit", "");
-    out.add(streams(&StreamStatistics::queued_bytes_max), queue);
+    out.add(of_pool(&GatewayStatistics::events_bytes_max), events);
+    out.add(of_pool(&GatewayStatistics::pool_bytes_max), pool);
     out.gauge("cairn_streams", "Open streams, by kind and transport.");
     for (std::size_t kind = 0; kind < stream_kind_names.size(); ++kind) {
         for (std::size_t i = 0; i < stream_transport_names.size(); ++i) {

@@ -15,7 +15,10 @@
 namespace cairn::server {
 
 // Route 0 is for unknown paths and invalid requests.
-inline constexpr std::size_t route_count_max = 96;
+inline constexpr std::size_t route_count_max = 112;
+inline constexpr std::size_t first_etcd_route = 56;  // those before are of the HTTP API
+// The name of an unknown path in metrics and logs.
+inline constexpr std::string_view no_route = "none";
 inline constexpr auto method_names = std::to_array<std::string_view>(
     {"other", "GET", "HEAD", "PUT", "DELETE", "POST", "OPTIONS", "PATCH"});
 inline constexpr std::size_t status_class_count = 5;  // 1xx to 5xx
@@ -38,11 +41,8 @@ inline constexpr auto stream_transport_names =
 struct StreamStatistics {
     // By StreamKind and StreamTransport.
     std::array<std::array<raft::Counter, stream_transport_names.size()>, 2> open{};
-    // Messages waiting for readers now: each message once, and once for each reader.
-    raft::Counter queued_bytes;
-    raft::Counter queued_bytes_max;
     raft::Counter messages;
-    raft::Counter overflowed;     // ended because the reader was too slow
+    raft::Counter overflowed;     // went on from the history, as the reader was too slow
     raft::Counter gaps;           // sent to readers that resumed too late
     raft::Counter conflated;      // values skipped because a newer one came
     raft::Counter late_events;    // the hub got them after it had fallen behind
@@ -77,7 +77,12 @@ class GatewayStatistics {
     raft::Counter connections_refused;
     raft::Counter handshakes_failed;  // of TLS
     raft::Counter wrong_tokens;
-    raft::Counter buffered_bytes;  // now, of large requests and responses
+    // The node's pool now, which all gateways report alike.
+    raft::Counter pool_bytes;
+    raft::Counter pool_bytes_max;
+    raft::Counter buffered_bytes;  // its large requests and responses
+    raft::Counter events_bytes;
+    raft::Counter events_bytes_max;
     raft::Counter received_bytes;  // from clients, before a connection becomes a stream
     std::array<raft::Counter, code_count> problems{};
     StreamStatistics streams;

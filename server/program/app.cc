@@ -22,8 +22,9 @@
 #include "server/base/duration.h"
 #include "server/base/machine.h"
 #include "server/base/random_number.h"
+#include "server/connections/gateway.h"
 #include "server/etcd/front_end.h"
-#include "server/gateway/gateway.h"
+#include "server/gateway/http_session.h"
 #include "server/observe/access_log.h"
 #include "server/observe/logging.h"
 #include "server/program/client_limits.h"
@@ -71,7 +72,7 @@ std::uint64_t raise_file_limit() {
 
 // Limits client connections so that files are left for the log: a node that can't write it stops.
 std::size_t connections_max(const ClientLimits& limits, std::uint64_t files_max) {
-    const std::size_t wanted = limits.connections_max;
+    const std::size_t wanted = limits.pool.connections_max;
     const std::uint64_t left = files_max - std::min(files_max - 1, files_kept_back(limits));
     if (wanted <= left) {
         return wanted;
@@ -208,7 +209,7 @@ RaftThreadOptions App::raft_options() {
     raft.replica.random_seed = random_number();
     raft.replica.disk.stall_ns =
         std::max(raft.replica.disk.stall_ns, 2 * options_.election_timeout_ms * ns_per_ms);
-    set_client_limits(options_, limits_, raft.replica.reads);
+    set_client_limits(limits_, raft.replica.reads);
     set_replication_limits(options_, plan_, raft);
     return raft;
 }
@@ -256,7 +257,7 @@ void App::build_gateways() {
     }
     for (net::io_context* context : contexts) {
         ports_.push_back(std::make_unique<GatewayPort>(*context, raft_->context(), raft_->replica(),
-                                                       view_, options.buffered_bytes_max));
+                                                       view_, service.pool));
         raft_->replica().add_channel(*ports_.back());
         gateways_.push_back(std::make_unique<Gateway>(
             Service::start(context->get_executor(), *ports_.back(), service), options));
@@ -304,7 +305,7 @@ std::optional<StartRefusal> App::start() {
     for (const std::string& warning : memory_warnings(options_, plan_)) {
         spdlog::warn("{}", warning);
     }
-    limits_.connections_max = connections_max(limits_, raise_file_limit());
+    limits_.pool.connections_max = connections_max(limits_, raise_file_limit());
     raft_ = std::make_unique<RaftThread>(raft_options(), node_data_.take_data(),
                                          node_data_.directory(), view_);
     build_gateways();
@@ -314,7 +315,7 @@ std::optional<StartRefusal> App::start() {
 std::optional<StartRefusal> App::listen() {
     Gateway& first = *gateways_.front();
     const Address own = node_data_.advertised_address(options_);
-    std::string error = first.listen(http_ip_, options_.http.port);
+    std::string error = first.listen(http_ip_, options_.http.port, {.start = HttpSession::start});
     const std::uint16_t port = first.port();
     std::string etcd_url;
     std::string etcd_text;  // for the log

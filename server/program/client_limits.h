@@ -1,5 +1,5 @@
-// The limits for everything that a node spends on clients, so that it fits a memory plan. Options
-// that were given override them.
+// What a node may spend on clients, so that it fits a memory plan. Options that were given cap its
+// parts, or raise it if they ask for more.
 #pragma once
 
 #include <cstddef>
@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "server/budget/account.h"
 #include "server/program/memory_plan.h"
 #include "server/settings/options.h"
 
@@ -16,16 +17,9 @@ struct GatewayOptions;
 struct ReadLimits;
 struct ServiceOptions;
 
-// Of the whole node.
 struct ClientLimits {
+    PoolLimits pool;
     std::size_t gateway_threads = 0;
-    std::size_t connections_max = 0;
-    std::size_t streams_max = 0;
-    std::size_t commands_max = 0;  // unfinished ones on WebSockets
-    std::size_t buffered_bytes_max = 0;
-    // See GatewayOptions.
-    std::size_t uncounted_bytes_max = 0;
-    int socket_unsent_bytes_max = 0;
 
     // Without threads there is one, too.
     std::size_t gateways() const { return gateway_threads == 0 ? 1 : gateway_threads; }
@@ -36,14 +30,14 @@ ClientLimits plan_client_limits(const ServeOptions& options, const MemoryPlan& p
 // The files that the node needs beside the connections that count against the limit.
 std::uint64_t files_kept_back(const ClientLimits& limits);
 
-// The last two are for one of the gateways.
-void set_client_limits(const ServeOptions& options, const ClientLimits& limits, ReadLimits& reads);
+// The last two are for each of the gateways. The service gets a new pool.
+void set_client_limits(const ClientLimits& limits, ReadLimits& reads);
 void set_client_limits(const ServeOptions& options, const ClientLimits& limits,
                        ServiceOptions& service);
 void set_client_limits(const ServeOptions& options, const ClientLimits& limits,
                        GatewayOptions& gateway);
 
-// For the log: the memory, the limit for the data, and the defaults that were reduced.
+// For the log: the memory, and the limits that follow from it.
 std::string memory_summary(const ServeOptions& options, const MemoryPlan& plan);
 // One for each option that allows more than fits.
 std::vector<std::string> memory_warnings(const ServeOptions& options, const MemoryPlan& plan);

@@ -5,7 +5,8 @@
 
 #include <spdlog/spdlog.h>
 
-#include "server/gateway/gateway_options.h"
+#include "server/budget/charge_queue.h"
+#include "server/connections/gateway_options.h"
 #include "server/settings/cli_option.h"
 
 namespace cairn::server {
@@ -41,13 +42,15 @@ constexpr DeprecatedOption deprecated_options[] = {
     {"max-socket-commands", 1, 10'000, ""},
 };
 
-// If the option was given, sets `limit` to one of `shares` of it, rounded up.
+// Returns whether the option was given, and then sets `limit` to one of `shares` of it, rounded up.
 template <class Number>
-void override_limit(const ServeOptions& options, const std::string& name, Number& limit,
+bool override_limit(const ServeOptions& options, const std::string& name, Number& limit,
                     std::size_t shares = 1) {
-    if (const auto given = options.deprecated.find(name); given != options.deprecated.end()) {
+    const auto given = options.deprecated.find(name);
+    if (given != options.deprecated.end()) {
         limit = static_cast<Number>((given->second + shares - 1) / shares);
     }
+    return given != options.deprecated.end();
 }
 
 }  // namespace
@@ -84,20 +87,14 @@ void log_deprecated_options(const ServeOptions& options) {
     }
 }
 
-void apply_deprecated_options(const ServeOptions& options, std::size_t gateways,
-                              GatewayOptions& gateway) {
+void apply_deprecated_options(const ServeOptions& options, GatewayOptions& gateway) {
     override_limit(options, "header-timeout-ms", gateway.head_timeout_ms);
     override_limit(options, "body-timeout-ms", gateway.body_timeout_ms);
     override_limit(options, "write-timeout-ms", gateway.write_timeout_ms);
     override_limit(options, "idle-timeout-ms", gateway.idle_timeout_ms);
     override_limit(options, "linger-timeout-ms", gateway.linger_timeout_ms);
     override_limit(options, "websocket-idle-timeout-ms", gateway.websocket_idle_timeout_ms);
-    override_limit(options, "large-body-timeout-ms", gateway.large_body_wait_ms);
     override_limit(options, "min-bytes-per-second", gateway.bytes_per_second_min);
-    override_limit(options, "max-large-body-bytes", gateway.large_bodies_read_max, gateways);
-    override_limit(options, "max-large-body-work-bytes", gateway.large_bodies_in_work_max,
-                   gateways);
-    override_limit(options, "max-large-bodies-waiting", gateway.large_bodies_waiting_max, gateways);
     override_limit(options, "max-header-bytes", gateway.gate.target_bytes_max);
     override_limit(options, "max-header-bytes", gateway.gate.fields_bytes_max);
     override_limit(options, "max-message-bytes", gateway.websocket_message_bytes_max);
@@ -105,15 +102,22 @@ void apply_deprecated_options(const ServeOptions& options, std::size_t gateways,
     override_limit(options, "max-socket-commands", gateway.multiplex.commands_max);
 }
 
-void apply_deprecated_options(const ServeOptions& options, std::size_t services,
-                              ServiceOptions& service) {
-    override_limit(options, "max-stream-queue-bytes", service.streams.queued_bytes_max, services);
+void apply_deprecated_options(const ServeOptions& options, std::size_t queues,
+                              ChargeQueueLimits& charges) {
+    override_limit(options, "large-body-timeout-ms", charges.wait_max);
+    override_limit(options, "max-large-bodies-waiting", charges.waiting_max, queues);
 }
 
-std::size_t long_polls_max(const ServeOptions& options, std::size_t connections_max) {
-    std::size_t limit = connections_max;
-    override_limit(options, "max-long-polls", limit);
-    return limit;
+void apply_deprecated_options(const ServeOptions& options, PoolLimits& pool) {
+    override_limit(options, "max-stream-queue-bytes", pool.events_bytes_max);
+    override_limit(options, "max-large-body-bytes", pool.request_bytes_max);
+    // The pool counts two copies of such a body, and bytes for a long poll.
+    if (override_limit(options, "max-large-body-work-bytes", pool.write_bytes_max)) {
+        pool.write_bytes_max *= 2;
+    }
+    if (override_limit(options, "max-long-polls", pool.long_poll_bytes_max)) {
+        pool.long_poll_bytes_max *= long_poll_charge_bytes;
+    }
 }
 
 }  // namespace cairn::server

@@ -10,8 +10,9 @@
 
 namespace cairn::server {
 
+struct ChargeQueueLimits;
 struct GatewayOptions;
-struct ServiceOptions;
+struct PoolLimits;
 
 // Like add_serve_options(); they are written to ServeOptions::deprecated.
 void add_deprecated_options(CLI::App& serve, ServeOptions& options);
@@ -19,12 +20,10 @@ void add_deprecated_options(CLI::App& serve, ServeOptions& options);
 // One line for each that was given.
 void log_deprecated_options(const ServeOptions& options);
 
-// `gateway` is for one of `gateways`, which share some limits.
-void apply_deprecated_options(const ServeOptions& options, std::size_t gateways,
-                              GatewayOptions& gateway);
-void apply_deprecated_options(const ServeOptions& options, std::size_t services,
-                              ServiceOptions& service);
-
-std::size_t long_polls_max(const ServeOptions& options, std::size_t connections_max);
+void apply_deprecated_options(const ServeOptions& options, GatewayOptions& gateway);
+void apply_deprecated_options(const ServeOptions& options, PoolLimits& pool);
+// `charges` is for one of `queues`, which share a limit.
+void apply_deprecated_options(const ServeOptions& options, std::size_t queues,
+                              ChargeQueueLimits& charges);
 
 }  // namespace cairn::server

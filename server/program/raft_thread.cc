@@ -8,7 +8,7 @@
 #include <boost/asio/post.hpp>
 #include <spdlog/spdlog.h>
 
-#include "server/gateway/http/request_trace.h"
+#include "server/connections/http/request_trace.h"
 
 namespace cairn::server {
 namespace {

@@ -13,6 +13,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -22,6 +23,7 @@
 
 #include "fsm/tokens.h"
 #include "server/base/coroutine.h"
+#include "server/budget/charge_queue.h"
 #include "server/node/backend.h"
 #include "server/service/audit_log.h"
 #include "server/service/caller.h"
@@ -40,22 +42,12 @@ struct Receipt {
     bool is_settled = false;       // it has its line in the audit log, or needs none
 };
 
-// Where a front end counts the memory that it needs to format and send a large answer. Sizes are
-// those of Request::answer_bytes().
-class AnswerRoom {
- public:
-    explicit AnswerRoom(std::size_t uncounted_bytes_max)
-        : uncounted_bytes_max_(uncounted_bytes_max) {}
-    virtual ~AnswerRoom() = default;
-
-    bool counts(std::size_t answer_bytes) const { return answer_bytes > uncounted_bytes_max_; }
-    // False if there is no room now.
-    virtual bool take_for(std::size_t answer_bytes) = 0;
-    // False if there was no room in time.
-    virtual Awaitable<bool> wait_for(std::size_t answer_bytes) = 0;
-
- private:
-    std::size_t uncounted_bytes_max_;
+// Where a front end counts the memory that it needs to format and send an answer.
+struct AnswerRoom {
+    WaitingCharge* charge = nullptr;  // null: answers aren't counted
+    std::size_t factor = 7;           // the values, and up to six times as much as JSON
+    // Lists end long before they have all of their values. 0: what a transaction can return.
+    std::size_t formatted_bytes_max = 0;
 };
 
 // Who calls, and through what. The front end owns it and keeps it until the call is over. It serves
@@ -64,6 +56,7 @@ struct Context {
     User user() const { return caller.user(address_key); }
 
     Caller caller;
+    SharedAccount account;          // see Service::open_account()
     std::string address;            // the client's IP address
     std::uint64_t address_key = 0;  // the same for all addresses of one client
     // How the front end names the request in the audit log.
@@ -71,12 +64,13 @@ struct Context {
     std::string_view route;
     std::string request_id;  // for the log of a node that a write is forwarded to; may be empty
     std::string trace_id;
-    int timeout_ms = 0;          // 0: the node's default
-    int waited_ms = 0;           // for room in the front end; counts against the timeout of a write
-    AnswerRoom* room = nullptr;  // null: answers aren't counted
+    int timeout_ms = 0;  // 0: the node's default
+    int waited_ms = 0;   // for room in the front end; counts against the timeout of a write
+    AnswerRoom room;
 
     Receipt receipt;
-    NodeWait* wait = nullptr;  // the service's, while the node works on the call
+    std::shared_ptr<Caller> subscriber;  // the service's copy of the caller, for subscriptions
+    NodeWait* wait = nullptr;            // the service's, while the node works on the call
 };
 
 struct Terms {

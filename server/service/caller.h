@@ -42,6 +42,9 @@ class Caller {
         }
     }
 
+    bool is_same_as(const Caller& other) const {
+        return credentials_ == other.credentials_ && certificate_ == other.certificate_;
+    }
     State state() const { return state_; }
     bool has_sent_token() const { return credentials_.has_value(); }
     bool is_admitted() const { return state_ <= State::known; }

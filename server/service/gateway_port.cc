@@ -9,6 +9,7 @@
 
 #include "server/base/clock.h"
 #include "server/base/worker.h"
+#include "server/service/queued_event.h"
 
 namespace cairn::server {
 namespace {
@@ -26,8 +27,7 @@ constexpr std::size_t batch_events_max = 1000;
 constexpr std::size_t event_overhead_bytes = 512;  // small events count, too
 
 std::size_t size_of(const fsm::Event& event) {
-    return event_overhead_bytes + event.name.size() + event.value.bytes.size() +
-           (event.prev_value ? event.prev_value->bytes.size() : 0);
+    return event_overhead_bytes + content_bytes_of(event);
 }
 
 std::size_t size_of(const EventBatch& batch) {
@@ -80,13 +80,13 @@ std::size_t deliver(const Request& request) {
 
 GatewayPort::GatewayPort(boost::asio::io_context& gateway_context,
                          boost::asio::io_context& raft_context, Replica& replica,
-                         const NodeView& view, std::size_t copied_bytes_max)
+                         const NodeView& view, std::shared_ptr<Pool> pool)
     : gateway_context_(gateway_context),
       raft_context_(raft_context),
       replica_(replica),
       view_(view),
       same_thread_(&gateway_context == &raft_context),
-      copied_bytes_max_(copied_bytes_max) {}
+      pool_(std::move(pool)) {}
 
 void GatewayPort::submit(AnyRequest request) {
     if (same_thread_) {
@@ -106,8 +106,10 @@ void GatewayPort::take_questions() {
 
 void GatewayPort::finished(std::shared_ptr<Request> request) {
     if (const std::size_t bytes = request->copied_bytes(); bytes > overtaking_bytes_max) {
-        request->memory = copied_bytes_.take(request->user, bytes, copied_bytes_max_);
-        if (!request->memory) {
+        Charge charge(Use::call, pool_->account_of(request->user));
+        if (charge.try_set(bytes)) {
+            request->memory = std::make_shared<Charge>(std::move(charge));
+        } else {
             request->clear_answer();
             request->is_dropped = true;
         }

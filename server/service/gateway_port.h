@@ -20,9 +20,9 @@
 #include <boost/asio/io_context.hpp>
 
 #include "server/base/mailbox.h"
+#include "server/budget/pool.h"
 #include "server/node/backend.h"
 #include "server/node/replica.h"
-#include "server/service/fair_count.h"
 
 namespace cairn::server {
 
@@ -31,10 +31,10 @@ class GatewayPort final : public Backend, public ReplyChannel {
     // Of events that the gateway thread hasn't taken yet. The last batch may exceed it.
     static constexpr std::size_t untaken_bytes_max = std::size_t{8} << 20;
 
-    // `copied_bytes_max` is for Request::copied_bytes() of all answers, until they are destroyed.
+    // Request::copied_bytes() counts in the pool until the answer is destroyed.
     GatewayPort(boost::asio::io_context& gateway_context, boost::asio::io_context& raft_context,
                 Replica& replica, const NodeView& view,
-                std::size_t copied_bytes_max = std::size_t{256} << 20);
+                std::shared_ptr<Pool> pool = std::make_shared<Pool>());
 
     // Backend, on the gateway's thread.
     void submit(AnyRequest request) override;
@@ -65,8 +65,7 @@ class GatewayPort final : public Backend, public ReplyChannel {
     Replica& replica_;
     const NodeView& view_;
     const bool same_thread_;
-    const std::size_t copied_bytes_max_;
-    SharedCount copied_bytes_;
+    const std::shared_ptr<Pool> pool_;
     EventListener* listener_ = nullptr;  // gateway thread
     Mailbox<AnyRequest> questions_;
     std::vector<AnyRequest> taken_questions_;  // raft thread

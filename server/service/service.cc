@@ -6,6 +6,7 @@
 
 #include "fsm/command.h"
 #include "fsm/etcd/leases.h"
+#include "fsm/write_engine.h"
 #include "server/base/name_check.h"
 
 namespace cairn::server {
@@ -29,6 +30,7 @@ std::shared_ptr<Service> Service::start(const Executor& executor, Backend& backe
                                         const ServiceOptions& options) {
     auto service = std::make_shared<Service>(executor, backend, options);
     spawn(executor, sweep(service), "service sweeper");
+    spawn(executor, serve_charges(service), "charges");
     return service;
 }
 
@@ -38,7 +40,9 @@ Service::Service(const Executor& executor, Backend& backend, const ServiceOption
       view_(backend.view()),
       options_(options),
       auditor_(executor, options.audit_log),
-      hub_(backend, options.streams, statistics_->streams),
+      charges_(options.charges, [this] { has_charges_.notify(); }),
+      has_charges_(executor),
+      hub_(backend, options.streams, *options_.pool, charges_, statistics_->streams),
       worker_(executor),
       sweep_timer_(executor) {}
 
@@ -63,6 +67,18 @@ Task Service::sweep(std::shared_ptr<Service> self) {
         }
         service.sweep_timer_.expires_at(std::min(sweep_at, now + service.hub_.beat_interval()));
         co_await service.sweep_timer_.async_wait(as_value);
+    }
+}
+
+Task Service::serve_charges(std::shared_ptr<Service> self) {
+    Timer pause(self->executor_);
+    while (!self->is_stopped_) {
+        if (self->charges_.serve(std::chrono::steady_clock::now())) {
+            pause.expires_after(std::chrono::milliseconds(1));
+            co_await pause.async_wait(as_value);
+        } else {
+            co_await self->has_charges_.wait();
+        }
     }
 }
 
@@ -116,14 +132,37 @@ void Service::complete_write(Write& write, const Context& context, fsm::TokenId 
 }
 
 bool Service::begin_poll(const AskedPointer<Get>& poll, NodeWait& wait) const {
-    wait.poll_hold = options_.long_polls.take(poll->user, 1, options_.long_polls_max);
-    if (!wait.poll_hold) {
+    wait.poll_charge.set_account(wait.context.account);
+    if (!wait.poll_charge.try_set(long_poll_charge_bytes)) {
         poll->failure = Failure::overloaded;
         poll->on_done();
         return false;
     }
     wait.poll = poll;
     return true;
+}
+
+std::size_t Service::needed_for_answer(const Context& context) const {
+    const AnswerRoom& room = context.room;
+    const std::size_t bytes_max =
+        room.formatted_bytes_max != 0 ? room.formatted_bytes_max : fsm::returned_bytes_max;
+    return room.factor *
+           std::min(context.receipt.answer_bytes, std::max(bytes_max, options_.max_value_bytes));
+}
+
+bool Service::has_room_for_answer(Context& context) const {
+    WaitingCharge* const charge = context.room.charge;
+    const std::size_t bytes = needed_for_answer(context);
+    if (charge == nullptr || bytes <= call_charge_bytes) {
+        return true;
+    }
+    charge->set_account(context.account);
+    // Small answers don't wait behind the large ones of their own account.
+    if (context.receipt.answer_bytes <= small_buffer_bytes_max &&
+        !context.account->is_over(Use::call)) {
+        charge->set(bytes);
+    }
+    return charge->try_take(bytes);
 }
 
 Problem Service::no_room(bool may_be_applied) {
@@ -174,8 +213,12 @@ Awaitable<Result<std::unique_ptr<Subscription>>> Service::subscribe(Context& con
             co_await settle(context, claim.name, status_of(refusal->cause), false);
         co_return std::move(unaudited ? *unaudited : *refusal);
     }
+    std::shared_ptr<Caller>& subscriber = context.subscriber;
+    if (!subscriber || !subscriber->is_same_as(context.caller)) {
+        subscriber = std::make_shared<Caller>(context.caller);
+    }
     std::unique_ptr<Subscription> subscription =
-        hub_.subscribe(std::move(request), context.caller, context.user());
+        hub_.subscribe(std::move(request), subscriber, open_account(context));
     if (!subscription) {
         Problem problem =
             passing(Cause::overloaded,
@@ -185,16 +228,6 @@ Awaitable<Result<std::unique_ptr<Subscription>>> Service::subscribe(Context& con
         co_return problem;
     }
     co_return subscription;
-}
-
-std::unique_ptr<Subscription> Service::resume(std::unique_ptr<Subscription> subscription) {
-    StreamRequest request = subscription->request();
-    request.cursor = subscription->cursor();
-    request.is_continued = true;
-    Caller caller = subscription->caller();
-    const User user = subscription->user();
-    subscription.reset();  // it counts as one of all streams
-    return is_stopped_ ? nullptr : hub_.subscribe(std::move(request), std::move(caller), user);
 }
 
 Awaitable<std::optional<Problem>> Service::confirm(Context& context) {
@@ -266,6 +299,8 @@ void Service::stop() {
         wait.done.notify();
     }
     hub_.stop();
+    charges_.cancel_all();
+    has_charges_.notify();
     worker_.stop();
     sweep_timer_.cancel();
 }

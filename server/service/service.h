@@ -23,7 +23,6 @@
 #include "server/observe/gateway_statistics.h"
 #include "server/service/auditor.h"
 #include "server/service/call.h"
-#include "server/service/fair_count.h"
 #include "server/service/rate_limit.h"
 #include "server/service/stream_hub.h"
 
@@ -44,11 +43,8 @@ struct ServiceOptions {
     // program can't lock out others behind the same proxy.
     std::shared_ptr<RateLimit> wrong_tokens = std::make_shared<RateLimit>(20, 1);
     int sweep_interval_ms = 250;  // how soon long polls and streams notice that a token is gone
-    // These are of all services that have copies of these options, too.
-    std::size_t long_polls_max = 10'000;
-    SharedCount long_polls = {};
-    std::size_t commands_max = 32'768;  // calls of connections that can have several at once
-    SharedCount commands = {};
+    std::shared_ptr<Pool> pool = std::make_shared<Pool>();  // of all services with such copies, too
+    ChargeQueueLimits charges = {};
 };
 
 // A call while the node works on it. Internal to the service.
@@ -62,7 +58,7 @@ class NodeWait : public AutoUnlinkHook {
     Context& context;
     const std::shared_ptr<Request> request;
     AskedPointer<Get> poll;  // the request, while it is a long poll that may be ended
-    SharedCount::Hold poll_hold;
+    Charge poll_charge{Use::long_poll};
     Event done;
     bool is_answered = false;  // otherwise the request still belongs to the node
 };
@@ -76,7 +72,7 @@ using ResultOf =
     decltype(result_of(std::declval<const Call&>(), std::declval<typename QueryOf<Call>::Answer&>(),
                        std::declval<const Context&>()));
 
-class Service {
+class Service : public std::enable_shared_from_this<Service> {
  public:
     // The result has to be stopped; until then it keeps itself alive.
     static std::shared_ptr<Service> start(const Executor& executor, Backend& backend,
@@ -92,9 +88,16 @@ class Service {
     // for the audit log, if it is refused.
     Awaitable<Result<std::unique_ptr<Subscription>>> subscribe(Context& context,
                                                                StreamRequest request);
-    // Replaces a subscription that has overflowed by one that continues at its cursor. Null if
-    // there are too many.
-    std::unique_ptr<Subscription> resume(std::unique_ptr<Subscription> subscription);
+
+    // Sets and returns the account of the context's caller, who may have changed.
+    const SharedAccount& open_account(Context& context) const {
+        if (const User user = context.user(); !context.account || context.account->user != user) {
+            context.account = options_.pool->account_of(user);
+        }
+        return context.account;
+    }
+    Pool& pool() const { return *options_.pool; }
+    ChargeQueue& charges() { return charges_; }
 
     // For a caller in the state `unknown`, whose token may be newer than this node's state: asks
     // the cluster, and refreshes the caller. A problem if that failed, or may not be tried again
@@ -122,14 +125,13 @@ class Service {
     const Executor& executor() const { return executor_; }
     Worker& worker() { return worker_; }
     const std::shared_ptr<GatewayStatistics>& statistics() const { return statistics_; }
-    // See StreamHub::note_blocked().
-    void note_blocked(BlockedReader& reader) { hub_.note_blocked(reader); }
     // See StreamHub::require_leader().
     void require_leader(NeedsLeader& stream) { hub_.require_leader(stream); }
     std::size_t stream_count() const { return hub_.size(); }
 
  private:
     static Task sweep(std::shared_ptr<Service> self);
+    static Task serve_charges(std::shared_ptr<Service> self);
 
     std::optional<Problem> authorize(Context& context, const Claim& claim) const;
     // Also checks that the call can be audited, and that the node is still there.
@@ -139,6 +141,9 @@ class Service {
     void complete_write(Write& write, const Context& context, fsm::TokenId sender) const;
     template <class Query>
     void submit(const AskedPointer<Query>& asked, NodeWait& wait);
+    std::size_t needed_for_answer(const Context& context) const;
+    // Takes it, unless it has to wait.
+    bool has_room_for_answer(Context& context) const;
     // Gets the front end's memory for a large answer, or says why there is no result. A read lets
     // go of its answer while it waits, and replaces `asked` by a new one.
     template <class Query>
@@ -158,6 +163,8 @@ class Service {
     const ServiceOptions options_;
     const std::shared_ptr<GatewayStatistics> statistics_ = std::make_shared<GatewayStatistics>();
     Auditor auditor_;
+    ChargeQueue charges_;
+    Event has_charges_;  // that wait
     StreamHub hub_;
     Worker worker_;
     Timer sweep_timer_;
@@ -196,7 +203,7 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
         }
     }
     if constexpr (requires { value_bytes(asked->answer); }) {
-        if (!problem && context.room && context.room->counts(context.receipt.answer_bytes)) {
+        if (!problem && !has_room_for_answer(context)) {
             problem = co_await make_room(context, claim, asked);
         }
     }
@@ -225,15 +232,12 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
 template <class Query>
 Awaitable<std::optional<Problem>> Service::make_room(Context& context, const Claim& claim,
                                                      AskedPointer<Query>& asked) {
-    AnswerRoom& room = *context.room;
-    const std::size_t bytes = context.receipt.answer_bytes;
-    if (room.take_for(bytes)) {
-        co_return std::nullopt;
-    }
-    context.receipt.answer_bytes = 0;
+    WaitingCharge& room = *context.room.charge;
+    const std::size_t needed_bytes = needed_for_answer(context);
+    const std::size_t bytes = std::exchange(context.receipt.answer_bytes, 0);
     if constexpr (std::is_same_v<Query, Write>) {
         if (!asked->query.only_reads) {
-            const bool has_room = co_await room.wait_for(bytes);
+            const bool has_room = co_await room.take(needed_bytes);
             context.receipt.answer_bytes = has_room ? bytes : 0;
             co_return has_room ? std::nullopt : std::optional(no_room(true));
         }
@@ -244,7 +248,7 @@ Awaitable<std::optional<Problem>> Service::make_room(Context& context, const Cla
     asked->clear_answer();
     asked->memory = nullptr;
     asked = std::make_shared<Asked<Query>>(std::move(asked->query));
-    const bool has_room = co_await room.wait_for(bytes);
+    const bool has_room = co_await room.take(needed_bytes);
     std::optional<Problem> problem = has_room ? admit(context, claim) : no_room(false);
     if (!problem) {
         NodeWait wait(executor_, context, asked);
@@ -252,8 +256,8 @@ Awaitable<std::optional<Problem>> Service::make_room(Context& context, const Cla
         co_await wait.done.wait();
         problem = conclude(wait, claim);
     }
-    if (!problem && !room.take_for(context.receipt.answer_bytes)) {
-        problem = no_room(false);
+    if (!problem) {  // it has waited for its turn, so the answer may have grown meanwhile
+        room.set(needed_for_answer(context));
     }
     co_return problem;
 }
@@ -280,7 +284,7 @@ void Service::complete(Query& query, const Context& context, const Claim& claim)
 
 template <class Query>
 void Service::submit(const AskedPointer<Query>& asked, NodeWait& wait) {
-    asked->user = wait.context.user();
+    asked->user = open_account(wait.context)->user;
     asked->timeout_ms = timeout_ms(wait.context);
     if constexpr (std::is_same_v<Query, Write>) {
         // However long the front end waited for room, the write gets some time.

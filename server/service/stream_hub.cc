@@ -1,289 +1,92 @@
 #include "server/service/stream_hub.h"
 
 #include <algorithm>
+#include <string_view>
 #include <utility>
-#include <vector>
 
 namespace cairn::server {
 namespace {
 
 constexpr std::size_t whole_name = SIZE_MAX;
-// Each takes a few milliseconds to free.
-constexpr std::size_t trimmed_messages_max = 20'000;
-constexpr std::size_t relieved_bytes_max = std::size_t{4} << 20;
-constexpr std::uint64_t stalled_ticks = 4;
+
+std::size_t topic_length_of(const StreamRequest& request) {
+    return request.prefix ? request.name.size() : whole_name;
+}
 
 }  // namespace
 
-StreamHub::StreamHub(Backend& backend, const StreamLimits& limits, StreamStatistics& statistics,
-                     Clock& node_clock)
+StreamHub::StreamHub(Backend& backend, const StreamLimits& limits, Pool& pool, ChargeQueue& charges,
+                     StreamStatistics& statistics, Clock& node_clock)
     : backend_(&backend),
       view_(backend.view()),
       node_clock_(node_clock),
       limits_(limits),
-      statistics_(statistics),
-      relieve_above_(limits.queued_bytes_max) {
-    statistics_.queued_bytes_max.set(limits_.queued_bytes_max);
+      pool_(pool),
+      charges_(charges),
+      statistics_(statistics) {
     backend.set_listener(this);
 }
 
+template <class Visit>
+void StreamHub::for_each_subscription(Visit visit) {
+    std::ranges::for_each(formatted_, visit);
+    std::ranges::for_each(unformatted_, visit);
+}
+
 StreamHub::~StreamHub() {
-    for (Subscription* subscription : subscriptions_) {
-        subscription->on_ready = nullptr;
-        subscription->hub_ = nullptr;
-    }
+    for_each_subscription([](Subscription& subscription) { subscription.on_ready = nullptr; });
     stop();
+    for_each_subscription([](Subscription& subscription) { subscription.hub_ = nullptr; });
 }
 
 void StreamHub::stop() {
-    if (backend_ == nullptr) {
-        return;
-    }
-    std::exchange(backend_, nullptr)->set_listener(nullptr);
-    for (Subscription* subscription : subscriptions_) {
-        subscription->fail(Failure::draining);
+    if (backend_ != nullptr) {
+        std::exchange(backend_, nullptr)->set_listener(nullptr);
+        for_each_subscription([](Subscription& subscription) {
+            subscription.end(Subscription::State::failed, Failure::draining);
+        });
     }
 }
 
-std::unique_ptr<Subscription> StreamHub::subscribe(StreamRequest request, Caller caller,
-                                                   User user) {
-    SharedCount::Hold hold = limits_.subscriptions.take(user, 1, limits_.subscriptions_max);
-    if (!hold) {
+std::unique_ptr<Subscription> StreamHub::subscribe(StreamRequest request,
+                                                   std::shared_ptr<Caller> caller,
+                                                   const SharedAccount& account) {
+    // With its topic, and what a front end keeps beside it. Each of the three has the name.
+    constexpr std::size_t subscription_bytes = 800;
+    Charge charge(Use::watch, account);
+    if (!charge.try_set(subscription_bytes + 3 * request.name.size())) {
         return nullptr;
     }
+    Subscriptions& list = request.format != nullptr ? formatted_ : unformatted_;
     std::unique_ptr<Subscription> subscription(
-        new Subscription(*this, std::move(request), std::move(caller), user, std::move(hold)));
-    subscriptions_.insert(subscription.get());
-    subscription->ask();
+        new Subscription(*this, std::move(request), std::move(caller), std::move(charge)));
+    list.push_back(*subscription);
+    ++size_;
+    subscription->catch_up_->ask();
     return subscription;
 }
 
-std::shared_ptr<Topic> StreamHub::topic_of(const StreamRequest& request) {
-    const std::size_t length = request.prefix ? request.name.size() : whole_name;
-    std::shared_ptr<Topic>& topic = topics_[{request.kind, request.format}][length][request.name];
-    if (!topic) {
-        topic = std::make_shared<Topic>(request.kind == StreamKind::watch, limits_,
-                                        statistics_.queued_bytes);
+Topic& StreamHub::topic_of(const StreamRequest& request) {
+    TopicsByName& topics =
+        topics_[static_cast<std::size_t>(request.kind)][topic_length_of(request)];
+    return topics.try_emplace(request.name, *this, request.kind == StreamKind::watch).first->second;
+}
+
+void StreamHub::erase_topic(const StreamRequest& request) {
+    Topics& topics = topics_[static_cast<std::size_t>(request.kind)];
+    const auto of_length = topics.find(topic_length_of(request));
+    of_length->second.erase(request.name);
+    if (of_length->second.empty()) {
+        topics.erase(of_length);
     }
-    return topic;
 }
 
 void StreamHub::forget(Subscription& subscription) {
     if (subscription.was_opened_) {
         count_open(subscription, -1);
     }
-    subscriptions_.erase(&subscription);
+    --size_;
     awaiting_progress_.erase(&subscription);
-}
-
-SharedMessage StreamHub::counted(SharedMessage message) {
-    raft::Counter& bytes = statistics_.queued_bytes;
-    const std::string* plain = message.get();
-    bytes.add(plain->size() + message_overhead_bytes);
-    return SharedMessage(plain, [message = std::move(message), &bytes](const std::string*) {
-        bytes.set(bytes.value() - message->size() - message_overhead_bytes);
-    });
-}
-
-std::size_t StreamHub::part_bytes_max() const {
-    const bool has_room = statistics_.queued_bytes.value() < limits_.queued_bytes_max / 2;
-    return has_room ? limits_.part_bytes_max : 0;
-}
-
-void StreamHub::on_events(const std::shared_ptr<const EventBatch>& batch) {
-    applied_index_ = std::max(applied_index_, batch->applied_index);
-    if (subscriptions_.empty()) {
-        return;
-    }
-    if (batch->is_late) {
-        statistics_.late_events.add(batch->events.size());
-    }
-    if (batch->history_lost) {
-        for (Subscription* subscription : subscriptions_) {
-            subscription->lose_history();
-        }
-    }
-    for (const fsm::Event& event : batch->events) {
-        for (auto& [style, topics] : topics_) {
-            put(*batch, event, style, topics);
-        }
-    }
-    if (!batch->events.empty()) {
-        newest_ = fsm::Cursor::after(batch->events.front());
-    }
-    if (!awaiting_progress_.empty()) {
-        std::ranges::for_each(std::exchange(awaiting_progress_, {}), &Subscription::signal);
-    }
-    relieve_if_grown();
-}
-
-void StreamHub::note_blocked(BlockedReader& reader) {
-    blocked_.push_back(reader);
-    relieve_if_grown();
-}
-
-void StreamHub::put(const EventBatch& batch, const fsm::Event& event, const Style& style,
-                    Topics& topics) {
-    const fsm::Cursor place = fsm::Cursor::after(event);
-    SharedMessage message;
-    for (auto& [length, by_name] : topics) {
-        const std::string_view name = event.name;
-        if (length > name.size() && length != whole_name) {
-            continue;
-        }
-        const auto topic = by_name.find(name.substr(0, length));
-        if (topic == by_name.end() || topic->second.use_count() == 1) {  // or without readers
-            continue;
-        }
-        if (!message) {
-            message = counted(style.second->event(event, style.first, batch.utc_offset_ns, place));
-        }
-        topic->second->put(name, place, message, batch.applied_ns);
-    }
-}
-
-void StreamHub::tick(std::chrono::steady_clock::time_point now) {
-    ++ticks_;
-    relieve_above_ = limits_.queued_bytes_max;
-    review();
-    if (statistics_.queued_bytes.value() > limits_.queued_bytes_max) {
-        relieve();
-    }
-    beat(now);
-}
-
-void StreamHub::beat(std::chrono::steady_clock::time_point now) {
-    const Subscription::Beat beat{.now = now,
-                                  .before = std::exchange(beaten_at_, now).value_or(now),
-                                  .newest = {applied_index_},
-                                  .founding_id = view_.founding_id,
-                                  .is_current = node_clock_.steady_ns() < view_.current_until_ns,
-                                  .is_cut_off = view_.is_cut_off};
-    beat_interval_ = Subscription::beat_interval_max;
-    for (Subscription* subscription : subscriptions_) {
-        subscription->beat(beat);
-        beat_interval_ = std::min(beat_interval_, subscription->beat_interval());
-    }
-    while (beat.is_cut_off && !needing_leader_.empty()) {
-        NeedsLeader& stream = needing_leader_.front();
-        needing_leader_.pop_front();
-        stream.end_without_leader(problem_of(Failure::no_leader, {}, view_.leader.load(), false));
-    }
-}
-
-// Frees what no client needs any more, and ends the streams of those who need more than is kept.
-// Unless memory is short, it leaves some for the next review: freeing all could take seconds.
-void StreamHub::review() {
-    std::size_t trims_left = trimmed_messages_max;
-    const std::size_t target = relieved_bytes();
-    for (Subscription* subscription : subscriptions_) {
-        subscription->review();
-    }
-    for (auto& [style, topics] : topics_) {
-        for (auto& [length, by_name] : topics) {
-            for (auto& [name, topic] : by_name) {
-                topic->end_review();
-                while ((trims_left > 0 || statistics_.queued_bytes.value() > target) &&
-                       topic->trim_one()) {
-                    trims_left -= trims_left > 0 ? 1 : 0;
-                }
-            }
-            std::erase_if(by_name, [](const auto& entry) {
-                return entry.second.use_count() == 1 && entry.second->empty();
-            });
-        }
-        std::erase_if(topics, [](const auto& entry) { return entry.second.empty(); });
-    }
-}
-
-void StreamHub::relieve_if_grown() {
-    if (statistics_.queued_bytes.value() - owed_bytes_ > relieve_above_) {
-        review();
-        relieve();
-    }
-}
-
-void StreamHub::relieve() {
-    const raft::Counter& queued = statistics_.queued_bytes;
-    const std::size_t excused = excused_bytes();
-    if (queued.value() > limits_.queued_bytes_max + excused) {
-        drop_largest(relieved_bytes() + excused);
-        review();
-    }
-    const std::size_t margin = limits_.queued_bytes_max - relieved_bytes();
-    relieve_above_ = std::max(limits_.queued_bytes_max, queued.value() - owed_bytes_ + margin);
-}
-
-std::size_t StreamHub::relieved_bytes() const {
-    return limits_.queued_bytes_max - std::min(limits_.queued_bytes_max / 8, relieved_bytes_max);
-}
-
-bool StreamHub::is_stalled(const Subscription& subscription) const {
-    return subscription.owed_bytes_ > 0 && subscription.owed_tick_ + stalled_ticks <= ticks_;
-}
-
-// One message can be larger than the limit, and has to get through.
-std::size_t StreamHub::excused_bytes() const {
-    std::size_t bytes = 0;
-    for (const BlockedReader& reader : blocked_) {
-        bytes = std::max(bytes, reader.message_bytes());
-    }
-    for (const Subscription* subscription : subscriptions_) {
-        bytes += is_stalled(*subscription) ? 0 : subscription->owed_bytes_;
-    }
-    return bytes;
-}
-
-std::vector<StreamHub::Backlog> StreamHub::backlogs() {
-    std::vector<Backlog> all;
-    std::map<std::pair<User, Topic*>, std::size_t> unread;  // by the user's slowest reader
-    for (Subscription* subscription : subscriptions_) {
-        if (is_stalled(*subscription)) {
-            all.push_back({subscription->user_, subscription->owed_bytes_, nullptr, subscription});
-        }
-        Topic* const topic = subscription->topic_.get();
-        if (topic != nullptr && subscription->state() == Subscription::State::open) {
-            if (const std::size_t bytes = topic->bytes_after(*subscription->seen_); bytes > 0) {
-                std::size_t& most = unread[{subscription->user_, topic}];
-                most = std::max(most, bytes);
-            }
-        }
-    }
-    for (const auto& [key, bytes] : unread) {
-        all.push_back({key.first, bytes, key.second});
-    }
-    for (BlockedReader& reader : blocked_) {
-        if (const std::size_t bytes = reader.own_message_bytes(); bytes > 0) {
-            all.push_back({.user = reader.user(), .bytes = bytes, .blocked = &reader});
-        }
-    }
-    // Each ranks by what its user still keeps when the larger ones are gone.
-    std::ranges::sort(all, {}, &Backlog::bytes);
-    FairCount kept;
-    for (Backlog& backlog : all) {
-        kept.add(backlog.user, backlog.bytes);
-        backlog.bytes = kept.of(backlog.user);
-    }
-    std::ranges::sort(all, std::greater<>(), &Backlog::bytes);
-    return all;
-}
-
-// Nobody has had a chance to take the newest messages, so they stay.
-void StreamHub::drop_largest(std::size_t target) {
-    const raft::Counter& queued = statistics_.queued_bytes;
-    for (const Backlog& backlog : backlogs()) {
-        if (queued.value() <= target) {
-            break;
-        }
-        if (backlog.owing != nullptr) {
-            backlog.owing->give_up();
-        } else if (backlog.blocked != nullptr) {
-            backlog.blocked->give_up();
-        } else {
-            while (queued.value() > target && backlog.topic->drop_before(newest_)) {
-            }
-        }
-    }
 }
 
 void StreamHub::count_open(const Subscription& subscription, int change) {
@@ -291,6 +94,115 @@ void StreamHub::count_open(const Subscription& subscription, int change) {
     raft::Counter& open = statistics_.open[static_cast<std::size_t>(request.kind)]
                                           [static_cast<std::size_t>(request.transport)];
     open.set(open.value() + static_cast<std::uint64_t>(change));
+}
+
+void StreamHub::on_events(const std::shared_ptr<const EventBatch>& batch) {
+    if (batch->history_lost) {
+        for_each_subscription([this](Subscription& subscription) {
+            statistics_.overflowed.add(subscription.topic_ != nullptr ? 1 : 0);
+            subscription.catch_up_again();
+        });
+    }
+    applied_index_ = std::max(applied_index_, batch->applied_index);
+    if (size_ == 0) {
+        return;
+    }
+    statistics_.late_events.add(batch->is_late ? batch->events.size() : 0);
+    for (const fsm::Event& event : batch->events) {
+        put(*batch, event);
+    }
+    if (!awaiting_progress_.empty()) {
+        std::ranges::for_each(std::exchange(awaiting_progress_, {}), &Subscription::signal);
+    }
+    // Looking at all backlogs is too slow for every batch.
+    const std::size_t queued_bytes = pool_.balance().of(Use::events);
+    reviewed_bytes_ = std::min(reviewed_bytes_, queued_bytes);
+    if (queued_bytes > reviewed_bytes_ + pool_.limits().events_bytes_max / 32) {
+        drop_backlogs(std::nullopt);
+    }
+}
+
+void StreamHub::put(const EventBatch& batch, const fsm::Event& event) {
+    const std::string_view name = event.name;
+    std::shared_ptr<QueuedEvent> queued;
+    for (Topics& of_kind : topics_) {
+        for (auto& [length, by_name] : of_kind) {
+            if (length > name.size() && length != whole_name) {
+                continue;
+            }
+            const auto topic = by_name.find(name.substr(0, length));
+            if (topic == by_name.end()) {
+                continue;
+            }
+            if (!queued) {
+                queued =
+                    std::make_shared<QueuedEvent>(event, batch.utc_offset_ns, batch.applied_ns);
+            }
+            topic->second.put(queued);
+        }
+    }
+}
+
+void StreamHub::note_active(Backlog& backlog) {
+    backlog.active_at = now();
+    backlog.unlink();
+    backlogs_.push_back(backlog);
+}
+
+void StreamHub::drop_backlogs(const std::optional<Pressure>& pressure) {
+    pool_.set_freed_bytes(view_.freed_bytes);
+    // A reader that keeps up has this much now and then.
+    const std::size_t usual_bytes_max = pool_.limits().events_bytes_max / 256;
+    AutoUnlinkList<Backlog> kept;
+    while (!backlogs_.empty()) {
+        Backlog& backlog = backlogs_.front();
+        const Account& account = *backlog.charge().account();
+        const bool is_excess =
+            (backlog.charge().bytes() > usual_bytes_max || pool_.is_overdrawn()) &&
+            account.is_over(Use::events);
+        const bool is_cut = pressure && pressure->cuts(account, backlog.active_at);
+        if (is_excess || is_cut) {
+            statistics_.overflowed.add();
+            backlog.drop();
+        } else {
+            backlogs_.pop_front();
+            kept.push_back(backlog);
+        }
+    }
+    backlogs_.swap(kept);
+    reviewed_bytes_ = pool_.balance().of(Use::events);
+}
+
+void StreamHub::tick(std::chrono::steady_clock::time_point now) {
+    beat(now);
+    pool_.set_freed_bytes(view_.freed_bytes);
+    if (const std::optional<Pressure> pressure = pool_.pressure(seen_denials_, now)) {
+        drop_backlogs(pressure);
+    }
+}
+
+void StreamHub::beat(std::chrono::steady_clock::time_point now) {
+    const Subscription::Beat beat{.now = now,
+                                  .before = std::exchange(beaten_at_, now).value_or(now),
+                                  .founding_id = view_.founding_id,
+                                  .is_current = node_clock_.steady_ns() < view_.current_until_ns,
+                                  .is_cut_off = view_.is_cut_off};
+    beat_interval_ = Subscription::beat_interval_max;
+    for (Subscription& subscription : formatted_) {
+        subscription.beat(beat);
+        beat_interval_ = std::min(beat_interval_, subscription.beat_interval());
+    }
+    const std::uint64_t tokens = view_.tokens.version();
+    if (std::exchange(reviewed_tokens_, tokens) != tokens || beat.is_cut_off) {
+        for (Subscription& subscription : unformatted_) {
+            subscription.beat(beat);
+        }
+    }
+    while (beat.is_cut_off && !needing_leader_.empty()) {
+        NeedsLeader& stream = needing_leader_.front();
+        needing_leader_.pop_front();
+        stream.end_without_leader(problem_of(Failure::no_leader, {}, view_.leader.load(), false));
+    }
 }
 
 }  // namespace cairn::server

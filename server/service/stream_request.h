@@ -54,10 +54,10 @@ struct StreamRequest {
     StreamKind kind = StreamKind::watch;
     std::string name;
     bool prefix = false;
-    std::optional<fsm::Cursor> cursor;     // resume after this position; none: start now
-    const StreamFormat* format = nullptr;  // not null; outlives the service
+    std::optional<fsm::Cursor> cursor;  // resume after this position; none: start now
+    // Outlives the service. Null: the reader takes the events themselves, and has a cursor.
+    const StreamFormat* format = nullptr;
     StreamTransport transport = StreamTransport::websocket;  // for metrics
-    bool is_continued = false;                               // the reader already got "subscribed"
     StreamParameters parameters;
 };
 

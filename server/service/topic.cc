@@ -1,109 +1,108 @@
 #include "server/service/topic.h"
 
-#include <utility>
+#include <iterator>
+
+#include "server/service/stream_hub.h"
 
 namespace cairn::server {
+namespace {
 
-Topic::Topic(bool is_watch, const StreamLimits& limits, raft::Counter& queued_bytes)
-    : is_watch_(is_watch),
-      messages_max_(is_watch ? limits.watch_queue_names_max : limits.events_queue_messages_max),
-      bytes_max_(is_watch ? limits.watch_queue_bytes_max : limits.events_queue_bytes_max),
-      queued_bytes_(queued_bytes) {}
+constexpr std::size_t topic_entry_bytes = 176;  // in both containers
 
-Topic::~Topic() {
-    while (!log_.empty()) {
-        erase(log_.begin());
+}  // namespace
+
+Topic::Topic(StreamHub& hub, bool is_watch) : hub_(hub), is_watch_(is_watch) {}
+
+Topic::~Topic() = default;
+
+void Topic::put(const std::shared_ptr<QueuedEvent>& queued) {
+    if (!queue_) {
+        queue_ = std::make_unique<Queue>(waiting_.front().account());
+        hub_.note_active(*queue_);
     }
-}
-
-std::size_t Topic::size_of(const Entry& entry) {
-    constexpr std::size_t overhead_bytes = 160;  // in both containers
-    return overhead_bytes + entry.name.size();
-}
-
-void Topic::put(std::string_view name, const fsm::Cursor& place, SharedMessage message,
-                std::int64_t applied_ns) {
-    if (is_watch_) {
-        const auto older = newest_.find(name);
-        if (older != newest_.end()) {
-            erase(older->second);
-        }
-    }
-    if (trim_one()) {
-        trim_one();  // more than is added
-    }
-    bytes_ += message->size();
-    const std::uint64_t bytes_before = std::exchange(put_bytes_, put_bytes_ + message->size());
+    Queue& queue = *queue_;
+    queue.bytes.set(queue.bytes.bytes() + topic_entry_bytes);
     const auto added =
-        log_.emplace_hint(log_.end(), place,
-                          Entry{std::string(is_watch_ ? name : ""), std::move(message), applied_ns,
-                                ++message_count_, bytes_before});
-    queued_bytes_.add(size_of(added->second));
-    if (is_watch_) {
-        newest_.emplace(added->second.name, added);
-    }
-    while (log_.size() > 1 && (log_.size() > messages_max_ || bytes_ > bytes_max_)) {
-        drop_oldest();
-    }
-    decltype(waiting_) waiting;
-    waiting.swap(waiting_);
-    while (!waiting.empty()) {
-        Subscription& reader = waiting.front();
-        waiting.pop_front();
+        queue.entries.try_emplace(queue.entries.end(), fsm::Cursor::after(queued->event), queued,
+                                  queue.bytes, ++event_count_);
+    added->second.readers.swap(waiting_);
+    for (Subscription& reader : added->second.readers) {
         reader.signal();
     }
-}
-
-const std::pair<const fsm::Cursor, Topic::Entry>* Topic::after(const fsm::Cursor& place) const {
-    const auto next = log_.upper_bound(place);
-    return next == log_.end() ? nullptr : &*next;
-}
-
-std::size_t Topic::bytes_after(const fsm::Cursor& place) const {
-    const auto* const next = after(place);
-    if (next == nullptr) {
-        return 0;
+    if (!is_watch_) {
+        return;
     }
-    // A watch has left some out.
-    const Entry& entry = next->second;
-    const std::size_t count = std::min(message_count_ - entry.number + 1, log_.size());
-    return std::min(put_bytes_ - entry.bytes_before, bytes_) +
-           count * (size_of(entry) + message_overhead_bytes);
-}
-
-bool Topic::drop_before(const fsm::Cursor& place) {
-    if (log_.empty() || log_.begin()->first >= place) {
-        return false;
+    if (const auto found = queue.newest.find(queued->event.name); found != queue.newest.end()) {
+        const Entries::iterator older = found->second;
+        AutoUnlinkList<Subscription>& later = std::next(older)->second.readers;
+        later.splice(later.begin(), older->second.readers);
+        erase(older);
     }
-    drop_oldest();
-    return true;
+    queue.newest.emplace(queued->event.name, added);
 }
 
-void Topic::end_review() {
-    const fsm::Cursor newest = log_.empty() ? dropped_ : log_.rbegin()->first;
-    taken_ = std::min(std::exchange(needed_, {UINT64_MAX}), newest);
-}
-
-bool Topic::trim_one() {
-    if (log_.empty() || log_.begin()->first > taken_) {
-        return false;
+const Topic::Entry* Topic::after(const fsm::Cursor& place) const {
+    if (!queue_) {
+        return nullptr;
     }
-    drop_oldest();
-    return true;
+    const auto next = queue_->entries.upper_bound(place);
+    return next == queue_->entries.end() ? nullptr : &next->second;
 }
 
-void Topic::erase(Log::iterator entry) {
+void Topic::join(Subscription& reader, const fsm::Cursor& seen) {
+    ++reader_count_;
+    advance(reader, seen);
+}
+
+void Topic::advance(Subscription& reader, const fsm::Cursor& seen) {
+    reader.unlink();
+    auto* const next = const_cast<Entry*>(after(seen));
+    (next != nullptr ? next->readers : waiting_).push_back(reader);
+    if (trim() && queue_) {
+        hub_.note_active(*queue_);
+    }
+}
+
+bool Topic::leave(Subscription& reader) {
+    reader.unlink();
+    if (trim() && queue_) {
+        queue_->active_at = hub_.now();
+    }
+    return --reader_count_ > 0;
+}
+
+bool Topic::trim() {
+    bool has_erased = false;
+    while (queue_ && queue_->entries.begin()->second.readers.empty()) {
+        has_erased = true;
+        erase(queue_->entries.begin());
+        if (queue_->entries.empty()) {
+            queue_.reset();
+        }
+    }
+    if (queue_) {
+        queue_->bytes.set_account(queue_->entries.begin()->second.readers.front().account());
+    }
+    return has_erased;
+}
+
+void Topic::erase(Entries::iterator entry) {
     if (is_watch_) {
-        newest_.erase(entry->second.name);
+        queue_->newest.erase(entry->second.queued->event.name);
     }
-    bytes_ -= entry->second.message->size();
-    queued_bytes_.set(queued_bytes_.value() - size_of(entry->second));
-    log_.erase(entry);
+    queue_->entries.erase(entry);
+    queue_->bytes.set(queue_->bytes.bytes() - topic_entry_bytes);
 }
 
-void Topic::drop_oldest() {
-    dropped_ = log_.begin()->first;
-    erase(log_.begin());
+// A reader that leaves can take this queue and its topic with it.
+void Topic::Queue::drop() {
+    const fsm::Event& first = entries.begin()->second.queued->event;
+    const fsm::Cursor before{first.at_index, first.at_position};
+    AutoUnlinkList<Subscription> slowest;
+    slowest.swap(entries.begin()->second.readers);
+    while (!slowest.empty()) {
+        slowest.front().fall_behind(before);
+    }
 }
 
 }  // namespace cairn::server

@@ -1,89 +1,89 @@
-// The recent messages about one name or prefix, shared by all subscriptions to it.
+// The unread events about one name or prefix, shared by all subscriptions to it.
 //
-// Used on the gateway thread. Each reader takes messages at its own pace: it remembers the cursor
-// of the last one. A topic of a watch keeps only the newest message of each name, so slow readers
-// skip the others. A topic that reaches its limits drops its oldest messages; readers that hadn't
-// taken them are too slow.
+// Used on the gateway thread. Each reader takes events at its own pace, and stands in the list of
+// the next one that it needs. An event goes when no reader stands at it or before it. A topic of a
+// watch keeps only the newest event of each name, so slow readers skip the others.
 #pragma once
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <map>
-#include <string>
+#include <memory>
 #include <string_view>
 #include <unordered_map>
-#include <utility>
 
 #include "fsm/history.h"
 #include "fsm/name_hash.h"
-#include "server/service/subscription.h"
+#include "server/service/backlog.h"
+#include "server/service/queued_event.h"
 
 namespace cairn::server {
 
+class StreamHub;
+class Subscription;
+
 class Topic {
  public:
-    // What a queued message costs beside its text.
-    static constexpr std::size_t message_overhead_bytes = 256;
-
     struct Entry {
-        std::string name;  // of a watch; otherwise empty
-        SharedMessage message;
-        std::int64_t applied_ns = 0;     // when it happened, by the replica's clock
-        std::uint64_t number = 0;        // in the order of put()
-        std::uint64_t bytes_before = 0;  // of all messages that were put before it
-    };
+        Entry(const std::shared_ptr<QueuedEvent>& shared, Charge& charge, std::uint64_t count)
+            : queued(shared), holder(shared->bytes, charge), number(count) {}
 
-    // Counts its own memory in `queued_bytes`. Messages are shared, and count themselves.
-    Topic(bool is_watch, const StreamLimits& limits, raft::Counter& queued_bytes);
+        const std::shared_ptr<QueuedEvent> queued;
+        SharedBytes::Holder holder;
+        const std::uint64_t number;  // in the order of put()
+        AutoUnlinkList<Subscription> readers;
+    };
+    using Entries = std::map<fsm::Cursor, Entry>;
+
+    Topic(StreamHub& hub, bool is_watch);
     ~Topic();
     Topic(const Topic&) = delete;
     Topic& operator=(const Topic&) = delete;
 
-    // Adds a message and tells the readers that wait for one. Places only grow.
-    void put(std::string_view name, const fsm::Cursor& place, SharedMessage message,
-             std::int64_t applied_ns);
-    // The first message after a place, with its own place; null: none yet.
-    const std::pair<const fsm::Cursor, Entry>* after(const fsm::Cursor& place) const;
-    // Calls reader.signal() once, when the next message arrives.
-    void wait(Subscription& reader) { waiting_.push_back(reader); }
+    // Adds an event and tells the readers that wait for one. Places only grow. It has a reader.
+    void put(const std::shared_ptr<QueuedEvent>& queued);
+    // The first event after a place; null: none yet.
+    const Entry* after(const fsm::Cursor& place) const;
+    // Calls `use` for the events after a place, in order, until it returns false.
+    template <class UseEvent>
+    void for_each_after(const fsm::Cursor& place, UseEvent use) const {
+        if (queue_) {
+            for (auto next = queue_->entries.upper_bound(place);
+                 next != queue_->entries.end() && use(next->second.queued->event); ++next) {
+            }
+        }
+    }
+    std::uint64_t event_count() const { return event_count_; }  // all that were ever put
 
-    // False if messages after this place were dropped.
-    bool is_complete_after(const fsm::Cursor& place) const { return dropped_ <= place; }
-    std::uint64_t message_count() const { return message_count_; }  // all that were ever put
-    // About the memory that it keeps for a reader at this place.
-    std::size_t bytes_after(const fsm::Cursor& place) const;
-    // Drops the oldest message if its place is before this one.
-    bool drop_before(const fsm::Cursor& place);
-
-    // To find out what all readers have taken: call need_after() for each, then end_review().
-    void need_after(const fsm::Cursor& place) { needed_ = std::min(needed_, place); }
-    void end_review();
-    // Frees the oldest of these messages; false if there is none. put() frees some, too.
-    bool trim_one();
-    bool empty() const { return log_.empty(); }
+    void join(Subscription& reader, const fsm::Cursor& seen);
+    // The reader needs only what comes after `seen`.
+    void advance(Subscription& reader, const fsm::Cursor& seen);
+    // Returns whether it has other readers.
+    bool leave(Subscription& reader);
 
  private:
-    using Log = std::map<fsm::Cursor, Entry>;
+    // Most topics have none most of the time.
+    struct Queue final : Backlog {
+        explicit Queue(const SharedAccount& account) : bytes(Use::events, account) {}
+        const Charge& charge() const override { return bytes; }
+        void drop() override;
 
-    static std::size_t size_of(const Entry& entry);
-    void erase(Log::iterator entry);
-    void drop_oldest();
+        Charge bytes;
+        Entries entries;  // the first one has a reader
+        // Of a watch. order-free: never iterated.
+        std::unordered_map<std::string_view, Entries::iterator, fsm::NameHash> newest;
+    };
 
-    bool is_watch_;
-    std::size_t messages_max_;
-    std::size_t bytes_max_;
-    raft::Counter& queued_bytes_;
-    Log log_;
-    // Of a watch. order-free: never iterated.
-    std::unordered_map<std::string_view, Log::iterator, fsm::NameHash> newest_;
-    std::size_t bytes_ = 0;
-    std::uint64_t message_count_ = 0;
-    std::uint64_t put_bytes_ = 0;  // of all those
-    fsm::Cursor dropped_{0, 0};    // the newest place that was dropped
-    fsm::Cursor needed_{UINT64_MAX};
-    fsm::Cursor taken_{0, 0};  // by all readers, as of the last review
-    AutoUnlinkList<Subscription> waiting_;
+    void erase(Entries::iterator entry);
+    // Frees what no reader needs. Returns whether there was any.
+    bool trim();
+
+    StreamHub& hub_;
+    std::unique_ptr<Queue> queue_;
+    AutoUnlinkList<Subscription> waiting_;  // they have taken everything
+    std::uint64_t event_count_ = 0;
+    std::uint32_t reader_count_ = 0;
+    const bool is_watch_;
 };
 
 }  // namespace cairn::server

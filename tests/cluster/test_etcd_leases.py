@@ -115,3 +115,6 @@ def test_more_than_ten_thousand_keys_in_one_request(make_cluster):
 def test_a_million_keys_in_one_request_keep_the_leader(make_cluster):
     # A build with a sanitizer needs as long for fewer.
     check_many_keys(make_cluster(options=["--default-timeout-ms", "60000"], etcd=True), int(1_000_000 / harness.slowness ** 2))
+
+
+test_a_million_keys_in_one_request_keep_the_leader.deadline_seconds = 600

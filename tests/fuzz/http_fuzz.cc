@@ -11,9 +11,9 @@
 #include <string_view>
 #include <vector>
 
-#include "server/gateway/gateway_options.h"
-#include "server/gateway/http/chunked_body.h"
-#include "server/gateway/http/credentials.h"
+#include "server/connections/gateway_options.h"
+#include "server/connections/http/chunked_body.h"
+#include "server/connections/http/credentials.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/quiet_log.h"
 #include "tests/support/local_connection.h"

@@ -39,7 +39,7 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
     endif
   endforeach
   fuzz_server_sources = (
-    base_sources + fuzz_service_sources + gateway_sources
+    base_sources + budget_sources + fuzz_service_sources + connection_sources + gateway_sources
     + files(
       '../../raft/base/private_file.cc',
       '../../raft/peers/asio_source.cc',

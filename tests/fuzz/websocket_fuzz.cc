@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "fsm/text.h"
-#include "server/gateway/streams/websocket_session.h"
+#include "server/connections/streams/websocket_session.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/quiet_log.h"
 #include "tests/support/local_connection.h"

@@ -16,7 +16,7 @@
 #include <nlohmann/json.hpp>
 #include <spdlog/spdlog.h>
 
-#include "server/gateway/gateway.h"
+#include "server/connections/gateway.h"
 #include "server/node/replica.h"
 #include "server/service/service.h"
 #include "server/service/value_calls.h"

@@ -7,8 +7,8 @@
 
 #include "fsm/command.h"
 #include "server/base/name_check.h"
-#include "server/gateway/formats/json_body.h"
-#include "server/gateway/formats/json_hints.h"
+#include "server/connections/http/json_body.h"
+#include "server/connections/http/json_hints.h"
 
 namespace cairn::server {
 

@@ -7,7 +7,7 @@
 #include "fsm/text.h"
 #include "server/base/duration.h"
 #include "server/base/percent.h"
-#include "server/gateway/formats/json_body.h"
+#include "server/connections/http/json_body.h"
 #include "server/service/problem.h"
 
 namespace cairn::server {

@@ -4,12 +4,12 @@
 #include "fsm/transaction.h"
 #include "server/base/append.h"
 #include "server/base/json_text.h"
+#include "server/connections/http/http_problem.h"
+#include "server/connections/http/json_body.h"
+#include "server/connections/http/json_hints.h"
 #include "server/gateway/formats/atomic_value.h"
-#include "server/gateway/formats/json_body.h"
-#include "server/gateway/formats/json_hints.h"
 #include "server/gateway/formats/transaction_json.h"
 #include "server/gateway/formats/value_json.h"
-#include "server/gateway/http/http_problem.h"
 
 namespace cairn::server {
 namespace {

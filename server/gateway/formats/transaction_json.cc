@@ -6,8 +6,8 @@
 #include "server/base/duration.h"
 #include "server/base/json_text.h"
 #include "server/base/rfc3339.h"
-#include "server/gateway/formats/json_body.h"
-#include "server/gateway/formats/json_hints.h"
+#include "server/connections/http/json_body.h"
+#include "server/connections/http/json_hints.h"
 #include "server/gateway/formats/value_json.h"
 
 namespace cairn::server {

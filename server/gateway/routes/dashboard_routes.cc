@@ -6,7 +6,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "server/gateway/http/gzip.h"
+#include "server/connections/http/gzip.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/cluster_calls.h"
 

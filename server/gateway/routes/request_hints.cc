@@ -13,8 +13,8 @@
 #include "server/base/percent.h"
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
-#include "server/gateway/formats/json_body.h"
-#include "server/gateway/formats/json_hints.h"
+#include "server/connections/http/json_body.h"
+#include "server/connections/http/json_hints.h"
 #include "server/gateway/routes/router.h"
 
 namespace cairn::server {

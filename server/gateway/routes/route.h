@@ -22,22 +22,14 @@
 #include <utility>
 #include <vector>
 
-#include "server/dashboard/dashboard_files.h"
+#include "server/connections/gateway_options.h"
+#include "server/connections/http/http_response.h"
+#include "server/connections/http/http_types.h"
 #include "server/gateway/formats/parameters.h"
-#include "server/gateway/http/allowed_origins.h"
-#include "server/gateway/http/http_response.h"
-#include "server/gateway/http/http_types.h"
-#include "server/gateway/http/precondition.h"
+#include "server/gateway/formats/precondition.h"
 #include "server/service/service.h"
 
 namespace cairn::server {
-
-struct ApiOptions {
-    // Host names of this node, in addition to localhost and IP addresses.
-    std::vector<std::string> allowed_hosts;
-    AllowedOrigins origins;  // in addition to the node's own
-    std::span<const DashboardFile> dashboard = dashboard_files();
-};
 
 struct ApiRequest;
 
@@ -54,9 +46,6 @@ struct Route {
     std::string_view first_method = methods.substr(0, methods.find(','));
     bool has_variable() const { return fixed_path.size() < path.size(); }
 };
-
-// The name of an unknown path in metrics and logs.
-inline constexpr std::string_view no_route = "none";
 
 // Each source file lists its routes. Those of the same path are neighbors.
 std::span<const Route> value_routes();

@@ -7,9 +7,9 @@
 
 #include "server/base/name_check.h"
 #include "server/base/percent.h"
-#include "server/gateway/http/request_trace.h"
-#include "server/gateway/http/stream_transport.h"
+#include "server/connections/http/request_trace.h"
 #include "server/gateway/routes/request_hints.h"
+#include "server/gateway/streams/stream_transport.h"
 
 namespace cairn::server {
 namespace {
@@ -48,13 +48,8 @@ HttpResponse wrong_method(int status, std::string_view detail) {
 // Whether the request is for this node, and for one of its routes.
 std::optional<HttpResponse> check_destination(const ApiRequest& request) {
     const HttpRequest& http = request.http;
-    const auto host = http.host();
-    if (host.data() != nullptr && !host_allowed(host, request.options.allowed_hosts)) {
-        return HttpProblem(
-            421, Code::forbidden, Reason::host_not_allowed,
-            "The host " + shown(host) +
-                " is not allowed; use this node's IP address, or allow the host with "
-                "--allowed-host.");
+    if (const auto refusal = host_refusal(http, request.options.allowed_hosts)) {
+        return HttpProblem(421, Code::forbidden, Reason::host_not_allowed, *refusal);
     }
     if (request.route == nullptr && method_number(http.method) == 0) {
         return wrong_method(501, "The method " + shown(http.method) + " is not supported.");

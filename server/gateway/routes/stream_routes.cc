@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "server/gateway/formats/stream_message.h"
-#include "server/gateway/http/stream_transport.h"
 #include "server/gateway/routes/route.h"
+#include "server/gateway/streams/stream_transport.h"
 
 namespace cairn::server {
 namespace {

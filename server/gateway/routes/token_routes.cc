@@ -14,9 +14,9 @@
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
-#include "server/gateway/formats/json_body.h"
-#include "server/gateway/formats/json_hints.h"
-#include "server/gateway/http/credentials.h"
+#include "server/connections/http/credentials.h"
+#include "server/connections/http/json_body.h"
+#include "server/connections/http/json_hints.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/token_calls.h"
 

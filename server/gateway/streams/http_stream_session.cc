@@ -9,7 +9,7 @@
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
-#include "server/gateway/http/stream_transport.h"
+#include "server/gateway/streams/stream_transport.h"
 
 namespace cairn::server {
 
@@ -35,7 +35,7 @@ void HttpStreamSession::start(std::shared_ptr<GatewayState> gateway, ClientSocke
 HttpStreamSession::HttpStreamSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
                                      std::chrono::milliseconds write_timeout, bool is_chunked,
                                      std::unique_ptr<Subscription> subscription)
-    : StreamSession(std::move(gateway), std::move(socket), subscription->user(), write_timeout),
+    : StreamSession(std::move(gateway), std::move(socket), write_timeout),
       is_event_stream_(subscription->request().transport == StreamTransport::event_stream),
       is_chunked_(is_chunked),
       subscription_(std::move(subscription)) {
@@ -79,7 +79,7 @@ void HttpStreamSession::add(std::string_view before, const SharedMessage& messag
 
 bool HttpStreamSession::gather() {
     using State = Subscription::State;
-    while (!is_over_ && !output_.is_full()) {
+    while (!is_over_ && !is_output_full()) {
         if (const SharedMessage message = is_draining_ ? nullptr : subscription_->next()) {
             if (is_event_stream_) {
                 add("id: " + subscription_->cursor()->format() + "\ndata: ", message, "\n\n");
@@ -92,14 +92,9 @@ bool HttpStreamSession::gather() {
         if (state == State::opening || state == State::open) {
             return false;
         }
-        subscription_ =
-            state == State::failed ? nullptr : gateway_->service->resume(std::move(subscription_));
-        if (subscription_) {
-            subscription_->on_ready = [this] { wake(); };
-        } else {
-            is_over_ = true;
-            add_framing(http::make_chunk_last());
-        }
+        subscription_ = nullptr;
+        is_over_ = true;
+        add_framing(http::make_chunk_last());
     }
     return !is_over_;
 }

@@ -1,16 +1,14 @@
 // A watch or event stream as an HTTP response: server-sent events or lines of JSON.
 //
-// A client that reads too slowly doesn't notice more than a delay: the session subscribes again
-// from its cursor and gets what it missed from the history, in parts, or a gap. The body ends
-// properly when the node shuts down or can't go on. What the client sends is ignored.
+// The body ends properly when the node shuts down or can't go on. What the client sends is ignored.
 #pragma once
 
 #include <chrono>
 #include <memory>
 #include <string_view>
 
-#include "server/gateway/http/http_response.h"
-#include "server/gateway/streams/stream_session.h"
+#include "server/connections/http/http_response.h"
+#include "server/connections/streams/stream_session.h"
 #include "server/service/subscription.h"
 
 namespace cairn::server {

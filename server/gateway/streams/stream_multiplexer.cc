@@ -10,9 +10,6 @@
 namespace cairn::server {
 namespace {
 
-// Smaller commands are only counted by their number.
-constexpr std::size_t uncounted_command_bytes_max = 1024;
-
 constexpr std::string_view id_in_use =
     "The id is already in use on this WebSocket; choose another.";
 
@@ -44,14 +41,18 @@ Result<StreamRequest> parse_subscribe(const v1::Subscribe& subscribe, StreamEnco
 
 StreamMultiplexer::StreamMultiplexer(Service& service, Context context,
                                      const MultiplexLimits& limits, StreamEncoding encoding)
-    : service_(service), context_(std::move(context)), limits_(limits), encoding_(encoding) {
+    : service_(service),
+      context_(std::move(context)),
+      limits_(limits),
+      encoding_(encoding),
+      answers_charge_(Use::response, service.open_account(context_)) {
     context_.method = "COMMAND";
-    context_.room = nullptr;  // each command has its own
+    context_.room = {};  // each command has its own
 }
 
-bool StreamMultiplexer::is_short() const {
-    const Memory memory = last_large_.lock();
-    return memory && memory->is_short();
+bool StreamMultiplexer::is_full() const {
+    return answer_bytes_ + formatting_bytes_ > limits_.answer_bytes_max ||
+           (answer_bytes_ > small_buffer_bytes_max && context_.account->is_over(Use::call));
 }
 
 // Room for the largest value in base64.
@@ -65,6 +66,7 @@ void StreamMultiplexer::detach() {
     ready_.clear();
     answers_.clear();
     answer_bytes_ = 0;
+    answers_charge_.set(0);
 }
 
 Awaitable<std::optional<CloseReason>> StreamMultiplexer::receive(std::shared_ptr<void> owner,
@@ -95,12 +97,17 @@ Task StreamMultiplexer::handle(std::shared_ptr<void> owner, std::uint64_t id,
                                v1::ClientMessage& message, std::size_t message_bytes) {
     if (message.has_unsubscribe()) {
         unsubscribe(id);
-    } else if (message.has_subscribe()) {
+        co_return;
+    }
+    if (message.has_subscribe()) {
         co_await subscribe(id, message.subscribe());
-    } else if (const Result<Command> command = admit_command(message, message_bytes)) {
+        co_return;
+    }
+    Result<Command> command = co_await admit_command(message, message_bytes);
+    if (command) {
         commands_.insert(id);
-        spawn(service_.executor(), execute(std::move(owner), *command, std::move(message)),
-              "command");
+        spawn(service_.executor(),
+              execute(std::move(owner), std::move(*command), std::move(message)), "command");
     } else {
         Problem problem = command.error();
         problem.outcome = Outcome::not_applied;
@@ -164,45 +171,47 @@ void StreamMultiplexer::mark_ready(std::uint64_t id) {
 
 // ---- commands
 
-Result<StreamMultiplexer::Command> StreamMultiplexer::admit_command(
-    const v1::ClientMessage& message, std::size_t message_bytes) const {
+Awaitable<Result<StreamMultiplexer::Command>> StreamMultiplexer::admit_command(
+    const v1::ClientMessage& message, std::size_t message_bytes) {
     if (is_in_use(message.id())) {
-        return invalid(id_in_use);
+        co_return invalid(id_in_use);
     }
     if (commands_.size() >= limits_.commands_max) {
-        return Problem{Cause::overloaded, "A WebSocket can have at most " +
-                                              std::to_string(limits_.commands_max) +
-                                              " unfinished commands; wait for responses."};
+        co_return Problem{Cause::overloaded, "A WebSocket can have at most " +
+                                                 std::to_string(limits_.commands_max) +
+                                                 " unfinished commands; wait for responses."};
     }
     Parameters parameters;
     if (!message.timeout().empty()) {
         if (const auto error =
                 parse_parameter({"timeout", message.timeout()}, Input::timeout, parameters)) {
-            return invalid(*error);
+            co_return invalid(*error);
         }
     }
-    const ServiceOptions& options = service_.options();
-    SharedCount::Hold hold = options.commands.take(context_.user(), 1, options.commands_max);
-    if (!hold) {
-        return passing(Cause::overloaded,
-                       "This node has too many unfinished commands; wait for responses.");
+    const bool is_large = message_bytes > small_buffer_bytes_max;
+    Charge call(Use::call, context_.account);
+    if (!call.try_set(call_charge_bytes + (is_large ? 0 : 2 * message_bytes))) {
+        co_return passing(Cause::overloaded,
+                          "This node has too many unfinished commands; wait for responses.");
     }
-    return Command{message.id(), parameters.timeout_ms, message_bytes, std::move(hold)};
+    WaitingCharge write(service_.charges(), Use::write, context_.account);
+    if (is_large) {
+        const bool has_room = co_await write.take(2 * message_bytes);
+        if (!has_room) {
+            co_return passing(Cause::overloaded, too_much_buffered);
+        }
+    }
+    co_return Command{message.id(), parameters.timeout_ms, std::move(call),
+                      Charge(std::move(static_cast<Charge&>(write)))};
 }
 
 Task StreamMultiplexer::execute(std::shared_ptr<void> /*owner*/, Command command,
                                 v1::ClientMessage message) {
     const std::uint64_t id = command.id;
+    WaitingCharge room(service_.charges(), Use::response, context_.account);
     Context context = context_;
     context.timeout_ms = command.timeout_ms;
-    const Memory memory = connection != nullptr
-                              ? std::make_shared<MessageMemory>(*connection, context.user())
-                              : nullptr;
-    context.room = memory.get();
-    if (memory && command.message_bytes > uncounted_command_bytes_max) {
-        memory->hold(2 * command.message_bytes);  // its values, and the command for the log
-        last_large_ = memory;
-    }
+    context.room.charge = &room;
     Guard guard;
     if (!message.idempotency_key().empty()) {
         guard.idempotency_key = message.idempotency_key();
@@ -210,7 +219,7 @@ Task StreamMultiplexer::execute(std::shared_ptr<void> /*owner*/, Command command
     if (message.has_txn()) {
         Transact transaction{std::move(*message.mutable_txn()), std::move(guard)};
         const auto output = co_await service_.call(context, std::move(transaction));
-        co_await reply(id, output, context.receipt, memory);
+        co_await reply(id, output, context.receipt);
         co_return;
     }
     const bool is_read = message.input().has_get();
@@ -220,12 +229,12 @@ Task StreamMultiplexer::execute(std::shared_ptr<void> /*owner*/, Command command
         output = Problem{Cause::overloaded,
                          "Too many unread responses on this WebSocket; read them, then retry."};
     }
-    co_await reply(id, output, context.receipt, memory);
+    co_await reply(id, output, context.receipt);
 }
 
 template <class Output>
 Task StreamMultiplexer::reply(std::uint64_t id, const Result<Output>& output,
-                              const Receipt& receipt, Memory memory) {
+                              const Receipt& receipt) {
     const bool is_large = output && receipt.answer_bytes > Worker::small_result_bytes_max;
     const std::size_t bytes = is_large ? receipt.answer_bytes : 0;
     formatting_bytes_ += bytes;
@@ -237,31 +246,26 @@ Task StreamMultiplexer::reply(std::uint64_t id, const Result<Output>& output,
     std::string message = co_await service_.worker().run(is_large, format);
     formatting_bytes_ -= bytes;
     commands_.erase(id);
-    const bool has_room = memory && output && memory->counts(receipt.answer_bytes);
-    if (memory) {
-        memory->hold(has_room ? message.size() : 0);
-    }
-    if (!has_room && memory == last_large_.lock()) {
-        last_large_.reset();
-    }
-    answer(std::move(message), has_room ? std::move(memory) : nullptr);
+    answer(std::move(message));
 }
 
 // ---- what the client gets
 
-void StreamMultiplexer::answer(std::string message, Memory memory) {
+void StreamMultiplexer::answer(std::string message) {
     if (!is_detached_) {
         message.shrink_to_fit();  // it may wait for a slow client
-        answer_bytes_ += message.size();
-        *held_bytes_ += memory ? 0 : message.size();
-        answers_.emplace_back(
-            new std::string(std::move(message)),
-            [held = held_bytes_, memory = std::move(memory)](const std::string* sent) {
-                *held -= memory ? 0 : sent->size();
-                delete sent;
-            });
+        count_answer(message, 1);
+        answers_.push_back(charged_message(std::make_shared<const std::string>(std::move(message)),
+                                           context_.account));
     }
     on_ready();
+}
+
+void StreamMultiplexer::count_answer(const std::string& message, int change) {
+    const std::size_t bytes = static_cast<std::size_t>(change) * message.size();
+    answer_bytes_ += bytes;
+    answers_charge_.set(answers_charge_.bytes() +
+                        (message.size() <= small_buffer_bytes_max ? bytes : 0));
 }
 
 std::optional<Outgoing> StreamMultiplexer::take() {
@@ -287,7 +291,7 @@ std::optional<Outgoing> StreamMultiplexer::take() {
     }
     Outgoing next{{}, *answers_.front(), answers_.front()};
     answers_.pop_front();
-    answer_bytes_ -= next.rest.size();
+    count_answer(*next.shared, -1);
     return next;
 }
 
@@ -301,8 +305,7 @@ std::optional<Outgoing> StreamMultiplexer::take_from(std::uint64_t id, Channel& 
             std::string_view(*message).substr(encoding_ == StreamEncoding::json ? 1 : 0);
         return Outgoing{id_prefix(id, encoding_), rest, std::move(message)};
     }
-    const Subscription::State state = subscription.state();
-    if (state == Subscription::State::failed || state == Subscription::State::overflowed) {
+    if (subscription.state() == Subscription::State::failed) {
         std::string error =
             error_message(id, subscription.problem(), encoding_, subscription.cursor());
         channels_.erase(id);

@@ -17,9 +17,9 @@
 #include <unordered_map>
 #include <unordered_set>
 
+#include "server/connections/gateway_options.h"
+#include "server/connections/streams/stream_source.h"
 #include "server/gateway/formats/stream_message.h"
-#include "server/gateway/message_memory.h"
-#include "server/gateway/streams/stream_source.h"
 #include "server/service/service.h"
 
 namespace cairn::server::v1 {
@@ -28,13 +28,6 @@ class Subscribe;
 }  // namespace cairn::server::v1
 
 namespace cairn::server {
-
-struct MultiplexLimits {
-    std::size_t subscriptions_max = 1000;  // on one WebSocket
-    std::size_t commands_max = 128;        // unfinished, on one WebSocket
-    // Of unread answers. Beyond it, reads are refused and nothing more is received.
-    std::size_t answer_bytes_max = std::size_t{4} << 20;
-};
 
 class StreamMultiplexer : public StreamSource {
  public:
@@ -50,11 +43,7 @@ class StreamMultiplexer : public StreamSource {
     bool is_busy() const override {
         return !is_detached_ && (is_receiving_ || !commands_.empty() || !answers_.empty());
     }
-    bool is_full() const override {
-        return answer_bytes_ + formatting_bytes_ > limits_.answer_bytes_max;
-    }
-    bool is_short() const override;
-    std::size_t held_bytes() const override { return *held_bytes_; }
+    bool is_full() const override;
     void detach() override;
 
  private:
@@ -66,11 +55,9 @@ class StreamMultiplexer : public StreamSource {
     struct Command {
         std::uint64_t id = 0;
         int timeout_ms = 0;
-        std::size_t message_bytes = 0;
-        SharedCount::Hold hold;  // as one of all commands
+        Charge call;
+        Charge write;  // for the values of a large one, and the command for the log
     };
-    // Null without a connection. It goes with a large answer until that is sent.
-    using Memory = std::shared_ptr<MessageMemory>;
 
     Task handle(std::shared_ptr<void> owner, std::uint64_t id, v1::ClientMessage& message,
                 std::size_t message_bytes);
@@ -79,16 +66,17 @@ class StreamMultiplexer : public StreamSource {
     }
     Task subscribe(std::uint64_t id, const v1::Subscribe& subscribe);
     void unsubscribe(std::uint64_t id);
-    Result<Command> admit_command(const v1::ClientMessage& message,
-                                  std::size_t message_bytes) const;
+    // A large one waits for room, and nothing more is received meanwhile.
+    Awaitable<Result<Command>> admit_command(const v1::ClientMessage& message,
+                                             std::size_t message_bytes);
     Task execute(std::shared_ptr<void> owner, Command command, v1::ClientMessage message);
     template <class Output>
-    Task reply(std::uint64_t id, const Result<Output>& output, const Receipt& receipt,
-               Memory memory);
+    Task reply(std::uint64_t id, const Result<Output>& output, const Receipt& receipt);
 
     void mark_ready(std::uint64_t id);
     std::optional<Outgoing> take_from(std::uint64_t id, Channel& channel);
-    void answer(std::string message, Memory memory = nullptr);
+    void answer(std::string message);
+    void count_answer(const std::string& message, int change);
 
     Service& service_;
     Context context_;  // of the message that is being received
@@ -100,10 +88,8 @@ class StreamMultiplexer : public StreamSource {
     std::deque<std::uint64_t> ready_;             // channels that may have a message, each once
     std::deque<SharedMessage> answers_;
     std::size_t answer_bytes_ = 0;
-    std::size_t formatting_bytes_ = 0;         // of the results that the worker formats
-    std::weak_ptr<MessageMemory> last_large_;  // of the newest large command, while it has any
-    // Of the small answers until they are sent; their deleters decrease it.
-    std::shared_ptr<std::size_t> held_bytes_ = std::make_shared<std::size_t>(0);
+    std::size_t formatting_bytes_ = 0;  // of the results that the worker formats
+    Charge answers_charge_;             // of the small ones
     bool is_receiving_ = false;
     std::atomic<bool> is_detached_ = false;  // the worker reads it
 };

@@ -1,10 +1,10 @@
-#include "server/gateway/http/allowed_origins.h"
+#include "server/connections/http/allowed_origins.h"
 
 #include <string>
 
 #include <doctest/doctest.h>
 
-#include "server/gateway/http/http_types.h"
+#include "server/connections/http/http_types.h"
 
 using namespace cairn::server;
 

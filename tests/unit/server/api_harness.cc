@@ -2,7 +2,7 @@
 
 #include <stdexcept>
 
-#include "server/gateway/connection.h"
+#include "server/connections/connection.h"
 
 namespace cairn::server {
 

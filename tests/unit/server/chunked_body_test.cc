@@ -1,5 +1,5 @@
 // Chunked bodies, cut anywhere. What is refused is tested with the session (http_session_test.cc).
-#include "server/gateway/http/chunked_body.h"
+#include "server/connections/http/chunked_body.h"
 
 #include <string>
 #include <string_view>

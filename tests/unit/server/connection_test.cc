@@ -1,4 +1,4 @@
-#include "server/gateway/connection.h"
+#include "server/connections/connection.h"
 
 #include <boost/asio/ip/address.hpp>
 #include <doctest/doctest.h>

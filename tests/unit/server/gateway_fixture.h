@@ -16,7 +16,7 @@
 #include <doctest/doctest.h>
 
 #include "server/base/coroutine.h"
-#include "server/gateway/gateway.h"
+#include "server/connections/gateway.h"
 #include "tests/unit/server/event_loop.h"
 #include "tests/unit/server/played_node.h"
 

@@ -1,4 +1,4 @@
-#include "server/gateway/formats/json_body.h"
+#include "server/connections/http/json_body.h"
 
 #include <string>
 

@@ -1,4 +1,4 @@
-#include "server/gateway/http/precondition.h"
+#include "server/gateway/formats/precondition.h"
 
 #include <doctest/doctest.h>
 

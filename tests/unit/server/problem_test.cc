@@ -9,8 +9,8 @@
 #include <doctest/doctest.h>
 #include <nlohmann/json.hpp>
 
-#include "server/gateway/http/allowed_origins.h"
-#include "server/gateway/http/http_problem.h"
+#include "server/connections/http/allowed_origins.h"
+#include "server/connections/http/http_problem.h"
 
 namespace {
 

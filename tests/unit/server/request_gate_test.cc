@@ -1,4 +1,4 @@
-#include "server/gateway/http/request_gate.h"
+#include "server/connections/http/request_gate.h"
 
 #include <string>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "server/gateway/http/request_trace.h"
+#include "server/connections/http/request_trace.h"
 
 #include <initializer_list>
 #include <set>

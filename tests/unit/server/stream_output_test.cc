@@ -1,4 +1,4 @@
-#include "server/gateway/streams/stream_output.h"
+#include "server/connections/streams/stream_output.h"
 
 #include <algorithm>
 #include <cstddef>

@@ -1,4 +1,4 @@
-#include "server/gateway/http/stream_transport.h"
+#include "server/gateway/streams/stream_transport.h"
 
 #include <string_view>
 #include <utility>

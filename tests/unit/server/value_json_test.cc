@@ -13,8 +13,8 @@
 #include "server/base/find_byte.h"
 #include "server/base/json_text.h"
 #include "server/base/version.h"
+#include "server/connections/http/json_body.h"
 #include "server/gateway/formats/cluster_json.h"
-#include "server/gateway/formats/json_body.h"
 
 namespace {
 

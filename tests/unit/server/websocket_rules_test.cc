@@ -7,7 +7,7 @@
 
 #include <doctest/doctest.h>
 
-#include "server/gateway/streams/frame_guard.h"
+#include "server/connections/streams/frame_guard.h"
 #include "tests/unit/server/websocket_testing.h"
 
 namespace cairn::server {

@@ -1,0 +1,51 @@
+// The charge of one connection. Connections are also counted, because each needs a file, and users
+// share their number by the same rule as bytes.
+//
+// For one thread at a time.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+#include "server/budget/charge.h"
+
+namespace cairn::server {
+
+inline constexpr std::string_view too_many_connections_detail =
+    "This node has too many connections (--max-connections); use another node.";
+
+// With its small buffers.
+constexpr std::size_t connection_charge_bytes(bool has_tls) {
+    return std::size_t{has_tls ? 40U : 20U} << 10U;
+}
+
+class ConnectionSlot {
+ public:
+    // Whom the account stands for.
+    enum class Owner : std::uint8_t { address, token, strangers };
+
+    ConnectionSlot() = default;
+    ConnectionSlot(ConnectionSlot&&) noexcept = default;
+    ConnectionSlot& operator=(ConnectionSlot&&) = delete;
+    ~ConnectionSlot();
+
+    bool is_taken() const { return charge_.bytes() > 0; }
+    // Of the last take(), also if that failed.
+    const SharedAccount& account() const { return charge_.account(); }
+    // Counts the connection for this account from now on. If that is one too many, it counts for
+    // nobody, and this returns why, with static storage.
+    std::optional<std::string_view> take(const SharedAccount& account, Owner owner,
+                                         std::uint64_t address_key, bool has_tls);
+
+ private:
+    // These need the pool's mutex.
+    std::optional<std::string_view> refusal(Owner owner) const;
+    void count(int change) const;
+
+    Charge charge_{Use::connection};
+    std::uint64_t address_key_ = 0;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,71 @@
+#include "server/connections/client_socket.h"
+
+#include <algorithm>
+#include <cerrno>
+#include <span>
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/socket.h>
+
+namespace cairn::server {
+
+std::size_t ClientSocket::read_some(const net::mutable_buffer& into, error_code& error) {
+    if (!tls_) {
+        return socket_.read_some(into, error);
+    }
+    const std::size_t bytes =
+        tls_->read(std::span(static_cast<char*>(into.data()), into.size()), error);
+    is_drained_ = error == net::error::would_block;
+    return bytes;
+}
+
+void ClientSocket::peek(error_code& error) {
+    char byte = 0;
+    if (tls_) {
+        tls_->peek(error);
+        is_drained_ = error == net::error::would_block;
+    } else {
+        socket_.receive(net::buffer(&byte, 1), MSG_PEEK, error);
+    }
+}
+
+// TLS can have something to send before it can read, and the reverse.
+Socket::wait_type ClientSocket::wait_for(Socket::wait_type type) const {
+    const bool is_blocked_reader = type == Socket::wait_read && tls_ && is_drained_;
+    return is_blocked_reader && tls_->wants_write() ? Socket::wait_write : type;
+}
+
+void ClientSocket::keep_alive(int timeout_ms) {
+    const auto set = [this](int level, int option, int value) {
+        return ::setsockopt(socket_.native_handle(), level, option, &value, sizeof value) == 0;
+    };
+    if (!set(SOL_SOCKET, SO_KEEPALIVE, 1) ||
+        !set(IPPROTO_TCP, TCP_KEEPIDLE, std::max(timeout_ms / 2000, 1)) ||
+        !set(IPPROTO_TCP, TCP_KEEPINTVL, std::max(timeout_ms / 6000, 1)) ||
+        !set(IPPROTO_TCP, TCP_USER_TIMEOUT, timeout_ms)) {
+        spdlog::debug("can't set TCP keepalive for a client: errno {}", errno);
+    }
+}
+
+void ClientSocket::shutdown_send() {
+    if (tls_) {
+        tls_->shut_down();
+    }
+    error_code ignored;  // the connection is over in any case
+    socket_.shutdown(Socket::shutdown_send, ignored);
+}
+
+void ClientSocket::cancel() {
+    error_code ignored;  // nothing may be pending
+    socket_.cancel(ignored);
+}
+
+// The session must not use the file descriptor any more, which can soon be another connection's.
+void ClientSocket::close() {
+    tls_.reset();
+    error_code ignored;  // it is closed in any case
+    socket_.close(ignored);
+}
+
+}  // namespace cairn::server

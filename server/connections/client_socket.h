@@ -1,0 +1,171 @@
+// The connection of a client, with or without TLS.
+//
+// Used on the gateway thread. Has the functions of an Asio socket that the sessions need,
+// with the same meaning. Without TLS they are those of the socket itself.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <boost/asio/buffer.hpp>
+#include <boost/asio/compose.hpp>
+#include <boost/asio/post.hpp>
+#include <sys/uio.h>
+
+#include "raft/peers/tls.h"
+#include "server/base/coroutine.h"
+#include "server/budget/connection_slot.h"
+
+namespace cairn::server {
+
+class ClientSocket {
+ public:
+    using executor_type = Executor;
+    using error_code = boost::system::error_code;
+
+    // `socket` is non-blocking.
+    ClientSocket(Socket socket, const net::ip::tcp::endpoint& remote)
+        : socket_(std::move(socket)), remote_(remote) {}
+
+    // `tls` has finished its handshake.
+    void secure(std::unique_ptr<raft::TlsSession> tls) { tls_ = std::move(tls); }
+    // It goes with the socket from one session to the next.
+    ConnectionSlot& slot() { return slot_; }
+    const ConnectionSlot& slot() const { return slot_; }
+
+    Executor get_executor() { return socket_.get_executor(); }
+    // The socket below.
+    Socket& plain() { return socket_; }
+    // Also after the client has disconnected, and after a move.
+    const net::ip::tcp::endpoint& remote() const { return remote_; }
+    bool is_secure() const { return tls_ != nullptr; }
+    // Of the client's verified certificate; empty: none.
+    std::string common_name() const { return tls_ ? tls_->peer_common_name() : std::string(); }
+    // For a connection that may be silent for ever: the kernel ends it when the client's machine
+    // hasn't answered for this long.
+    void keep_alive(int timeout_ms);
+
+    // What is possible now; otherwise would_block.
+    std::size_t read_some(const net::mutable_buffer& into, error_code& error);
+    template <class Buffers>
+    std::size_t write_some(const Buffers& from, error_code& error) {
+        if (!tls_) {
+            return socket_.write_some(from, error);
+        }
+        std::vector<iovec> parts;
+        for (auto part = net::buffer_sequence_begin(from); part != net::buffer_sequence_end(from);
+             ++part) {
+            const net::const_buffer buffer(*part);
+            parts.push_back({const_cast<void*>(buffer.data()), buffer.size()});  // only read
+        }
+        return tls_->write(parts, error);
+    }
+    // Whether the client has closed the connection, after it became readable. would_block: it sent
+    // something that isn't for the program.
+    void peek(error_code& error);
+
+    // With would_block before: waits until the same call can go on.
+    template <class Token>
+    auto async_wait(Socket::wait_type type, Token&& token) {
+        return net::async_initiate<Token, void(error_code)>(
+            [this, type](auto handler) {
+                if (type == Socket::wait_read && has_read_ahead()) {
+                    net::post(socket_.get_executor(), [handler = std::move(handler)]() mutable {
+                        std::move(handler)(error_code());
+                    });
+                } else {
+                    socket_.async_wait(wait_for(type), std::move(handler));
+                }
+            },
+            token);
+    }
+
+    template <class Buffers, class Token>
+    auto async_read_some(const Buffers& into, Token&& token) {
+        return start<Reading>(into, std::forward<Token>(token));
+    }
+    template <class Buffers, class Token>
+    auto async_write_some(const Buffers& from, Token&& token) {
+        return start<Writing>(from, std::forward<Token>(token));
+    }
+
+    // Sends no more.
+    void shutdown_send();
+    void cancel();
+    void close();
+
+ private:
+    struct Reading {
+        static constexpr auto readiness = Socket::wait_read;
+        static std::size_t run(ClientSocket& socket, const auto& buffers, error_code& error) {
+            return socket.read_some(*net::buffer_sequence_begin(buffers), error);
+        }
+        static void run_plain(Socket& socket, const auto& buffers, auto handler) {
+            socket.async_read_some(buffers, std::move(handler));
+        }
+    };
+    struct Writing {
+        static constexpr auto readiness = Socket::wait_write;
+        static std::size_t run(ClientSocket& socket, const auto& buffers, error_code& error) {
+            return socket.write_some(buffers, error);
+        }
+        static void run_plain(Socket& socket, const auto& buffers, auto handler) {
+            socket.async_write_some(buffers, std::move(handler));
+        }
+    };
+
+    // Tries and waits until something was read or written. A busy client's next request is often
+    // there already, which saves the wait.
+    template <class Direction, class Buffers>
+    struct Operation {
+        ClientSocket& socket;
+        Buffers buffers;
+        enum class State { trying, waiting, over } state = State::trying;
+        error_code error = {};
+        std::size_t bytes = 0;
+
+        void operator()(auto& self, const error_code& failure = {}) {
+            if (state != State::over) {
+                error = failure;
+                bytes = error ? 0 : Direction::run(socket, buffers, error);
+            }
+            if (error == net::error::would_block) {
+                state = State::waiting;
+                socket.async_wait(Direction::readiness, std::move(self));
+            } else if (state == State::trying) {  // never completes within the call that began it
+                state = State::over;
+                net::post(socket.get_executor(), std::move(self));
+            } else {
+                self.complete(error, bytes);
+            }
+        }
+    };
+
+    template <class Direction, class Buffers, class Token>
+    auto start(const Buffers& buffers, Token&& token) {
+        return net::async_initiate<Token, void(error_code, std::size_t)>(
+            [this](auto handler, const Buffers& all) {
+                if (!tls_) {
+                    Direction::run_plain(socket_, all, std::move(handler));
+                } else {
+                    net::async_compose<decltype(handler), void(error_code, std::size_t)>(
+                        Operation<Direction, Buffers>{*this, all}, handler, socket_);
+                }
+            },
+            token, buffers);
+    }
+
+    Socket::wait_type wait_for(Socket::wait_type type) const;
+    bool has_read_ahead() const { return tls_ && !is_drained_ && tls_->has_pending(); }
+
+    Socket socket_;
+    net::ip::tcp::endpoint remote_;
+    ConnectionSlot slot_;
+    std::unique_ptr<raft::TlsSession> tls_;  // null also after close()
+    bool is_drained_ = false;                // the last read would have blocked
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,96 @@
+#include "server/connections/connection.h"
+
+#include <utility>
+
+#include "server/base/address.h"
+
+namespace cairn::server {
+
+std::uint64_t address_key(const net::ip::address& address) {
+    // Not the start of any IPv6 address in use.
+    constexpr std::uint64_t ipv4_prefix = std::uint64_t{0xffff'ffff} << 32U;
+    if (address.is_v4()) {
+        return ipv4_prefix | address.to_v4().to_uint();
+    }
+    const net::ip::address_v6 ipv6 = address.to_v6();
+    if (ipv6.is_v4_mapped()) {
+        return address_key(net::ip::make_address_v4(net::ip::v4_mapped, ipv6));
+    }
+    const net::ip::address_v6::bytes_type bytes = ipv6.to_bytes();
+    std::uint64_t network = 0;
+    for (std::size_t i = 0; i < sizeof network; ++i) {
+        network = network << 8U | bytes[i];
+    }
+    return network;
+}
+
+Problem too_many_connections(std::string_view detail) {
+    Problem problem = passing(Cause::overloaded, detail, Reason::too_many_connections);
+    problem.outcome = Outcome::not_applied;
+    return problem;
+}
+
+Connection::Connection(std::shared_ptr<GatewayState> gateway, ClientSocket socket)
+    : gateway_(std::move(gateway)),
+      socket_(std::move(socket)),
+      account_(socket_.slot().account()),
+      place_(gateway_->connections.size()) {
+    gateway_->connections.push_back(this);
+    gateway_->statistics->connections.set(gateway_->connections.size());
+    if (!socket_.slot().is_taken()) {
+        gateway_->excess.enter(excess_place_, ExcessConnections::Purpose::unknown);
+    }
+}
+
+Connection::~Connection() {
+    std::vector<Connection*>& all = gateway_->connections;
+    all[place_] = all.back();
+    all[place_]->place_ = place_;
+    all.pop_back();
+    gateway_->statistics->connections.set(all.size());
+    if (all.empty() && gateway_->on_empty) {
+        gateway_->on_empty();
+    }
+}
+
+std::optional<Problem> Connection::change_slot(const Context& context,
+                                               ExcessConnections::Purpose purpose) {
+    const bool was_taken = socket_.slot().is_taken();
+    account_ = context.account;
+    if (const auto refusal = take_slot_for(context, gateway_->options, socket_); !refusal) {
+        excess_place_.unlink();
+    } else if (!gateway_->excess.enter(excess_place_, purpose)) {
+        gateway_->statistics->connections_refused.add();
+        return too_many_connections(*refusal);
+    }
+    gateway_->statistics->connections_accepted.add(was_taken ? 0 : 1);
+    return std::nullopt;
+}
+
+std::optional<std::string_view> take_slot_for(const Context& context, const GatewayOptions& options,
+                                              ClientSocket& socket) {
+    using Owner = ConnectionSlot::Owner;
+    const Caller::State state = context.caller.state();
+    const Owner owner = state == Caller::State::anyone  ? Owner::address
+                        : state == Caller::State::known ? Owner::token
+                                                        : Owner::strangers;
+    return socket.slot().take(context.account, owner, context.address_key, options.tls != nullptr);
+}
+
+void write_access_line(Connection& connection, AccessLine line, int status) {
+    const GatewayState& gateway = connection.gateway();
+    const NodeView& view = gateway.service->view();
+    const std::string remote = connection.remote_text();
+    line.time = std::chrono::system_clock::now();
+    line.remote = remote;
+    line.status = status;
+    line.node = view.node;
+    line.index = line.index != 0 ? line.index : view.applied_index.load(std::memory_order_relaxed);
+    gateway.options.access_log->write(line);
+}
+
+std::string Connection::remote_text() const {
+    return Address{remote().address().to_string(), remote().port()}.text();
+}
+
+}  // namespace cairn::server

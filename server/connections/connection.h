@@ -1,0 +1,167 @@
+// What all connections of one gateway have in common.
+//
+// Used on the gateway thread. Its coroutines keep a connection alive, and all connections keep
+// the GatewayState alive, even after the end of the gateway. Connections have no timers: the
+// gateway checks their deadlines a few times per second.
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include <boost/asio/buffer.hpp>
+
+#include "server/base/coroutine.h"
+#include "server/base/random_number.h"
+#include "server/budget/pool.h"
+#include "server/connections/client_socket.h"
+#include "server/connections/excess_connections.h"
+#include "server/connections/gateway_options.h"
+#include "server/connections/http/request_trace.h"
+#include "server/connections/streams/send_turns.h"
+#include "server/observe/access_log.h"
+#include "server/service/service.h"
+
+namespace cairn::server {
+
+using TimePoint = std::chrono::steady_clock::time_point;
+
+class Connection;
+
+// What the connections of one client have in common: the IPv4 address, or the first 64 bits of an
+// IPv6 address, since a client usually has all of those. An IPv4-mapped IPv6 address counts as
+// IPv4.
+std::uint64_t address_key(const net::ip::address& address);
+
+Problem too_many_connections(std::string_view reason);
+
+struct GatewayState : std::enable_shared_from_this<GatewayState> {
+    GatewayState(std::shared_ptr<Service> of_thread, const GatewayOptions& gateway_options)
+        : executor(of_thread->executor()),
+          service(std::move(of_thread)),
+          options(gateway_options),
+          turns(
+              [this] { net::post(executor, [self = shared_from_this()] { self->turns.run(); }); }),
+          excess(options.excess_places) {}
+
+    bool is_draining() const { return draining || service->is_draining(); }
+
+    Executor executor;
+    const std::shared_ptr<Service> service;
+    const GatewayOptions options;
+    const std::shared_ptr<GatewayStatistics> statistics = service->statistics();
+    SendTurns turns;                       // of the streams
+    std::vector<Connection*> connections;  // in no order
+    std::list<Connection*> handshakes;     // of TLS, the oldest first
+    ExcessConnections excess;
+    // Of the last sweep, which is exact enough for deadlines.
+    TimePoint now = std::chrono::steady_clock::now();
+    RequestIds request_ids{random_number()};
+    // For one call at a time, so that idle connections need no buffers.
+    std::vector<net::const_buffer> outgoing_buffers;
+    bool draining = false;
+    std::function<void()> on_empty;  // called at the end of the last connection
+};
+
+// What a port speaks. For any thread.
+struct FrontEnd {
+    std::string_view protocols;  // see TlsSession::set_protocols()
+    // Serves a new connection on its gateway's thread, after the TLS handshake if there is one.
+    std::function<void(std::shared_ptr<GatewayState> gateway, ClientSocket socket)> start;
+};
+
+class Connection {
+ public:
+    Connection(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
+    virtual ~Connection();
+    Connection(const Connection&) = delete;
+    Connection& operator=(const Connection&) = delete;
+
+    // Ends it at once. Destroys nothing before the next turn of the event loop.
+    virtual void close() {
+        is_closed_ = true;
+        socket_.close();
+    }
+    // Called after its deadline.
+    virtual void expire() { close(); }
+    // It is beyond the limit, and its place is needed or its time is over.
+    virtual void turn_away() { close(); }
+    // Memory is short.
+    virtual void evict(const Pressure& pressure) {
+        if (!is_closed_ && pressure.cuts(*account(), waiting_since_)) {
+            close();
+        }
+    }
+    // Finishes the request in progress, then ends it.
+    virtual void drain() = 0;
+    // The tokens have changed: ends it if its client isn't admitted any more.
+    virtual void review_access() {}
+
+    GatewayState& gateway() const { return *gateway_; }
+    ClientSocket& socket() { return socket_; }
+    const net::ip::tcp::endpoint& remote() const { return socket_.remote(); }
+    std::string remote_text() const;  // address and port
+    bool is_closed() const { return is_closed_; }
+    // Of its last request, or of its address before the first.
+    const SharedAccount& account() const { return account_; }
+
+    // While it holds memory for a client that has to send or take more: called at the beginning,
+    // and whenever the client has.
+    void wait_for_client() { waiting_since_ = gateway_->now; }
+    void stop_waiting_for_client() { waiting_since_ = TimePoint::max(); }
+
+    TimePoint deadline() const { return deadline_; }
+    void set_deadline(std::chrono::milliseconds from_now) { deadline_ = gateway_->now + from_now; }
+    void set_deadline_at(TimePoint at) { deadline_ = at; }
+    // For sending this much.
+    void set_write_deadline(std::size_t bytes) {
+        const GatewayOptions& options = gateway_->options;
+        set_deadline(std::chrono::milliseconds(options.write_timeout_ms) + options.time_for(bytes));
+    }
+    void clear_deadline() { deadline_ = TimePoint::max(); }
+
+ protected:
+    // Counts the connection for the user of a request. If that is one too many, it loses its slot
+    // and must end after the response, and this returns why unless the purpose is served anyway.
+    template <class GetPurpose>
+    std::optional<Problem> take_slot(Context& context, GetPurpose purpose) {
+        const bool is_unchanged =
+            gateway_->service->open_account(context) == account_ && socket_.slot().is_taken();
+        return is_unchanged ? std::nullopt : change_slot(context, purpose());
+    }
+    // Another session takes over the socket.
+    ClientSocket hand_over() {
+        excess_place_.unlink();
+        return std::move(socket_);
+    }
+
+    std::shared_ptr<GatewayState> gateway_;
+    ClientSocket socket_;
+
+ private:
+    std::optional<Problem> change_slot(const Context& context, ExcessConnections::Purpose purpose);
+
+    SharedAccount account_;
+    ExcessConnections::Place excess_place_{*this};
+    TimePoint waiting_since_ = TimePoint::max();
+    std::size_t place_;  // in gateway_->connections
+    TimePoint deadline_ = TimePoint::max();
+    bool is_closed_ = false;
+};
+
+// Counts a socket for the context's account. Returns why not, with static storage.
+std::optional<std::string_view> take_slot_for(const Context& context, const GatewayOptions& options,
+                                              ClientSocket& socket);
+
+// If there is an access log. `line` has what only the request knows.
+void write_access_line(Connection& connection, AccessLine line, int status);
+
+}  // namespace cairn::server

@@ -1,0 +1,39 @@
+// Where an HTTP request has its secrets.
+//
+// Pure functions for any thread. The results are views of the request, and may be anything.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "server/connections/http/http_types.h"
+#include "server/service/caller.h"
+
+namespace cairn::server {
+
+inline constexpr std::string_view login_cookie = "cairn_login";
+
+// The token in Authorization, or in a subprotocol of a WebSocket.
+std::optional<std::string_view> credentials_of(const HttpRequest& request);
+
+// The cookie of POST /v1/session, if it is a login that the caller's node knows; otherwise empty.
+std::string_view login_of(const HttpRequest& request, const Caller& caller);
+
+// The certificate of a connection. A browser presents it for whatever page makes the request, like
+// a cookie. So it counts only for requests of programs, and of this node's own pages.
+class ClientCertificate {
+ public:
+    // Empty: the client has none.
+    explicit ClientCertificate(std::string common_name) : common_name_(std::move(common_name)) {}
+
+    // Before each Caller::identify(), always with the same caller.
+    void apply(const HttpRequest& request, Caller& caller);
+
+ private:
+    std::string common_name_;
+    bool is_applied_ = false;
+};
+
+}  // namespace cairn::server

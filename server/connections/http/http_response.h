@@ -1,0 +1,72 @@
+// What a route returns, and how it is written for the socket.
+//
+// For any thread, unless it has a subscription.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include <boost/beast/http/message.hpp>
+
+#include "server/connections/http/http_problem.h"
+#include "server/service/subscription.h"
+
+namespace cairn::server {
+
+namespace http = boost::beast::http;
+
+// It is small, because several coroutines pass it on and keep room for it while they wait.
+class HttpResponse {
+ public:
+    HttpResponse() = default;
+    explicit HttpResponse(std::string json) : body(std::move(json)) {}
+    // Implicit, so that a route can return a problem.
+    HttpResponse(HttpProblem http_problem)
+        : status(http_problem.status),
+          problem(std::make_unique<HttpProblem>(std::move(http_problem))) {}
+    HttpResponse(Problem of_service) : HttpResponse(HttpProblem(std::move(of_service))) {}
+
+    // Control characters become spaces, so that no value can end its line.
+    void add_header(std::string_view name, std::string_view value);
+    void add_header(std::string_view name, std::uint64_t number);
+    // Adds the header ETag: "42", with the quotes.
+    void set_entity_tag(std::uint64_t index);
+    // Makes the body and the headers of `problem`.
+    void render_problem();
+    // Its headers. The rest is set when it is sent.
+    http::response_header<>& head();
+
+    int status = 200;                                    // 101: the connection becomes a WebSocket
+    std::string_view content_type = "application/json";  // static storage
+    std::string body;
+    std::unique_ptr<HttpProblem> problem;  // null: none
+    // Instead of the body: pieces to send, or the messages of a stream. A WebSocket without a
+    // subscription is that of GET /v1/stream.
+    std::shared_ptr<const Download> download;
+    std::unique_ptr<Subscription> subscription;
+    bool close = false;       // end the connection after this response
+    bool is_chunked = false;  // the body has, or will have, the framing of chunks
+
+ private:
+    std::unique_ptr<http::response_header<>> head_;  // once it is needed
+};
+
+// Appends the head of a response with a body or download. RFC 9110 §6.4.1: the body of some
+// statuses must be empty.
+void append_head(HttpResponse& response, std::string& out);
+
+// Appends the head of a response whose body has no known length: in chunks, or until the connection
+// ends.
+void append_endless_head(HttpResponse& response, bool is_chunked, std::string& out);
+
+// The head and the body of a last response, for a connection that has no session.
+std::string last_response_bytes(HttpResponse response);
+
+// The current time for the Date header: "Sun, 06 Nov 1994 08:49:37 GMT". Valid until the thread's
+// next call.
+std::string_view http_date();
+
+}  // namespace cairn::server

@@ -1,0 +1,334 @@
+#include "server/connections/http/json_body.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include <google/protobuf/util/json_util.h>
+#include <nlohmann/json.hpp>
+
+#include "fsm/text.h"
+#include "server/base/base64.h"
+#include "server/base/duration.h"
+#include "server/base/find_byte.h"
+#include "server/connections/http/json_hints.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr std::size_t depth_max = 8;  // twice what any request needs
+
+// protobuf accepts prev_index for prevIndex.
+std::string json_name(std::string_view name) {
+    std::string result;
+    bool starts_word = false;
+    for (const char c : name) {
+        if (c != '_') {
+            const bool is_lower = c >= 'a' && c <= 'z';
+            result += starts_word && is_lower ? static_cast<char>(c - 'a' + 'A') : c;
+        }
+        starts_word = c == '_';
+    }
+    return result;
+}
+
+// A SAX handler for nlohmann::json, which names its functions. They return whether to go on.
+class JsonReader {
+ public:
+    explicit JsonReader(std::size_t values_max) : values_max_(values_max) {}
+
+    nlohmann::json document;
+    CheckedJson result;
+
+    bool null() { return add(nullptr) != nullptr; }
+    bool boolean(bool value) { return add(value) != nullptr; }
+    bool number_integer(nlohmann::json::number_integer_t value) { return add(value) != nullptr; }
+    bool number_float(nlohmann::json::number_float_t value, const std::string&) {
+        return add(value) != nullptr;
+    }
+    bool string(std::string& value) { return add(std::move(value)) != nullptr; }
+    bool binary(nlohmann::json::binary_t&) { return false; }  // not in text
+    bool start_array(std::size_t) { return begin(nlohmann::json::array()); }
+    bool end_array() { return end(); }
+    bool start_object(std::size_t) { return begin(nlohmann::json::object()); }
+    bool end_object() { return end(); }
+
+    bool number_unsigned(nlohmann::json::number_unsigned_t value) {
+        if (is_id_ && open_.size() == 1) {
+            result.id = value;
+        }
+        return add(value) != nullptr;
+    }
+
+    bool key(std::string& name) {
+        const std::string same_name = json_name(name);
+        const bool is_twice = !open_.back().names.insert(same_name).second;
+        if (is_twice) {
+            result.fault = "has the member " + shown(name) + " more than once";
+        }
+        const bool names_id = open_.size() == 1 && same_name == "id";
+        if (names_id && is_twice) {
+            result.id.reset();
+        }
+        is_id_ = names_id && !is_twice;
+        key_ = std::move(name);
+        return true;
+    }
+
+    bool parse_error(std::size_t position, const std::string&, const nlohmann::json::exception&) {
+        result.id.reset();
+        return fail("is not valid JSON in UTF-8 (at byte " + std::to_string(position) + ")");
+    }
+
+ private:
+    struct Open {
+        nlohmann::json* value = nullptr;
+        std::set<std::string> names;  // of its members, as json_name() spells them
+    };
+
+    bool fail(std::string fault) {
+        result.fault = std::move(fault);
+        return false;
+    }
+
+    // Returns the value's place in the document; null if there are too many values.
+    nlohmann::json* add(nlohmann::json value) {
+        if (++values_ > values_max_) {
+            fail("has more than " + std::to_string(values_max_) + " values");
+            return nullptr;
+        }
+        if (open_.empty()) {
+            document = std::move(value);
+            return &document;
+        }
+        nlohmann::json& parent = *open_.back().value;
+        if (parent.is_object()) {
+            return &(parent[key_] = std::move(value));
+        }
+        parent.push_back(std::move(value));
+        return &parent.back();
+    }
+
+    bool begin(nlohmann::json empty) {
+        if (open_.size() == depth_max) {
+            return fail("is nested more than " + std::to_string(depth_max) + " levels deep");
+        }
+        open_.push_back({.value = add(std::move(empty))});
+        return open_.back().value != nullptr;
+    }
+
+    bool end() {
+        open_.pop_back();
+        return true;
+    }
+
+    const std::size_t values_max_;
+    std::size_t values_ = 0;
+    std::vector<Open> open_;  // the enclosing objects and lists
+    std::string key_;         // of the next value
+    bool is_id_ = false;      // whether that is the id
+};
+
+JsonReader read_json(std::string_view text, std::size_t values_max) {
+    JsonReader reader(values_max);
+    // The parser ignores everything after a NUL.
+    if (text.find('\0') != std::string_view::npos) {
+        reader.result.fault = "is not valid JSON: it contains a NUL byte";
+    } else {
+        nlohmann::json::sax_parse(text.begin(), text.end(), &reader);
+    }
+    return reader;
+}
+
+void skip_json_space(std::string_view& text) {
+    const auto is_space = [](char c) { return c == ' ' || c == '\t' || c == '\n' || c == '\r'; };
+    text = {std::ranges::find_if_not(text, is_space), text.end()};
+}
+
+// Removes `token` and the white space after it from the front.
+bool take(std::string_view& text, std::string_view token) {
+    if (text.substr(0, token.size()) != token) {
+        return false;
+    }
+    text.remove_prefix(token.size());
+    skip_json_space(text);
+    return true;
+}
+
+// Reads {"value":"text without escapes"} or {"value_base64":"…"}, the body of most writes, several
+// times as fast as the parser. False if it is anything else, valid or not.
+bool parse_plain_body(std::string_view body, std::string& value) {
+    skip_json_space(body);
+    const bool is_object = take(body, "{");
+    const bool is_base64 = take(body, "\"value_base64\"");
+    if (!is_object || (!is_base64 && !take(body, "\"value\"")) || !take(body, ":") ||
+        body.empty() || body.front() != '"') {
+        return false;
+    }
+    body.remove_prefix(1);
+    const auto text = body.substr(0, find_byte(body, needs_json_escape));
+    body.remove_prefix(text.size());
+    if (!take(body, "\"") || !take(body, "}") || !body.empty()) {
+        return false;
+    }
+    if (is_base64) {
+        return decode_base64(text, value);
+    }
+    value.assign(text);
+    return fsm::is_valid_utf8(text);
+}
+
+std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& member, Put& body) {
+    if (name == "prev_index") {
+        if (!member.is_number_unsigned()) {
+            return invalid("\"prev_index\" must be a whole number from 0 to 18446744073709551615.");
+        }
+        body.prev_index = member.get<fsm::Index>();
+        return std::nullopt;
+    }
+    if (name == "create" || name == "keep_expiry") {
+        if (!member.is_boolean()) {
+            return invalid('"' + name + "\" must be true or false.");
+        }
+        (name == "create" ? body.create : body.keep_expiry) = member.get<bool>();
+        return std::nullopt;
+    }
+    if (name != "value" && name != "value_base64" && name != "ttl") {
+        return invalid(
+            "The body has an unknown member " + shown(name) +
+                "; supported: value, value_base64, ttl, prev_index, create, lease, lease_base64, "
+                "keep_expiry.",
+            Reason::unknown_member);
+    }
+    if (!member.is_string()) {
+        return invalid(name == "value" ? value_member_error(member)
+                       : name == "ttl" ? ttl_member_error(member)
+                                       : base64_member_error(name, member));
+    }
+    auto& text = member.get_ref<std::string&>();
+    if (name == "value") {
+        body.value = std::move(text);
+    } else if (name == "ttl") {
+        body.ttl_ns = parse_duration(text);
+        return body.ttl_ns ? std::nullopt : std::optional(invalid(ttl_error(text)));
+    } else if (!decode_base64(text, body.value)) {
+        return invalid(base64_member_error(name, member));
+    }
+    return std::nullopt;
+}
+
+}  // namespace
+
+CheckedJson check_json(std::string_view text, std::size_t values_max) {
+    return read_json(text, values_max).result;
+}
+
+nlohmann::json parse_json_body(std::string_view body, std::string& fault, std::size_t values_max) {
+    JsonReader reader = read_json(body, values_max);
+    fault = std::move(reader.result.fault);
+    return fault.empty() ? std::move(reader.document)
+                         : nlohmann::json(nlohmann::json::value_t::discarded);
+}
+
+std::optional<std::string> parse_protobuf_json(std::string_view text,
+                                               google::protobuf::Message& message) {
+    constexpr std::size_t reason_bytes_max = 200;
+    const auto status =
+        google::protobuf::util::JsonStringToMessage({text.data(), text.size()}, &message);
+    if (status.ok()) {
+        return std::nullopt;
+    }
+    return std::string(status.message().data(),
+                       std::min<std::size_t>(status.message().size(), reason_bytes_max));
+}
+
+std::optional<std::string> take_bytes_member(nlohmann::json& object, const std::string& key) {
+    const bool is_text = object.contains(key);
+    const auto member = object.find(is_text ? key : key + "_base64");
+    if (member == object.end() || !member->is_string() ||
+        (is_text && object.contains(key + "_base64"))) {
+        return std::nullopt;
+    }
+    std::string bytes;
+    if (is_text) {
+        bytes = std::move(member->get_ref<std::string&>());
+    } else if (!decode_base64(member->get_ref<const std::string&>(), bytes)) {
+        return std::nullopt;
+    }
+    object.erase(member);
+    return bytes;
+}
+
+std::optional<Problem> parse_put_body(std::string_view body, Put& result) {
+    if (parse_plain_body(body, result.value)) {
+        return std::nullopt;
+    }
+    if (body.empty()) {
+        return invalid("The body is empty; send a JSON object such as {\"value\":\"text\"}.");
+    }
+    std::string fault;
+    nlohmann::json json = parse_json_body(body, fault);
+    if (!fault.empty()) {
+        const bool is_document =
+            fault.starts_with("has more than") || fault.starts_with("is nested");
+        return invalid(
+            "The body " + fault + "." +
+            (is_document ? " To store a JSON document as it is, PUT it to /v1/raw/NAME." : ""));
+    }
+    if (!json.is_object()) {
+        return invalid("The body must be a JSON object.");
+    }
+    return parse_put_members(json, result);
+}
+
+std::optional<Problem> parse_put_members(nlohmann::json& object, Put& result) {
+    result = {};
+    if (object.contains("lease") || object.contains("lease_base64")) {
+        result.lease = take_bytes_member(object, "lease").value_or("");
+        if (!fsm::is_storable_name(result.lease)) {
+            return invalid(
+                find_base64_error(object, "lease")
+                    .value_or(
+                        "\"lease\" must be the name of a value: a string of 1 to 4096 bytes, or "
+                        "\"lease_base64\" instead."));
+        }
+    }
+    for (auto& [name, member] : object.items()) {
+        if (auto error = take_put_member(name, member, result)) {
+            return error;
+        }
+    }
+    if (object.contains("value") == object.contains("value_base64")) {
+        return invalid(
+            object.contains("value")
+                ? "The body has both \"value\" and \"value_base64\"; send only one of them."
+                : "The body has no \"value\" (text) or \"value_base64\" (any bytes).");
+    }
+    return std::nullopt;
+}
+
+std::optional<std::string> parse_touch_body(std::string_view body, std::int64_t& ttl_ns) {
+    std::string fault;
+    const nlohmann::json json = parse_json_body(body, fault);
+    if (!fault.empty()) {
+        return "The body " + fault + ".";
+    }
+    if (!json.is_object() || json.size() != 1 || !json.contains("ttl")) {
+        return "The body must be {\"ttl\":\"30s\"}.";
+    }
+    if (!json["ttl"].is_string()) {
+        return ttl_member_error(json["ttl"]);
+    }
+    const std::string text = json["ttl"];
+    ttl_ns = parse_duration(text).value_or(0);
+    return ttl_ns != 0 ? std::nullopt : std::optional(ttl_error(text));
+}
+
+std::string ttl_error(std::string_view text) {
+    const std::string seconds = std::string(text) + "s";
+    return "ttl must be a positive duration of at most 100 years, such as 30s or 1h30m, not " +
+           shown(text) + (parse_duration(seconds) ? "; for seconds, write " + seconds : "") + ".";
+}
+
+}  // namespace cairn::server

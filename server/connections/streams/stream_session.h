@@ -1,0 +1,58 @@
+// A connection that has become a stream. One coroutine sends when it is this connection's turn;
+// another, of the derived class, reads all the time.
+//
+// Used on the gateway thread and owned by these coroutines. Idle connections have no output
+// buffers, since there may be thousands.
+#pragma once
+
+#include <chrono>
+#include <memory>
+
+#include "server/connections/connection.h"
+#include "server/connections/streams/stream_output.h"
+
+namespace cairn::server {
+
+class StreamSession : public Connection, public Sender {
+ public:
+    void close() override;
+    void take_turn() override { turn_.resume(); }
+
+ protected:
+    // A client that takes nothing for `write_timeout` is disconnected.
+    StreamSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
+                  std::chrono::milliseconds write_timeout);
+
+    static Task write_all(std::shared_ptr<StreamSession> self);
+
+    // Fills output_, which is empty. Returns whether there may be more.
+    virtual bool gather() = 0;
+    // The socket has taken all of output_, which may have been nothing.
+    virtual void all_sent() = 0;
+    virtual void update_deadline() = 0;
+
+    // While its account is short of memory, output_ gets one message at a time.
+    bool is_output_full() const { return output_.is_full() || (!output_.empty() && is_short_); }
+    // Lines up to send.
+    void wake();
+    // Sends no more. The client closes first, or it might lose the last bytes.
+    void finish();
+    bool is_finished() const { return is_finished_; }
+
+    StreamOutput output_;
+    TimePoint heard_at_;                           // the last sign of life
+    TimePoint write_deadline_ = TimePoint::max();  // for output_
+
+ private:
+    // Sends what the socket takes at once.
+    void write_some();
+
+    Event turn_;
+    const std::chrono::milliseconds write_timeout_;
+    Charge output_charge_;
+    bool is_blocked_ = false;  // until the socket takes more
+    bool is_short_ = false;
+    bool is_finished_ = false;
+};
+
+}  // namespace cairn::server

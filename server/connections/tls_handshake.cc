@@ -1,0 +1,84 @@
+#include "server/connections/tls_handshake.h"
+
+#include <string>
+#include <utility>
+
+#include "server/connections/http/http_response.h"
+
+namespace cairn::server {
+
+using Status = raft::TlsSession::Status;
+
+void TlsHandshake::start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
+                         const FrontEnd& front_end) {
+    if (gateway->handshakes.size() >= unfinished_max) {
+        gateway->handshakes.front()->close();
+    }
+    const Executor executor = gateway->executor;
+    auto handshake =
+        std::make_shared<TlsHandshake>(std::move(gateway), std::move(socket), front_end);
+    spawn(executor, run(std::move(handshake)), "TLS handshake");
+}
+
+TlsHandshake::TlsHandshake(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
+                           FrontEnd front_end)
+    : Connection(std::move(gateway), std::move(socket)),
+      front_end_(std::move(front_end)),
+      tls_(std::make_unique<raft::TlsSession>(gateway_->options.tls->get(),
+                                              socket_.plain().native_handle(),
+                                              raft::TlsSession::Side::server)),
+      place_(gateway_->handshakes.insert(gateway_->handshakes.end(), this)) {
+    tls_->set_protocols(front_end_.protocols);
+    set_deadline(std::chrono::milliseconds(gateway_->options.head_timeout_ms));
+}
+
+TlsHandshake::~TlsHandshake() {
+    gateway_->handshakes.erase(place_);
+}
+
+void TlsHandshake::close() {
+    tls_.reset();
+    Connection::close();
+    // Not the oldest any more.
+    gateway_->handshakes.splice(gateway_->handshakes.end(), gateway_->handshakes, place_);
+}
+
+Task TlsHandshake::run(std::shared_ptr<TlsHandshake> self) {
+    TlsHandshake& handshake = *self;
+    while (handshake.tls_) {
+        const Status status = handshake.tls_->handshake();
+        if (status == Status::done) {
+            handshake.socket_.secure(std::move(handshake.tls_));
+            handshake.front_end_.start(handshake.gateway_, handshake.hand_over());
+            co_return;
+        }
+        if (status == Status::failed) {
+            handshake.fail();
+            co_return;
+        }
+        const auto type = status == Status::wants_read ? Socket::wait_read : Socket::wait_write;
+        const auto [error] = co_await handshake.socket_.plain().async_wait(type, as_value);
+        if (error) {
+            co_return;
+        }
+    }
+}
+
+// An answer would need the handshake.
+void TlsHandshake::turn_away() {
+    gateway_->statistics->connections_refused.add();
+    close();
+}
+
+void TlsHandshake::fail() {
+    gateway_->statistics->handshakes_failed.add();
+    if (tls_->met_http()) {
+        const std::string bytes = last_response_bytes(
+            refusal(400, "This port speaks HTTPS; use https:// instead of http://."));
+        boost::system::error_code ignored;  // it is closed in any case
+        socket_.plain().write_some(net::buffer(bytes), ignored);
+        socket_.plain().shutdown(Socket::shutdown_send, ignored);
+    }
+}
+
+}  // namespace cairn::server

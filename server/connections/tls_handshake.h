@@ -1,0 +1,39 @@
+// The TLS handshake of a client that has just connected.
+//
+// Used on the gateway thread and owned by its coroutine. There is no session before it ends. If too
+// many handshakes are unfinished, the oldest gives way: real clients need few round trips.
+#pragma once
+
+#include <list>
+#include <memory>
+
+#include "raft/peers/tls.h"
+#include "server/connections/connection.h"
+
+namespace cairn::server {
+
+class TlsHandshake : public Connection {
+ public:
+    static constexpr std::size_t unfinished_max = 1000;  // of one gateway
+
+    // Starts a session of the front end once the client has finished the handshake.
+    static void start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
+                      const FrontEnd& front_end);
+
+    TlsHandshake(std::shared_ptr<GatewayState> gateway, ClientSocket socket, FrontEnd front_end);
+    ~TlsHandshake() override;
+
+    void close() override;
+    void turn_away() override;
+    void drain() override { close(); }
+
+ private:
+    static Task run(std::shared_ptr<TlsHandshake> self);
+    void fail();
+
+    const FrontEnd front_end_;
+    std::unique_ptr<raft::TlsSession> tls_;  // null after close()
+    std::list<Connection*>::iterator place_;
+};
+
+}  // namespace cairn::server

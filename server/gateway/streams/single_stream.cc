@@ -1,0 +1,46 @@
+#include "server/gateway/streams/single_stream.h"
+
+#include <string>
+#include <utility>
+
+namespace cairn::server {
+
+SingleStream::SingleStream(std::unique_ptr<Subscription> subscription,
+                           std::size_t message_bytes_max)
+    : subscription_(std::move(subscription)), message_bytes_max_(message_bytes_max) {
+    subscription_->on_ready = [this] { on_ready(); };
+}
+
+std::optional<Outgoing> SingleStream::take() {
+    SharedMessage message = subscription_ ? subscription_->next() : nullptr;
+    if (!message) {
+        return std::nullopt;
+    }
+    const std::string_view whole = *message;
+    return Outgoing{{}, whole, std::move(message)};
+}
+
+std::optional<CloseReason> SingleStream::end_reason() const {
+    if (!subscription_ || subscription_->state() == Subscription::State::open) {
+        return std::nullopt;
+    }
+    if (!subscription_->caller().is_admitted()) {
+        return lost_access;
+    }
+    std::string text = subscription_->failure() == Failure::no_leader
+                           ? "this node has no leader; reconnect to another"
+                           : "this node can't continue the stream; reconnect";
+    if (subscription_->cursor()) {
+        text += " with cursor=" + subscription_->cursor()->format();
+    }
+    return CloseReason{close_code::try_again_later, std::move(text)};
+}
+
+Awaitable<std::optional<CloseReason>> SingleStream::receive(std::shared_ptr<void> /*owner*/,
+                                                            std::string_view /*message*/,
+                                                            bool /*is_text*/) {
+    co_return CloseReason{close_code::unsupported_data,
+                          "this stream accepts no messages; to send commands, use /v1/stream"};
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,255 @@
+#include "server/service/catch_up.h"
+
+#include <algorithm>
+#include <functional>
+#include <unordered_set>
+#include <utility>
+
+#include "fsm/name_hash.h"
+#include "server/service/stream_hub.h"
+
+namespace cairn::server {
+namespace {
+
+// As in etcd, old events share a response, here up to this size while memory is plentiful.
+constexpr std::size_t unformatted_part_bytes_max = std::size_t{16} << 20;
+
+// Keeps the last event of each name, in order: all that a watch needs.
+void keep_newest_per_name(std::vector<fsm::Event>& replay) {
+    std::unordered_set<std::string, fsm::NameHash, std::equal_to<>> names;
+    std::vector<fsm::Event> newest;
+    for (auto event = replay.rbegin(); event != replay.rend(); ++event) {
+        if (names.insert(event->name).second) {
+            newest.push_back(std::move(*event));
+        }
+    }
+    std::reverse(newest.begin(), newest.end());
+    replay = std::move(newest);
+}
+
+}  // namespace
+
+CatchUp::CatchUp(Subscription& owner, Position from)
+    : owner_(owner),
+      charge_(owner.hub_->charges_, Use::events, owner.account()),
+      end_(from),
+      resumed_(std::move(from)) {}
+
+CatchUp::~CatchUp() {
+    cancel_question();
+}
+
+bool CatchUp::starts_with_part_of_entry() const {
+    return owner_.request_.format == nullptr && !unsent().empty() &&
+           unsent().front().cursor.index > last_whole_entry(*end_.seen);
+}
+
+bool CatchUp::wants_part() const {
+    return !is_complete_ && !question_ && !charge_.is_waiting() &&
+           (unsent().empty() || starts_with_part_of_entry());
+}
+
+void CatchUp::ask() {
+    // Readers that kept their parts while they waited for more room could wait for each other.
+    if (!unsent().empty() && !has_large_entry_) {
+        const bool fills_a_part = taken_ == 0;
+        drop();
+        has_large_entry_ = fills_a_part;
+    }
+    // The history is smaller than the room for a large entry. A new stream has nothing to get.
+    const StreamHub& hub = *owner_.hub_;
+    const std::size_t bytes = has_large_entry_           ? hub.pool_.limits().events_bytes_max / 2
+                              : end_.seen || end_.listed ? hub.limits_.part_bytes_max
+                                                         : 0;
+    const auto on_done = [this, bytes] {
+        charge_.bytes() >= bytes ? submit() : owner_.give_up_waiting();
+    };
+    if (charge_.take_or_wait(bytes, on_done)) {
+        submit();
+    }
+}
+
+void CatchUp::submit() {
+    const StreamRequest& request = owner_.request_;
+    question_ = std::make_shared<StreamOpen>();
+    question_->user = owner_.account()->user;
+    question_->name = request.name;
+    question_->prefix = request.prefix;
+    question_->listed = end_.listed;
+    question_->cluster = request.parameters.cluster.value_or(0);
+    question_->is_first = owner_.state() == Subscription::State::opening;
+    question_->is_local = request.parameters.is_local;
+    question_->items_max = owner_.hub_->limits_.part_items_max;
+    if (end_.seen) {
+        question_->after_index = end_.seen->index;
+        question_->after_position = end_.seen->position;
+    }
+    question_->on_done = [this] {
+        const std::shared_ptr<StreamOpen> part = std::exchange(question_, nullptr);
+        owner_.take_part(*part);
+    };
+    owner_.hub_->backend_->submit(question_);
+}
+
+void CatchUp::cancel_question() {
+    if (const std::shared_ptr<StreamOpen> question = std::exchange(question_, nullptr)) {
+        question->on_done = nullptr;
+        question->is_cancelled = true;
+    }
+}
+
+void CatchUp::add_mark(StreamMark mark, const fsm::Cursor& cursor) {
+    add({mark, cursor});
+}
+
+void CatchUp::add(Unsent unsent) {
+    bytes_ += sizeof unsent + unsent.content_bytes;
+    unsent_.push_back(std::move(unsent));
+}
+
+void CatchUp::take(StreamOpen& part) {
+    if (part.gap) {
+        resumed_ = end_ = {std::nullopt, ""};  // the cursor of another cluster can be ahead
+    }
+    applied_index_ = part.applied_index;
+    utc_offset_ns_ = part.utc_offset_ns;
+    kind_ = end_.listed ? StreamKind::watch : owner_.request_.kind;
+    is_undecided_ = part.is_undecided;
+
+    StreamHub& hub = *owner_.hub_;
+    const std::size_t plenty_bytes = hub.pool_.limits().events_bytes_max / 4;
+    const bool takes_more =
+        owner_.request_.format == nullptr && hub.pool_.balance().of(Use::events) < plenty_bytes;
+    const std::size_t bytes_max = takes_more ? std::min(unformatted_part_bytes_max, plenty_bytes)
+                                             : hub.limits_.part_bytes_max;
+    is_complete_ = add_events(part, bytes_max) && add_values(part, bytes_max) && !is_undecided_;
+
+    has_large_entry_ = has_large_entry_ && starts_with_part_of_entry();
+    charge_.set(has_large_entry_ ? std::max(bytes_, charge_.bytes()) : bytes_);
+    if (unsent().empty()) {
+        resumed_ = end_;
+    } else {
+        hub.note_active(*this);
+    }
+}
+
+bool CatchUp::add_events(StreamOpen& part, std::size_t bytes_max) {
+    const bool has_all = part.replay.size() < part.items_max && !part.replayed_to;
+    if (kind_ == StreamKind::watch) {
+        keep_newest_per_name(part.replay);
+    }
+    for (fsm::Event& event : part.replay) {
+        const fsm::Cursor place = fsm::Cursor::after(event);
+        // Names that come later will come with their current values.
+        if (!end_.listed || event.name <= *end_.listed) {
+            const bool has_event = !unsent().empty() && unsent_.back().content_bytes > 0;
+            if (has_event && bytes_ > bytes_max &&
+                !(has_large_entry_ && place.index == unsent().front().cursor.index)) {
+                if (place.index > end_.seen->index) {  // the entries before it are whole
+                    end_.seen = fsm::Cursor{place.index - 1};
+                }
+                return false;
+            }
+            const std::size_t bytes = content_bytes_of(event);
+            add({std::move(event), end_.listed ? before_everything : place, bytes});
+        }
+        end_.seen = place;
+    }
+    if (part.replayed_to) {
+        end_.seen = part.replayed_to;
+    } else if (has_all) {
+        end_.seen = std::max(end_.seen.value_or(before_everything), fsm::Cursor{applied_index_});
+    }
+    return has_all;
+}
+
+bool CatchUp::add_values(StreamOpen& part, std::size_t bytes_max) {
+    if (!end_.listed) {
+        return true;
+    }
+    const StreamRequest& request = owner_.request_;
+    const fsm::Cursor applied{applied_index_};
+    if (!request.prefix && part.present.items.empty()) {
+        part.present.items.push_back({request.name, {}});
+    }
+    for (fsm::ListItem& item : part.present.items) {
+        if (bytes_ > bytes_max && unsent_.back().content_bytes > 0) {
+            return false;
+        }
+        end_.listed = item.name;
+        const std::size_t bytes = item.name.size() + item.value.bytes.or_empty().size();
+        add({std::move(item), request.prefix ? before_everything : applied, bytes});
+    }
+    if (!part.present.next.empty()) {
+        end_.listed = std::move(part.present.next);
+        return false;
+    }
+    if (request.prefix) {
+        add_mark(StreamMark::synced, applied);
+    }
+    end_.listed.reset();
+    return true;
+}
+
+void CatchUp::continue_after(const fsm::Cursor& seen) {
+    end_.seen = seen;
+    is_complete_ = false;
+}
+
+SharedMessage CatchUp::format_first() const {
+    const Unsent& first = unsent().front();
+    const StreamFormat& format = *owner_.request_.format;
+    if (const auto* const event = std::get_if<fsm::Event>(&first.content)) {
+        return format.event(*event, kind_, utc_offset_ns_, first.cursor);
+    }
+    if (const auto* const item = std::get_if<fsm::ListItem>(&first.content)) {
+        return format.present(*item, utc_offset_ns_, first.cursor);
+    }
+    return owner_.format_mark(std::get<StreamMark>(first.content), first.cursor);
+}
+
+void CatchUp::pop() {
+    Unsent first = std::move(unsent_[taken_++]);
+    if (const auto* const event = std::get_if<fsm::Event>(&first.content)) {
+        resumed_.seen = fsm::Cursor::after(*event);
+    } else if (auto* const item = std::get_if<fsm::ListItem>(&first.content)) {
+        resumed_ = {fsm::Cursor{applied_index_}, std::move(item->name)};
+    }
+    bytes_ -= sizeof first + first.content_bytes;
+    charge_.set(has_large_entry_ ? charge_.bytes() : bytes_);
+    if (unsent().empty()) {
+        unsent_ = std::vector<Unsent>();
+        taken_ = 0;
+        resumed_ = end_;
+        unlink();
+    } else {
+        owner_.hub_->note_active(*this);
+    }
+}
+
+// The marks at the beginning of a part wouldn't come again.
+void CatchUp::drop() {
+    unlink();
+    std::vector<Unsent> marks;
+    for (const Unsent& each : unsent()) {
+        const auto* const mark = std::get_if<StreamMark>(&each.content);
+        if (mark == nullptr || *mark == StreamMark::synced) {
+            break;
+        }
+        marks.push_back(each);
+    }
+    if (marks.size() == unsent().size()) {
+        return;
+    }
+    cancel_question();
+    unsent_ = std::move(marks);
+    taken_ = 0;
+    bytes_ = unsent_.size() * sizeof(Unsent);
+    charge_.set(bytes_);
+    end_ = resumed_;
+    is_complete_ = has_large_entry_ = false;
+    owner_.leave_topic();
+    owner_.signal();
+}
+
+}  // namespace cairn::server
