@@ -105,4 +105,4 @@ groups:
         expr: rate(cairn_stream_overflows_total[5m]) > 0
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} interrupts streams that clients read too slowly"}
+        annotations: {summary: "{{ $labels.instance }} has streams that clients read too slowly"}

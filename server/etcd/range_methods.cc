@@ -32,6 +32,11 @@ std::size_t memory_bytes_of(std::span<const fsm::RangeItem> items) {
     return bytes;
 }
 
+// A sorted range can be all data. Most of that is values that it shares with the node.
+std::size_t kept_bytes_max(const Service& service) {
+    return service.pool().limits().bytes_max / 4;
+}
+
 // What both methods do between two pages.
 class PagedStream : public Stream, public std::enable_shared_from_this<PagedStream> {
  public:
@@ -63,7 +68,11 @@ class PagedStream : public Stream, public std::enable_shared_from_this<PagedStre
     void drop_page() {
         reader_->page = std::vector<fsm::RangeItem>();
         has_page_ = false;
-        charge_.set(0);
+        hold(0);
+    }
+    void hold(std::size_t bytes) {
+        held_bytes_ = bytes;
+        charge_.set(std::min(bytes, kept_bytes_max(*service_)));
     }
     void finish(Status status) {
         end_ = end_ ? end_ : std::move(status);
@@ -84,6 +93,7 @@ class PagedStream : public Stream, public std::enable_shared_from_this<PagedStre
     WaitingCharge charge_;
     std::unique_ptr<RangeReader> reader_;
     bool has_page_ = false;  // it can be empty
+    std::size_t held_bytes_ = 0;
     std::optional<Status> end_;
 
  private:
@@ -93,7 +103,7 @@ class PagedStream : public Stream, public std::enable_shared_from_this<PagedStre
         const std::optional<Problem> problem = co_await self->reader_->read(call, bytes_max);
         self->is_reading_ = false;
         self->has_page_ = !problem;
-        self->charge_.set(call.context.room.factor * memory_bytes_of(self->reader_->page));
+        self->hold(call.context.room.factor * memory_bytes_of(self->reader_->page));
         // A response that has begun goes on when there is room, however long that takes.
         const bool goes_on =
             !problem || (problem->cause == Cause::overloaded && self->reader_->head.has_header());
@@ -116,7 +126,7 @@ class RangePieces final : public PagedStream {
         : PagedStream(call, call.service.shared_from_this()), rest_bytes_(keys_bytes) {
         reader_ = std::move(reader);
         has_page_ = reader_->is_done();
-        charge_.set(memory_bytes_of(reader_->page));
+        hold(memory_bytes_of(reader_->page));
     }
 
     std::size_t rest_bytes() const override { return has_sent_head_ ? rest_bytes_ : 0; }
@@ -134,7 +144,7 @@ class RangePieces final : public PagedStream {
             const std::size_t item_bytes = append_items({&item, 1}, &out);
             bytes += item_bytes;
             rest_bytes_ -= item_bytes;
-            charge_.set(charge_.bytes() - (RangeReader::bytes_of(item) - sizeof item));
+            hold(held_bytes_ - (RangeReader::bytes_of(item) - sizeof item));
         }
         if (taken_ == page.size()) {
             taken_ = 0;
@@ -197,8 +207,7 @@ class RangeStream final : public PagedStream {
 Awaitable<Reply> range_in_pieces(Call& call, std::unique_ptr<RangeReader> reader) {
     Charge& charge = *call.context.room.charge;
     const Account& account = *charge.account();
-    const std::size_t kept_bytes_max = call.service.pool().limits().bytes_max / 4;
-    const bool is_one_page = reader->is_done();
+    const std::size_t bytes_max = kept_bytes_max(call.service);
     std::vector<fsm::RangeItem> kept;
     Charge kept_charge(Use::response, charge.account());
     bool keeps = true;
@@ -207,9 +216,9 @@ Awaitable<Reply> range_in_pieces(Call& call, std::unique_ptr<RangeReader> reader
         keys_bytes += append_items(reader->page, nullptr);
         const std::size_t bytes = memory_bytes_of(reader->page);
         charge.set(0);
-        keeps =
-            keeps && (is_one_page || account.balance.of(Use::response) + bytes <= kept_bytes_max);
-        kept_charge.set(keeps ? kept_charge.bytes() + bytes : 0);
+        keeps = keeps &&
+                (!reader->can_rewind() || account.balance.of(Use::response) + bytes <= bytes_max);
+        kept_charge.set(keeps ? std::min(kept_charge.bytes() + bytes, bytes_max) : 0);
         if (!keeps) {
             kept = std::vector<fsm::RangeItem>();
         } else if (kept.empty()) {

@@ -32,7 +32,8 @@ Awaitable<std::optional<Problem>> RangeReader::read(Call call, std::size_t bytes
         range.set_limit(range.limit() > 0 ? std::min(range.limit(), page_keys_max_)
                                           : page_keys_max_);
     }
-    call.context.room.formatted_bytes_max = is_one_page_ ? SIZE_MAX : page_bytes_max(call.service);
+    call.context.room.formatted_bytes_max =
+        is_one_page_ ? call.service.pool().limits().bytes_max / 8 : page_bytes_max(call.service);
     // After the first read, this node has the revision.
     const Consistency consistency =
         head.has_header() ? Consistency::local : consistency_of(call, *txn);

@@ -30,6 +30,7 @@ class RangeReader {
     // context's charge, and leaves that as it is.
     Awaitable<std::optional<Problem>> read(Call call, std::size_t bytes_max);
     bool is_done() const { return is_done_; }
+    bool can_rewind() const { return !is_one_page_; }
     // For the same keys once more, at the same revision.
     void rewind();
 

@@ -100,7 +100,7 @@ void add_gateway_metrics(const GatewayStatisticsList& gateways, MetricsBuilder& 
                 streams(&StreamStatistics::messages));
     out.counter(
         "cairn_stream_overflows_total",
-        "Times a stream was interrupted because its client was slow or a snapshot was installed.",
+        "Times a stream fell back to the history, after a snapshot or as its client was slow.",
         streams(&StreamStatistics::overflowed));
     out.counter("cairn_stream_gaps_total",
                 "Streams that resumed with a gap: changes since their cursor were no longer kept.",

@@ -68,6 +68,7 @@ class CatchUp final : public Backlog {
     const Position& end() const { return end_; }
 
     const Charge& charge() const override { return charge_; }
+    bool has_reserved_room() const override { return has_large_entry_; }
     void drop() override;
 
  private:

@@ -114,7 +114,11 @@ void StreamHub::on_events(const std::shared_ptr<const EventBatch>& batch) {
     if (!awaiting_progress_.empty()) {
         std::ranges::for_each(std::exchange(awaiting_progress_, {}), &Subscription::signal);
     }
-    // Looking at all backlogs is too slow for every batch.
+    review_backlogs();
+}
+
+// Looking at all backlogs is too slow for every batch.
+void StreamHub::review_backlogs() {
     const std::size_t queued_bytes = pool_.balance().of(Use::events);
     reviewed_bytes_ = std::min(reviewed_bytes_, queued_bytes);
     if (queued_bytes > reviewed_bytes_ + pool_.limits().events_bytes_max / 32) {
@@ -158,11 +162,11 @@ void StreamHub::drop_backlogs(const std::optional<Pressure>& pressure) {
         Backlog& backlog = backlogs_.front();
         const Account& account = *backlog.charge().account();
         const bool is_excess =
+            !backlog.has_reserved_room() &&
             (backlog.charge().bytes() > usual_bytes_max || pool_.is_overdrawn()) &&
             account.is_over(Use::events);
         const bool is_cut = pressure && pressure->cuts(account, backlog.active_at);
         if (is_excess || is_cut) {
-            statistics_.overflowed.add();
             backlog.drop();
         } else {
             backlogs_.pop_front();

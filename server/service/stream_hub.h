@@ -94,6 +94,8 @@ class StreamHub : public EventListener {
     }
     // Its slowest reader has taken something, or it is new.
     void note_active(Backlog& backlog);
+    // After events were added to one. It may drop any of them.
+    void review_backlogs();
     void drop_backlogs(const std::optional<Pressure>& pressure);
 
     Backend* backend_;  // null after stop()

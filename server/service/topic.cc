@@ -101,6 +101,7 @@ void Topic::Queue::drop() {
     AutoUnlinkList<Subscription> slowest;
     slowest.swap(entries.begin()->second.readers);
     while (!slowest.empty()) {
+        slowest.front().hub_->statistics_.overflowed.add();
         slowest.front().fall_behind(before);
     }
 }

@@ -236,8 +236,8 @@ void add_client_options(CLI::App& app, ServeOptions& options) {
         whole_number<std::uint64_t>(1U << 20U, std::uint64_t{1} << 40U),
         "Memory for large requests in progress and unread responses,\n"
         "1048576 to 1099511627776. Unread messages of streams can use\n"
-        "twice as much in addition. The default is 268435456, or less\n"
-        "with little memory");
+        "twice as much in addition. By default they share the memory\n"
+        "for clients with connections and watches");
 }
 
 // What is wrong with the options for security, or an empty string.

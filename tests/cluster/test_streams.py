@@ -49,33 +49,21 @@ def test_many_streams_of_one_value(cluster, name):
 
 
 @harness.long
-def test_a_slow_event_reader_is_bounded(cluster, name):
-    """It gets a gap, or is closed with 1013; it never gets a hole without being told."""
-    follower = cluster.followers()[0]
+def test_a_slow_event_reader_is_bounded(make_cluster, name):
+    """The node lets go of its events, and it gets them from the history, without a hole."""
+    follower = make_cluster(size=1, options=("--max-buffered-bytes", str(1 << 20))).nodes[0]
     client = follower.client()
     slow = follower.stream(f"/v1/events/{name}", receive_buffer=4096)
     assert slow.next()["type"] == "subscribed"
     padding = "x" * 65536
-    indexes = [client.put(name, f"{i}:{padding}").json["index"] for i in range(800)]
-    seen, told = [], False
-    while not seen or seen[-1] != indexes[-1]:
-        message = slow.receive()
-        if message is None:
-            assert slow.close_code == 1013, slow.close_code
-            told = True
-            break
-        if message["type"] == "gap":
-            told = True
-        elif message["type"] not in ("progress", "synced"):
-            seen.append(message["index"])
-    assert told, "800 events of 64 KiB were queued for one reader"
-    until_told = indexes[:len(seen)]
-    assert slow.close_code is None or seen == until_told, "events are missing before the close"
+    indexes = [client.put(name, f"{i}:{padding}").json["index"] for i in range(200)]
+    assert metrics.of(follower)["cairn_stream_overflows_total"].value() >= 1
+    assert [slow.next(10.0 * harness.slowness)["index"] for _ in indexes] == indexes
 
 
 def test_slow_readers_together_are_bounded(make_cluster, name):
-    """Thirty that read nothing, each within its own bounds: those for whom the most waits are given up; who reads
-    gets all, and so do those over HTTP once they read."""
+    """Thirty that read nothing, each within its own bounds: those for whom the most waits fall back to the
+    history. Who reads gets all, and so do they once they read."""
     limit = 2 << 20
     # No reader may time out, however long the writes take.
     node = make_cluster(size=1, options=("--max-buffered-bytes", str(limit // 2), "--client-timeout-ms", "100000")).nodes[0]
@@ -105,11 +93,7 @@ def test_slow_readers_together_are_bounded(make_cluster, name):
         seen = []
         while len(seen) < count:
             message = stream.receive(10.0 * harness.slowness)
-            if message is None:
-                assert stream is slow[0] and stream.close_code == 1013, stream.close_code
-                stream = node.stream(f"/v1/events/{name}/?prefix=true", cursor=stream.cursor)
-                slow.append(stream)
-            elif message["type"] not in ("progress", "synced", "subscribed"):
+            if message["type"] not in ("progress", "synced", "subscribed"):
                 seen.append(message["index"])
         assert seen == indexes
     for stream in (quick, *slow):
