@@ -129,6 +129,8 @@ void CatchUp::take(StreamOpen& part) {
     if (unsent().empty()) {
         resumed_ = end_;
     } else {
+        unlink();  // the newest part stays, however large it is
+        hub.review_backlogs();
         hub.note_active(*this);
     }
 }

@@ -70,7 +70,6 @@ void Subscription::take_part(StreamOpen& part) {
     }
     check_access();
     signal();
-    hub_->review_backlogs();
 }
 
 // A client that names its cluster learns from the very first message whether its cursor is valid.
