@@ -8,8 +8,9 @@ namespace cairn::server::etcd {
 
 // Large pages need fewer reads of the past. But Kubernetes lists dozens of ranges at once.
 std::size_t RangeReader::page_bytes_max(const Service& service) {
-    return std::clamp(service.pool().limits().bytes_max / 128, std::size_t{64} << 10,
-                      std::size_t{1} << 20);
+    const PoolLimits& limits = service.pool().limits();
+    return std::clamp(std::min(limits.bytes_max, limits.buffered_bytes_max) / 256,
+                      std::size_t{64} << 10, std::size_t{1} << 20);
 }
 
 RangeReader::RangeReader(etcdserverpb::RangeRequest request)

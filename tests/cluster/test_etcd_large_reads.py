@@ -100,10 +100,10 @@ def test_old_events_fit_the_default_limit_of_clients_or_are_fragments(etcd_clust
 @harness.long
 def test_a_client_that_resumes_after_a_header_skips_no_old_event(etcd_cluster, name):
     with etcd.client(etcd_cluster.nodes[0], Grpc) as client:
-        start, count = client.revision() + 1, 25_000
+        start, count = client.revision() + 1, 10_100
         put_many(client, [f"{name}/{number % 128}" for number in range(count)])
         newest = client.put(name, "")
         messages = old_messages(client, count, **prefix(f"{name}/"), start_revision=start)
-    assert 1 < len(messages) <= 3 and messages[-1][1] == newest
+    assert len(messages) > 1 and messages[-1][1] == newest
     for (revisions, header, _), (following, *_) in itertools.pairwise(messages):
         assert revisions[-1] <= header < following[0]

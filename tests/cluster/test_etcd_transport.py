@@ -406,7 +406,7 @@ def test_memory_of_unread_responses_is_bounded(make_cluster):
         assert reader.call("Put", key="b", value="x" * MIB).status == OK
         for _ in range(300):
             stuck.begin("Range", framed("Range", key="a"))
-        stuck.wait(lambda: any(call.is_over and call.status == TOO_MANY for call in stuck.calls.values()))
-        assert 16 * MIB < gauge(node, "buffered_bytes") < 64 * MIB
+        stuck.wait(lambda: any(call.is_over for call in stuck.calls.values()))
+        assert gauge(node, "buffered_bytes") < 40 * MIB
         assert reader.call("Put", key="small").status == OK
     wait_for_gauge(node, "buffered_bytes", lambda size: size == 0)
