@@ -1,4 +1,4 @@
-"""A client that takes as much as its token allows, on nodes with little memory.
+"""Nodes with little memory, and a client that fills them. heavy_team.py has more loads.
 
 Each load is a context manager. It has reached its full strength when it is entered, and goes on until it is left.
 """
@@ -10,12 +10,9 @@ import json
 import os
 import resource
 import shlex
-import socket
 import threading
 import unittest
 import uuid
-
-import websocket
 
 import cgroup
 import cluster as harness
@@ -80,6 +77,7 @@ def skip_with_sanitizer():
 
 def peak_bytes(node):
     """The most that the process has had in memory."""
+    assert node.running, f"node {node.id} has ended"
     with open(f"/proc/{node.process.pid}/status", encoding="ascii") as file:
         return next(int(line.split()[1]) * 1024 for line in file if line.startswith("VmHWM:"))
 
@@ -96,14 +94,6 @@ class Greedy:
         self.token = token
         self.statuses = collections.Counter()  # of the answers to floods; None: there was none
         self.numbers = itertools.count()
-
-    def prepare(self):
-        """Writes what the loads read."""
-        client = self.nodes[0].client()
-        for name, value in [("escapes", b"\x01" * len(LARGE)), *((f"read/{i}", LARGE) for i in range(4))]:
-            assert client.request("PUT", f"/v1/raw/heavy/{name}", value).status == 201
-        client.close()
-        return self
 
     @contextlib.contextmanager
     def flood(self, make_request, connections=16, has_keys=False):
@@ -143,21 +133,6 @@ class Greedy:
             return sum(seen.get(status, 0) for status in statuses or seen)
         wait_until(lambda: count() >= total, 120 * harness.slowness, f"{total} answers {statuses or ''}")
 
-    @contextlib.contextmanager
-    def _connections(self, count, target):
-        """They send one request, and read nothing."""
-        head = f"GET {target} HTTP/1.1\r\nHost: localhost\r\n"
-        head += "".join(f"{name}: {value}\r\n" for name, value in bearer(self.token).items())
-        with contextlib.ExitStack() as stack:
-            for node in self.nodes * count:
-                connection = stack.enter_context(socket.socket())
-                connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-                connection.settimeout(30 * harness.slowness)
-                with contextlib.suppress(ConnectionError):  # the node has too many
-                    connection.connect((node.host, node.http_port))
-                    connection.sendall(f"{head}\r\n".encode())
-            yield
-
     def new_large_values(self):
         return self.flood(lambda number: ("PUT", f"/v1/raw/heavy/large/{number}", LARGE))
 
@@ -169,40 +144,3 @@ class Greedy:
             return transaction([{"put": {"name": f"heavy/small/{number:x}/{i:x}", "value": "x", **fields}}
                                 for i in range(128)])
         return self.flood(request, has_keys=True)
-
-    def large_reads(self):
-        gets = [{"get": {"name": f"heavy/read/{i}"}} for i in range(4)]
-        return self.flood(lambda _: transaction(gets), connections=32, has_keys=True)
-
-    def large_results(self):
-        operations = [{"delete": {"name": "heavy/none"}}, *({"get": {"name": f"heavy/read/{i}"}} for i in range(4))]
-        return self.flood(lambda _: transaction(operations), connections=32, has_keys=True)
-
-    def unread_responses(self):
-        return self._connections(200, "/v1/values/heavy/escapes")
-
-    def unread_streams(self):
-        return self._connections(200, "/v1/events/heavy/?prefix=true")
-
-    def long_polls(self):
-        """More than a small node takes connections."""
-        soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-        resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, 16384)), hard))
-        return self._connections(1500, "/v1/values/heavy/none?after=0&wait=60s")
-
-    @contextlib.contextmanager
-    def subscriptions(self):
-        messages = [json.dumps({"id": i, "subscribe": {"kind": "watch", "name": f"heavy/{i}"}}) for i in range(1000)]
-        frames = b"".join(websocket.ABNF.create_frame(message, websocket.ABNF.OPCODE_TEXT).format() for message in messages)
-        with contextlib.ExitStack() as stack:
-            for node in self.nodes:
-                for _ in range(21):
-                    connection = websocket.create_connection(
-                        f"ws://{node.host}:{node.http_port}/v1/stream", timeout=30 * harness.slowness,
-                        header=bearer(self.token), skip_utf8_validation=True)
-                    stack.callback(connection.shutdown)
-                    connection.sock.sendall(frames)
-                    answers = [json.loads(connection.recv()) for _ in messages]
-                    if all("error" in answer for answer in answers):
-                        break
-            yield

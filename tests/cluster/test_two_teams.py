@@ -1,111 +1,205 @@
 """One team does the worst that its token allows. Everything keeps working for the other one."""
 import contextlib
+import itertools
+import threading
+import time
 
 import cluster as harness
+import etcd
 import greedy
-from client import Client, bearer, open_stream
+import metrics
+from client import wait_until
+from greedy import MIB
+from heavy_team import HeavyTeam
+from light_team import LightTeam
+from test_etcd_access import create_token
 
-MEMORY_BYTES = 256 * greedy.MIB
-
-
-def create_token(cluster, name, **grant):
-    grants = [{"access": "write", "prefix": f"{name}/", **grant}]
-    answer = cluster.nodes[0].client().request("POST", "/v1/tokens", {"name": name, "grants": grants})
-    assert answer.status == 201, answer
-    cluster.wait_caught_up()
-    return answer.json["token"]
-
-
-def expect(answer, status):
-    assert answer.status == status, answer
-    return answer
+SMALL, LARGE = 256 * MIB, 2048 * MIB
+REFUSALS = {None, 408, 410, 429, 503, 504, 507}  # None: it was cut
+UNANSWERED = ("long_polls", "slow_bodies")
 
 
-class LightTeam:
-    """Never tries anything twice."""
+def client_bytes(node):
+    return metrics.of(node)["cairn_queue_depth"].value(queue="client_bytes")
 
-    def __init__(self, cluster, stack):
-        self.nodes = cluster.nodes
-        self.token = create_token(cluster, "light")
-        self.rounds = 0
-        with self.client(self.nodes[0]) as client:
-            expect(client.put("light/lock", "held", ttl="10m"), 201)
-            for version in range(11):
-                client.put("light/config", str(version))
-            self.first = expect(self.first_write(client), 201)
-        self.streams = [stack.enter_context(self.stream(node, "/v1/events/light/counter")) for node in self.nodes]
-        for stream in self.streams:
-            assert stream.next()["type"] == "subscribed"
 
-    def client(self, node):
-        return contextlib.closing(Client(node.http_port, 30 * harness.slowness, token=self.token))
+class Teams:
+    """Three nodes with a store that is full, but for a few values of the light team."""
 
-    def stream(self, node, path):
-        return contextlib.closing(
-            open_stream(node.http_port, path, timeout=30 * harness.slowness, headers=bearer(self.token)))
+    def __init__(self, make_cluster, memory_bytes):
+        self.memory_bytes = memory_bytes
+        options = ["--election-timeout-ms", str(int(1000 * harness.slowness))]
+        self.cluster = greedy.start_with_memory(make_cluster(options=options, start=False, etcd=True), memory_bytes)
+        self.nodes = self.cluster.require_tokens().nodes
+        # The connection that asks has a charge too. Those before it may not have ended yet.
+        self.idle_bytes = {node: min(client_bytes(node) or 0 for _ in range(5)) for node in self.nodes}
+        max_bytes = greedy.usage(self.nodes[0])["max_bytes"] - 6 * MIB
+        heavy_token = create_token(self.nodes[0], "heavy", {"access": "write", "prefix": "heavy/", "max_bytes": max_bytes},
+                                   {"access": "write", "prefix": "heavy-locks/", "max_bytes": MIB})
+        self.light = LightTeam(self.nodes[0], create_token(self.nodes[0], "light", ("write", "light/")))
+        self.cluster.wait_caught_up()
+        self.heavy = HeavyTeam(self.nodes, heavy_token, memory_bytes).fill(max_bytes)
+        self.loads = self.heavy.loads()
+        self.peak_bytes = 0
 
-    @staticmethod
-    def first_write(client):
-        return client.put("light/counter", "first", headers={"Idempotency-Key": "first"})
-
-    def works(self):
-        """Through each node, with new connections."""
-        patience = 30 * harness.slowness
+    def __enter__(self):
         for node in self.nodes:
-            self.rounds += 1
-            value = f"{self.rounds:0100000}" if node is self.nodes[-1] else str(self.rounds)
-            with self.client(node) as client, self.stream(node, "/v1/watch/light/counter") as watch:
-                watch.next(patience)
-                expect(client.request("PATCH", "/v1/values/light/lock", {"ttl": "10m"}), 200)
-                retry = expect(self.first_write(client), 201)
-                assert retry.json == self.first.json, "the retry was applied again"
-                index = expect(client.get("light/counter"), 200).json["index"]
-                index = expect(client.put("light/counter", value, prev_index=index), 200).json["index"]
-                read = expect(client.request("POST", "/v1/txn", {"operations": [{"get": {"name": "light/counter"}}]}), 200)
-                assert read.json["results"][0]["value"] == value
-                for stream in (watch, *self.streams):
-                    message = stream.next(patience)
-                    assert message.get("index") == index, str(message)[:300]
-                assert len(expect(client.request("GET", "/v1/history/light/config"), 200).json["versions"]) == 11
-                expect(client.request("GET", "/livez"), 200)
+            self.light.join(node)
+        return self
+
+    def __exit__(self, failure, *_):
+        self.light.close()
+        if failure is None:
+            for node in self.nodes:
+                self._check_nothing_is_charged(node)
+            print(f"    at most {self.peak_bytes // MIB} MiB")
+
+    def _check_nothing_is_charged(self, node):
+        try:
+            wait_until(lambda: client_bytes(node) <= self.idle_bytes[node], 30 * harness.slowness, "the pool is empty")
+        except AssertionError as error:
+            raise AssertionError(f"node {node.id}: {client_bytes(node)} bytes, at first {self.idle_bytes[node]}") from error
+
+    def check_memory(self):
+        for node in self.nodes:
+            if node.process is not None:
+                self.peak_bytes = max(self.peak_bytes, greedy.peak_bytes(node))
+                assert greedy.has_sanitizer() or self.peak_bytes < self.memory_bytes, (node.id, self.peak_bytes)
+
+    @contextlib.contextmanager
+    def under(self, name):
+        try:
+            with self.loads[name]():
+                yield
+            assert set(self.heavy.statuses) <= {200, 201, *REFUSALS}
+            self.check_memory()
+        except (AssertionError, OSError, etcd.Error) as error:
+            raise AssertionError(f"during {name}, with the statuses {dict(self.heavy.statuses)}") from error
+
+    @contextlib.contextmanager
+    def under_only(self, name):
+        """A load with a mistake would be refused at no cost. So the nodes must accept some of it."""
+        self.heavy.statuses.clear()
+        with self.under(name):
+            yield
+            assert name.endswith(UNANSWERED) or {200, 201, 507} & set(self.heavy.statuses), "all of it was refused"
+
+    def light_works(self, nodes, is_thorough=True):
+        for node in nodes:
+            self.light.works(node, is_thorough)
+
+    @contextlib.contextmanager
+    def snapshots(self):
+        """The nodes that the light team uses take one after another."""
+        stopping = threading.Event()
+
+        def take():
+            while not stopping.wait(0.2):
+                for node in list(self.light.watches):
+                    with contextlib.closing(node.client(120)) as client:
+                        answer = client.request("POST", "/v1/cluster/snapshot?timeout=60s")
+                        assert answer.status == 200, answer
+        finish = harness.in_background(take)
+        try:
+            yield
+        finally:
+            stopping.set()
+            finish(120)
+
+    def catch_up(self, names):
+        """A follower misses writes. It gets a snapshot while it has the old state, and while all nodes have these loads."""
+        absent = self.cluster.followers()[0]
+        others = [node for node in self.nodes if node is not absent]
+        self.light.leave(absent)
+        self.check_memory()
+        absent.kill()
+        installed = absent.log_tail(100_000).count("installed the leader's snapshot")
+        self.heavy.nodes = others
+        with self.snapshots(), self.under_only("http: large_writes"):
+            self.heavy.wait_for_answers(self.memory_bytes // 4 // len(greedy.LARGE), 200)
+        self.heavy.nodes = self.nodes
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(self.snapshots())
+            for name in names:
+                stack.enter_context(self.under(name))
+            absent.start()
+            deadline = time.monotonic() + 180 * harness.slowness
+            while absent.log_tail(100_000).count("installed the leader's snapshot") == installed:
+                assert absent.running and time.monotonic() < deadline, "the follower got no snapshot"
+                self.light_works(others)
+            self.light_works(others)
+        self.cluster.wait_caught_up(120)
+        self.cluster.wait_ready([absent], 120)
+        self.light.join(absent)
+        self.light_works([absent])
 
 
-@contextlib.contextmanager
-def two_teams(make_cluster):
-    cluster = make_cluster(options=["--election-timeout-ms", str(int(1000 * harness.slowness))], start=False)
-    greedy.start_with_memory(cluster, MEMORY_BYTES).require_tokens()
-    max_bytes = greedy.usage(cluster.nodes[0])["max_bytes"] * 3 // 4
-    heavy = greedy.Greedy(cluster.nodes, create_token(cluster, "heavy", max_bytes=max_bytes)).prepare()
-    with contextlib.ExitStack() as stack:
-        yield heavy, LightTeam(cluster, stack)
-    assert not {400, 401, 403, 404, 500} & set(heavy.statuses), heavy.statuses
-    for node in cluster.nodes:
-        assert greedy.has_sanitizer() or greedy.peak_bytes(node) < MEMORY_BYTES, (node.id, greedy.peak_bytes(node))
+def long(seconds):
+    def mark(test):
+        test.deadline_seconds = seconds
+        return harness.long(test)
+    return mark
 
 
-def all_loads(heavy):
-    return (heavy.overwritten_large_values, heavy.large_reads, heavy.large_results, heavy.new_small_values,
-            heavy.new_large_values, heavy.subscriptions, heavy.unread_responses, heavy.unread_streams, heavy.long_polls)
+def test_some_loads_of_each_transport(make_cluster):
+    names = ("http: large_reads", "http: unread_responses", "http: unread_current_values", "http: long_polls",
+             "websocket: large_writes", "websocket: unread_responses", "grpc: lists", "grpc: unread_watches",
+             "grpc: slow_bodies", "json: slow_readers", "json: lock_waiters", "json on websocket: slow_watchers")
+    with Teams(make_cluster, SMALL) as teams:
+        for name, node in zip(names, itertools.cycle(teams.nodes)):
+            teams.heavy.nodes = [node]
+            with teams.under_only(name):
+                teams.light_works([node], is_thorough=False)
 
 
-def test_each_load_of_the_heavy_team(make_cluster):
-    with two_teams(make_cluster) as (heavy, light):
-        for load in all_loads(heavy):
-            with load():
-                try:
-                    light.works()
-                except (AssertionError, OSError) as error:
-                    raise AssertionError(f"during {load.__name__}") from error
-        assert heavy.statuses[507] > 0, heavy.statuses
+test_some_loads_of_each_transport.deadline_seconds = 120
 
 
-@harness.long
-def test_all_loads_of_the_heavy_team_at_once(make_cluster):
-    with two_teams(make_cluster) as (heavy, light), contextlib.ExitStack() as stack:
-        for load in all_loads(heavy):
-            stack.enter_context(load())
-            for _ in range(2):
-                light.works()
+def each_load(teams):
+    with teams, teams.snapshots():
+        for name in teams.loads:
+            with teams.under_only(name):
+                teams.light_works(teams.nodes)
 
 
-test_all_loads_of_the_heavy_team_at_once.deadline_seconds = 300
+def all_loads_at_once(teams):
+    with teams, teams.snapshots(), contextlib.ExitStack() as stack:
+        # Those that keep thousands of connections would leave none for the others.
+        for name, node in zip(sorted(teams.loads, key=lambda name: name.endswith(("long_polls", "many_streams"))),
+                              itertools.cycle(teams.nodes)):
+            teams.heavy.nodes = [node]
+            stack.enter_context(teams.under(name))
+            teams.light_works([node], is_thorough=False)
+        teams.light_works(teams.nodes)
+
+
+def catch_up(teams):
+    with teams:
+        for transport in ("http", "websocket", "grpc", "json"):
+            teams.catch_up([f"{transport}: {load}" for load in
+                            ("large_writes", "large_reads", "unread_watches", "slow_readers", "slow_bodies")])
+
+
+@long(900)
+def test_each_load_during_snapshots_in_256_mib(make_cluster):
+    each_load(Teams(make_cluster, SMALL))
+
+
+@long(1800)
+def test_each_load_during_snapshots_in_2_gib(make_cluster):
+    each_load(Teams(make_cluster, LARGE))
+
+
+@long(900)
+def test_all_loads_at_once_in_256_mib(make_cluster):
+    all_loads_at_once(Teams(make_cluster, SMALL))
+
+
+@long(600)
+def test_loads_during_catch_up_in_256_mib(make_cluster):
+    catch_up(Teams(make_cluster, SMALL))
+
+
+@long(1200)
+def test_loads_during_catch_up_in_2_gib(make_cluster):
+    catch_up(Teams(make_cluster, LARGE))
