@@ -30,14 +30,21 @@ StateMachine::PinnedState::PinnedState(const StateMachine& machine)
     deletions_.last = deleted.empty() ? 0 : deleted.rbegin()->first;
 }
 
-void StateMachine::PinnedState::preserve(const Stored& stored) {
+void StateMachine::PinnedState::preserve(const Stored& stored, Change change) {
     const bool pinned = stored.index() <= header_.applied_index;
     const bool unread = phase_ <= Phase::values && stored.name() > read_name_;
-    if (pinned && unread && !changed_.contains(stored.name())) {
+    if (!pinned || !unread) {
+        return;
+    }
+    auto place = changed_.lower_bound(stored.name());
+    if (place == changed_.end() || place->first != stored.name()) {
         std::unique_ptr<Stored> copy = stored.copy();
         const std::string_view name = copy->name();
-        changed_.emplace(name, std::move(copy));
+        place = changed_.emplace_hint(place, name, Changed{std::move(copy)});
     }
+    const std::uint64_t bytes =
+        stored.data_bytes() - (change == Change::stays ? stored.bytes().size() : 0);
+    changed_bytes_ += bytes - std::exchange(place->second.bytes, bytes);
 }
 
 bool StateMachine::PinnedState::read(const StateMachine& machine, std::size_t bytes_max,
@@ -119,7 +126,8 @@ void StateMachine::PinnedState::read_values(const StateMachine& machine, Part& p
         } else {
             const auto changed = changed_.extract(changed_.begin());
             read_name_ = record_name_ = changed.key();
-            snapshot::take_apart(*changed.mapped(), header_.version, records_);
+            changed_bytes_ -= changed.mapped().bytes;
+            snapshot::take_apart(*changed.mapped().stored, header_.version, records_);
         }
     }
 }

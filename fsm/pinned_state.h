@@ -28,8 +28,11 @@ class StateMachine::PinnedState {
  public:
     explicit PinnedState(const StateMachine& machine);
 
-    // Its value is about to be replaced or removed.
-    void preserve(const Stored& stored);
+    // Before it changes. Its bytes end if it is replaced or removed; otherwise they stay shared.
+    enum class Change : std::uint8_t { stays, ends };
+    void preserve(const Stored& stored, Change change);
+    // Of the preserved values, as in Usage::bytes, without what they share.
+    std::uint64_t bytes() const { return changed_bytes_; }
     PinnedOutcomes* outcomes() { return &outcomes_; }
     PinnedDeletions* deletions() { return &deletions_; }
 
@@ -47,6 +50,11 @@ class StateMachine::PinnedState {
         events,
         footer,
         done
+    };
+
+    struct Changed {
+        std::unique_ptr<Stored> stored;
+        std::uint64_t bytes = 0;
     };
 
     // The output of one read(), and about how many bytes it can still write.
@@ -76,8 +84,9 @@ class StateMachine::PinnedState {
     std::string fields_;  // of the state
     Digest digest_;
     Phase phase_ = Phase::header;
-    std::string read_name_;  // all names up to this one are read
-    std::map<std::string_view, std::unique_ptr<Stored>> changed_;  // by their own names
+    std::string read_name_;                        // all names up to this one are read
+    std::map<std::string_view, Changed> changed_;  // by their own names
+    std::uint64_t changed_bytes_ = 0;
     PinnedDeletions deletions_;
     std::string record_name_;
     std::vector<snapshot::Record> records_;  // of this name, to be written from the back

@@ -35,7 +35,7 @@ StateMachine& StateMachine::operator=(StateMachine&&) noexcept = default;
 
 Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view command,
                            std::vector<Event>& events) {
-    FSM_INVARIANT(index > applied_index_);
+    FSM_INVARIANT(index > applied_index_ && !is_dropped());
     const bool has_backlog = version_ >= short_turns_version && has_overdue();
     applied_index_ = index;
     stamp_ns = std::max(time_ns_, stamp_ns);
@@ -148,6 +148,32 @@ void StateMachine::forget_history() {
 void StateMachine::inherit(std::string_view name, Value value) {
     FSM_INVARIANT(version_ >= etcd_version && value.index <= applied_index_ && !pinned_);
     track(values_.insert(name, {std::move(value)}));
+}
+
+StateMachine StateMachine::drop() {
+    StateMachine old = std::exchange(*this, {});
+    dropped_usage_ = old.usage();
+    bytes_ = old.bytes_;
+    tokens_ = old.tokens_;
+    early_revocations_ = old.early_revocations_;
+    limits_ = old.limits_;
+    version_ = old.version_;
+    applied_index_ = old.applied_index_;
+    revision_ = old.revision_;
+    time_ns_ = old.time_ns_;
+    utc_offset_ns_ = old.utc_offset_ns_;
+    history_.reset(applied_index_);
+    return old;
+}
+
+std::uint64_t StateMachine::free_bytes() const {
+    const std::uint64_t held = usage().bytes + (pinned_ ? pinned_->bytes() : 0);
+    return limits_.data_bytes_max - std::min(limits_.data_bytes_max, held);
+}
+
+std::uint64_t StateMachine::excess_bytes() const {
+    const std::uint64_t allowed = std::max(limits_.data_bytes_max, usage().bytes) - usage().bytes;
+    return pinned_ ? std::max(pinned_->bytes(), allowed) - allowed : 0;
 }
 
 void StateMachine::note_change(std::string_view name) {
@@ -289,7 +315,7 @@ void StateMachine::create(std::string_view name, StoredValue&& value, std::vecto
 
 void StateMachine::replace(Stored& stored, StoredValue&& value, std::vector<Event>& events) {
     if (pinned_) {
-        pinned_->preserve(stored);
+        pinned_->preserve(stored, PinnedState::Change::ends);
     }
     if (version_ >= etcd_version) {
         value.first_index = stored.create_index();
@@ -325,7 +351,7 @@ Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event
     deleted_.prefetch(stored.name());
     note_change(stored.name());
     if (pinned_) {
-        pinned_->preserve(stored);
+        pinned_->preserve(stored, PinnedState::Change::ends);
     }
     const std::unique_ptr<Stored> removed = extract(stored);
     Value value = removed->value();
@@ -336,8 +362,18 @@ Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event
                       .expired = expired,
                       .name = std::string(removed->name()),
                       .value = value});
+    if (version_ >= large_deletes_version && has_too_many_versions(versions_excess_bytes_max)) {
+        forget_versions(2);
+    }
     remove_tied(removed->name(), expired, events);
     return value;
+}
+
+void StateMachine::reserve_events(std::size_t count, std::vector<Event>& events) {
+    constexpr std::size_t later_events = 1000;  // of other operations
+    if (count > later_events && events.size() + count > events.capacity()) {
+        events.reserve(std::max(events.size() + count + later_events, 2 * events.capacity()));
+    }
 }
 
 void StateMachine::remove_tied(std::string_view lease, bool expired, std::vector<Event>& events) {
@@ -347,6 +383,7 @@ void StateMachine::remove_tied(std::string_view lease, bool expired, std::vector
     }
     const std::vector<const Stored*> ending(tied->second.begin(), tied->second.end());
     tied_.erase(tied);
+    reserve_events(ending.size(), events);
     for (std::size_t i = 0; i < ending.size(); ++i) {
         if (i + 3 < ending.size()) {
             ending[i + 3]->prefetch(0);
@@ -360,7 +397,7 @@ void StateMachine::remove_tied(std::string_view lease, bool expired, std::vector
 
 void StateMachine::set_deadline(Stored& stored, std::int64_t deadline_ns) {
     if (pinned_) {
-        pinned_->preserve(stored);
+        pinned_->preserve(stored, PinnedState::Change::stays);
     }
     move_deadline(stored, stored.deadline_ns(), deadline_ns);
     StoredValue value = stored.take();

@@ -76,6 +76,9 @@ constexpr std::size_t backlog_values_per_clock = 250;
 // From version 8 on: how many earlier versions are forgotten with one entry, besides two for each
 // of its events. The next entries do the rest.
 constexpr std::size_t forgotten_versions_per_entry = 4'000;
+// From version 12 on: with this many bytes beyond their limit, a deletion doesn't leave that to the
+// end of its entry. A million deleted names would need 300 MB until then.
+constexpr std::uint64_t versions_excess_bytes_max = std::uint64_t{1} << 20;
 
 struct Reading;
 
@@ -156,7 +159,12 @@ class StateMachine {
         return !deadlines_.empty() && deadlines_.begin()->at_ns <= time_ns_;
     }
     // The number of values, including overdue ones.
-    std::size_t size() const { return values_.size(); }
+    std::size_t size() const { return usage().values; }
+    Usage usage() const { return dropped_usage_.value_or(values_.usage()); }
+    // The values and those that a snapshot in progress keeps: how far they are below the limit for
+    // the data, and how far the snapshot takes them beyond it.
+    std::uint64_t free_bytes() const;
+    std::uint64_t excess_bytes() const;
     // The size of their names and values.
     std::uint64_t bytes() const { return bytes_; }
     const Limits& limits() const { return limits_; }
@@ -179,6 +187,11 @@ class StateMachine {
     // Adds a value of another store, without an event. The version is at least 10, the name is new
     // and storable, the index has been applied, and the lease exists and has none itself.
     void inherit(std::string_view name, Value value);
+
+    // Moves the state out, to make room for a newer one. Only the tokens, the limits, the version,
+    // the indexes, the times and the total sizes stay. Nothing may be applied or read afterwards.
+    StateMachine drop();
+    bool is_dropped() const { return dropped_usage_.has_value(); }
 
     // Copies the next `count` values after the name `after` to new memory, so that the allocator
     // can close its holes. Changes nothing else. Returns the next `after`; empty: that was all.
@@ -245,6 +258,8 @@ class StateMachine {
     void replace(Stored& stored, StoredValue&& value, std::vector<Event>& events);
     // Returns what was removed.
     Value remove(const Stored& stored, bool expired, std::vector<Event>& events);
+    // Growing step by step would hold the events of a large delete twice.
+    static void reserve_events(std::size_t count, std::vector<Event>& events);
     void remove_tied(std::string_view lease, bool expired, std::vector<Event>& events);
     void move_deadline(const Stored& stored, std::int64_t from_ns, std::int64_t to_ns);
     // Nothing else changes, and there is no event.
@@ -267,8 +282,8 @@ class StateMachine {
     // many bytes `past` has grown.
     std::int64_t remember(PastValue old, Past& past);
     void keep_deletion(std::string name, StoredValue&& removed, bool expired);
-    bool has_too_many_versions() const {
-        return history_bytes_ - std::min(history_bytes_, versions_grace_bytes_) >
+    bool has_too_many_versions(std::uint64_t margin_bytes = 0) const {
+        return history_bytes_ - std::min(history_bytes_, versions_grace_bytes_ + margin_bytes) >
                limits_.versions_bytes_max;
     }
     // The rule before version 8. False if that wasn't enough.
@@ -283,6 +298,7 @@ class StateMachine {
     PinnedDeletions* pinned_deletions();
 
     StoredValues values_;
+    std::optional<Usage> dropped_usage_;
     std::set<Deadline, DeadlineOrder> deadlines_;  // those of values_ that aren't permanent
     // By the name of a lease, the values that end with it.
     std::map<std::string, std::set<const Stored*, NameOrder>, std::less<>> tied_;

@@ -37,8 +37,9 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //      (etcd/commands.h); tokens for client certificates
 //  11  a new leader restarts etcd's leases; revoking one needs the rights for its keys; a million
 //      keys in one command of the etcd API (etcd/leases.h)
+//  12  a large delete forgets earlier versions as it goes (state_machine.h)
 using Version = std::uint32_t;
-constexpr Version latest_version = 11;
+constexpr Version latest_version = 12;
 constexpr Version tokens_version = 4;
 constexpr Version transactions_version = 5;
 constexpr Version short_turns_version = 6;
@@ -48,6 +49,7 @@ constexpr Version limits_version = 8;
 constexpr Version backup_access_version = 9;
 constexpr Version etcd_version = 10;
 constexpr Version etcd_leases_version = 11;
+constexpr Version large_deletes_version = 12;
 
 using Index = std::uint64_t;
 

@@ -91,7 +91,7 @@ void StateMachine::forget_versions(std::size_t count) {
             continue;  // at most once for each time that a value was overwritten
         } else {
             if (pinned_) {
-                pinned_->preserve(*stored);
+                pinned_->preserve(*stored, PinnedState::Change::stays);
             }
             const std::uint64_t bytes = budget_bytes(stored->past_to_change()->take_oldest());
             history_bytes_ -= bytes;

@@ -273,13 +273,11 @@ std::size_t StateMachine::WriteEngine::remove_prefix(std::string_view prefix) {
 
 std::size_t StateMachine::WriteEngine::remove_range(const NameRange& names) {
     const auto first_event = std::ssize(events_);
-    std::vector<std::string> found;
-    for (RangeCursor cursor(machine_.values_, names); cursor.get() != nullptr; cursor.next()) {
-        found.emplace_back(cursor.get()->name());
-        machine_.note_progress();
-    }
-    for (const std::string& name : found) {
-        remove(name);  // and what is tied to it
+    reserve_events(usage_of(machine_.values_, names).values, events_);
+    std::optional<std::string> name;
+    while (const Stored* const next = RangeCursor(machine_.values_, names, name).get()) {
+        name = next->name();
+        remove(*name);  // and what is tied to it
     }
     return std::count_if(events_.begin() + first_event, events_.end(),
                          [&](const Event& event) { return names.contains(event.name); });

@@ -15,8 +15,9 @@ using etcdserverpb::RangeRequest;
 
 constexpr std::size_t events_per_work_unit = 4;
 constexpr std::size_t compared_bytes_per_work_unit = 1024;
+constexpr std::size_t name_bytes_per_work_unit = 256;
 // Up to this limit, a sorted range keeps only the best items while it is read.
-constexpr std::size_t trimmed_limit_max = 1000;
+constexpr std::size_t trimmed_limit_max = 10'000;
 
 std::size_t limit_of(const RangeRequest& request) {
     return request.limit() > 0 ? static_cast<std::size_t>(request.limit()) : SIZE_MAX - 1;
@@ -105,6 +106,13 @@ RangeScan::Progress RangeScan::step(const StateMachine& machine, std::size_t& wo
     return merge(machine.values(), work_left);
 }
 
+// A filter may leave most of the reserved pages untouched.
+std::size_t RangeScan::held_bytes() const {
+    const std::vector<RangeItem>& items = result_.items;
+    return sizeof(RangeItem) * (is_filtered(request_) ? items.size() : items.capacity()) +
+           result_.name_bytes;
+}
+
 RangeScan::Progress RangeScan::follow_history(const StateMachine& machine, std::size_t& work_left) {
     if (Cursor{machine.revision()} <= followed_) {
         return Progress::done;
@@ -184,6 +192,7 @@ bool RangeScan::add(std::string_view name, Value value, std::size_t& work_left) 
     if (request_.sort_target() == RangeRequest::VALUE) {
         work_left -= std::min(work_left, value.bytes.size() / compared_bytes_per_work_unit);
     }
+    work_left -= std::min(work_left, name.size() / name_bytes_per_work_unit);
     std::vector<RangeItem>& items = result_.items;
     items.push_back({std::string(name), std::move(value)});
     count_bytes(items.back(), result_);

@@ -44,6 +44,8 @@ class RangeScan {
     // may it be called again.
     Progress step(const StateMachine& machine, std::size_t& work_left);
     RangeResult& result() { return result_; }
+    // The memory of the result so far. The bytes of the values are shared, and don't count.
+    std::size_t held_bytes() const;
 
  private:
     // `done` once it knows of all changes since at_index_.

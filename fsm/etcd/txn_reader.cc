@@ -66,6 +66,7 @@ bool TxnReader::step(const StateMachine& machine, std::size_t& work_left) {
             return false;
         }
         bytes_left_ -= bytes;
+        held_bytes_ += scan_->held_bytes();
         reading_.bytes += result.bytes;
         reading_.ranges.push_back(std::move(result));
         scan_.reset();

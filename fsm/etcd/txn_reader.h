@@ -30,13 +30,16 @@ class TxnReader {
     // Returns whether it is finished. See RangeScan::step().
     bool step(const StateMachine& machine, std::size_t& work_left);
     TxnReading& reading() { return reading_; }
-
- private:
+    // See RangeScan::held_bytes().
+    std::size_t held_bytes() const { return held_bytes_ + (scan_ ? scan_->held_bytes() : 0); }
+    // Ends it. Returns true.
     bool refuse(Refusal refusal);
 
+ private:
     TxnPath path_;
     Index applied_index_;
-    std::uint64_t bytes_left_;  // for the results, with their overhead
+    std::uint64_t bytes_left_;    // for the results, with their overhead
+    std::size_t held_bytes_ = 0;  // of the finished ranges
     std::optional<RangeScan> scan_;
     TxnReading reading_;
 };

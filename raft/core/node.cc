@@ -84,7 +84,7 @@ void Node::tell_configuration() {
     handler_.on_configuration_changed();
 }
 
-bool Node::process() {
+bool Node::process(bool may_apply) {
     core_.take_ready(persisting_ == 0, ready_);
     if (ready_.log_start) {
         storage_.reset_log(core_.options().group, *ready_.log_start);
@@ -100,8 +100,8 @@ bool Node::process() {
     }
     transport_.flush();
     for (const Entry& entry : ready_.committed) {
-        if (!handler_.on_committed(entry)) {
-            core_.hand_out_again_after(entry.index);
+        if (!may_apply || !handler_.on_committed(entry)) {
+            core_.hand_out_again_after(may_apply ? entry.index : entry.index - 1);
             break;
         }
     }
@@ -125,7 +125,7 @@ bool Node::process() {
         seen_role_ = core_.role();
         handler_.on_leadership_changed();
     }
-    return core_.has_more_committed();
+    return may_apply && core_.has_more_committed();
 }
 
 std::int64_t Node::last_heard_ns(NodeId peer) const {

@@ -111,8 +111,8 @@ class Node {
     }
 
     // Carries out the work of this turn. Returns whether more committed entries wait for another
-    // call.
-    bool process();
+    // call. Without `may_apply` they all stay in the log, and it returns false.
+    bool process(bool may_apply = true);
 
     const Core& core() const { return core_; }
     // The batch that is being written; 0: none.

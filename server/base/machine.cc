@@ -100,6 +100,12 @@ std::uint64_t usable_memory_bytes(const std::string& root) {
                 bytes = std::min(bytes, limit);
             }
         }
+        // The limit of v1's parents, also of those that a container can't see.
+        std::ifstream statistics(directory + "/memory.stat");
+        std::string name;
+        for (std::uint64_t number = 0; statistics >> name >> number;) {
+            bytes = name == "hierarchical_memory_limit" ? std::min(bytes, number) : bytes;
+        }
     }
     return std::min({bytes, resource_limit(RLIMIT_RSS), resource_limit(RLIMIT_DATA),
                      resource_limit(RLIMIT_AS)});

@@ -39,7 +39,7 @@ std::size_t EtcdReads::serve(AskedPointer<ReadRanges> asked) {
         answer(asked);
     } else if (reading_.size() < ranges_reading_max && waiting_.empty()) {
         reading_.push_back({std::move(asked), std::move(reader)});
-    } else if (waiting_.size() < ranges_waiting_max) {
+    } else if (waiting_.size() + waiting_large_.size() < ranges_waiting_max) {
         waiting_.push_back(std::move(asked));
     } else {
         answer(asked, Failure::overloaded);
@@ -48,39 +48,64 @@ std::size_t EtcdReads::serve(AskedPointer<ReadRanges> asked) {
 }
 
 bool EtcdReads::turn(std::int64_t now_ns) {
-    while (!waiting_.empty() && waiting_.front()->deadline_ns <= now_ns) {
-        answer(waiting_.front(), Failure::timeout);
-        waiting_.pop_front();
+    for (; state_machine_.is_dropped() && !reading_.empty(); reading_.pop_back()) {
+        waiting_.push_front(std::move(reading_.back().asked));
     }
-    if (!waiting_.empty() && reading_.size() < ranges_reading_max) {
-        auto reader =
-            std::make_unique<fsm::TxnReader>(*waiting_.front()->query.txn, state_machine_);
-        reading_.push_back({std::move(waiting_.front()), std::move(reader)});
-        waiting_.pop_front();
-    }
+    start_next(waiting_large_, true, now_ns);
+    start_next(waiting_, false, now_ns);
     if (reading_.empty()) {
         return false;
     }
     Unfinished next = std::move(reading_.front());
     reading_.pop_front();
-    std::size_t work_left = later_step_work;
     if (next.asked->deadline_ns <= now_ns) {
         answer(next.asked, Failure::timeout);
-    } else if (next.reader->step(state_machine_, work_left)) {
-        next.asked->answer = std::move(next.reader->reading());
-        answer(next.asked);
     } else {
-        reading_.push_back(std::move(next));
+        step(std::move(next));
     }
     return !is_idle();
+}
+
+bool EtcdReads::has_large() const {
+    return std::ranges::any_of(reading_, &Unfinished::is_large);
+}
+
+void EtcdReads::start_next(Line& line, bool is_large, std::int64_t now_ns) {
+    for (; !line.empty() && line.front()->deadline_ns <= now_ns; line.pop_front()) {
+        answer(line.front(), Failure::timeout);
+    }
+    if (!line.empty() && reading_.size() < ranges_reading_max && !(is_large && has_large()) &&
+        !state_machine_.is_dropped()) {
+        auto reader = std::make_unique<fsm::TxnReader>(*line.front()->query.txn, state_machine_);
+        reading_.push_back({std::move(line.front()), std::move(reader), is_large});
+        line.pop_front();
+    }
+}
+
+void EtcdReads::step(Unfinished range) {
+    std::size_t work_left = later_step_work;
+    const bool is_done = range.reader->step(state_machine_, work_left);
+    const std::size_t bytes = range.reader->held_bytes();
+    const bool fits = bytes <= bytes_max_ || bytes - bytes_max_ <= state_machine_.free_bytes();
+    range.is_large = range.is_large || bytes > bytes_max_ / 16;
+    if (is_done || (!fits && range.reader->refuse(fsm::Refusal::result_too_large))) {
+        range.asked->answer = std::move(range.reader->reading());
+        answer(range.asked);
+    } else if (range.is_large && has_large()) {
+        waiting_large_.push_back(std::move(range.asked));
+    } else {
+        reading_.push_back(std::move(range));
+    }
 }
 
 void EtcdReads::stop() {
     for (Unfinished& unfinished : std::exchange(reading_, {})) {
         answer(unfinished.asked, Failure::draining);
     }
-    for (AskedPointer<ReadRanges>& asked : std::exchange(waiting_, {})) {
-        answer(asked, Failure::draining);
+    for (Line* const line : {&waiting_, &waiting_large_}) {
+        for (AskedPointer<ReadRanges>& asked : std::exchange(*line, {})) {
+            answer(asked, Failure::draining);
+        }
     }
 }
 

@@ -2,7 +2,10 @@
 //
 // Owned by the read service, on the Raft thread. A long range is read in many turns. A few of them
 // take turns, so that a very long one doesn't hold up the others. The rest wait without memory, and
-// then start over at a later revision.
+// then start over at a later revision. So do all when the state is dropped.
+//
+// Only one at a time may be large: hold more than a sixteenth of `bytes_max`. It is refused if it
+// needs more than `bytes_max` and what the data leaves of its own limit.
 #pragma once
 
 #include <cstddef>
@@ -17,7 +20,8 @@ namespace cairn::server {
 
 class EtcdReads {
  public:
-    explicit EtcdReads(const fsm::StateMachine& state_machine) : state_machine_(state_machine) {}
+    explicit EtcdReads(const fsm::StateMachine& state_machine, std::size_t bytes_max = SIZE_MAX)
+        : state_machine_(state_machine), bytes_max_(bytes_max) {}
 
     // These return their work, in units of the time for one value.
     std::size_t serve(AskedPointer<ReadRanges> asked);
@@ -26,22 +30,29 @@ class EtcdReads {
 
     // Goes on with a long range. Returns whether it needs another turn. The time is steady.
     bool turn(std::int64_t now_ns);
-    bool is_idle() const { return reading_.empty() && waiting_.empty(); }
+    bool is_idle() const { return reading_.empty() && waiting_.empty() && waiting_large_.empty(); }
     void stop();
 
  private:
     struct Unfinished {
         AskedPointer<ReadRanges> asked;
         std::unique_ptr<fsm::TxnReader> reader;
+        bool is_large = false;
     };
+    using Line = std::deque<AskedPointer<ReadRanges>>;
 
     // Answers it if the cluster's version is too old.
     template <class Query>
     bool is_refused(AskedPointer<Query>& asked) const;
+    bool has_large() const;
+    void start_next(Line& line, bool is_large, std::int64_t now_ns);
+    void step(Unfinished range);
 
     const fsm::StateMachine& state_machine_;
+    const std::size_t bytes_max_;
     std::deque<Unfinished> reading_;
-    std::deque<AskedPointer<ReadRanges>> waiting_;
+    Line waiting_;
+    Line waiting_large_;
 };
 
 }  // namespace cairn::server

@@ -12,8 +12,10 @@ std::size_t log_memory_bytes(const raft::Log& log, raft::Index after, raft::Inde
     return log.bytes_after(after) - log.bytes_after(last) + (last - after) * entry_memory_bytes;
 }
 
-void LogRoom::start_turn(std::int64_t now_ns) {
-    const Room own{bytes_max_ - std::min(bytes_max_, log_memory_bytes(core_.log())), bytes_max_};
+void LogRoom::start_turn(std::int64_t now_ns, std::size_t excess_bytes) {
+    const std::size_t used_bytes = log_memory_bytes(core_.log()) + excess_bytes;
+    const Room own{bytes_max_ - std::min(bytes_max_, used_bytes), bytes_max_};
+    may_apply_ = own.free_bytes > 0 || excess_bytes <= bytes_max_ / 4;
     is_pacing_ = own.is_tight();
     tightest_ = own;
     if (!core_.is_leader()) {

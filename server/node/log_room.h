@@ -5,6 +5,8 @@
 // is left, which slows heavy writers and not light ones. As a last resort, a follower ignores
 // entries until a snapshot has made room.
 //
+// The values that a snapshot keeps beyond the limit for the data take their room from the log, too.
+//
 // Owned by the replica, on the Raft thread; it is told the time.
 #pragma once
 
@@ -40,8 +42,8 @@ class LogRoom {
     LogRoom(const raft::Core& core, raft::Transport& transport, std::size_t bytes_max)
         : core_(core), transport_(transport), bytes_max_(bytes_max) {}
 
-    // Before anything is proposed in a turn.
-    void start_turn(std::int64_t now_ns);
+    // Before anything is proposed in a turn. See fsm::StateMachine::excess_bytes().
+    void start_turn(std::int64_t now_ns, std::size_t excess_bytes = 0);
     void on_told(raft::NodeId from, const v1::LogRoom& room, std::int64_t now_ns);
 
     // Whether the leader may propose this command now. If it does, it calls take().
@@ -52,6 +54,9 @@ class LogRoom {
 
     // Whether a follower must ignore entries now. Only if a snapshot will end that.
     bool is_full() const;
+    // False until the snapshot has written more. Slowing writers is too late for a node that
+    // catches up: a small entry that it already has can make the snapshot keep many values.
+    bool may_apply() const { return may_apply_; }
 
  private:
     struct Room {
@@ -75,6 +80,7 @@ class LogRoom {
     std::int64_t told_ns_ = 0;
     std::map<raft::NodeId, Told> tight_members_;
     bool is_pacing_ = false;
+    bool may_apply_ = true;
     Room tightest_;
     std::int64_t period_began_ns_ = 0;
     // In this period. Commands that store nothing (second: false) count apart, so that deletes and

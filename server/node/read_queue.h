@@ -25,9 +25,10 @@ struct ReadLimits {
     // round_gap_ns apart, so only a slow network has more.
     std::size_t rounds_max = 32;
     std::int64_t round_gap_ns = 200'000;
-    std::int64_t hold_ns = 1'500'000'000;  // how long a read waits for a leader
-    std::int64_t pause_ns = 5'000'000;     // before a leader that refused is asked again
-    std::size_t long_polls_max = 10'000;   // waiting for a change
+    std::int64_t hold_ns = 1'500'000'000;    // how long a read waits for a leader
+    std::int64_t pause_ns = 5'000'000;       // before a leader that refused is asked again
+    std::size_t long_polls_max = 10'000;     // waiting for a change
+    std::size_t range_bytes_max = SIZE_MAX;  // see etcd_reads.h
 };
 
 // A read that nobody waits for, see freshness.h.

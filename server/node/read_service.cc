@@ -26,6 +26,7 @@ constexpr std::size_t looked_at_max = 5'000;
 // Counting a prefix, and one operation of a transaction, take as long as looking at so many.
 constexpr std::size_t usage_work = 100;
 constexpr std::size_t operation_work = 5;
+constexpr std::size_t reused_events_max = 4096;  // a large delete must not keep its memory
 // A stream that resumes waits this long for the leader before it opens without an answer.
 constexpr std::int64_t first_part_doubt_ns = 500 * ns_per_ms;
 constexpr std::int64_t later_part_doubt_ns = 3000 * ns_per_ms;
@@ -82,7 +83,7 @@ ReadService::ReadService(raft::Node& node, const fsm::StateMachine& state_machin
       confirmed_(std::move(confirmed)),
       request_turn_(std::move(request_turn)),
       queue_(node, limits),
-      etcd_(state_machine),
+      etcd_(state_machine, limits.range_bytes_max),
       is_catching_up_(node.core().options().joined && node.core().log().last_index() == 0) {
     show_freshness();
 }
@@ -261,7 +262,7 @@ void ReadService::serve(std::int64_t now_ns) {
     if (etcd_.turn(now_ns)) {
         request_turn_();
     }
-    if (queue_.idle()) {
+    if (queue_.idle() || state_machine_.is_dropped()) {
         return;
     }
     ready_.clear();
@@ -312,6 +313,7 @@ void ReadService::serve(AskedPointer<Get>& get, Read& read) {
         fail(read, Failure::overloaded);
     } else {
         get->deadline_ns = read.wait_until_ns;
+        get->answer = {};  // it must not keep the value of a dropped state in memory
         polls_.insert(std::move(get));
     }
 }
@@ -467,7 +469,7 @@ void ReadService::answer_changed(LongPolls::iterator first, LongPolls::iterator 
 }
 
 void ReadService::end_poll(Poll poll, Failure failure) {
-    poll->answer.unchanged = !look_up(*poll);
+    poll->answer.unchanged = state_machine_.is_dropped() || !look_up(*poll);
     answer(poll, failure);
 }
 
@@ -523,6 +525,9 @@ void ReadService::publish(std::vector<fsm::Event>& events, std::int64_t now_ns) 
         }
     }
     events.clear();
+    if (events.capacity() > reused_events_max) {
+        events.shrink_to_fit();
+    }
 }
 
 void ReadService::on_installed(fsm::Index last) {
@@ -584,7 +589,7 @@ void ReadService::stop() {
 
 GetUsage::Answer usage_of(const fsm::StateMachine& state_machine, std::string_view prefix) {
     const std::uint64_t max_bytes = state_machine.limits().data_bytes_max;
-    return {state_machine.values().usage_of_prefix(prefix),
+    return {prefix.empty() ? state_machine.usage() : state_machine.values().usage_of_prefix(prefix),
             max_bytes == fsm::Limits::none ? std::nullopt : std::optional(max_bytes)};
 }
 

@@ -6,6 +6,8 @@
 //
 // An index from a client that is ahead of this node is in doubt: the node may lag, or the index may
 // be of another cluster. The next linearizable read decides.
+//
+// While the state is dropped for a snapshot, all reads wait, and nothing changes for long polls.
 #pragma once
 
 #include <array>

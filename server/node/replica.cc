@@ -71,10 +71,8 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, raft::Storage& storag
              {.status = std::bind_front(&Replica::answer_status, this),
               .backup = std::bind_front(&Replica::open_backup, this)},
              [this] { request_turn_(); }),
-      snapshots_(
-          node_, storage, state_machine_, runner, options.snapshots, options.cluster_id,
-          [this](fsm::StateMachine machine) { return install(std::move(machine)); },
-          [this] { request_turn_(); }),
+      snapshots_(node_, storage, state_machine_, runner, options.snapshots, options.cluster_id,
+                 std::bind_front(&Replica::install, this), [this] { request_turn_(); }),
       backups_(snapshots_, runner, options.backups, options.cluster_id,
                [this] { request_turn_(); }),
       membership_(
@@ -146,7 +144,7 @@ void Replica::start(AskedPointer<Write> write) {
 }
 
 void Replica::start(const AskedPointer<GetStatus>& asked) {
-    if (can_write() && lineage_.refusal().empty()) {
+    if (can_write() && lineage_.refusal().empty() && !state_machine_.is_dropped()) {
         reads_.submit(asked);
     } else {
         // Not ready, whatever the leader says; it may be unreachable.
@@ -187,13 +185,13 @@ void Replica::start(const AskedPointer<ReadRanges>& asked) {
 void Replica::turn() {
     steady_ns_ = clock_.steady_ns();
     maybe_propose_clock();
-    log_room_.start_turn(steady_ns_);
+    log_room_.start_turn(steady_ns_, state_machine_.excess_bytes());
     disks_.update(disk_.state(), steady_ns_);
     writes_.start_turn(steady_ns_, disks_.lacks_room());
     // Not the turn's time: a lease is valid only for reads that came before.
     reads_.start_turn(clock_.steady_ns());
     applied_ = 0;
-    const bool more = node_.process();
+    const bool more = node_.process(!state_machine_.is_dropped() && log_room_.may_apply());
     if (apply_began_ns_ != 0) {
         statistics_.apply.observe(clock_.steady_ns() - std::exchange(apply_began_ns_, 0));
     }
@@ -248,7 +246,8 @@ void Replica::tick() {
     watch_disk();
     busy_.tick(steady_ns_);
     if (lineage_.tick(steady_ns_, clock_.utc_ns())) {
-        node_.set_may_campaign(!disk_.is_stalled() && lineage_.may_lead());
+        node_.set_may_campaign(!disk_.is_stalled() && lineage_.may_lead() &&
+                               !state_machine_.is_dropped());
         node_.on_tick(steady_ns_);
     }
     const bool is_due = links_.is_due(steady_ns_);
@@ -340,7 +339,7 @@ void Replica::note_data_limit() {
     if (std::exchange(data_limit_bytes_, limit) == limit) {
         return;
     }
-    const std::uint64_t used = state_machine_.values().usage().bytes;
+    const std::uint64_t used = state_machine_.usage().bytes;
     if (used <= limit) {
         spdlog::info("the cluster's limit for the data is {}", byte_size_text(limit));
     } else {
@@ -413,14 +412,17 @@ void Replica::on_leadership_changed() {
     request_turn_();
 }
 
-fsm::StateMachine Replica::install(fsm::StateMachine state) {
-    reads_.publish(events_, steady_ns_);
-    std::swap(state_machine_, state);
+void Replica::install(std::optional<fsm::StateMachine> state, const std::string& error) {
+    if (!state) {
+        options_.on_unsupported("can't load the leader's snapshot: " + error);
+        return;
+    }
+    const fsm::Index last = state_machine_.applied_index();
+    state_machine_ = std::move(*state);
     adopt_state();
     note_tokens();
-    reads_.on_installed(state.applied_index());
+    reads_.on_installed(last);
     writes_.on_installed(state_machine_.applied_index());
-    return state;
 }
 
 std::shared_ptr<EventBatch> Replica::events_after(const fsm::Cursor& place,
@@ -539,6 +541,9 @@ void Replica::answer_status(AskedPointer<GetStatus> asked, Failure failure) {
     if (std::string refusal = lineage_.refusal(); !refusal.empty()) {
         status.ready = false;
         status.not_ready_reason = std::move(refusal);
+    } else if (state_machine_.is_dropped()) {
+        status.ready = false;
+        status.not_ready_reason = "This node is loading a snapshot.";
     } else if (failure == Failure::timeout) {
         status.not_ready_reason = "The leader didn't respond in time.";
     } else if (failure == Failure::no_leader) {

@@ -69,8 +69,8 @@ struct ReplicaOptions {
     std::function<void(const Membership::Members&)> on_members = [](const auto&) {};
     std::function<void()> on_removed = [] {};
     fsm::Version supported_version = fsm::latest_version;  // less only in tests
-    // Why this program can't apply the log any further. Must not return: all later answers would be
-    // wrong.
+    // Why this process can't apply the log any further: it needs a later program, or a snapshot
+    // can't be loaded. Must not return: all later answers would be wrong.
     std::function<void(const std::string&)> on_unsupported = [](const std::string&) {
         std::abort();
     };
@@ -212,7 +212,7 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     void watch_disk();
     raft::NodeId successor(raft::NodeId avoided) const;
     bool can_write() const { return !disk_.is_stalled() && !storage_.is_full(); }
-    fsm::StateMachine install(fsm::StateMachine state);
+    void install(std::optional<fsm::StateMachine> state, const std::string& error);
     void note_leader();
     void note_addresses();
     std::int64_t leaderless_ns() const;

@@ -32,6 +32,7 @@ SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage,
 
 void SnapshotService::turn(std::int64_t now_ns) {
     now_ns_ = now_ns;
+    start_loading();
     maybe_begin();
     write_slices();
     tend_sending();
@@ -471,9 +472,9 @@ void SnapshotService::receive(raft::SnapshotStore& store, const raft::SnapshotMe
         return;
     }
     received.next_offset = 0;
-    fsm::LoadFailure failure;
-    received.machine = load_state_machine(store, failure);
-    received.error = failure.text;
+    raft::SnapshotFailure failure;
+    received.reader = store.open_latest(failure);
+    received.error = failure.detail;
 }
 
 void SnapshotService::on_received(const raft::InstallSnapshot& chunk, Received& received) {
@@ -483,7 +484,7 @@ void SnapshotService::on_received(const raft::InstallSnapshot& chunk, Received& 
         ++statistics_.failed;
         receiving_fails_until_ns_ = now_ns_ + limits_.retry_ns;
     }
-    if (!received.machine) {
+    if (!received.reader) {
         node_.snapshot_received(chunk.last_included.index, received.next_offset);
         request_turn_();
         return;
@@ -492,7 +493,6 @@ void SnapshotService::on_received(const raft::InstallSnapshot& chunk, Received& 
     // The file is on disk, even if this node caught up without it.
     note_written(chunk.last_included.index);
     if (!node_.installed(chunk.last_included, chunk.configuration, log_replaced)) {
-        discard(std::move(*received.machine));
         return;
     }
     if (taking_) {
@@ -507,17 +507,37 @@ void SnapshotService::on_received(const raft::InstallSnapshot& chunk, Received& 
     if (log_replaced) {
         storage_.reset_log(group, chunk.last_included.index + 1);
     }
-    ++statistics_.installed;
-    spdlog::info("installed the leader's snapshot at index {}", chunk.last_included.index);
-    discard(install_(std::move(*received.machine)));
+    node_.set_may_campaign(false);
+    loading_ = std::make_shared<Loading>(std::move(received.reader), state_machine_.drop());
+    is_loading_queued_ = false;
     request_turn_();
 }
 
-// Destroying a large state takes long; the snapshot thread does it.
-void SnapshotService::discard(fsm::StateMachine state) {
-    runner_.run(
-        [old = std::make_shared<fsm::StateMachine>(std::move(state))](raft::SnapshotStore&) {},
-        [] {});
+// If the queue is full, the next turn tries again.
+void SnapshotService::start_loading() {
+    if (!loading_ || is_loading_queued_) {
+        return;
+    }
+    is_loading_queued_ = runner_.run(
+        [loading = loading_, &runner = runner_](raft::SnapshotStore&) {
+            loading->state.reset();
+            runner.release_free_memory();
+            loading->state = load_state_machine(*loading->reader, loading->failure);
+            loading->reader.reset();
+        },
+        [this, loading = loading_] {
+            if (loading != loading_) {
+                return;  // a newer one was so small that it arrived meanwhile
+            }
+            loading_ = nullptr;
+            if (loading->state) {
+                ++statistics_.installed;
+                spdlog::info("installed the leader's snapshot at index {}",
+                             loading->state->applied_index());
+            }
+            install_(std::move(loading->state), loading->failure.text);
+            request_turn_();
+        });
 }
 
 std::optional<fsm::StateMachine> load_state_machine(raft::SnapshotStore& store,

@@ -7,6 +7,10 @@
 // would need another one afterwards; but the log may not become too large. Slices and windows limit
 // the memory.
 //
+// A node has no memory for two states. Once a received snapshot is verified and on disk, the log
+// continues after it, the old state is dropped (fsm::StateMachine::drop), and the new one is
+// loaded. The node is then like one that starts with this file, but it takes entries and votes.
+//
 // If a snapshot can't be written, the log grows until a retry succeeds, or up to its limit
 // (server/node/log_room.h). A snapshot that turns out to be damaged is replaced with a new one.
 #pragma once
@@ -36,6 +40,8 @@ class SnapshotRunner {
     // False if too many jobs wait; then neither is called.
     virtual bool run(std::function<void(raft::SnapshotStore&)> work,
                      std::function<void()> done) = 0;
+    // For a job that has freed much memory and is about to allocate as much.
+    virtual void release_free_memory() {}
 };
 
 // Why a file could not be read; empty if it was.
@@ -43,8 +49,9 @@ std::string error_text(const raft::IoResult<void>& read, const raft::SnapshotRea
 
 class SnapshotService {
  public:
-    // Replaces the state machine and returns the old one.
-    using Install = std::function<fsm::StateMachine(fsm::StateMachine)>;
+    // Replaces the dropped state. Without a new one the node can't go on, and `error` says why.
+    using Install =
+        std::function<void(std::optional<fsm::StateMachine> state, const std::string& error)>;
 
     SnapshotService(raft::Node& node, raft::Storage& storage, fsm::StateMachine& state_machine,
                     SnapshotRunner& runner, const SnapshotLimits& limits, std::uint64_t cluster_id,
@@ -117,7 +124,13 @@ class SnapshotService {
     struct Received {
         std::uint64_t next_offset = 0;
         std::string error;
-        std::optional<fsm::StateMachine> machine;
+        std::unique_ptr<raft::SnapshotReader> reader;  // of the complete file
+    };
+    // Belongs to its job once that is queued.
+    struct Loading {
+        std::unique_ptr<raft::SnapshotReader> reader;
+        std::optional<fsm::StateMachine> state;  // first the old one, then the new one
+        fsm::LoadFailure failure;
     };
 
     // Runs a job of taking_ unless an earlier one failed.
@@ -143,7 +156,7 @@ class SnapshotService {
     static void receive(raft::SnapshotStore& store, const raft::SnapshotMeta& meta,
                         const raft::InstallSnapshot& chunk, Received& received);
     void on_received(const raft::InstallSnapshot& chunk, Received& received);
-    void discard(fsm::StateMachine state);
+    void start_loading();
 
     raft::Node& node_;
     raft::Storage& storage_;
@@ -167,6 +180,8 @@ class SnapshotService {
     std::vector<Taken> waiting_;
     std::vector<std::shared_ptr<Sending>> sending_;
     std::size_t receiving_ = 0;  // chunks that jobs are writing
+    std::shared_ptr<Loading> loading_;
+    bool is_loading_queued_ = false;
 };
 
 // The state that the newest snapshot holds; nothing, and why, when it can't be had. Reads all of

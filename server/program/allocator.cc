@@ -65,9 +65,9 @@ bool has_jemalloc() {
 }
 
 // What one thread frees, others can't use until it is returned. A small machine can't wait a second
-// for that.
+// for that. And a value of 16 KiB gets 24 KiB, whose unused end costs nothing only on fresh pages.
 void fit_allocator_to_machine() {
-    constexpr std::uint64_t ample_bytes = std::uint64_t{1} << 30U;
+    constexpr std::uint64_t ample_bytes = std::uint64_t{4} << 30U;
     if (!has_jemalloc() || usable_memory_bytes() >= ample_bytes) {
         return;
     }
@@ -78,6 +78,20 @@ void fit_allocator_to_machine() {
             std::fprintf(stderr, "can't set %s of jemalloc; this node may need more memory\n",
                          name);
         }
+    }
+}
+
+// If one of these two fails, the memory only stays in use for longer.
+void share_main_arena() {
+    unsigned arena = 0;
+    if (has_jemalloc()) {
+        mallctl("thread.arena", nullptr, nullptr, &arena, sizeof arena);
+    }
+}
+
+void purge_heap() {
+    if (has_jemalloc()) {
+        mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);  // 4096: MALLCTL_ARENAS_ALL
     }
 }
 

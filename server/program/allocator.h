@@ -13,6 +13,13 @@ bool has_jemalloc();
 // thread starts.
 void fit_allocator_to_machine();
 
+// Makes the calling thread allocate from the main thread's pages, so that each can fill the holes
+// that the other leaves.
+void share_main_arena();
+
+// Returns all unused pages to the system now.
+void purge_heap();
+
 // The unused part of the pages that are in use. 0 if the allocator has no statistics.
 std::uint64_t heap_holes_bytes();
 

@@ -7,18 +7,19 @@
 namespace cairn::server {
 
 MemoryPlan plan_memory(std::uint64_t memory_bytes, bool keeps_minutes) {
-    // The program, its threads and its fixed buffers, and the parts that can't get smaller.
-    constexpr std::uint64_t fixed_bytes = std::uint64_t{64} << 20U;
-    constexpr std::uint64_t data_bytes_min = std::uint64_t{4} << 20U;
+    constexpr std::uint64_t mib = std::uint64_t{1} << 20U;
+    const std::uint64_t part_bytes = memory_bytes / 32;
     MemoryPlan plan{.memory_bytes = memory_bytes,
                     .log_bytes = memory_bytes / 10,
-                    .transit_bytes = memory_bytes / 16,
-                    .client_bytes = memory_bytes / 6,
-                    .holes_bytes = memory_bytes / 32};
-    const std::uint64_t part_bytes = memory_bytes / 32;
+                    .transit_bytes = 2 * part_bytes,
+                    .range_bytes = 2 * part_bytes,
+                    .client_bytes = 12 * mib + memory_bytes / 8,
+                    .holes_bytes = part_bytes};
+    // The program and the parts that can't get smaller weigh more on a small machine: this is a
+    // third of 256 MiB, and half of 1.5 GiB.
+    const std::uint64_t data_bytes = (memory_bytes - std::min(memory_bytes, 96 * mib)) * 8 / 15;
     plan.limits = fsm::smallest_of(
-        {}, {.data_bytes_max =
-                 std::max((memory_bytes - std::min(memory_bytes, fixed_bytes)) / 5, data_bytes_min),
+        {}, {.data_bytes_max = std::clamp(data_bytes, memory_bytes / 10, memory_bytes / 2),
              .versions_bytes_max = part_bytes,
              .outcomes_max = part_bytes / fsm::outcome_overhead_bytes,
              .outcome_bytes_max = part_bytes});

@@ -1,9 +1,8 @@
 // How a node divides the memory that it may use. No part grows beyond what a large machine needs,
 // except the data. Plain values, for any thread.
 //
-// The state is planned two and a half times. A snapshot that is being taken keeps what is
-// overwritten meanwhile, one that is being installed lies beside the old state, and the allocator
-// rounds up.
+// The allocator rounds a value up by about a quarter at worst, so the data can need five eighths of
+// the memory. The other parts together could exceed the rest, but only a few are full at a time.
 #pragma once
 
 #include <cstdint>
@@ -17,8 +16,9 @@ struct MemoryPlan {
     std::uint64_t memory_bytes = 0;  // the whole
     fsm::Limits limits;
     fsm::HistoryOptions history;
-    std::uint64_t log_bytes = 0;      // all entries in memory, with their overhead
+    std::uint64_t log_bytes = 0;      // entries, and values kept for a snapshot (log_room.h)
     std::uint64_t transit_bytes = 0;  // writes, replies and messages on their way between nodes
+    std::uint64_t range_bytes = 0;    // unfinished reads of the etcd API (etcd_reads.h)
     std::uint64_t client_bytes = 0;   // connections, streams, requests and responses
     std::uint64_t holes_bytes = 0;    // between values, before they are packed (heap_compactor.h)
 };

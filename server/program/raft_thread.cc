@@ -9,6 +9,7 @@
 #include <spdlog/spdlog.h>
 
 #include "server/connections/http/request_trace.h"
+#include "server/program/allocator.h"
 
 namespace cairn::server {
 namespace {
@@ -59,7 +60,10 @@ class RaftThread::Relay final : public raft::TransportReceiver {
 class RaftThread::Runner final : public SnapshotRunner {
  public:
     Runner(std::unique_ptr<raft::SnapshotStore> store, boost::asio::io_context& context)
-        : context_(context), thread_(std::move(store), jobs_max) {}
+        : context_(context), thread_(std::move(store), jobs_max) {
+        // It loads the values that this thread later replaces.
+        thread_.submit([](raft::SnapshotStore&) { share_main_arena(); });
+    }
 
     bool run(std::function<void(raft::SnapshotStore&)> work, std::function<void()> done) override {
         return thread_.submit(
@@ -68,6 +72,7 @@ class RaftThread::Runner final : public SnapshotRunner {
                 boost::asio::post(context_, done);
             });
     }
+    void release_free_memory() override { purge_heap(); }
     void stop() { thread_.stop(); }
 
  private:

@@ -47,6 +47,7 @@ void set_replication_limits(const ServeOptions& options, const MemoryPlan& plan,
     raft.replica.limits->data_bytes_max =
         options.max_data_bytes.value_or(plan.limits.data_bytes_max);
     raft.replica.history = plan.history;
+    raft.replica.reads.range_bytes_max = plan.range_bytes;
     raft.replica.snapshots.entries_between = options.snapshot_entries;
     raft.replica.snapshots.entries_kept = options.snapshot_entries / 10;
     // Not max_value_bytes: other nodes, or the log, can have larger values.

@@ -167,7 +167,8 @@ fsm::Version SimNode::supported_version() const {
         return fsm::latest_version;
     }
     static const std::vector<fsm::Version> older{1, fsm::limits_version - 1, fsm::etcd_version - 1,
-                                                 fsm::etcd_leases_version - 1};
+                                                 fsm::etcd_leases_version - 1,
+                                                 fsm::large_deletes_version - 1};
     return random.pick(older);
 }
 
@@ -244,8 +245,10 @@ server::ReplicaOptions SimNode::replica_options() {
     }
     // A new cluster doesn't wait for founders that never started. It is upgraded then.
     options.on_unsupported = [this, version = options.supported_version](const std::string& why) {
-        require(version < fsm::latest_version, "node ", id_, " stops: ", why);
-        world_.trace.sometimes("old program left behind");
+        const bool is_unreadable =
+            replica_->state_machine().is_dropped() && (flipped_ || has_failing_disk_);
+        require(version < fsm::latest_version || is_unreadable, "node ", id_, " stops: ", why);
+        world_.trace.sometimes(is_unreadable ? "snapshot unreadable" : "old program left behind");
         die();
     };
     options.on_removed = [this] {

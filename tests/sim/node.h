@@ -176,6 +176,7 @@ class SimNode final : public Host,
     Durable durable_;
     std::optional<Checks> tampered_;  // the counts at that time; empty: repaired
     bool flipped_ = false;
+    bool has_failing_disk_ = false;
     bool broken_storage_ = false;
     bool mischief_ = true;
 

@@ -14,6 +14,7 @@ void SimNode::stall_disk(std::int64_t ns) {
 }
 
 void SimNode::fail_disk_soon() {
+    has_failing_disk_ = true;
     files_->fail_at(files_->operations() + 1 + random_.below(6), boost::system::errc::io_error);
 }
 

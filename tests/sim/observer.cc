@@ -191,6 +191,13 @@ void Observer::check_applied(Watched& one, const server::Replica& replica) {
     require(applied <= reference_.last_index(), "node ", replica.node().core().id(),
             " applied what isn't committed");
     one.applied = applied;
+    if (machine.is_dropped()) {
+        require(!replica.leads(), "node ", replica.node().core().id(), " leads without a state");
+        trace_.sometimes("state dropped");
+    }
+    if (machine.excess_bytes() > 0) {
+        trace_.sometimes("snapshot kept values beyond the limit");
+    }
     for (const Applied& entry : one.newly_applied) {
         require(entry.index <= applied, "node ", replica.node().core().id(), " applied ",
                 entry.index, " and says ", applied);

@@ -61,6 +61,7 @@ const char* const wanted[] = {
     "a round waited for more requests",
     "log truncated",
     "snapshot installed",
+    "state dropped",
     "torn tail cut",
     "damaged node repaired",
     "member added",

@@ -227,6 +227,39 @@ TEST_CASE("etcd: a write returns no more than 4 MiB, unless that is one value") 
     }
 }
 
+TEST_CASE("etcd: a large delete forgets versions as it goes, from version 12 on") {
+    for (const Version version : {large_deletes_version - 1, large_deletes_version}) {
+        EtcdTeams teams({.versions_bytes_max = 10'000}, version);
+        teams.fill(10'000);
+        std::uint64_t most_bytes = 0;
+        teams.machine.set_progress_handler(
+            [&] { most_bytes = std::max(most_bytes, teams.machine.history_bytes()); });
+        teams.refusal(txn_of({delete_op("k/", "k0")}));
+        CHECK(teams.machine.size() == 0);
+        CHECK(teams.machine.history_bytes() <= 10'000);
+        CHECK(teams.machine.versions("k/09999").size() == 2);
+        CHECK((most_bytes < versions_excess_bytes_max + 11'000) ==
+              (version == large_deletes_version));
+    }
+}
+
+TEST_CASE("etcd: a snapshot counts the values that it keeps until it has written them") {
+    constexpr std::uint64_t each_bytes = value_overhead_bytes + 7 + 1000;
+    EtcdTeams teams({.data_bytes_max = 110 * each_bytes});
+    const std::string value(1000, 'x');
+    teams.fill(100, value);
+    teams.machine.begin_snapshot();
+    teams.refusal(txn_of({delete_op("k/", "k0")}));
+    CHECK(teams.machine.free_bytes() == 10 * each_bytes);
+    CHECK(teams.machine.excess_bytes() == 0);
+    teams.fill(30, value);
+    CHECK(teams.machine.free_bytes() == 0);
+    CHECK(teams.machine.excess_bytes() == 20 * each_bytes);
+    std::string bytes;
+    teams.machine.read_snapshot(SIZE_MAX, bytes);
+    CHECK(teams.machine.free_bytes() == 80 * each_bytes);
+}
+
 TEST_CASE("etcd: deleted keys are returned in order, also those that end with a named lease") {
     EtcdTeams teams;
     teams.run(admin, Operations().put("a", 1).put("b", 1).put("c", 1, "a").put("z", 1, "a"));

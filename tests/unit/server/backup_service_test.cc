@@ -32,8 +32,8 @@ struct Rig {
         : store(raft::test::open_snapshots(files)),
           node({1}),
           snapshots(
-              node.node, node.storage, state, runner, small_slices(), 77,
-              [](fsm::StateMachine machine) { return machine; }, [this] { turn_wanted = true; }),
+              node.node, node.storage, state, runner, small_slices(), 77, [](auto&&...) {},
+              [this] { turn_wanted = true; }),
           service(snapshots, runner, limits, 77, [this] { turn_wanted = true; }) {
         node.committed_hook = [this](const raft::Entry& entry) {
             std::vector<fsm::Event> events;

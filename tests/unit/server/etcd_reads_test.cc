@@ -101,6 +101,59 @@ TEST_CASE("etcd reads: long ranges keep their revision, and those that wait get 
     }
 }
 
+TEST_CASE("etcd reads: large ranges are read one after the other, and others pass them") {
+    constexpr int keys = 25'000;
+    EtcdReadsBench bench;
+    bench.fill(keys);
+    EtcdReads reads(bench.machine, 16 * keys * sizeof(fsm::RangeItem) / 2);
+    std::vector<AskedPointer<ReadRanges>> all;
+    for (const int limit : {0, 0, long_range_keys}) {
+        all.push_back(make_asked(reading_of(range_op("k/", "k0", limit)), 1000));
+        all.back()->accept(bench.port, 0);
+        reads.serve(all.back());
+    }
+    const fsm::Index revision = bench.machine.revision();
+    bench.write(etcd_command(txn_of({delete_op("k/00000")})));
+    while (reads.turn(0)) {
+    }
+    REQUIRE(bench.port.done.size() == 3);
+    CHECK(bench.port.done.front() == all[2]);
+    CHECK(all[0]->answer.revision == revision);
+    CHECK(all[0]->answer.ranges.at(0).items.size() == keys);
+    CHECK(all[1]->answer.revision == bench.machine.revision());
+    CHECK(all[1]->answer.ranges.at(0).items.size() == keys - 1);
+}
+
+TEST_CASE("etcd reads: a range is refused only if the data leaves no room for it either") {
+    EtcdReadsBench bench;
+    bench.fill(15'000);
+    EtcdReads reads(bench.machine, 100'000);
+    for (const std::uint64_t free_bytes : {2'000'000U, 500'000U}) {
+        bench.limit({.data_bytes_max = bench.bytes() + free_bytes});
+        const auto all = make_asked(reading_of(range_op("k/", "k0")), 1000);
+        all->accept(bench.port, 0);
+        reads.serve(all);
+        while (reads.turn(0)) {
+        }
+        CHECK(all->answer.refusal ==
+              (free_bytes > 1'000'000 ? fsm::Refusal::none : fsm::Refusal::result_too_large));
+    }
+}
+
+TEST_CASE("etcd reads: a range starts over when the state is dropped") {
+    EtcdReadsBench bench;
+    bench.fill(long_range_keys);
+    const auto all = bench.ask_for_all();
+    fsm::StateMachine state = bench.machine.drop();
+    CHECK_FALSE(bench.reads.turn(0));
+    CHECK(bench.port.done.empty());
+    bench.machine = std::move(state);
+    bench.write(etcd_command(txn_of({delete_op("k/00000")})));
+    while (bench.reads.turn(0)) {
+    }
+    CHECK(all->answer.ranges.at(0).items.size() == long_range_keys - 1);
+}
+
 TEST_CASE("etcd reads: unfinished ranges end at their deadline, or when the node stops") {
     for (const Failure failure : {Failure::timeout, Failure::draining}) {
         EtcdReadsBench bench;

@@ -8,6 +8,7 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/support/etcd_requests.h"
 #include "tests/unit/server/replica_group.h"
 #include "tests/unit/server/snapshot_rig.h"
 
@@ -90,6 +91,101 @@ TEST_CASE("log room: a member that was away catches up under load, with one snap
     group.run(30);
     CHECK(group.is_current(away));
     CHECK(away.replica.snapshots().statistics().installed == 1);
+}
+
+TEST_CASE("log room: a member that loads a snapshot takes entries, and shows nobody its state") {
+    Loaded group;
+    REQUIRE(group.write(*group.leader(), set_command("same", "v")) == Failure::none);
+    group.run(5);
+    Member& away = group.follower();
+    const fsm::StateMachine& state = away.replica.state_machine();
+    const ReadOptions local{Consistency::local};
+    const Get poll{"same", local, false, state.get("same")->index, 100};
+    const fsm::SharedTokens tokens = away.view.tokens.get();
+    away.cut_off = true;
+    group.run(700);
+    away.cut_off = false;
+    AskedPointer<Get> last_poll;
+    for (int i = 0; i < 500 && !state.is_dropped(); ++i) {
+        last_poll = away.submit(poll);
+        group.slow = {&away};
+        group.step();
+        away.runner.run_all(*away.store);
+    }
+    REQUIRE(state.is_dropped());
+    const fsm::Index last_applied = state.applied_index();
+    const auto get = away.submit(Get{.name = "same", .read = local});
+    group.run(20);
+    CHECK(state.applied_index() == last_applied);
+    CHECK(group.is_current(away));
+    CHECK_FALSE(Group::is_done(away, get));
+    CHECK(Group::is_done(away, last_poll));
+    CHECK(last_poll->answer.unchanged);
+    CHECK(away.view.tokens.get() == tokens);
+    const ClusterStatus status = group.status(away);
+    CHECK_FALSE(status.ready);
+    CHECK(status.data.usage.values == 2);
+
+    group.leader()->submit(TransferLeadership{.member = away.core().id()});
+    group.run(100);
+    CHECK_FALSE(away.replica.leads());
+
+    group.slow.clear();
+    group.run(30);
+    REQUIRE(Group::is_done(away, get));
+    CHECK(get->answer.value.has_value());
+    CHECK(state.applied_index() + 2 >= away.core().commit_index());
+}
+
+TEST_CASE("log room: the values that a snapshot keeps beyond the limit for the data count") {
+    constexpr int batches = 20;
+    ReplicaOptions options = small_log();
+    options.limits = {.data_bytes_max = batches * 100 * 210};
+    options.snapshots.slice_bytes = options.snapshots.unwritten_bytes_max = 4096;
+    options.applied_per_turn_max = 1;
+    Group group(3, false, options);
+    const auto puts = [](int batch) {
+        return fsm::test::etcd_command(fsm::test::many_puts("k/", 100 * batch, 100));
+    };
+    for (int batch = 0; batch < batches; ++batch) {
+        REQUIRE(group.write(*group.leader(), puts(batch)) == Failure::none);
+    }
+    const auto run_jobs = [&group] {
+        for (const auto& one : group.members) {
+            one->runner.run_all(*one->store);
+        }
+    };
+    for (int i = 0; i < 300; ++i) {
+        run_jobs();
+        group.settle(2);
+    }
+    REQUIRE(group.write(*group.leader(), puts(0)) == Failure::none);
+    Member* slow = group.leader();
+    SUBCASE("the leader") {}
+    SUBCASE("a follower that catches up") {
+        slow = &group.follower();
+        slow->cut_off = true;
+    }
+    const fsm::StateMachine& state = slow->replica.state_machine();
+    slow->submit(TakeSnapshot{});
+    group.settle();
+    REQUIRE(state.snapshot_in_progress());
+    for (int batch = 0; batch < batches; ++batch) {
+        group.leader()->submit(Write{.command = puts(batch)}, 60'000);
+        group.pass(10 * ms);
+    }
+    slow->cut_off = false;
+    group.pass(500 * ms);
+    CHECK(state.excess_bytes() > 0);
+    CHECK(state.excess_bytes() < bytes_max);
+
+    CHECK(group.pass_until(
+        [&] {
+            run_jobs();
+            const auto last = state.get("k/01999");
+            return last && last->overwrites == 1;
+        },
+        100'000 * ms));
 }
 
 // Entries of node 2, the leader, for a single replica.

@@ -111,6 +111,16 @@ TEST_CASE("machine: a container has only its own part of cgroup v1 mounted") {
     CHECK(machine.memory() == 2'000'000);
 }
 
+TEST_CASE("machine: the limit of a cgroup v1 above the container's counts") {
+    const Machine machine("3:memory:/pod/1f", v1_mounts("/pod/1f"));
+    machine.set("memory/memory.limit_in_bytes", "9223372036854771712");
+    machine.set("memory/memory.stat", "cache 5\nhierarchical_memory_limit 9223372036854771712");
+    CHECK(machine.memory() == machine.all_memory);
+    machine.set("memory/memory.stat",
+                "cache 0\nhierarchical_memory_limit 3000000\nhierarchical_memsw_limit 1\nrss 7");
+    CHECK(machine.memory() == 3'000'000);
+}
+
 TEST_CASE("machine: files that make no sense are no limit") {
     const Machine machine("nonsense\n0::/a", std::string("-\n\n") + v2_mount);
     machine.set("a/memory.max", "");

@@ -1,6 +1,7 @@
 // The snapshot service over one node, with everything around it in the hand of the test.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -38,10 +39,12 @@ struct Rig {
           node(std::move(voters), core),
           service(
               node.node, node.storage, state, runner, limits, 77,
-              [this](fsm::StateMachine machine) {
-                  ++installs;
-                  std::swap(state, machine);
-                  return machine;
+              [this](std::optional<fsm::StateMachine> machine, const std::string& error) {
+                  load_error = error;
+                  if (machine) {
+                      ++installs;
+                      state = std::move(*machine);
+                  }
               },
               [this] { turn_wanted = true; }) {
         node.committed_hook = [this](const raft::Entry& entry) {
@@ -146,6 +149,7 @@ struct Rig {
     fsm::StateMachine state;
     bool turn_wanted = false;
     int installs = 0;
+    std::string load_error;
     std::int64_t now = 1000 * ms;
     Taken taken;
     SnapshotService service;

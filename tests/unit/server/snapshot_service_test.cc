@@ -465,19 +465,12 @@ TEST_CASE("snapshots: one that isn't what it says is not installed, and asked fo
     Rig rig({1, 2, 3}, small_limits());
     rig.node.follow(1);
     rig.node.transport.messages.clear();
-    SUBCASE("another checksum") {
-        raft::InstallSnapshot chunk = chunk_of(state_bytes(9), 9);
-        chunk.content_crc ^= 1;
-        rig.node.step(chunk);
-    }
-    SUBCASE("not a state") {
-        rig.node.step(chunk_of("nonsense", 9));
-    }
-    SUBCASE("the state of another index") {
-        rig.node.step(chunk_of(state_bytes(8), 9));
-    }
+    raft::InstallSnapshot chunk = chunk_of(state_bytes(9), 9);
+    chunk.content_crc ^= 1;
+    rig.node.step(chunk);
     rig.settle();
     CHECK(rig.installs == 0);
+    CHECK_FALSE(rig.state.is_dropped());
     CHECK(rig.node.node.core().commit_index() == 0);
     const auto replies = rig.sent_replies();
     REQUIRE(replies.size() == 1);
@@ -486,6 +479,39 @@ TEST_CASE("snapshots: one that isn't what it says is not installed, and asked fo
     rig.settle();
     CHECK(rig.installs == 1);
     CHECK(rig.state.applied_index() == 10);
+}
+
+TEST_CASE("snapshots: one that can't be loaded after the old state was dropped is reported") {
+    Rig rig({1, 2, 3}, small_limits());
+    rig.node.follow(1);
+    SUBCASE("not a state") {
+        rig.node.step(chunk_of("nonsense", 9));
+    }
+    SUBCASE("the state of another index") {
+        rig.node.step(chunk_of(state_bytes(8), 9));
+    }
+    rig.settle();
+    CHECK(rig.installs == 0);
+    CHECK(rig.state.is_dropped());
+    CHECK_FALSE(rig.load_error.empty());
+}
+
+TEST_CASE("snapshots: loading waits for room in the queue, and gives way to a newer one") {
+    Rig rig({1, 2, 3}, small_limits());
+    rig.node.follow(1);
+    rig.node.step(chunk_of(state_bytes(9), 9));
+    rig.service.on_chunk(std::exchange(rig.node.chunks, {}).at(0));
+    rig.runner.run_all(*rig.store);
+    REQUIRE(rig.state.is_dropped());
+    rig.runner.jobs_max = 0;
+    rig.service.turn(rig.now);
+    rig.runner.jobs_max = 1024;
+    rig.node.step(chunk_of(state_bytes(12), 12));
+    rig.service.on_chunk(std::exchange(rig.node.chunks, {}).at(0));
+    rig.service.turn(rig.now);
+    rig.settle();
+    CHECK(rig.installs == 1);
+    CHECK(rig.state.applied_index() == 12);
 }
 
 TEST_CASE("snapshots: who asked for one is answered by one that came from the leader") {
