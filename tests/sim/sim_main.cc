@@ -71,6 +71,8 @@ const char* const wanted[] = {
     "value expired",
     "stream resumed",
     "stream told of a gap",
+    "stream reader fell behind",
+    "event taken without a format",
     "disk full",
     "disk failed",
     "disk stalled",

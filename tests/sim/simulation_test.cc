@@ -192,7 +192,8 @@ TEST_CASE("sim: the etcd API's transactions, ranges, leases and progress hold un
     }
     for (const std::string what : {"etcd transaction", "etcd range", "etcd range of the past",
                                    "etcd range compacted", "etcd lease renewed", "etcd lease read",
-                                   "etcd lease expired", "progress beyond the last message"}) {
+                                   "etcd lease expired", "progress beyond the last message",
+                                   "stream reader fell behind", "event taken without a format"}) {
         CAPTURE(what);
         CHECK(seen.contains(what));
     }

@@ -18,14 +18,34 @@ namespace {
 
 constexpr std::int64_t tick_ns = 100 * ms;
 
-// Small ones, so that streams catch up in many parts, and slow readers fall behind.
+// Small ones, so that streams catch up in many parts.
 server::StreamLimits draw_limits(Random random) {
     server::StreamLimits limits;
     limits.part_items_max = static_cast<std::size_t>(random.between(1, 6));
-    limits.events_queue_messages_max = static_cast<std::size_t>(random.around(20));
-    limits.watch_queue_names_max = static_cast<std::size_t>(random.around(20));
+    limits.part_bytes_max = static_cast<std::size_t>(random.around(1000));
     limits.progress_interval_ms = 100;
     return limits;
+}
+
+// Most nodes have room for only a few events, so that slow readers fall behind.
+server::PoolLimits draw_pool_limits(Random random) {
+    server::PoolLimits limits;
+    if (random.chance(7000)) {
+        limits.events_bytes_max = static_cast<std::size_t>(500 + random.around(4000));
+    }
+    return limits;
+}
+
+const server::StreamFormat& protobuf_format() {
+    return server::stream_format(server::StreamEncoding::protobuf);
+}
+
+bool selects(const checker::StreamSelection& selection, const fsm::Event& event) {
+    return selection.prefix ? event.name.starts_with(selection.name) : event.name == selection.name;
+}
+
+bool is_unformatted(const std::unique_ptr<server::Subscription>& stream) {
+    return stream && stream->request().format == nullptr;
 }
 
 template <class Event>
@@ -110,11 +130,54 @@ void Watchers::start() {
     }
 }
 
+// Without a format there are no progress messages, which have_seen() needs.
+void Watchers::finish() {
+    finishing_ = true;
+    for (Watcher& watcher : watchers_) {
+        if (is_unformatted(watcher.stream)) {
+            connect_later(watcher);
+        }
+    }
+}
+
+Watchers::Gateway::Gateway(SimNode& node, Trace& trace, Random random)
+    : node_(node),
+      trace_(trace),
+      pool_(draw_pool_limits(random.stream("pool"))),
+      hub_(*this, draw_limits(random), pool_, charges_, statistics_, node) {}
+
+std::unique_ptr<server::Subscription> Watchers::Gateway::subscribe(server::StreamRequest request,
+                                                                   server::User user) {
+    require(hub_.size() > 0 || pool_.balance().total() == 0, "streams that have ended still hold ",
+            pool_.balance().total(), " bytes");
+    auto stream = hub_.subscribe(std::move(request), std::make_shared<server::Caller>(),
+                                 pool_.account_of(user));
+    require(stream != nullptr, "no room for a stream");
+    return stream;
+}
+
+void Watchers::Gateway::on_events(const std::shared_ptr<const server::EventBatch>& batch) {
+    hub_.on_events(batch);
+    note_overflows(batch->history_lost ? "stream lost its history" : "stream reader fell behind");
+}
+
+void Watchers::Gateway::note_overflows(const char* reason) {
+    const std::uint64_t overflows = statistics_.overflowed.value();
+    if (overflows > noted_overflows_) {
+        trace_.sometimes(reason, overflows - noted_overflows_);
+        noted_overflows_ = overflows;
+    }
+}
+
 void Watchers::Gateway::tick(std::chrono::steady_clock::time_point now) {
     view_.founding_id = node_.view().founding_id.load();
     view_.is_cut_off = node_.view().is_cut_off.load();
     view_.current_until_ns = node_.view().current_until_ns.load();
-    hub.tick(now);
+    hub_.tick(now);
+    note_overflows("stream reader fell behind");
+    if (charges_.serve(now)) {
+        trace_.sometimes("stream waited for room");
+    }
 }
 
 void Watchers::tick() {
@@ -122,6 +185,12 @@ void Watchers::tick() {
         std::chrono::steady_clock::time_point(std::chrono::nanoseconds(world_.queue.now_ns()));
     for (const auto& [node, gateway] : gateways_) {
         gateway->tick(now);
+    }
+    // Instead of signal_progress(), whose order depends on addresses.
+    for (Watcher& watcher : watchers_) {
+        if (is_unformatted(watcher.stream)) {
+            read_later(watcher);
+        }
     }
     world_.queue.after(tick_ns, [this] { tick(); });
 }
@@ -152,7 +221,7 @@ Watchers::Gateway& Watchers::gateway_of(raft::NodeId node) {
     std::unique_ptr<Gateway>& gateway = gateways_[node];
     if (!gateway) {
         const Random random = world_.random.stream("gateway", node);
-        gateway = std::make_unique<Gateway>(*nodes_.at(node), draw_limits(random));
+        gateway = std::make_unique<Gateway>(*nodes_.at(node), world_.trace, random);
     }
     return *gateway;
 }
@@ -173,9 +242,10 @@ void Watchers::connect(Watcher& watcher) {
     request.name = selection.name;
     request.prefix = selection.prefix;
     request.cursor = watcher.cursor;
-    request.format = &server::stream_format(server::StreamEncoding::protobuf);
+    const bool may_lack_format = !selection.watch && watcher.cursor && !finishing_;
+    request.format = may_lack_format && watcher.random.chance(5000) ? nullptr : &protobuf_format();
     watcher.at = at;
-    watcher.stream = gateway_of(at).hub.subscribe(std::move(request), server::Caller());
+    watcher.stream = gateway_of(at).subscribe(std::move(request), watcher.number % 2);
     watcher.stream->on_ready = [this, &watcher] { read_later(watcher); };
     const std::uint64_t attempt = ++watcher.attempt;
     const std::int64_t stays_ns = watcher.random.around(finishing_ ? second : 5 * second);
@@ -202,26 +272,46 @@ void Watchers::read_later(Watcher& watcher) {
 void Watchers::read(Watcher& watcher) {
     for (std::int64_t left = watcher.random.around(10); left > 0; --left) {
         check_complete_index(watcher);
-        const server::SharedMessage message = watcher.stream->next();
-        if (!message) {
+        if (!(is_unformatted(watcher.stream) ? take_event(watcher) : take_message(watcher))) {
             const State state = watcher.stream->state();
-            if (watcher.stream->history_lost()) {
-                world_.trace.sometimes("stream lost its history");
-            } else if (state == State::overflowed) {
-                world_.trace.sometimes("stream reader too slow");
-            }
-            if (state == State::failed || state == State::overflowed) {
+            if (state == State::failed || state == State::lost) {
                 connect_later(watcher);
             }
             return;
         }
-        take(watcher, *message);
         if (watcher.random.chance(50)) {  // the connection broke
             connect_later(watcher);
             return;
         }
     }
     read_later(watcher);
+}
+
+bool Watchers::take_message(Watcher& watcher) {
+    const server::SharedMessage message = watcher.stream->next();
+    if (message) {
+        take(watcher, *message);
+        require(watcher.cursor == watcher.stream->cursor(),
+                "a stream that stands elsewhere than its last message says");
+    }
+    return message != nullptr;
+}
+
+// It makes the messages itself, so that the same checker judges them.
+bool Watchers::take_event(Watcher& watcher) {
+    const fsm::Event* const event = watcher.stream->peek();
+    if (event == nullptr || event->at_index > watcher.stream->received_index()) {
+        return false;
+    }
+    check_unread_events(watcher);
+    const server::StreamFormat& format = protobuf_format();
+    if (!watcher.is_open) {
+        take(watcher, *format.mark(server::StreamMark::subscribed, *watcher.cursor, 0));
+    }
+    take(watcher, *format.event(*event, StreamKind::events, 0, fsm::Cursor::after(*event)));
+    watcher.stream->pop();
+    world_.trace.sometimes("event taken without a format");
+    return true;
 }
 
 void Watchers::take(Watcher& watcher, const std::string& message) {
@@ -244,10 +334,33 @@ void Watchers::take(Watcher& watcher, const std::string& message) {
     if (next.kind == Told::gap) {
         world_.trace.sometimes("stream told of a gap");
     }
-    watcher.cursor = watcher.stream->cursor();
-    require(next.cursor == checker::Place{watcher.cursor->index, watcher.cursor->position},
-            "a stream that stands elsewhere than its last message says");
+    watcher.cursor = fsm::Cursor::parse(parsed.cursor());
     all.push_back(std::move(next));
+}
+
+// The watches of the etcd API announce the size of whole revisions before they take the events.
+void Watchers::check_unread_events(const Watcher& watcher) const {
+    const raft::Index received = watcher.stream->received_index();
+    std::vector<fsm::Cursor> unread;
+    watcher.stream->for_each_unread([&](const fsm::Event& event) {
+        if (event.at_index <= received) {
+            unread.push_back(fsm::Cursor::after(event));
+        }
+        return true;
+    });
+    const Reference& reference = world_.observer.reference();
+    std::vector<fsm::Cursor> expected;
+    for (const fsm::Event& event :
+         std::span(reference.events()).subspan(reference.first_after(*watcher.cursor))) {
+        if (event.at_index > received) {
+            break;
+        }
+        if (selects(records_[watcher.number].selection, event)) {
+            expected.push_back(fsm::Cursor::after(event));
+        }
+    }
+    require(unread == expected, "a stream has ", unread.size(), " unread events up to ", received,
+            " that differ from the ", expected.size(), " that happened");
 }
 
 // The watches of the etcd API promise their clients progress up to this index.
@@ -264,9 +377,8 @@ void Watchers::check_complete_index(const Watcher& watcher) const {
         if (event.at_index > complete) {
             break;
         }
-        require(selection.prefix ? !event.name.starts_with(selection.name)
-                                 : event.name != selection.name,
-                "the progress ", complete, " overtook an event at ", event.at_index);
+        require(!selects(selection, event), "the progress ", complete, " overtook an event at ",
+                event.at_index);
     }
     if (complete > watcher.cursor->index) {
         world_.trace.sometimes("progress beyond the last message");
@@ -276,7 +388,7 @@ void Watchers::check_complete_index(const Watcher& watcher) const {
 void Watchers::on_batch(raft::NodeId node, const std::shared_ptr<const server::EventBatch>& batch) {
     const auto gateway = gateways_.find(node);
     if (gateway != gateways_.end()) {
-        gateway->second->hub.on_events(batch);
+        gateway->second->on_events(batch);
     }
 }
 

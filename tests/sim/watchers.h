@@ -1,6 +1,7 @@
 // Readers of streams. Each follows a name or a prefix through the real hub of streams at some node,
 // now quickly, now slowly. It moves on to another node with its cursor when that goes down, or for
-// no reason. What all were told is judged at the end.
+// no reason. Readers of events sometimes take them without a format, as the etcd API does. What all
+// were told is judged at the end.
 #pragma once
 
 #include <chrono>
@@ -11,6 +12,8 @@
 #include <vector>
 
 #include "fsm/history.h"
+#include "server/budget/charge_queue.h"
+#include "server/budget/pool.h"
 #include "server/node/backend.h"
 #include "server/service/stream_hub.h"
 #include "tests/sim/clients.h"
@@ -26,7 +29,7 @@ class Watchers {
     void on_batch(raft::NodeId node, const std::shared_ptr<const server::EventBatch>& batch);
     void on_down(raft::NodeId node);
     // From now on they look for nodes that are ready.
-    void finish() { finishing_ = true; }
+    void finish();
     // Everybody has come up to here.
     bool have_seen(raft::Index index) const;
     // What each was told, as it came.
@@ -36,22 +39,29 @@ class Watchers {
     // The streams of one process.
     class Gateway final : public server::Backend {
      public:
-        Gateway(SimNode& node, const server::StreamLimits& limits)
-            : node_(node), hub(*this, limits, statistics_, node) {}
+        Gateway(SimNode& node, Trace& trace, Random random);
 
         void submit(server::AnyRequest request) override { node_.submit(std::move(request)); }
         void set_listener(server::EventListener* /*hub*/) override {}
         const server::NodeView& view() const override { return view_; }
         void tick(std::chrono::steady_clock::time_point now);
+        void on_events(const std::shared_ptr<const server::EventBatch>& batch);
+        std::unique_ptr<server::Subscription> subscribe(server::StreamRequest request,
+                                                        server::User user);
 
      private:
+        // Notes the readers that have had to go back to the history since the last call.
+        void note_overflows(const char* reason);
+
         SimNode& node_;
+        Trace& trace_;
         server::NodeView
             view_;  // the node's as of the last tick, but open to readers without tokens
         server::StreamStatistics statistics_;
-
-     public:
-        server::StreamHub hub;
+        std::uint64_t noted_overflows_ = 0;
+        server::Pool pool_;
+        server::ChargeQueue charges_;
+        server::StreamHub hub_;
     };
     struct Watcher {
         Random random{0};
@@ -69,7 +79,11 @@ class Watchers {
     void connect_later(Watcher& watcher);
     void read_later(Watcher& watcher);
     void read(Watcher& watcher);
+    // These return whether there was something to take.
+    bool take_message(Watcher& watcher);
+    bool take_event(Watcher& watcher);
     void take(Watcher& watcher, const std::string& message);
+    void check_unread_events(const Watcher& watcher) const;
     void check_complete_index(const Watcher& watcher) const;
     Gateway& gateway_of(raft::NodeId node);
     void tick();
