@@ -70,7 +70,7 @@ void check_frames(std::string_view bytes) {
 void check_session(std::string_view input) {
     MachineNode node;
     LocalConnection connection(node, {}, {});
-    etcd::JsonSession::start(connection.gateway(), connection.take_server_socket(), {});
+    etcd::JsonSession::start(connection.gateway(), connection.take_server_socket());
     const bool is_grpc = input.starts_with("PRI ");
     for (Cuts cuts(input); !input.empty();) {
         const std::size_t bytes = cuts.next(input.size());
@@ -88,7 +88,8 @@ void check_session(std::string_view input) {
         require(connection.gateway()->executor.context().run_one_for(std::chrono::seconds(10)) > 0,
                 "the session ends with its connection");
     }
-    require(connection.gateway()->memory.bytes() == 0, "all memory is given back");
+    require(connection.gateway()->service->pool().balance().total() == 0,
+            "all memory is given back");
 }
 
 void check_json(Fields fields) {

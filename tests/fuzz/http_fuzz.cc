@@ -14,6 +14,7 @@
 #include "server/connections/gateway_options.h"
 #include "server/connections/http/chunked_body.h"
 #include "server/connections/http/credentials.h"
+#include "server/service/service.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/quiet_log.h"
 #include "tests/support/local_connection.h"

@@ -122,8 +122,7 @@ Understood understand(std::string_view bytes, std::uint8_t choice, bool in_piece
     LocalConnection connection(node, service_options(),
                                {.websocket_control_frames_max = (choice & 8U) != 0 ? 4U : 100U});
     HttpResponse response;
-    start_websocket(connection.gateway(), connection.take_server_socket(), 0, key, response,
-                    StreamEncoding::protobuf,
+    start_websocket(connection.gateway(), connection.take_server_socket(), key, response, false,
                     std::make_unique<Echo>(message_bytes_max, understood.messages));
     require(connection.take_response(false).value().status == 101, "the handshake comes first");
     Cuts cuts(bytes);
@@ -131,7 +130,9 @@ Understood understand(std::string_view bytes, std::uint8_t choice, bool in_piece
         const std::size_t size = in_pieces ? cuts.next(rest.size()) : rest.size();
         connection.send(rest.substr(0, size));
         rest.remove_prefix(size);
-        require(connection.gateway()->memory.bytes() <= 4096, "memory is bounded");
+        require(
+            connection.gateway()->service->pool().balance().transient() <= message_bytes_max + 1,
+            "memory is bounded");
     }
     const std::vector<std::string> echoes = read_frames(connection.received, understood);
     require(echoes.size() == understood.messages.size() ||

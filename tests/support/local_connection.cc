@@ -59,7 +59,13 @@ void LocalConnection::start_http() {
 }
 
 ClientSocket LocalConnection::take_server_socket() {
-    return {std::move(server_->socket), {net::ip::address_v4::loopback(), 1}};
+    ClientSocket socket(std::move(server_->socket), {net::ip::address_v4::loopback(), 1});
+    const std::uint64_t address = address_key(socket.remote().address());
+    const SharedAccount account = server_->gateway->service->pool().account_of(address);
+    if (socket.slot().take(account, ConnectionSlot::Owner::address, address, false)) {
+        throw std::runtime_error("the pool has no room for a connection");
+    }
+    return socket;
 }
 
 void LocalConnection::run() {
