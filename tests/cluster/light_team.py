@@ -3,6 +3,7 @@ import base64
 import contextlib
 import itertools
 import json
+import threading
 
 import websocket
 
@@ -18,6 +19,22 @@ LARGEST_BYTES = 3 << 19  # of a value with --etcd, and of a request to that API
 def expect(answer, status):
     assert answer.status == status, answer
     return answer
+
+
+@contextlib.contextmanager
+def kept_open(stream):
+    """The library answers pings only while it reads, and a node disconnects a silent WebSocket."""
+    stopping = threading.Event()
+
+    def send_pongs():
+        while not stopping.wait(10):
+            stream.socket.pong()
+    finish = harness.in_background(send_pongs)
+    try:
+        yield
+    finally:
+        stopping.set()
+        finish()
 
 
 class LightTeam(contextlib.ExitStack):
@@ -43,6 +60,7 @@ class LightTeam(contextlib.ExitStack):
         stack = self.exits[node] = self.enter_context(contextlib.ExitStack())
         events = stack.enter_context(self.stream(node, "/v1/events/light/counter"))
         assert events.next(self.patience)["type"] == "subscribed"
+        stack.enter_context(kept_open(events))
         clients = [stack.enter_context(etcd.client(node, kind, token=self.token)) for kind in (Grpc, etcd.Json)]
         self.watches[node] = events, [stack.enter_context(each.watch(key="light/counter")) for each in clients]
 
