@@ -243,6 +243,10 @@ void CatchUp::drop() {
     if (marks.size() == unsent().size()) {
         return;
     }
+    // The history may lose other events before this one meanwhile, and passing them takes time.
+    if (const auto* const next = std::get_if<fsm::Event>(&unsent()[marks.size()].content)) {
+        resumed_.seen = fsm::Cursor{next->at_index, next->at_position};
+    }
     cancel_question();
     unsent_ = std::move(marks);
     taken_ = 0;
