@@ -14,10 +14,8 @@ using namespace cairn;
 using namespace cairn::server;
 
 TEST_CASE("http session: answers that clients don't take share the bound, too") {
-    GatewayOptions options = quick_options();
-    options.buffered_bytes_max = 40 << 20;
-    options.large_body_wait_ms = 100;
-    GatewayFixture fixture(options);
+    GatewayFixture fixture(sweepless_options(),
+                           limited_service({.buffered_bytes_max = 32 << 20}, 100));
     const std::string large(30 << 20, 'x');
     fixture.node.on_submit = [&](const AnyRequest& request) {
         PlayedNode::answer(request, as<Get>(request).query.name == "small" ? "x" : large);
@@ -55,9 +53,7 @@ TEST_CASE("http session: answers that clients don't take share the bound, too") 
 }
 
 TEST_CASE("http session: a read that had to wait for memory is asked again") {
-    GatewayOptions options = quick_options();
-    options.buffered_bytes_max = 40 << 20;
-    GatewayFixture fixture(options);
+    GatewayFixture fixture(sweepless_options(), limited_service({.buffered_bytes_max = 32 << 20}));
     fixture.node.answer_at_once(std::string(30 << 20, 'x'));
     const std::string get_raw = "GET /v1/raw/large HTTP/1.1\r\nHost: localhost\r\n\r\n";
     TestClient slow = fixture.connect(false);
@@ -74,11 +70,28 @@ TEST_CASE("http session: a read that had to wait for memory is asked again") {
     CHECK(fixture.wait_for_answer(other).body == "newer");
 }
 
+TEST_CASE("http session: a client that has stalled is disconnected when another needs its memory") {
+    const ServiceOptions service = limited_service({.buffered_bytes_max = 32 << 20});
+    GatewayFixture fixture(quick_options(), service);
+    fixture.node.answer_at_once(std::string(30 << 20, 'x'));
+    const std::string get_raw = "GET /v1/raw/large HTTP/1.1\r\nHost: localhost\r\n\r\n";
+    TestClient stalled = fixture.connect(false);
+    stalled.send(get_raw);
+    fixture.wait_for_requests(1);
+    fixture.node.answer_at_once(std::string(100'000, 'x'));
+    TestClient other = fixture.connect();
+    other.send(get_raw);
+    CHECK(fixture.wait_for_answer(other).status == 200);
+    CHECK(fixture.gateway->connection_count() == 1);
+    other.socket().close();
+    fixture.wait_for_nobody();
+    CHECK(service.pool->balance().total() == 0);
+}
+
 TEST_CASE("websocket: results of writes that find no memory have an unknown outcome") {
-    GatewayOptions options = quick_options();
-    options.buffered_bytes_max = 24 << 20;  // more than sockets take
-    options.large_body_wait_ms = 100;
-    SocketFixture fixture(options);
+    // The limit is more than sockets take.
+    SocketFixture fixture(sweepless_options(),
+                          limited_service({.buffered_bytes_max = 24 << 20}, 100));
     SocketClient slow = fixture.open_unread("/v1/stream");
     constexpr std::size_t count = 40;
     for (std::size_t id = 0; id < count; ++id) {
@@ -109,12 +122,11 @@ TEST_CASE("websocket: results of writes that find no memory have an unknown outc
     CHECK(unknown <= 37);
 }
 
-// Or it could never be written or read: a part of the bound is all that one gateway of many has.
+// Otherwise it could never be written or read.
 TEST_CASE("http session: a request or answer larger than the whole bound passes alone") {
-    GatewayOptions options = quick_options();
-    options.buffered_bytes_max = 1 << 20;
-    options.large_body_wait_ms = 100;
-    GatewayFixture fixture(options, {.max_value_bytes = 4 << 20});
+    ServiceOptions service = limited_service({.buffered_bytes_max = 1 << 20}, 100);
+    service.max_value_bytes = 4 << 20;
+    GatewayFixture fixture(sweepless_options(), service);
     const std::string large(4 << 20, 'x');
     fixture.node.answer_at_once(large);
     const std::string get_raw = "GET /v1/raw/large HTTP/1.1\r\nHost: localhost\r\n\r\n";

@@ -1,170 +1,315 @@
-#include "server/gateway/budget.h"
-
-#include <memory>
-#include <vector>
+// The pool, its accounts and their charges.
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <optional>
+#include <string>
+#include <utility>
 
 #include <doctest/doctest.h>
 
+#include "server/budget/charge_queue.h"
+#include "server/budget/connection_slot.h"
+#include "server/budget/pool.h"
+
 namespace cairn::server {
+namespace {
 
-TEST_CASE("budget: first come, first served") {
-    Budget budget(100, 2);
-    std::vector<int> served;
-    const auto share = [&](int number) {
-        return std::make_unique<Budget::Share>(budget,
-                                               [&served, number] { served.push_back(number); });
-    };
-    const auto a = share(0);
-    const auto b = share(1);
-    auto c = share(2);
-    const auto d = share(3);
-    CHECK(a->ask(60));
-    CHECK(a->bytes() == 60);
-    CHECK(b->ask(50));
-    CHECK(b->is_waiting());
-    CHECK(c->ask(10));
-    CHECK(c->is_waiting());   // there is room for it, but b was first
-    CHECK_FALSE(d->ask(10));  // too many wait
-    CHECK(budget.bytes() == 60);
-    a->take(0);
-    CHECK(served == std::vector<int>{1, 2});
-    CHECK(b->bytes() == 50);
-    CHECK(budget.bytes() == 60);
-    c.reset();
-    CHECK(budget.bytes() == 50);
+constexpr std::chrono::steady_clock::time_point budget_epoch{};
+
+Charge held_charge(Pool& pool, User user, Use use, std::size_t bytes) {
+    Charge charge(use, pool.account_of(user));
+    charge.set(bytes);
+    return charge;
 }
 
-TEST_CASE("budget: a share that stops waiting keeps what it has and makes way") {
-    Budget budget(100, 10);
-    const auto nothing = [] {};
-    Budget::Share a(budget, nothing);
-    Budget::Share b(budget, nothing);
-    Budget::Share c(budget, nothing);
-    CHECK(a.ask(60));
-    CHECK(b.ask(30));
-    CHECK(b.ask(80));
-    CHECK(b.is_waiting());
-    CHECK(c.ask(10));
-    CHECK(c.is_waiting());
-    b.stop_waiting();
-    CHECK(b.bytes() == 30);
-    CHECK(c.bytes() == 10);
-}
-
-TEST_CASE("budget: a share may exceed the limit while the others have less than half of it") {
-    Budget budget(100, 10);
-    const auto nothing = [] {};
-    Budget::Share a(budget, nothing);
-    Budget::Share b(budget, nothing);
-    CHECK(a.ask(50));
-    CHECK(b.take(1000));
-    CHECK_FALSE(a.take(60));  // it has it all the same
-    CHECK(a.bytes() == 60);
-    CHECK(a.take(55));
-    CHECK(a.ask(70));
-    CHECK(a.is_waiting());
-    b.take(0);
-    CHECK(a.bytes() == 70);
-}
-
-TEST_CASE("budget: those that can wait leave room for those that can't") {
-    Budget budget(100, 10);
-    Budget::Share a(budget);
-    Budget::Share b(budget);
-    CHECK(a.ask(50, 60));
-    CHECK(b.ask(20, 60));
-    CHECK(b.is_waiting());
-    b.stop_waiting();
-    CHECK(b.take(20));
-}
-
-TEST_CASE("budget: a user who has it all leaves room for others, who also come first in line") {
-    Budget budget(80, 16);
-    std::vector<User> served;
-    std::vector<std::unique_ptr<Budget::Share>> shares;
-    const auto add = [&](User user) -> Budget::Share& {
-        shares.push_back(
-            std::make_unique<Budget::Share>(budget, [&served, user] { served.push_back(user); }));
-        shares.back()->set_user(user);
-        return *shares.back();
-    };
-    CHECK(add(1).take(30));
-    CHECK(add(1).take(50));
-    CHECK_FALSE(add(1).fits(1));
-    for (int i = 0; i < 14; ++i) {
-        CHECK(add(1).ask(20));
+// Takes charges of this size until one is denied. Returns their bytes.
+std::size_t fill_account(const SharedAccount& account, Use use, std::size_t bytes,
+                         std::deque<Charge>& charges) {
+    std::size_t total = 0;
+    while (charges.emplace_back(use, account).try_set(bytes)) {
+        total += bytes;
+        REQUIRE(total <= 2 * account->pool->limits.bytes_max);
     }
-    CHECK_FALSE(add(1).ask(20));  // the rest of the line is for others
-    Budget::Share& small = add(2);
-    CHECK(small.ask(10));
-    CHECK(small.bytes() == 10);
-    small.take(0);
-    CHECK(add(2).ask(20));
-    CHECK(served.empty());
-    shares[0]->take(0);
-    CHECK(served == std::vector<User>{2});
+    return total;
 }
 
-TEST_CASE("budget: users who wait for all of it take turns") {
-    Budget budget(100, 10);
-    const auto nothing = [] {};
-    std::vector<std::unique_ptr<Budget::Share>> shares;
-    for (const User user : {1U, 1U, 1U, 2U}) {
-        shares.push_back(std::make_unique<Budget::Share>(budget, nothing));
-        shares.back()->set_user(user);
-        CHECK(shares.back()->ask(100));
+// Takes slots until one is refused. Returns their number.
+std::size_t fill_slots(const SharedAccount& account, ConnectionSlot::Owner owner,
+                       std::uint64_t address, std::deque<ConnectionSlot>& slots) {
+    std::size_t count = 0;
+    while (!slots.emplace_back().take(account, owner, address, false)) {
+        REQUIRE(++count <= account->pool->limits.connections_max);
     }
-    shares[0]->take(0);
-    shares[1]->take(0);
-    CHECK(shares[2]->is_waiting());
-    CHECK(shares[3]->bytes() == 100);
+    CHECK_FALSE(slots.back().is_taken());
+    return count;
 }
 
-TEST_CASE("budget: old shares of the user who has most make way for another user") {
-    Budget budget(100, 10);
-    std::vector<int> evicted;
-    std::vector<std::unique_ptr<Budget::Share>> shares;
-    for (int i = 0; i < 6; ++i) {
-        shares.push_back(std::make_unique<Budget::Share>(
-            budget, [] {},
-            [&evicted, i] {
-                evicted.push_back(i);
-                return true;
-            }));
-        shares.back()->set_user(i == 0 ? 3 : 1);
-        shares.back()->take(i < 5 ? 20 : 0);
+// Charges for responses that wait in a full pool.
+struct WaitingBench {
+    explicit WaitingBench(const ChargeQueueLimits& limits = {})
+        : queue(limits, [this] { ++wakes; }) {}
+
+    // Its name goes to `ended`, with a plus if it has got its bytes.
+    void wait(const std::string& name, User user, std::size_t bytes) {
+        WaitingCharge& charge = charges.emplace_back(queue, Use::response, pool.account_of(user));
+        REQUIRE_FALSE(charge.take_or_wait(
+            bytes, [this, name, &charge] { ended += name + (charge.bytes() > 0 ? "+" : "-"); }));
     }
-    Budget::Share& waiting = *shares.back();
-    std::vector<int> expected;
-    SUBCASE("but not for the same") {}
-    SUBCASE("as many as needed") {
-        waiting.set_user(2);
-        expected = {1, 2};
-    }
-    CHECK(waiting.ask(40));
-    for (std::uint64_t i = 0; i < Budget::patience_sweeps; ++i) {
-        CHECK(evicted.empty());
-        budget.sweep();
-    }
-    CHECK(evicted == expected);
+
+    Pool pool{{.bytes_max = 1600}};
+    Charge filler = held_charge(pool, 99, Use::response, 1600);
+    ChargeQueue queue;
+    std::deque<WaitingCharge> charges;
+    std::string ended;
+    int wakes = 0;
+};
+
+}  // namespace
+
+TEST_CASE("budget: a fair share is at most a multiple of what stays free") {
+    CHECK(is_fair_share(0, 90, 10, 100, 3));
+    CHECK_FALSE(is_fair_share(0, 90, 11, 100, 3));
+    CHECK(is_fair_share(60, 70, 10, 100, 3));
+    CHECK_FALSE(is_fair_share(63, 70, 10, 100, 3));
+    CHECK_FALSE(is_fair_share(0, 200, 0, 100, 3));
 }
 
-TEST_CASE("fair count: each user gets 7/8 of what the others leave") {
-    const SharedCount count;
-    std::vector<SharedCount::Hold> holds;
-    const auto take_all = [&](User user) {
-        const std::size_t before = holds.size();
-        while (SharedCount::Hold hold = count.take(user, 1, 640)) {
-            holds.push_back(std::move(hold));
-        }
-        return holds.size() - before;
-    };
-    CHECK(take_all(1) == 560);
-    CHECK(take_all(2) == 70);
-    CHECK_FALSE(count.take(3, 11, 640));
-    holds.clear();
-    CHECK(count.take(3, 1000, 640));  // alone
-    CHECK(take_all(2) == 560);
+TEST_CASE("budget: each user gets 3/4 of what the others leave, and 7/8 for calls") {
+    Pool pool({.bytes_max = 64'000});
+    std::deque<Charge> charges;
+    CHECK(fill_account(pool.account_of(1), Use::response, 100, charges) == 48'000);
+    CHECK(fill_account(pool.account_of(2), Use::response, 100, charges) == 12'000);
+    CHECK(pool.account_of(1)->is_over(Use::response));
+    CHECK_FALSE(pool.account_of(3)->is_over(Use::response));
+    charges.clear();
+    CHECK(fill_account(pool.account_of(1), Use::call, 100, charges) == 56'000);
+    charges.clear();
+    CHECK(pool.balance().total() == 0);
+}
+
+TEST_CASE("budget: watches leave room for their user's connections, and both for requests") {
+    Pool pool({.bytes_max = 64'000});
+    std::deque<Charge> charges;
+    CHECK(fill_account(pool.account_of(1), Use::watch, 100, charges) == 36'000);
+    CHECK(fill_account(pool.account_of(1), Use::connection, 100, charges) == 6000);
+    for (User user = 2; user < 20; ++user) {
+        fill_account(pool.account_of(user), Use::connection, 100, charges);
+    }
+    CHECK(pool.balance().lasting() == 48'000);
+    CHECK(pool.account_of(1)->allows(Use::response, 0, 16'000));
+}
+
+TEST_CASE("budget: an option caps its use, but the only charge may have any size") {
+    const PoolLimits limits{.buffered_bytes_max = 24'000,
+                            .request_bytes_max = 8000,
+                            .events_bytes_max = 8000,
+                            .long_poll_bytes_max = 8000};
+    for (const Use use : {Use::long_poll, Use::request, Use::write, Use::response, Use::events}) {
+        CAPTURE(static_cast<int>(use));
+        Pool pool(limits);
+        std::deque<Charge> charges;
+        CHECK(fill_account(pool.account_of(1), use, 100, charges) ==
+              (use == Use::response ? 21'000 : 7000));
+        CHECK(pool.account_of(2)->allows(use, 0, 100));
+        charges.clear();
+        Charge only(use, pool.account_of(1));
+        CHECK(only.try_set(100'000));
+        CHECK(only.try_set(200'000));
+        CHECK_FALSE(pool.account_of(2)->allows(use, 0, 100));
+        CHECK(only.try_set(150'000));
+    }
+}
+
+TEST_CASE("budget: light users go on with calls while another has overdrawn the pool") {
+    Pool pool({.bytes_max = 64'000});
+    const Charge heavy = held_charge(pool, 1, Use::response, 66'000);
+    CHECK(pool.is_overdrawn());
+    CHECK_FALSE(pool.account_of(1)->allows(Use::call, 0, 100));
+    CHECK_FALSE(pool.account_of(2)->allows(Use::response, 0, 100));
+    std::deque<Charge> charges;
+    CHECK(fill_account(pool.account_of(2), Use::call, 100, charges) == 4100);
+    fill_account(pool.account_of(3), Use::call, 100, charges);
+    CHECK(pool.balance().total() == 72'000);
+}
+
+TEST_CASE("budget: what the data has shrunk by is room for events, and for nothing else") {
+    Pool pool({.bytes_max = 64'000});
+    std::deque<Charge> charges;
+    pool.set_freed_bytes(50'000);
+    CHECK(fill_account(pool.account_of(1), Use::response, 100, charges) == 48'000);
+    charges.clear();
+    CHECK(fill_account(pool.account_of(1), Use::events, 100, charges) == 78'000);
+    CHECK_FALSE(pool.is_overdrawn());
+    pool.set_freed_bytes(0);
+    CHECK(pool.is_overdrawn());
+}
+
+TEST_CASE("budget: a charge counts for one account at a time, until it ends") {
+    Pool pool;
+    const SharedAccount first = pool.account_of(1);
+    const SharedAccount second = pool.account_of(2);
+    {
+        Charge charge = held_charge(pool, 1, Use::request, 100);
+        CHECK(first->balance.of(Use::request) == 100);
+        charge.set_account(second);
+        const Charge moved(std::move(charge));
+        CHECK(first->bytes() == 0);
+        CHECK(second->bytes() == 100);
+        CHECK(pool.balance().total() == 100);
+    }
+    CHECK(second->bytes() == 0);
+    CHECK(pool.balance().total() == 0);
+}
+
+TEST_CASE("budget: the pool forgets only accounts that nobody keeps") {
+    Pool pool;
+    const Charge charge = held_charge(pool, 0, Use::watch, 1);
+    for (User user = 1; user < 10'000; ++user) {
+        pool.account_of(user);
+    }
+    CHECK(pool.accounts().size() < 100);
+    CHECK(pool.account_of(0) == charge.account());
+}
+
+TEST_CASE("budget: shared bytes count once, for the oldest holder") {
+    Pool pool;
+    Charge first = held_charge(pool, 1, Use::events, 5);
+    Charge second = held_charge(pool, 2, Use::events, 0);
+    SharedBytes shared(100);
+    std::deque<SharedBytes::Holder> holders;
+    holders.emplace_back(shared, first);
+    holders.emplace_back(shared, second);
+    holders.emplace_back(shared, first);
+    shared.add(20);
+    holders.pop_back();
+    CHECK((first.bytes() == 125 && second.bytes() == 0));
+    holders.pop_front();
+    CHECK((first.bytes() == 5 && second.bytes() == 120));
+    holders.clear();
+    CHECK(pool.balance().total() == 5);
+}
+
+TEST_CASE("charge queue: the smallest account comes first, and each keeps its order") {
+    WaitingBench bench;
+    const Charge larger = held_charge(bench.pool, 1, Use::call, 10);
+    bench.wait("a", 1, 50);
+    bench.wait("b", 2, 50);
+    CHECK(bench.queue.serve(budget_epoch));
+    bench.filler.set(0);
+    bench.wait("c", 1, 1);  // there is room, but "a" was first
+    CHECK(bench.wakes == 1);
+    CHECK(WaitingCharge(bench.queue, Use::request, bench.pool.account_of(1)).try_take(1));
+    CHECK_FALSE(bench.queue.serve(budget_epoch));
+    CHECK(bench.ended == "b+a+c+");
+}
+
+TEST_CASE("charge queue: a wait ends once, after its time or when it is canceled") {
+    WaitingBench bench({.wait_max = std::chrono::seconds(2)});
+    bench.wait("a", 1, 50);
+    bench.wait("b", 1, 50);
+    bench.queue.serve(budget_epoch);
+    for (const char* name : {"c", "d", "destroyed"}) {
+        bench.wait(name, 1, 50);
+    }
+    bench.queue.serve(budget_epoch + std::chrono::milliseconds(1999));
+    CHECK(bench.ended.empty());
+    CHECK(bench.queue.serve(budget_epoch + std::chrono::seconds(2)));
+    CHECK(bench.ended == "a-b-");
+    bench.charges.pop_back();
+    bench.charges.back().cancel();
+    bench.charges.back().cancel();
+    bench.queue.cancel_all();
+    CHECK(bench.ended == "a-b-d-c-");
+    CHECK_FALSE(bench.queue.serve(budget_epoch + std::chrono::seconds(2)));
+}
+
+TEST_CASE("charge queue: if too many wait, the newest of heavy users are refused") {
+    WaitingBench bench({.waiting_max = 2});
+    for (const char* name : {"a", "b", "c"}) {
+        bench.wait(name, 99, 50);
+    }
+    bench.wait("light", 1, 50);
+    CHECK(bench.queue.serve(budget_epoch));
+    CHECK(bench.ended == "c-b-");
+}
+
+TEST_CASE("charge queue: heavy users leave free what a light one waits for") {
+    WaitingBench bench;
+    const Charge heavy = held_charge(bench.pool, 2, Use::response, 150);
+    bench.filler.set(1100);
+    CHECK(heavy.account()->allows(Use::response, 0, 50));
+    bench.wait("light", 1, 400);
+    bench.queue.serve(budget_epoch);
+    CHECK_FALSE(heavy.account()->allows(Use::response, 0, 50));
+    CHECK(bench.pool.account_of(3)->allows(Use::response, 0, 50));
+    bench.charges.clear();
+    bench.queue.serve(budget_epoch);
+    CHECK(heavy.account()->allows(Use::response, 0, 50));
+}
+
+TEST_CASE("budget: pressure cuts stalled clients of large accounts, and then their slow ones") {
+    WaitingBench bench;
+    const Charge small = held_charge(bench.pool, 2, Use::response, 100);
+    const Account& large = *bench.filler.account();
+    const auto later = budget_epoch + Pressure::patience;
+    Pool::Seen seen;
+    CHECK(bench.pool.pressure(seen, later));  // it is overdrawn
+    bench.filler.set(1400);
+    CHECK_FALSE(bench.pool.pressure(seen, later));
+    bench.wait("light", 1, 400);
+    bench.queue.serve(budget_epoch);
+    const std::optional<Pressure> mild = bench.pool.pressure(seen, later);
+    CHECK((mild && mild->cuts(large, budget_epoch) && !mild->cuts(large, later)));
+    CHECK((mild && !mild->cuts(*small.account(), budget_epoch)));
+    CHECK_FALSE(bench.pool.pressure(seen, later));
+
+    bench.queue.serve(later);
+    const std::optional<Pressure> urgent = bench.pool.pressure(seen, later);
+    CHECK((urgent && urgent->cuts(large, later) && !urgent->cuts(*small.account(), budget_epoch)));
+    CHECK((urgent && !urgent->cuts(large, std::chrono::steady_clock::time_point::max())));
+}
+
+TEST_CASE("connection slot: a user gets 7/8 of what the others leave, and strangers half") {
+    using Owner = ConnectionSlot::Owner;
+    Pool pool({.connections_max = 640});
+    std::deque<ConnectionSlot> slots;
+    CHECK(fill_slots(pool.account_of(1), Owner::token, 0, slots) == 560);
+    CHECK(fill_slots(pool.account_of(2), Owner::address, 0, slots) == 70);
+    CHECK(pool.balance().total() == 630 * connection_charge_bytes(false));
+    slots.clear();
+    CHECK(pool.balance().total() == 0);
+    CHECK(fill_slots(pool.account_of(3), Owner::strangers, 0, slots) == 320);
+}
+
+TEST_CASE("connection slot: the limit for one address is exact, and its tokens share it") {
+    using Owner = ConnectionSlot::Owner;
+    Pool pool({.connections_per_address_max = 64});
+    std::deque<ConnectionSlot> slots;
+    CHECK(fill_slots(pool.account_of(1), Owner::address, 1, slots) == 64);
+    CHECK(fill_slots(pool.account_of(2), Owner::token, 2, slots) == 56);
+    CHECK(fill_slots(pool.account_of(3), Owner::token, 2, slots) == 7);
+    slots.clear();
+    CHECK(pool.account_of(1)->pool->connections_by_address.empty());
+}
+
+TEST_CASE("connection slot: it moves to another account, or counts for nobody if that is full") {
+    using Owner = ConnectionSlot::Owner;
+    Pool pool({.bytes_max = 1'000'000});
+    const SharedAccount first = pool.account_of(1);
+    const SharedAccount second = pool.account_of(2);
+    ConnectionSlot slot;
+    CHECK_FALSE(slot.take(first, Owner::token, 0, true));
+    CHECK_FALSE(slot.take(second, Owner::token, 0, true));
+    CHECK((first->connections == 0 && first->bytes() == 0));
+    CHECK((second->connections == 1 && second->bytes() == connection_charge_bytes(true)));
+    const Charge watches = held_charge(pool, 1, Use::watch, 700'000);
+    CHECK(slot.take(first, Owner::token, 0, true)
+              .value_or("")
+              .starts_with("This node has no memory"));
+    CHECK(first->pool->connections == 0);
+    CHECK(pool.balance().of(Use::connection) == 0);
 }
 
 }  // namespace cairn::server

@@ -1,14 +1,118 @@
 // How streams catch up: with missed events and current values, in parts.
+#include <chrono>
+#include <map>
 #include <memory>
+#include <optional>
+#include <random>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include <doctest/doctest.h>
 
+#include "fsm/command.h"
+#include "fsm/state_machine.h"
+#include "server/node/stream_part.h"
 #include "tests/unit/server/hub_bench.h"
 
 namespace cairn::server {
+namespace {
+
+// A client that keeps a copy of all values. Each entry has one event.
+struct MirroringClient {
+    void take(std::size_t count) {
+        for (SharedMessage text; count > 0 && (text = stream->next()); --count) {
+            const json message = json::parse(*text);
+            const std::string type = message.at("type");
+            const fsm::Index index = stream->cursor()->index;
+            if (type == "created" || type == "updated" || type == "deleted") {
+                REQUIRE(index == last_index + 1);
+            }
+            last_index = index;
+            if (type == "gap") {
+                values.clear();
+            } else if (type == "deleted" || (type == "value" && message.at("value").is_null())) {
+                values.erase(message.at("name").get<std::string>());
+            } else if (message.contains("name")) {
+                values[message.at("name").get<std::string>()] =
+                    message.at("value").get<std::string>();
+            }
+        }
+    }
+
+    std::shared_ptr<Subscription> stream;
+    std::map<std::string, std::string> values = {};
+    fsm::Index last_index = 0;
+};
+
+// Returns how often a client fell back to the history.
+std::uint64_t mirror_at_random(std::uint64_t seed) {
+    CAPTURE(seed);
+    std::mt19937_64 random(seed);
+    Bench bench({.part_items_max = 1 + random() % 6, .part_bytes_max = random() % 1000},
+                {.events_bytes_max = 1000 + random() % 5000});
+    fsm::StateMachine machine;
+    machine.limit_history({.events_max = 2 + random() % 30});
+    std::map<std::string, std::string> values;
+    std::vector<MirroringClient> clients;
+    std::chrono::steady_clock::time_point now;
+    std::size_t answered = 0;
+    const auto answer = [&] {
+        bench.charges.serve(now);
+        if (answered < bench.backend.opens.size()) {
+            const std::shared_ptr<StreamOpen> open = bench.backend.opens[answered++];
+            fill_stream_part(machine, 0, *open);
+            deliver(*open);
+        }
+    };
+    for (int step = 0; step < 400; ++step) {
+        const std::uint64_t action = random() % 20;
+        if (clients.size() < 2 || (action == 0 && clients.size() < 5)) {
+            const Kind kind = clients.empty() ? Kind::events : Kind::watch;
+            const auto cursor = clients.empty() ? std::optional(fsm::Cursor{0}) : std::nullopt;
+            clients.push_back({bench.subscribe(kind, "", true, cursor)});
+        } else if (action < 6) {
+            const std::string name = std::to_string(random() % 12);
+            std::string command;
+            if (action < 3 && values.erase(name) > 0) {
+                fsm::encode_delete(name, 0, command);
+            } else {
+                fsm::encode_set(name, values[name] = std::to_string(step), std::nullopt, false,
+                                command);
+            }
+            std::vector<fsm::Event> events;
+            machine.apply(machine.applied_index() + 1, 1, command, events);
+            bench.backend.publish(std::move(events), machine.applied_index());
+        } else if (action < 7) {
+            bench.hub.tick(now += std::chrono::milliseconds(100));
+        } else if (action < 12) {
+            answer();
+        } else {
+            clients[random() % clients.size()].take(1 + action % 4);
+        }
+    }
+    for (int turn = 0; turn < 400; ++turn) {
+        answer();
+        for (MirroringClient& client : clients) {
+            client.take(SIZE_MAX);
+        }
+    }
+    for (const MirroringClient& client : clients) {
+        CHECK(client.values == values);
+    }
+    CHECK(bench.pool.balance().transient() == 0);
+    return bench.statistics.overflowed.value();
+}
+
+}  // namespace
+
+TEST_CASE("stream hub: a client ends with the node's values, whenever its events are dropped") {
+    std::uint64_t drops = 0;
+    for (std::uint64_t seed = 1; seed <= 30; ++seed) {
+        drops += mirror_at_random(seed);
+    }
+    CHECK(drops > 30);
+}
 
 TEST_CASE("stream hub: missed events come in parts, each when the one before was taken") {
     StreamLimits limits;
@@ -29,12 +133,6 @@ TEST_CASE("stream hub: missed events come in parts, each when the one before was
     bench.backend.publish({updated("a", 22)}, 22);
     CHECK(cursors(take_all(*events)) == Strings{"21", "22"});
     CHECK(bench.backend.opens.size() == 2);
-    // One that its reader continues doesn't say that it has begun.
-    StreamRequest request = stream_request(Kind::events, "a", false, fsm::Cursor{22});
-    request.is_continued = true;
-    const auto nothing_new = bench.hub.subscribe(request, anyone());
-    bench.open(22);
-    CHECK_FALSE(nothing_new->has_next());
 }
 
 TEST_CASE("stream hub: the values of a prefix come in parts, and are of one index at the end") {
@@ -59,7 +157,7 @@ TEST_CASE("stream hub: the values of a prefix come in parts, and are of one inde
     CHECK(bench.backend.opens.back()->listed == "b");
     CHECK(bench.backend.opens.back()->after_index == 9);
     bench.backend.publish({updated("a", 10), updated("c", 11)}, 11);
-    CHECK_FALSE(watch->has_next());
+    CHECK_FALSE(watch->next());
     // As many changes as fit: values come when there are no more.
     CHECK(answer(14, {}, false, {updated("a", 10), updated("c", 11)}) == Strings{"a10@0"});
     CHECK(bench.backend.opens.back()->listed == "b");

@@ -26,8 +26,7 @@ TEST_CASE("connection: which addresses are one client") {
 TEST_CASE("gateway: connections over the cap that send nothing are closed") {
     GatewayOptions options = quick_options();
     options.linger_timeout_ms = 50;
-    options.connections_max = 2;
-    GatewayFixture fixture(options);
+    GatewayFixture fixture(options, limited_service({.connections_max = 2}));
     TestClient first = fixture.connect();
     TestClient second = fixture.connect();
     fixture.wait_for([&] { return fixture.gateway->connection_count() == 2; });
@@ -42,12 +41,12 @@ TEST_CASE("gateway: connections over the cap that send nothing are closed") {
 
 TEST_CASE("gateway: several of them count their connections together") {
     GatewayOptions options = quick_options();
-    options.connections_max = 3;
-    options.connections_per_address_max = 2;
     options.linger_timeout_ms = 50;
-    GatewayFixture fixture(options);
-    const auto other = fixture.make_gateway(options);
-    REQUIRE(other->listen("127.0.0.1", 0) == "");
+    const ServiceOptions service =
+        limited_service({.connections_max = 3, .connections_per_address_max = 2});
+    GatewayFixture fixture(options, service);
+    const auto other = fixture.make_gateway(options, service);
+    REQUIRE(other->listen("127.0.0.1", 0, {.start = HttpSession::start}) == "");
     other->start();
     TestClient first = fixture.connect();
     TestClient second = fixture.connect();  // more than half on one gateway

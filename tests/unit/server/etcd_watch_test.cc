@@ -1,6 +1,7 @@
 // The etcd API's watch stream, with the real service, hub and state machine. The test decides when
 // the hub gets which events.
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <deque>
 #include <iterator>
@@ -63,10 +64,8 @@ std::string response_text(const WatchResponse& response) {
 // The first entry raises the version, so the first write has revision 2.
 class WatchBench {
  public:
-    explicit WatchBench(const StreamLimits& limits = {}, int progress_interval_ms = 600'000)
-        : service_(Service::start(
-              loop_.get_executor(), node_,
-              {.etcd_progress_interval_ms = progress_interval_ms, .streams = limits})) {
+    explicit WatchBench(const ServiceOptions& options = {})
+        : service_(Service::start(loop_.get_executor(), node_, options)) {
         std::string raise;
         fsm::encode_version(fsm::latest_version, raise);
         apply(raise);
@@ -79,6 +78,7 @@ class WatchBench {
     }
     ~WatchBench() {
         stream->close();
+        CHECK(service_->pool().balance().total() == 0);
         service_->stop();
         run_ready(loop_);
     }
@@ -124,6 +124,7 @@ class WatchBench {
 
     // As on a node, the answer comes after all earlier events. False if nobody has asked.
     bool answer_part() {
+        service_->charges().serve(std::chrono::steady_clock::now());
         if (parts_answered == node_.opens.size()) {
             return false;
         }
@@ -137,13 +138,17 @@ class WatchBench {
     std::vector<WatchResponse> take(std::size_t count_max = SIZE_MAX) {
         std::vector<WatchResponse> responses;
         while (responses.size() < count_max && std::exchange(is_ready_, false)) {
-            if (std::string bytes; stream->next(bytes)) {
-                REQUIRE(responses.emplace_back().ParseFromString(bytes));
-                is_ready_ = true;
+            if (!stream->next(pieces_)) {
+                continue;
+            }
+            is_ready_ = true;
+            if (stream->rest_bytes() == 0) {
+                REQUIRE(responses.emplace_back().ParseFromString(std::exchange(pieces_, {})));
             }
         }
         return responses;
     }
+    void take_piece() { REQUIRE(stream->next(pieces_)); }
     // Until nothing more comes.
     std::vector<WatchResponse> take_all() {
         std::vector<WatchResponse> all;
@@ -176,6 +181,7 @@ class WatchBench {
     PlayedNode node_;
     std::shared_ptr<Service> service_;
     std::deque<fsm::Event> unpublished_;
+    std::string pieces_;  // of the response that has begun
     bool is_ready_ = false;
 };
 
@@ -242,6 +248,10 @@ class WatchJudge {
     std::map<std::int64_t, Known> watches_;
 };
 
+std::shared_ptr<Pool> events_pool(std::size_t bytes_max) {
+    return std::make_shared<Pool>(PoolLimits{.events_bytes_max = bytes_max});
+}
+
 std::string random_write(std::mt19937_64& random) {
     const std::string prefix(1, "abc"[random() % 3]);
     const auto lease = static_cast<std::int64_t>(1 + random() % 2);
@@ -259,8 +269,8 @@ std::string random_write(std::mt19937_64& random) {
 std::uint64_t watch_at_random(std::uint64_t seed) {
     CAPTURE(seed);
     std::mt19937_64 random(seed);
-    WatchBench bench(
-        {.events_queue_messages_max = 2 + random() % 20, .part_items_max = 1 + random() % 6});
+    WatchBench bench({.streams = {.part_items_max = 1 + random() % 6},
+                      .pool = events_pool(1000 + random() % 10'000)});
     WatchJudge judge(bench);
     const std::pair<std::string, std::string> ranges[] = {
         {"a", "b"}, {zero_byte, zero_byte}, {"b00002", ""}, {"a00003", "c00001"}};
@@ -356,7 +366,7 @@ TEST_CASE("etcd watch: progress that was asked for earlier isn't below the start
 }
 
 TEST_CASE("etcd watch: only a quiet watch with progress_notify gets progress unasked") {
-    WatchBench bench({}, 1);
+    WatchBench bench({.etcd_progress_interval_ms = 1});
     WatchCreateRequest notified = watch_of("a");
     notified.set_progress_notify(true);
     bench.create(watch_of("a"));
@@ -382,6 +392,29 @@ TEST_CASE("etcd watch: a large revision comes in fragments if the client allows 
     CHECK(first[1] == "0 at 2 +a00002@2");
     lines.erase(first, first + 2);
     CHECK(lines == Texts{"1 at 2 +a00000@2 +a00001@2 +a00002@2"});
+}
+
+TEST_CASE("etcd watch: a response whose events are dropped halfway goes on from the history") {
+    WatchBench bench({.pool = events_pool(1'000'000)});
+    bench.create(watch_of("a", "b"));
+    bench.lines();
+    const std::string value(100'000, 'x');
+    bench.write(many_puts("a", 0, 3, value));
+    bench.take_piece();
+    bench.take_piece();
+    REQUIRE(bench.stream->rest_bytes() > value.size());
+    SUBCASE("which has them") {
+        bench.write(txn_of({put_op("a", std::string(900'000, 'x'))}));
+        CHECK(bench.lines() == Texts{"0 at 2 +a00000@2 +a00001@2 +a00002@2", "0 at 3 +a@3"});
+    }
+    SUBCASE("or is broken off") {
+        bench.machine.limit_history({.events_max = 1});
+        bench.write(txn_of({put_op("a", std::string(900'000, 'x'))}));
+        CHECK(bench.lines().empty());
+        REQUIRE(bench.stream->end());
+        CHECK(bench.stream->end()->code == etcd::GrpcCode::unavailable);
+    }
+    CHECK(bench.statistics().overflowed.value() > 0);
 }
 
 TEST_CASE("etcd watch: events have previous values if asked, and filters leave some out") {
@@ -427,7 +460,7 @@ TEST_CASE("etcd watch: one that starts too early is compacted, and the stream go
 }
 
 TEST_CASE("etcd watch: one that falls behind the history is compacted, without half a revision") {
-    WatchBench bench({.events_queue_messages_max = 4});
+    WatchBench bench({.pool = events_pool(4000)});
     bench.machine.limit_history({.events_max = 4});
     bench.create(watch_of("a", "b"));
     bench.lines();
@@ -478,7 +511,8 @@ TEST_CASE("etcd watch: a long history of other keys is passed in several parts")
     bench.write(last);
     bench.create(watch_of("a", "b", 2));
     bench.ask_for_progress();
-    CHECK(bench.lines() == Texts{"0 at 802 created", "0 at 802 +a@2 +a1@802 +a2@802", "-1 at 802"});
+    CHECK(bench.lines() ==
+          Texts{"0 at 802 created", "0 at 801 +a@2", "0 at 802 +a1@802 +a2@802", "-1 at 802"});
     CHECK(bench.parts_answered == 2);
 }
 

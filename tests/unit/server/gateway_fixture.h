@@ -2,6 +2,7 @@
 // the test runs: nothing happens but within wait_for(), which has a deadline and never sleeps.
 #pragma once
 
+#include <chrono>
 #include <functional>
 #include <map>
 #include <memory>
@@ -17,6 +18,7 @@
 
 #include "server/base/coroutine.h"
 #include "server/connections/gateway.h"
+#include "server/gateway/http_session.h"
 #include "tests/unit/server/event_loop.h"
 #include "tests/unit/server/played_node.h"
 
@@ -135,13 +137,25 @@ inline GatewayOptions quick_options() {
     return options;
 }
 
+// No sweep disconnects a client that stalls while memory is short, however slowly the test runs.
+inline GatewayOptions sweepless_options() {
+    GatewayOptions options;
+    options.sweep_interval_ms = 600'000;
+    return options;
+}
+
+inline ServiceOptions limited_service(const PoolLimits& limits, int wait_ms = 60'000) {
+    return {.pool = std::make_shared<Pool>(limits),
+            .charges = {.wait_max = std::chrono::milliseconds(wait_ms)}};
+}
+
 struct GatewayFixture {
     explicit GatewayFixture(const GatewayOptions& options = quick_options(),
                             const ServiceOptions& service = {})
         : gateway(make_gateway(options, service)) {
         node.node_view.node = 1;
         node.node_view.leader = 1;
-        REQUIRE(gateway->listen("127.0.0.1", 0) == "");
+        REQUIRE(gateway->listen("127.0.0.1", 0, {.start = HttpSession::start}) == "");
         gateway->start();
     }
 

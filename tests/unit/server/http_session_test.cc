@@ -379,10 +379,8 @@ TEST_CASE("http session: a client that doesn't take its answer is cut off") {
 }
 
 TEST_CASE("http session: unfinished requests of all connections share one bound") {
-    GatewayOptions options = quick_options();
-    options.buffered_bytes_max = 700'000;
-    options.large_body_wait_ms = 100;
-    GatewayFixture fixture(options);
+    GatewayFixture fixture(sweepless_options(),
+                           limited_service({.buffered_bytes_max = 700'000}, 100));
     fixture.node.answer_at_once();
     const std::string half(300'000, 'x');
     const std::string request = put_raw("Content-Length: 600000\r\n", half);
@@ -491,18 +489,20 @@ TEST_CASE("gateway: it may end before its connections and its context") {
 TEST_CASE("gateway: an address it can't listen on is told") {
     GatewayFixture fixture;
     const auto second = fixture.make_gateway();
-    const std::string error = second->listen("127.0.0.1", fixture.gateway->port());
+    const std::string error =
+        second->listen("127.0.0.1", fixture.gateway->port(), {.start = HttpSession::start});
     CHECK(error.find("can't listen on 127.0.0.1:") == 0);
 }
 
 TEST_CASE("gateway: a host name will do to listen on") {
     GatewayFixture fixture;
     const auto second = fixture.make_gateway();
-    CHECK(second->listen("localhost", 0) == "");
+    CHECK(second->listen("localhost", 0, {.start = HttpSession::start}) == "");
     CHECK(second->port() != 0);
     const auto third = fixture.make_gateway();
     // It has an empty label, so no name server is asked.
-    CHECK(third->listen("no..where", 0).find("can't listen on no..where:0: ") == 0);
+    CHECK(third->listen("no..where", 0, {.start = HttpSession::start})
+              .find("can't listen on no..where:0: ") == 0);
 }
 
 // UBSan checks objects through a pipe, and takes a lack of descriptors for a bad object.
@@ -539,7 +539,7 @@ TEST_CASE("gateway: connections are dealt in turn") {
     const auto other = fixture.make_gateway();
     other->start();
     const auto first = fixture.make_gateway();
-    REQUIRE(first->listen("127.0.0.1", 0) == "");
+    REQUIRE(first->listen("127.0.0.1", 0, {.start = HttpSession::start}) == "");
     first->start({other.get()});
     std::vector<TestClient> clients;
     for (int i = 0; i < 4; ++i) {

@@ -259,7 +259,7 @@ TEST_CASE("http stream: one that can't be opened is an ordinary answer, and one 
     ServiceOptions service;
     Failure failure = Failure::none;
     SUBCASE("too many") {
-        service.streams.subscriptions_max = 0;
+        service = limited_service({.bytes_max = 32 << 10});  // only the connection fits
     }
     SUBCASE("no leader") {
         failure = Failure::no_leader;
@@ -315,8 +315,7 @@ TEST_CASE("http stream: a burst of events arrives whole and in order") {
 }
 
 TEST_CASE("http stream: a reader of events that was too slow gets what it missed from history") {
-    ServiceOptions service;
-    service.streams.events_queue_messages_max = 4;
+    ServiceOptions service = limited_service({.events_bytes_max = 1 << 20});
     service.streams.part_items_max = 7;
     StreamFixture fixture(quick_options(), service);
     fixture.open_at_once();

@@ -149,18 +149,16 @@ std::string put_head(std::size_t bytes, const std::string& more = {}) {
 }
 
 // With room for one large body, to read it or to give it to the node.
-GatewayOptions narrow_options(bool reading) {
-    GatewayOptions options = quick_options();
-    (reading ? options.large_bodies_read_max : options.large_bodies_in_work_max) =
-        large + large / 2;
-    options.large_bodies_waiting_max = 2;
-    return options;
+ServiceOptions narrow_service(bool reading, int wait_ms = 60'000) {
+    return limited_service(
+        reading ? PoolLimits{.request_bytes_max = large} : PoolLimits{.write_bytes_max = 2 * large},
+        wait_ms);
 }
 
 }  // namespace
 
 TEST_CASE("large bodies: the second waits unread until the first is answered") {
-    GatewayFixture fixture(narrow_options(true));
+    GatewayFixture fixture(sweepless_options(), narrow_service(true));
     const std::string body(large, 'x');
     TestClient first = fixture.connect();
     first.send_all(put_head(large) + body);
@@ -196,10 +194,7 @@ TEST_CASE("large bodies: the second waits unread until the first is answered") {
 }
 
 TEST_CASE("large bodies: announcing one costs nothing") {
-    GatewayOptions options = quick_options();
-    options.large_bodies_read_max = 8 << 20;
-    options.large_body_wait_ms = 100;
-    GatewayFixture fixture(options);
+    GatewayFixture fixture(quick_options(), limited_service({.request_bytes_max = 8 << 20}, 100));
     fixture.node.answer_at_once();
     std::vector<TestClient> silent;
     for (int i = 0; i < 50; ++i) {
@@ -216,7 +211,7 @@ TEST_CASE("large bodies: announcing one costs nothing") {
 }
 
 TEST_CASE("large bodies: one that is complete waits until the node has room for it") {
-    GatewayFixture fixture(narrow_options(false));
+    GatewayFixture fixture(sweepless_options(), narrow_service(false));
     const std::string body(large, 'x');
     // One that never comes whole is in nobody's way.
     TestClient slow = fixture.connect();
@@ -243,7 +238,7 @@ TEST_CASE("large bodies: one that is complete waits until the node has room for 
     CHECK(fixture.wait_for_answers(second, 2)[1].status == 200);
 }
 
-TEST_CASE("large bodies: those who can't wait, or wait for too long, are told") {
+TEST_CASE("large bodies: those that wait for too long are refused") {
     bool reading = false;
     SUBCASE("to be read") {
         reading = true;
@@ -251,11 +246,10 @@ TEST_CASE("large bodies: those who can't wait, or wait for too long, are told") 
     SUBCASE("to be given to the node") {
         reading = false;
     }
-    GatewayOptions options = narrow_options(reading);
-    options.large_body_wait_ms = 100;
+    GatewayOptions options = sweepless_options();
     options.api.origins.configured = {"https://app.example"};
     const std::string origin = "Origin: https://app.example\r\n";
-    GatewayFixture fixture(options);
+    GatewayFixture fixture(options, narrow_service(reading, 100));
     const std::string body(large, 'x');
     const std::string chunks = "PUT /v1/raw/a HTTP/1.1\r\nHost: localhost\r\n" + origin +
                                "Transfer-Encoding: chunked\r\n\r\n186a0\r\n" + body +
@@ -281,7 +275,7 @@ TEST_CASE("large bodies: those who can't wait, or wait for too long, are told") 
         CHECK(head.received().find("HTTP/1.1 503 ") == 0);
         CHECK(head.received().find("OVERLOADED") == std::string::npos);
     }
-    // The line has an end.
+    // Each of several that wait gets an answer.
     std::vector<TestClient> waiting;
     for (int i = 0; i < 3; ++i) {
         waiting.push_back(fixture.connect());
@@ -305,9 +299,7 @@ TEST_CASE("large bodies: those who can't wait, or wait for too long, are told") 
 }
 
 TEST_CASE("large bodies: one that finds no room is answered by its own name") {
-    GatewayOptions options = narrow_options(false);
-    options.large_bodies_waiting_max = 0;
-    GatewayFixture fixture(options);
+    GatewayFixture fixture(sweepless_options(), narrow_service(false, 0));
     const std::string body(large, 'x');
     TestClient first = fixture.connect();
     first.send_all(put_head(large) + body);

@@ -38,11 +38,13 @@ inline fsm::Event deleted(const std::string& name, fsm::Index at_index) {
 
 // Streams are opened when the test says so.
 struct Bench {
-    explicit Bench(const StreamLimits& limits = {}) : hub(backend, limits, statistics) {}
+    explicit Bench(const StreamLimits& limits = {}, const PoolLimits& pool_limits = {})
+        : pool(pool_limits), hub(backend, limits, pool, charges, statistics) {}
 
     std::shared_ptr<Subscription> subscribe(Kind kind, std::string name, bool prefix = false,
                                             std::optional<fsm::Cursor> cursor = std::nullopt) {
-        return hub.subscribe(stream_request(kind, std::move(name), prefix, cursor), anyone());
+        return hub.subscribe(stream_request(kind, std::move(name), prefix, cursor),
+                             std::make_shared<Caller>(anyone()), pool.account_of(0));
     }
 
     // Answers the newest opening.
@@ -58,6 +60,8 @@ struct Bench {
 
     PlayedNode backend;
     StreamStatistics statistics;
+    Pool pool;
+    ChargeQueue charges;
     StreamHub hub;
 };
 

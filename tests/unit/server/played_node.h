@@ -122,6 +122,10 @@ class PlayedNode : public Backend {
     void publish(const std::string& name, const std::string& bytes, fsm::Index index) {
         publish({created_event(name, index, bytes)}, index);
     }
+    // Open streams have to go on from the history.
+    void lose_history() {
+        listener->on_events(std::make_shared<EventBatch>(EventBatch{.history_lost = true}));
+    }
 
     std::function<void(const AnyRequest&)> on_submit;
     std::function<void(StreamOpen&)> on_open;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <algorithm>
+#include <chrono>
 #include <memory>
 #include <optional>
 #include <string>
@@ -18,7 +19,8 @@ using Indexes = std::vector<fsm::Index>;
 
 // Streams get every part at once.
 struct StreamBench {
-    explicit StreamBench(const StreamLimits& limits = {}) : hub(node, limits, statistics) {
+    explicit StreamBench(const PoolLimits& pool_limits = {}, const StreamLimits& limits = {})
+        : pool(pool_limits), hub(node, limits, pool, charges, statistics) {
         node.on_open = [this](StreamOpen& open) {
             answer(open);
             open.on_done();
@@ -31,7 +33,9 @@ struct StreamBench {
         const fsm::Cursor after{open.after_index.value_or(index), open.after_position};
         open.gap = after < oldest;
         for (const fsm::Event& event : replay) {
-            if (!open.gap && after < fsm::Cursor::after(event) &&
+            const bool matches =
+                open.prefix ? event.name.starts_with(open.name) : event.name == open.name;
+            if (!open.gap && matches && after < fsm::Cursor::after(event) &&
                 open.replay.size() < open.items_max) {
                 open.replay.push_back(event);
             }
@@ -53,10 +57,13 @@ struct StreamBench {
         }
     }
 
+    std::shared_ptr<Subscription> subscribe_unread(const StreamRequest& request, User user = 0) {
+        return hub.subscribe(request, std::make_shared<Caller>(anyone()), pool.account_of(user));
+    }
+
     std::shared_ptr<Subscription> subscribe(StreamKind kind, std::string name, bool prefix = false,
                                             std::optional<fsm::Cursor> cursor = std::nullopt) {
-        auto subscription =
-            hub.subscribe(stream_request(kind, std::move(name), prefix, cursor), anyone());
+        auto subscription = subscribe_unread(stream_request(kind, std::move(name), prefix, cursor));
         while (subscription->next()) {
         }
         return subscription;
@@ -76,10 +83,17 @@ struct StreamBench {
         for (const std::string& name : names) {
             events.push_back(created_event(name, ++index, std::string(bytes, 'x')));
         }
+        replay.insert(replay.end(), events.begin(), events.end());
         node.publish(std::move(events), index);
     }
 
-    void tick() { hub.tick({}); }
+    void tick(std::chrono::seconds passed = {}) {
+        now += passed;
+        charges.serve(now);
+        hub.tick(now);
+    }
+
+    std::size_t queued_bytes() const { return pool.balance().of(Use::events); }
 
     PlayedNode node;
     StreamStatistics statistics;
@@ -87,6 +101,9 @@ struct StreamBench {
     std::vector<fsm::ListItem> present;  // by name
     std::vector<fsm::Event> replay;
     fsm::Cursor oldest{0, 0};  // earlier events are no longer kept
+    std::chrono::steady_clock::time_point now;
+    Pool pool;
+    ChargeQueue charges;
     StreamHub hub;
 };
 

@@ -139,16 +139,18 @@ TEST_CASE("stream hub: a watch with nothing to tell says that it stands, and how
     CHECK(message.at("cursor") == "12");
 }
 
-TEST_CASE("stream hub: what was owed is given also after an overflow") {
-    StreamLimits limits;
-    limits.events_queue_messages_max = 1;
-    Bench bench(limits);
+TEST_CASE("stream hub: a reader that falls behind while it catches up gets each event once") {
+    Bench bench;
     const auto events = bench.subscribe(Kind::events, "a", false, fsm::Cursor{3});
     bench.open(5, {}, {updated("a", 4), updated("a", 5)});
-    bench.backend.publish({updated("a", 6), updated("a", 7)}, 7);
-    CHECK(events->state() == Subscription::State::overflowed);
+    bench.backend.publish({updated("a", 7), updated("a", 8)}, 8);
+    bench.backend.lose_history();
     CHECK(cursors(take_all(*events)) == Strings{"3", "4", "5"});
     CHECK(events->cursor() == fsm::Cursor{5});
+    CHECK(bench.backend.opens.back()->after_index == 7);
+    CHECK(bench.backend.opens.back()->after_position == 0);
+    bench.open(8, {}, {updated("a", 7), updated("a", 8)});
+    CHECK(cursors(take_all(*events)) == Strings{"7", "8"});
 }
 
 TEST_CASE("stream hub: after a gap come the present values, and only their end is a cursor") {
@@ -190,7 +192,7 @@ TEST_CASE("stream hub: a cursor from the future waits for its place") {
     bench.open(6, {}, {});
     CHECK(take_one(*events).at("cursor") == "10");
     bench.backend.publish({updated("a", 9), updated("a", 10)}, 10);
-    CHECK_FALSE(events->has_next());
+    CHECK_FALSE(events->next());
     bench.backend.publish({updated("a", 11)}, 11);
     CHECK(take_one(*events).at("cursor") == "11");
 }
@@ -245,56 +247,6 @@ TEST_CASE("stream hub: a name begins with itself, and not with a longer one") {
     CHECK(cursors(take_all(*longer)) == Strings{"5"});
 }
 
-TEST_CASE("stream hub: a queue of events that overflows ends with the last cursor taken") {
-    StreamLimits limits;
-    limits.events_queue_messages_max = 3;
-    Bench bench(limits);
-    const auto slow = bench.subscribe(Kind::events, "a");
-    bench.open(1);
-    const auto quick = bench.subscribe(Kind::events, "a");
-    bench.open(1);
-    take_all(*slow);
-    bench.backend.publish({updated("a", 2)}, 2);
-    take_all(*slow);
-    for (fsm::Index index = 3; index <= 6; ++index) {
-        bench.backend.publish({updated("a", index)}, index);
-        CHECK_FALSE(take_all(*quick).empty());
-    }
-    CHECK(slow->state() == Subscription::State::overflowed);
-    CHECK_FALSE(slow->next());
-    CHECK(slow->cursor() == fsm::Cursor{2});
-    CHECK(quick->state() == Subscription::State::open);
-    // Nothing is added to what has ended.
-    bench.backend.publish({updated("a", 7)}, 7);
-    CHECK_FALSE(slow->has_next());
-}
-
-TEST_CASE("stream hub: a queue is bounded in bytes, but one message always fits") {
-    StreamLimits limits;
-    limits.events_queue_bytes_max = 10;
-    Bench bench(limits);
-    const auto events = bench.subscribe(Kind::events, "a");
-    bench.open(1);
-    take_all(*events);
-    bench.backend.publish({updated("a", 2)}, 2);
-    CHECK(take_one(*events).at("cursor") == "2");
-    bench.backend.publish({updated("a", 3), updated("a", 4)}, 4);
-    CHECK(events->state() == Subscription::State::overflowed);
-}
-
-TEST_CASE("stream hub: a watch of too many changing names overflows") {
-    StreamLimits limits;
-    limits.watch_queue_names_max = 2;
-    Bench bench(limits);
-    const auto watch = bench.subscribe(Kind::watch, "", true);
-    bench.open(1);
-    bench.backend.publish({created("a", 2), created("b", 3), updated("a", 4)}, 4);
-    CHECK(watch->state() == Subscription::State::open);
-    bench.backend.publish({created("c", 5)}, 5);
-    CHECK(watch->state() == Subscription::State::overflowed);
-    CHECK_FALSE(watch->cursor());
-}
-
 TEST_CASE("stream hub: a quiet stream says how far it has come") {
     using std::chrono::milliseconds;
     StreamLimits limits;
@@ -312,7 +264,7 @@ TEST_CASE("stream hub: a quiet stream says how far it has come") {
     bench.hub.tick(now);
     bench.backend.publish({created("b", 40)}, 42);
     bench.hub.tick(now + milliseconds(8749));
-    CHECK_FALSE(watch->has_next());
+    CHECK_FALSE(watch->next());
     bench.hub.tick(now + milliseconds(8750));  // the next tick could be too late
     const json message = take_one(*watch);
     CHECK(message.at("type") == "progress");
@@ -324,9 +276,9 @@ TEST_CASE("stream hub: a quiet stream says how far it has come") {
     now += milliseconds(8750);
     bench.hub.tick(now + milliseconds(250));
     bench.hub.tick(now + milliseconds(8749));
-    CHECK_FALSE(watch->has_next());
+    CHECK_FALSE(watch->next());
     bench.hub.tick(now + milliseconds(8750));
-    CHECK(watch->has_next());
+    CHECK(watch->next());
 }
 
 TEST_CASE("stream hub: only a watch that begins wants the present values") {
@@ -351,7 +303,7 @@ TEST_CASE("stream hub: a failed opening is told, and costs nothing later") {
     CHECK(watch->state() == Subscription::State::failed);
     CHECK(watch->failure() == Failure::draining);
     bench.backend.publish({created("a", 2)}, 2);
-    CHECK_FALSE(watch->has_next());
+    CHECK_FALSE(watch->next());
     watch.reset();
     CHECK(bench.hub.size() == 0);
 }
@@ -386,14 +338,12 @@ TEST_CASE("stream hub: who unsubscribes hears nothing more, others do") {
     bench.backend.publish({created("a/b", 4), created("a", 5)}, 5);
     bench.hub.tick({});
     bench.backend.publish({created("a/b", 6), created("a", 7)}, 7);
-    CHECK(bench.statistics.queued_bytes.value() == 0);
+    CHECK(bench.pool.balance().total() == 0);
     CHECK(bench.hub.size() == 0);
 }
 
 TEST_CASE("stream hub: what became of streams is counted") {
-    StreamLimits limits;
-    limits.events_queue_messages_max = 2;
-    Bench bench(limits);
+    Bench bench;
     const StreamStatistics& counted = bench.statistics;
     auto watch = bench.subscribe(Kind::watch, "a");
     CHECK(counted.open[0][0].value() == 0);  // not open yet
@@ -413,8 +363,6 @@ TEST_CASE("stream hub: what became of streams is counted") {
     for (fsm::Index index = 2; index <= 4; ++index) {
         bench.backend.publish({updated("a", index)}, index);
     }
-    bench.hub.tick({});
-    CHECK(counted.overflowed.value() == 1);
     take_all(*watch);
     take_all(*all);
     CHECK(counted.conflated.value() == 4);  // two of each watch
@@ -436,29 +384,37 @@ TEST_CASE("stream hub: what became of streams is counted") {
     CHECK(counted.open[0][0].value() == 1);
 }
 
-TEST_CASE("stream hub: there are only so many subscriptions") {
-    StreamLimits limits;
-    limits.subscriptions_max = 2;
-    Bench bench(limits);
-    auto first = bench.subscribe(Kind::watch, "a");
-    const auto second = bench.subscribe(Kind::watch, "a");
-    CHECK(second);
-    CHECK_FALSE(bench.subscribe(Kind::watch, "a"));
-    first.reset();
-    CHECK(bench.subscribe(Kind::watch, "a"));
+TEST_CASE("stream hub: a user has only so many subscriptions, and leaves room for others") {
+    Bench bench({}, {.bytes_max = 100'000});
+    std::vector<std::shared_ptr<Subscription>> streams;
+    while (auto stream = bench.subscribe(Kind::events, "a")) {
+        streams.push_back(std::move(stream));
+        REQUIRE(streams.size() < 100);
+    }
+    CHECK(streams.size() > 50);
+    CHECK(bench.pool.account_of(0)->watches.load() == streams.size());
+    CHECK(bench.hub.subscribe(stream_request(Kind::events, "a"), std::make_shared<Caller>(anyone()),
+                              bench.pool.account_of(1)));
+    streams.pop_back();
+    CHECK(bench.subscribe(Kind::events, "a"));
 }
 
 TEST_CASE("stream hub: a hub that ends leaves nobody pointing at it") {
     PlayedNode backend;
     StreamStatistics statistics;
+    Pool pool;
     std::unique_ptr<Subscription> watch;
     {
-        StreamHub hub(backend, {}, statistics);
+        ChargeQueue charges;
+        StreamHub hub(backend, {}, pool, charges, statistics);
         CHECK(backend.listener == &hub);
-        watch = hub.subscribe(stream_request(Kind::watch, "a"), anyone());
+        watch = hub.subscribe(stream_request(Kind::watch, "a"), std::make_shared<Caller>(anyone()),
+                              pool.account_of(0));
     }
     CHECK(backend.listener == nullptr);
     CHECK_FALSE(backend.opens.back()->on_done);
+    watch.reset();
+    CHECK(pool.balance().total() == 0);
 }
 
 }  // namespace cairn::server

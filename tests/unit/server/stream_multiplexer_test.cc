@@ -16,6 +16,7 @@
 #include "cairn/server/v1/stream.pb.h"
 #include "fsm/command.h"
 #include "fsm/state_machine.h"
+#include "server/node/stream_part.h"
 #include "tests/unit/server/event_loop.h"
 #include "tests/unit/server/played_node.h"
 
@@ -58,11 +59,7 @@ struct MachineBackend : PlayedNode {
 
     void serve(StreamOpen& open) const {
         open.failure = failure;
-        open.applied_index = machine.applied_index();
-        if (open.prefix || machine.get(open.name)) {
-            open.present.items =
-                fsm::list(machine, {.prefix = open.name, .limit = open.prefix ? 100U : 1U}).items;
-        }
+        fill_stream_part(machine, 0, open);
         open.on_done();
     }
 
@@ -89,8 +86,8 @@ struct MachineBackend : PlayedNode {
 struct Played {
     explicit Played(const MultiplexLimits& limits = {},
                     StreamEncoding encoding = StreamEncoding::json,
-                    const StreamLimits& stream_limits = {})
-        : service(context.get_executor(), backend, {.streams = stream_limits}),
+                    const PoolLimits& pool_limits = {})
+        : service(context.get_executor(), backend, {.pool = std::make_shared<Pool>(pool_limits)}),
           multiplexer(service, {.caller = anyone()}, limits, encoding) {
         multiplexer.on_ready = [this] { ++wakes; };
     }
@@ -310,10 +307,8 @@ TEST_CASE("multiplexer: there are only so many subscriptions and commands") {
     CHECK(socket.take().empty());
 }
 
-TEST_CASE("multiplexer: a subscription that is too slow ends alone, with its cursor") {
-    StreamLimits stream_limits;
-    stream_limits.events_queue_messages_max = 2;
-    Played socket({}, StreamEncoding::json, stream_limits);
+TEST_CASE("multiplexer: subscriptions that were too slow get what they missed from history") {
+    Played socket({}, StreamEncoding::json, {.events_bytes_max = 100});
     socket.ask(R"({"id":1,"subscribe":{"name":"a","kind":"events"}})");
     socket.ask(R"({"id":2,"subscribe":{"name":"a","kind":"watch"}})");
     // Written beside this socket, so that nothing is taken meanwhile.
@@ -321,29 +316,27 @@ TEST_CASE("multiplexer: a subscription that is too slow ends alone, with its cur
         socket.backend.set("a", std::to_string(i));
     }
     socket.backend.publish();
-    std::map<int, json> told;
-    for (json& message : socket.take()) {
-        const int id = message.at("id");
-        CHECK(told.count(id) == 0);
-        told[id] = std::move(message);
+    CHECK(socket.service.statistics()->streams.overflowed.value() == 2);
+    std::map<int, std::string> told;
+    for (int turn = 0; turn < 3; ++turn) {
+        for (const json& message : socket.take()) {
+            told[message.at("id")] += message.at("value").get<std::string>();
+        }
+        socket.service.charges().serve({});
     }
-    CHECK(code_of(told.at(1)) == "OVERLOADED");
-    CHECK(told.at(1).at("cursor") == "0");
-    CHECK(told.at(2).at("value") == "3");
-    CHECK(socket.service.stream_count() == 1);
+    CHECK(told == std::map<int, std::string>{{1, "0123"}, {2, "3"}});
+    CHECK(socket.service.stream_count() == 2);
 }
 
-TEST_CASE("multiplexer: a subscription that ends while it owes values gives those, then says so") {
+TEST_CASE("multiplexer: a subscription that can't go on ends alone, with its cursor") {
     Played socket;
     for (const char* name : {"a/1", "a/2", "a/3"}) {
         socket.backend.set(name, "v");
     }
     socket.backend.events.clear();
     socket.say(R"({"id":1,"subscribe":{"name":"a/","prefix":true,"kind":"watch"}})");
-    auto batch = std::make_shared<EventBatch>();
-    batch->applied_index = 3;
-    batch->history_lost = true;
-    socket.backend.listener->on_events(batch);
+    socket.backend.failure = Failure::overloaded;
+    socket.backend.lose_history();
     const std::vector<json> told = socket.take();
     REQUIRE(told.size() == 5);
     CHECK(told[2].at("name") == "a/3");
@@ -432,7 +425,7 @@ TEST_CASE("multiplexer: when the socket ends, subscriptions end and answers are 
     CHECK_FALSE(socket.multiplexer.is_busy());
     socket.backend.carry_out(socket.backend.requests[0]);
     CHECK(socket.take().empty());
-    CHECK(socket.multiplexer.held_bytes() == 0);
+    CHECK(socket.service.pool().balance().total() == 0);
 }
 
 TEST_CASE("multiplexer: the worker formats large results, and drops those that nobody needs") {
@@ -459,7 +452,7 @@ TEST_CASE("multiplexer: the worker formats large results, and drops those that n
         socket.multiplexer.detach();
         release.set_value();
     }
-    run_until(socket.context, [&] { return socket.multiplexer.held_bytes() == 0; });
+    run_until(socket.context, [&] { return socket.service.pool().balance().total() == 0; });
     CHECK(socket.take().empty());
 }
 

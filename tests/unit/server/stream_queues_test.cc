@@ -1,5 +1,6 @@
 // What waits for readers of streams, all together: what counts, and what becomes of it when it is
 // too much.
+#include <chrono>
 #include <memory>
 #include <optional>
 #include <string>
@@ -27,166 +28,165 @@ std::vector<fsm::ListItem> many_present(fsm::Index count) {
 
 }  // namespace
 
-TEST_CASE("stream queues: a message counts once for all who wait, and until the last has it") {
+TEST_CASE("stream queues: an event and its message count once, until the last reader has them") {
     StreamBench bench;
-    const raft::Counter& queued = bench.statistics.queued_bytes;
-    CHECK(bench.statistics.queued_bytes_max.value() == StreamLimits().queued_bytes_max);
+    const Balance& balance = bench.pool.balance();
     {
         const auto readers = bench.subscribe_many(10, Kind::events, "a");
         const auto watches = bench.subscribe_many(10, Kind::watch, "", true);
-        CHECK(queued.value() == 0);
-        bench.publish({"a"}, 10'000);
-        bench.tick();
-        CHECK(queued.value() > 20'000);  // an event and a value
-        CHECK(queued.value() < 30'000);
-        bench.publish({"a"}, 10'000);
-        bench.tick();
-        CHECK(queued.value() > 30'000);  // the older value was left out
-        CHECK(queued.value() < 40'000);
+        CHECK(balance.transient() == 0);
+        bench.publish({"a"}, 100'000);
+        CHECK(bench.queued_bytes() / 100'000 == 1);
+        bench.publish({"a"}, 100'000);
+        CHECK(bench.queued_bytes() / 100'000 == 2);
         for (const auto& watch : watches) {
-            take(*watch);
+            CHECK(take(*watch) == Indexes{3});
         }
-        bench.tick();
-        CHECK(queued.value() < 25'000);
-        SharedMessage on_its_way;
+        std::vector<SharedMessage> unsent;
         for (const auto& reader : readers) {
-            on_its_way = reader->next();
+            CHECK(bench.queued_bytes() / 100'000 == 2);
+            unsent.push_back(reader->next());
         }
-        bench.tick();
-        CHECK(queued.value() > 20'000);
-        on_its_way.reset();
-        CHECK(queued.value() < 15'000);
+        CHECK(bench.queued_bytes() / 100'000 == 1);
+        CHECK(balance.of(Use::response) == unsent.front()->capacity());
+        unsent.clear();
         for (const auto& reader : readers) {
-            take(*reader);
+            CHECK(take(*reader) == Indexes{3});
         }
-        bench.tick();
-        CHECK(queued.value() == 0);
-        bench.publish({"a"}, 10'000);
-        CHECK(queued.value() > 10'000);
+        CHECK(balance.transient() == 0);
+        bench.publish({"a"}, 100'000);
     }
-    bench.tick();
-    CHECK(queued.value() == 0);
+    CHECK(balance.total() == 0);
 }
 
-TEST_CASE("stream queues: those who keep the most give up first, the others keep all") {
-    StreamLimits limits;
-    limits.queued_bytes_max = 100'000;
-    StreamBench bench(limits);
-    const raft::Counter& queued = bench.statistics.queued_bytes;
-    const auto large = bench.subscribe(Kind::events, "a");
+TEST_CASE("stream queues: slow readers keep only their cursors, and miss nothing") {
+    StreamBench bench({.events_bytes_max = 100'000});
+    const auto slow = bench.subscribe_many(20, Kind::events, "a");
     const auto quick = bench.subscribe(Kind::events, "a");
-    const auto small = bench.subscribe(Kind::events, "b");
-    bench.publish({"b", "b"}, 5'000);
-    std::size_t heard = 0;
-    for (int i = 0; i < 12; ++i) {
-        CHECK(large->state() ==
-              (i < 9 ? Subscription::State::open : Subscription::State::overflowed));
+    Indexes all;
+    for (int i = 0; i < 30; ++i) {
         bench.publish({"a"}, 10'000);
-        heard += take(*quick).size();
-        CHECK(queued.value() <= limits.queued_bytes_max);
+        all.push_back(bench.index);
+        CHECK(bench.queued_bytes() <= 100'000);
+        CHECK(take(*quick) == Indexes{bench.index});
     }
-    CHECK(heard == 12);
-    CHECK(large->cursor() == fsm::Cursor{1});
-    CHECK_FALSE(large->has_next());
-    CHECK(take(*small) == Indexes{2, 3});
-    CHECK(bench.statistics.overflowed.value() == 1);
+    CHECK(bench.node.opens.size() == 21);
+    CHECK(bench.statistics.overflowed.value() == slow.size());
+    for (const auto& reader : slow) {
+        CHECK(take(*reader) == all);
+    }
 }
 
-TEST_CASE("stream queues: the user who keeps the most gives up first, however it is spread") {
-    StreamLimits limits;
-    limits.queued_bytes_max = 100'000;
-    StreamBench bench(limits);
+TEST_CASE("stream queues: a slow reader gets a gap if the history is too short") {
+    StreamBench bench({.events_bytes_max = 100'000});
+    const auto slow = bench.subscribe(Kind::events, "a");
+    bench.publish(std::vector<std::string>(20, "a"), 10'000);
+    bench.oldest = {10};
+    bench.present = {{"a", value_of("x", 21)}};
+    CHECK(take(*slow) == Indexes{0, 21});
+    CHECK(bench.statistics.gaps.value() == 1);
+    bench.publish({"a"});
+    CHECK(take(*slow) == Indexes{22});
+}
+
+TEST_CASE(
+    "stream queues: the user who keeps the most loses events first, however they are spread") {
+    StreamBench bench({.events_bytes_max = 100'000});
     const auto subscribe = [&](const std::string& name, User user) {
-        auto subscription = bench.hub.subscribe(stream_request(Kind::events, name), anyone(), user);
+        auto subscription = bench.subscribe_unread(stream_request(Kind::events, name), user);
         take(*subscription);
         return subscription;
     };
     const auto light = subscribe("light", 1);
     bench.publish({"light", "light"}, 10'000);
-    std::vector<std::unique_ptr<Subscription>> heavy;
+    std::vector<std::shared_ptr<Subscription>> heavy;
     for (int i = 0; i < 50; ++i) {
         heavy.push_back(subscribe(std::to_string(i), 2));
         bench.publish({std::to_string(i)}, 5'000);
-        bench.tick();
-        CHECK(bench.statistics.queued_bytes.value() <= limits.queued_bytes_max);
+        CHECK(bench.queued_bytes() <= 100'000);
     }
+    bench.oldest = {bench.index};
     CHECK(take(*light) == Indexes{2, 3});
 }
 
-TEST_CASE("stream queues: current values that nobody takes are given up if they are too many") {
-    StreamLimits limits;
-    limits.queued_bytes_max = 100'000;
-    StreamBench bench(limits);
-    bench.present = {{"a", value_of(std::string(30'000, 'x'), 1)}};
-    std::vector<std::unique_ptr<Subscription>> watches(10);
+TEST_CASE("stream queues: the events of a large deletion stay, because the data has shrunk") {
+    StreamBench bench({.events_bytes_max = 100'000});
+    const auto reader = bench.subscribe(Kind::events, "a");
+    bench.node.node_view.freed_bytes = 300'000;
+    bench.publish(std::vector<std::string>(30, "a"), 10'000);
+    bench.oldest = {bench.index};
+    CHECK(take(*reader).size() == 30);
+}
+
+TEST_CASE("stream queues: current values that nobody takes make way, and come again later") {
+    StreamBench bench({.events_bytes_max = 100'000});
+    bench.present = {{"a", value_of(std::string(40'000, 'x'), 1)}};
+    std::vector<std::shared_ptr<Subscription>> watches(6);
     for (auto& watch : watches) {
-        watch = bench.hub.subscribe(stream_request(Kind::watch, "a"), anyone());
+        watch = bench.subscribe_unread(stream_request(Kind::watch, "a"));
     }
     bench.tick();
-    CHECK(take(*watches[0]).size() == 1);
-    CHECK(bench.statistics.overflowed.value() == 0);
+    CHECK(watches.back()->state() == Subscription::State::opening);
     for (int i = 0; i < 4; ++i) {
+        CHECK(bench.queued_bytes() <= 100'000);
+        bench.tick(Pressure::patience);
+    }
+    CHECK(watches.back()->state() == Subscription::State::open);
+    std::vector<std::size_t> counts(watches.size());
+    for (std::size_t turn = 0; turn < 3 * watches.size(); ++turn) {
+        counts[turn % watches.size()] += take(*watches[turn % watches.size()]).size();
         bench.tick();
     }
-    CHECK(bench.statistics.queued_bytes.value() <= limits.queued_bytes_max);
-    CHECK(bench.statistics.overflowed.value() == 7);
+    CHECK(counts == std::vector<std::size_t>(watches.size(), 1));
 }
 
-TEST_CASE("stream queues: many who wait for the same all go, when that is what it takes") {
-    StreamLimits limits;
-    limits.queued_bytes_max = 100'000;
-    StreamBench bench(limits);
-    const auto readers = bench.subscribe_many(200, Kind::events, "a");
-    for (int i = 0; i < 30; ++i) {
-        bench.publish({"a"}, 10'000);
-        bench.tick();
-        CHECK(bench.statistics.queued_bytes.value() <= limits.queued_bytes_max);
-    }
-    for (const auto& reader : readers) {
-        CHECK(reader->state() == Subscription::State::overflowed);
-    }
+TEST_CASE("stream queues: a new stream fails if it finds no room in time, and an open one waits") {
+    StreamBench bench({.events_bytes_max = 100'000});
+    const auto open = bench.subscribe(Kind::events, "a");
+    bench.publish({"a"});
+    bench.node.lose_history();
+    Charge all(Use::events, bench.pool.account_of(0));
+    all.set(100'000);
+    CHECK(take(*open).empty());
+    const auto opening = bench.subscribe(Kind::watch, "a");
+    bench.tick();
+    bench.tick(std::chrono::seconds(5));
+    CHECK(opening->failure() == Failure::overloaded);
+    all.set(0);
+    CHECK(take(*open) == Indexes{2});
 }
 
-TEST_CASE(
-    "stream queues: what nobody needs is freed over several ticks; new readers miss nothing") {
-    StreamBench bench;
-    const raft::Counter& queued = bench.statistics.queued_bytes;
-    auto gone = bench.subscribe(Kind::watch, "p", true);
-    for (int i = 0; i < 45'000; ++i) {
-        bench.publish({"p" + std::to_string(i)});
-    }
-    const std::size_t all = queued.value();
-    gone.reset();
+TEST_CASE("stream queues: a large message is made only when there is room for it") {
+    StreamBench bench({.buffered_bytes_max = 100'000});
+    const auto reader = bench.subscribe(Kind::events, "a");
+    bench.publish({"a", "a"}, 100'000);
+    SharedMessage unsent = reader->next();
+    REQUIRE(unsent);
+    int calls = 0;
+    reader->on_ready = [&calls] { ++calls; };
+    CHECK_FALSE(reader->next());
+    unsent.reset();
     bench.tick();
-    CHECK(queued.value() < all);
-    CHECK(queued.value() > all / 2);
-    const auto reader = bench.subscribe(Kind::watch, "p", true);
-    bench.publish({"p1", "p2", "p3"});
-    bench.tick();
-    bench.tick();
-    CHECK(take(*reader).size() == 3);
-    bench.tick();
-    CHECK(queued.value() == 0);
+    CHECK(calls == 1);
+    CHECK(take(*reader) == Indexes{3});
+    CHECK(bench.pool.balance().transient() == 0);
 }
 
 TEST_CASE("stream queues: who catches up keeps one part at a time") {
-    StreamLimits limits;
-    limits.part_bytes_max = 10'000;
-    StreamBench bench(limits);
-    const raft::Counter& queued = bench.statistics.queued_bytes;
+    StreamBench bench({}, {.part_bytes_max = 10'000});
     bench.index = 5000;
     bench.present = many_present(2000);
     for (fsm::Index index = 11; index <= 2000; ++index) {
         bench.replay.push_back(created_event("p", index, "x"));
     }
     const auto take_slowly = [&](const StreamRequest& request) {
-        const auto stream = bench.hub.subscribe(request, anyone());
+        const auto stream = bench.subscribe_unread(request);
         std::size_t taken = 0;
         while (stream->next()) {
             ++taken;
-            CHECK(queued.value() < 100'000);
+            CHECK(bench.queued_bytes() < 100'000);
         }
-        CHECK(queued.value() == 0);
+        CHECK(bench.queued_bytes() == 0);
         CHECK(stream->cursor() == fsm::Cursor{bench.index});
         return taken;
     };
@@ -195,31 +195,9 @@ TEST_CASE("stream queues: who catches up keeps one part at a time") {
     bench.oldest = {10};
     CHECK(take_slowly(stream_request(Kind::events, "p", true, fsm::Cursor{3})) == 2003);
     const auto replay =
-        bench.hub.subscribe(stream_request(Kind::events, "p", true, fsm::Cursor{10}), anyone());
-    CHECK(queued.value() > 10'000);
+        bench.subscribe_unread(stream_request(Kind::events, "p", true, fsm::Cursor{10}));
+    CHECK(bench.queued_bytes() > 10'000);
     CHECK(take(*replay).size() == 1991);
-}
-
-TEST_CASE("stream queues: who catches up gets one message a time when memory is short") {
-    StreamLimits limits;
-    limits.queued_bytes_max = 100'000;
-    StreamBench bench(limits);
-    const raft::Counter& queued = bench.statistics.queued_bytes;
-    const auto slow = bench.subscribe(Kind::events, "a");
-    bench.publish({"a"}, 60'000);
-    bench.present = many_present(100);
-    for (fsm::ListItem& item : bench.present) {
-        item.value = value_of(std::string(1'000, 'x'), 1);
-    }
-    std::vector<std::shared_ptr<Subscription>> readers;
-    for (int i = 0; i < 10; ++i) {
-        readers.push_back(bench.hub.subscribe(stream_request(Kind::watch, "p", true), anyone()));
-    }
-    CHECK(queued.value() < 100'000);
-    for (const auto& reader : readers) {
-        CHECK(take(*reader).size() == 101);
-    }
-    CHECK(take(*slow) == Indexes{2});  // and the others keep what they have
 }
 
 }  // namespace cairn::server

@@ -42,7 +42,7 @@ TEST_CASE("topic: a new reader gets what comes after its place") {
     bench.publish({"a"});
     const auto late = bench.subscribe(Kind::events, "a");
     const auto ahead = bench.subscribe(Kind::events, "a", false, fsm::Cursor{3});
-    CHECK_FALSE(late->has_next());
+    CHECK_FALSE(late->next());
     bench.publish({"a", "a"});
     CHECK(take(*late) == Indexes{3, 4});
     CHECK(take(*ahead) == Indexes{4});
@@ -51,7 +51,6 @@ TEST_CASE("topic: a new reader gets what comes after its place") {
 
 TEST_CASE("topic: keeps a message until the slowest reader has it") {
     StreamBench bench;
-    const raft::Counter& queued = bench.statistics.queued_bytes;
     const auto quick = bench.subscribe(Kind::events, "a");
     auto slow = bench.subscribe(Kind::events, "a");
     for (int i = 0; i < 5; ++i) {
@@ -59,12 +58,12 @@ TEST_CASE("topic: keeps a message until the slowest reader has it") {
         take(*quick);
         bench.tick();
     }
-    CHECK(queued.value() > 50'000);
+    CHECK(bench.queued_bytes() > 50'000);
     slow->next();
     slow->next();
     bench.tick();
-    CHECK(queued.value() > 30'000);
-    CHECK(queued.value() < 40'000);
+    CHECK(bench.queued_bytes() > 30'000);
+    CHECK(bench.queued_bytes() < 40'000);
     SUBCASE("takes the rest") {
         CHECK(take(*slow) == Indexes{4, 5, 6});
     }
@@ -72,7 +71,7 @@ TEST_CASE("topic: keeps a message until the slowest reader has it") {
         slow.reset();
     }
     bench.tick();
-    CHECK(queued.value() == 0);
+    CHECK(bench.queued_bytes() == 0);
 }
 
 // Against a model: each stream is its own list of what it is to hear.
@@ -141,20 +140,19 @@ TEST_CASE("topic: in any interleaving each stream hears its events in order, eac
     }
 }
 
-TEST_CASE("topic: streams whose history is lost end, and new ones go on") {
+TEST_CASE("topic: streams that have missed a batch go on from the history, beside new ones") {
     StreamBench bench;
     const auto readers = bench.subscribe_many(10, Kind::events, "a");
     bench.publish({"a"});
-    auto batch = std::make_shared<EventBatch>();
-    batch->history_lost = true;
-    bench.hub.on_events(batch);
+    CHECK(take(*readers[0]) == Indexes{2});
+    bench.replay.push_back(created_event("a", ++bench.index, "missed"));
+    bench.node.lose_history();
     const auto next = bench.subscribe(Kind::events, "a");
     bench.publish({"a"});
     for (const auto& reader : readers) {
-        CHECK(reader->history_lost());
-        CHECK_FALSE(reader->has_next());
+        CHECK(take(*reader) == (reader == readers[0] ? Indexes{3, 4} : Indexes{2, 3, 4}));
     }
-    CHECK(take(*next) == Indexes{3});
+    CHECK(take(*next) == Indexes{4});
 }
 
 }  // namespace cairn::server

@@ -86,13 +86,15 @@ TEST_CASE("websocket: a stream that can't be opened is an ordinary answer, and o
 }
 
 TEST_CASE("websocket: there are only so many streams") {
-    SocketFixture fixture(quick_options(), {.streams = {.subscriptions_max = 1}});
+    // It has room for two connections, and for the stream of the first.
+    SocketFixture fixture(quick_options(), limited_service({.bytes_max = 64 << 10}));
     const SocketClient first = fixture.open("/v1/watch/a");
     TestClient client = fixture.connect();
     client.send(upgrade_to("/v1/watch/a"));
     const Answer answer = fixture.wait_for_answer(client);
     CHECK(answer.status == 503);
     CHECK(answer.headers.count("retry-after") == 1);
+    CHECK(answer.body.find("too many streams") != std::string::npos);
 }
 
 TEST_CASE("websocket: pages of other origins may not open one, our own may") {
@@ -156,16 +158,40 @@ TEST_CASE("websocket: a message on a stream that takes none closes it with 1003"
     }
 }
 
-TEST_CASE("websocket: a reader of events that is too slow is closed with 1013 and its cursor") {
-    SocketFixture fixture(quick_options(), {.streams = {.events_queue_messages_max = 4}});
+TEST_CASE("websocket: a reader of events that was too slow gets what it missed from history") {
+    SocketFixture fixture(quick_options(), limited_service({.events_bytes_max = 1 << 20}));
     SocketClient client = fixture.open_unread("/v1/events/a");
+    fixture.node.on_open = [](StreamOpen& open) {
+        open.applied_index = 200;
+        const fsm::Cursor after{open.after_index.value(), open.after_position};
+        for (fsm::Index index = 8; index <= 200; ++index) {
+            if (after < fsm::Cursor{index}) {
+                open.replay.push_back(created_event("a", index, "from history"));
+            }
+        }
+        open.on_done();
+    };
     publish_up_to(fixture, 200, 200'000);  // more than the sockets' buffers and the queue take
     client.receive();
+    CHECK(json::parse(fixture.wait_for_frames(client, 194)).at("value") == "from history");
+    for (std::size_t i = 0; i < 194; ++i) {
+        REQUIRE(client.messages()[i].ends_with("\"cursor\":\"" + std::to_string(i + 7) + "\"}"));
+    }
+    CHECK(client.frames(Opcode::close).empty());
+}
+
+TEST_CASE("websocket: a stream that can't go on is closed with 1013 and its cursor") {
+    SocketFixture fixture;
+    SocketClient client = fixture.open("/v1/events/a");
+    fixture.node.publish("a", "y", 8);
+    fixture.wait_for_frames(client, 2);
+    fixture.node.on_open = [](StreamOpen& open) {
+        open.failure = Failure::overloaded;
+        open.on_done();
+    };
+    fixture.node.lose_history();
     CHECK(fixture.answer_close(client) == 1013);
-    REQUIRE(client.messages().size() > 1);
-    CHECK(client.messages().size() < 190);
-    const std::string last = json::parse(client.messages().back()).at("cursor");
-    CHECK(client.frames(Opcode::close)[0].ends_with("cursor=" + last));
+    CHECK(client.frames(Opcode::close)[0].ends_with("cursor=8"));
     client.socket().close();
     fixture.wait_for_nobody();
 }
@@ -258,9 +284,9 @@ TEST_CASE("websocket: draining doesn't wait for a client that doesn't listen") {
 }
 
 TEST_CASE("websocket: a gateway that ends early leaves nothing behind") {
-    const GatewayOptions options = quick_options();
+    const ServiceOptions service;
     {
-        SocketFixture fixture(options);
+        SocketFixture fixture(quick_options(), service);
         const SocketClient client = fixture.open("/v1/watch/a");
         const SocketClient deaf = fixture.open_unread("/v1/watch/a");
         SocketClient busy = fixture.open("/v1/stream");
@@ -273,7 +299,7 @@ TEST_CASE("websocket: a gateway that ends early leaves nothing behind") {
         SUBCASE("nothing runs any more") {}
         CHECK(fixture.node.listener == nullptr);
     }
-    CHECK(options.connections.use_count() == 1);  // no seat is left
+    CHECK(service.pool->balance().total() == 0);
 }
 
 TEST_CASE("websocket: a client that vanishes frees its stream") {
