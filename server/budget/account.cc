@@ -30,16 +30,23 @@ PoolLimits with_own_caps(PoolLimits limits) {
 
 PoolState::PoolState(const PoolLimits& given) : limits(with_own_caps(given)) {}
 
-bool Account::has_allowance() const {
+bool Account::has_allowance(Use use) const {
     const PoolLimits& limits = pool->limits;
-    const std::size_t credit =
-        std::min<std::size_t>(pool->balance.of(Use::events), pool->freed_bytes);
-    return balance.transient() <= std::min(limits.bytes_max, limits.events_bytes_max * 2) / 16 &&
-           without(pool->balance.total(), credit) < limits.bytes_max + limits.bytes_max / 8;
+    const Balance& all = pool->balance;
+    // The copies of a large write are there only for a moment.
+    const std::size_t ignored =
+        all.of(Use::write) + std::min<std::size_t>(all.of(Use::events), pool->freed_bytes);
+    // One request of the largest size must not stop a few calls beside it.
+    const bool has_few_calls =
+        use == Use::call && balance.of(Use::call) <= limits.bytes_max / 256 &&
+        without(balance.transient(), balance.of(Use::write)) <= limits.bytes_max / 3;
+    const std::size_t light_bytes = std::min(limits.bytes_max, limits.events_bytes_max * 2) / 16;
+    return (balance.transient() <= light_bytes || has_few_calls) &&
+           without(all.total(), ignored) < limits.bytes_max + limits.bytes_max / 8;
 }
 
 bool Account::allows(Use use, std::size_t held_bytes, std::size_t bytes) const {
-    return bytes <= held_bytes || (use == Use::call && has_allowance()) ||
+    return bytes <= held_bytes || (use == Use::call && has_allowance(use)) ||
            is_within(use, held_bytes, bytes);
 }
 

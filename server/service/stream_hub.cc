@@ -157,6 +157,11 @@ void StreamHub::drop_backlogs(const std::optional<Pressure>& pressure) {
     pool_.set_freed_bytes(view_.freed_bytes);
     // A reader that keeps up has this much now and then.
     const std::size_t usual_bytes_max = pool_.limits().events_bytes_max / 256;
+    // When the pool is overdrawn, all accounts are over their share, but not all have caused it.
+    std::size_t largest_bytes = 0;
+    for (const SharedAccount& account : pool_.accounts()) {
+        largest_bytes = std::max(largest_bytes, account->balance.transient());
+    }
     AutoUnlinkList<Backlog> kept;
     while (!backlogs_.empty()) {
         Backlog& backlog = backlogs_.front();
@@ -164,7 +169,8 @@ void StreamHub::drop_backlogs(const std::optional<Pressure>& pressure) {
         const bool is_excess =
             !backlog.has_reserved_room() &&
             (backlog.charge().bytes() > usual_bytes_max || pool_.is_overdrawn()) &&
-            account.is_over(Use::events);
+            account.is_over(Use::events) &&
+            (!account.is_light() || account.balance.transient() >= largest_bytes / 2);
         const bool is_cut = pressure && pressure->cuts(account, backlog.active_at);
         if (is_excess || is_cut) {
             backlog.drop();
