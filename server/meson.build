@@ -79,6 +79,8 @@ observe_sources = files(
 # the memory for clients, with an account for each user
 budget_sources = files(
   'budget/account.cc',
+  'budget/activity.cc',
+  'budget/busy_names.cc',
   'budget/charge_queue.cc',
   'budget/connection_slot.cc',
   'budget/pool.cc',
@@ -90,6 +92,7 @@ service_sources = files(
   'service/auditor.cc',
   'service/caller.cc',
   'service/catch_up.cc',
+  'service/client_report.cc',
   'service/cluster_calls.cc',
   'service/etcd_calls.cc',
   'service/gateway_port.cc',
@@ -166,6 +169,7 @@ gateway_sources = files(
   'gateway/formats/value_json.cc',
   'gateway/formats/precondition.cc',
   'gateway/streams/stream_transport.cc',
+  'gateway/routes/client_routes.cc',
   'gateway/routes/cluster_routes.cc',
   'gateway/routes/dashboard_routes.cc',
   'gateway/routes/request_hints.cc',
@@ -263,6 +267,7 @@ client_sources = files(
   'client/signal_witness.cc',
   'client/stream.cc',
   'client/text.cc',
+  'client/top.cc',
   'client/usage.cc',
   'client/files/change.cc',
   'client/files/exclude_checks.cc',

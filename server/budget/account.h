@@ -16,6 +16,7 @@
 #include <optional>
 #include <utility>
 
+#include "server/budget/activity.h"
 #include "server/node/queries.h"
 
 namespace cairn::server {
@@ -116,6 +117,7 @@ class Account {
     Balance balance;
     std::atomic<std::size_t> connections{0};
     std::atomic<std::size_t> watches{0};
+    Activity activity;
 
  private:
     // A light account goes on with small things while another has overdrawn the pool.

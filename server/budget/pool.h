@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -53,17 +54,23 @@ class Pool {
     // See PoolState::freed_bytes.
     void set_freed_bytes(std::size_t bytes) { state_->freed_bytes = bytes; }
 
-    // The same account for as long as anybody keeps it.
+    // The same account for as long as anybody keeps it. Of the others, the heaviest of the last
+    // minute stay.
     SharedAccount account_of(User user);
     std::vector<SharedAccount> accounts() const;
+    // Activity::last_used_s() of tokens whose account was dropped; at least the latest 10,000.
+    std::map<User, std::int64_t> former_tokens() const;
 
     // None unless a charge has found no room since the last call, or the pool is overdrawn.
     std::optional<Pressure> pressure(Seen& seen, std::chrono::steady_clock::time_point now) const;
 
  private:
+    void prune();
+
     const std::shared_ptr<PoolState> state_;
     mutable std::mutex mutex_;
     std::unordered_map<User, SharedAccount> accounts_;  // order-free: callers sort them
+    std::map<User, std::int64_t> former_tokens_;
     std::size_t prune_at_size_ = 0;
 };
 

@@ -72,6 +72,9 @@ void add_backup(CLI::App& app, Options& options) {
 void add_cluster(CLI::App& app, Options& options) {
     add(Verb::status, app, "status", "Show the leader and the state of each member", options)
         .group("Cluster");
+    add(Verb::top, app, "top", "Show the busiest clients and names of all nodes", options)
+        .group("Cluster")
+        ->add_flag("--once", options.once, "Print them once, instead of every 2 seconds");
     CLI::App& members = add(Verb::members, app, "members", "List, add or remove members", options);
     members.group("Cluster")->require_subcommand(0, 1);
     add(Verb::members, members, "list", "List the members; the default", options);

@@ -44,8 +44,8 @@ void check_curl(const Options& options) {
     const Verb verb = options.verb;
     if (verb == Verb::lock || verb == Verb::elect || verb == Verb::edit ||
         verb == Verb::import_values || verb == Verb::usage || options.in_batches ||
-        verb == Verb::run || !options.directory.empty() || !options.on_update.empty() ||
-        options.restored_index != 0 || options.from_etcd) {
+        verb == Verb::run || verb == Verb::top || !options.directory.empty() ||
+        !options.on_update.empty() || options.restored_index != 0 || options.from_etcd) {
         throw CLI::ValidationError("--curl", "can't show a command that sends several requests");
     }
     if ((verb == Verb::watch || verb == Verb::events) && options.limit != 0) {

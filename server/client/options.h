@@ -32,6 +32,7 @@ enum class Verb : std::uint8_t {
     watch,
     events,
     status,
+    top,
     members,
     add_member,
     remove_member,
@@ -112,6 +113,8 @@ struct Options {
     std::string after_name;  // list
     std::string at_index;    // list, from its second page on: that of the first
     std::string cursor;
+
+    bool once = false;  // top
 
     std::string member_id;
     std::string member_address;

@@ -257,6 +257,7 @@ server::HttpQuestion make_question(const Options& options, std::string value) {
             question.target = "/v1/tokens/" + options.token_id;
             break;
         case Verb::status:
+        case Verb::top:
         case Verb::members:
         case Verb::completion:
         case Verb::complete:

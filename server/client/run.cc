@@ -22,12 +22,14 @@
 #include "server/client/import/import.h"
 #include "server/client/listing.h"
 #include "server/client/lock.h"
+#include "server/client/member_address.h"
 #include "server/client/name_hints.h"
 #include "server/client/output.h"
 #include "server/client/programs/run_program.h"
 #include "server/client/reason.h"
 #include "server/client/request.h"
 #include "server/client/text.h"
+#include "server/client/top.h"
 #include "server/client/usage.h"
 
 namespace cairn::client {
@@ -244,21 +246,19 @@ int run_list_tokens(const Options& options, Endpoints& endpoints) {
     if (asked.verdict.exit_status != exit_done) {
         return fail(options, asked);
     }
-    const Json list = parse_json(asked.reply.body);
+    Json list = parse_json(asked.reply.body);
     if (!member_of(list, "tokens").is_array()) {
         return foreign_answer(asked);
     }
+    add_last_used(options, endpoints, list["tokens"]);
     return printed(options.json ? json_lines(list["tokens"]) : tokens_text(list));
 }
 
 // A member's own view of the cluster. If it can't be reached, null.
 Json view_of(const Json& member, Endpoints& endpoints) {
     constexpr std::chrono::milliseconds view_timeout_max{2'000};
-    const server::ParseResult<server::Endpoint> address =
-        server::parse_endpoint(string_of(member, "http"));
-    // The token isn't sent without TLS unless the user does so.
-    if (string_of(member, "state") == "unreachable" || !address || address->address.is_wildcard() ||
-        (endpoints.current().tls && !address->tls)) {
+    const std::optional<server::Endpoint> address = member_address(member, endpoints.current());
+    if (string_of(member, "state") == "unreachable" || !address) {
         return nullptr;
     }
     const server::HttpReply reply =
@@ -360,6 +360,8 @@ int run_verb(const Options& options, std::string value, Endpoints& endpoints) {
         case Verb::status:
         case Verb::members:
             return run_status(options, endpoints);
+        case Verb::top:
+            return show_top(options, endpoints);
         case Verb::history:
             return run_history(options, endpoints);
         case Verb::create_token:

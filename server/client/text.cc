@@ -182,6 +182,49 @@ std::string data_text(const Json& cluster) {
                            : limit_origin_text(member_of(cluster, "members"), max_bytes));
 }
 
+// Of strings and numbers: "1, 2".
+std::string comma_list(const Json& list) {
+    std::string text;
+    for (const Json& each : list) {
+        text += (text.empty() ? "" : ", ") +
+                printable(each.is_string() ? each.get<std::string>() : each.dump());
+    }
+    return text;
+}
+
+Rows client_rows(const Json& clients) {
+    std::map<std::string, std::size_t> name_counts;
+    for (const Json& client : clients) {
+        ++name_counts[shown(client, "token")];
+    }
+    Rows rows{{"TOKEN", "READS", "WRITES", "REFUSED", "IN", "OUT", "CONNS", "WATCHES", "MEMORY",
+               "ADDRESSES"}};
+    for (const Json& client : clients) {
+        const std::string name = shown(client, "token");
+        rows.push_back({name.empty()            ? "(none)"
+                        : name_counts[name] > 1 ? name + " " + shown(client, "id")
+                                                : name,
+                        shown(client, "reads"), shown(client, "writes"), shown(client, "refused"),
+                        byte_size_text(number_of(client, "bytes_in")),
+                        byte_size_text(number_of(client, "bytes_out")),
+                        shown(client, "connections"), shown(client, "watches"),
+                        byte_size_text(number_of(client, "memory_bytes")),
+                        or_dash(comma_list(member_of(client, "addresses")))});
+    }
+    return rows;
+}
+
+Rows busy_name_rows(const Json& names) {
+    Rows rows{{"READS", "WRITES", "NAME"}};
+    for (const Json& entry : names) {
+        const std::string name = shown(entry, "name");
+        rows.push_back({shown(entry, "reads"), shown(entry, "writes"),
+                        name.empty() ? "(all names)"
+                                     : name + (member_of(entry, "truncated") == true ? "…" : "")});
+    }
+    return rows;
+}
+
 }  // namespace
 
 Json parse_json(std::string_view text) {
@@ -333,8 +376,26 @@ std::string members_text(const Json& cluster) {
     return table(rows);
 }
 
+std::string top_text(const Json& report, std::size_t lines_max) {
+    const Json& nodes = member_of(report, "nodes");
+    const Json& missing = member_of(report, "missing");
+    std::string text = nodes.empty() ? "No node responds.\n"
+                                     : fmt::format("The last minute on node{} {}\n",
+                                                   nodes.size() == 1 ? "" : "s", comma_list(nodes));
+    for (const Json& node : missing) {
+        text += fmt::format("Without node {}: {}\n", shown(node, "node"), shown(node, "detail"));
+    }
+    Rows clients = client_rows(member_of(report, "clients"));
+    Rows names = busy_name_rows(member_of(report, "names"));
+    // Each table gets half of the lines, and what the other doesn't need.
+    const std::size_t left = lines_max - std::min(lines_max, missing.size() + 3);
+    clients.resize(std::min(clients.size(), left - std::min(names.size(), left / 2)));
+    names.resize(std::min(names.size(), left - clients.size()));
+    return text + "\n" + table(clients) + "\n" + table(names);
+}
+
 std::string tokens_text(const Json& list) {
-    Rows rows{{"ID", "NAME", "EXPIRES", "ACCESS"}};
+    Rows rows{{"ID", "NAME", "EXPIRES", "LAST USED", "ACCESS"}};
     for (const Json& token : member_of(list, "tokens")) {
         std::string access;
         for (const Json& grant : member_of(token, "grants")) {
@@ -348,8 +409,8 @@ std::string tokens_text(const Json& list) {
         if (const std::string common_name = string_of(token, "certificate"); !common_name.empty()) {
             access += "; certificate " + server::in_quotes(common_name, common_name.size());
         }
-        rows.push_back(
-            {shown(token, "id"), shown(token, "name"), or_dash(shown(token, "expire")), access});
+        rows.push_back({shown(token, "id"), shown(token, "name"), or_dash(shown(token, "expire")),
+                        or_dash(shown(token, "last_used")), access});
     }
     return table(rows);
 }

@@ -62,7 +62,10 @@ std::string history_text(const Json& history);
 std::string status_text(const Json& cluster);
 std::string members_text(const Json& cluster);
 
-// The response to GET /v1/tokens.
+// What `cairn top --json` prints. The tables get fewer rows if the text would exceed `lines_max`.
+std::string top_text(const Json& report, std::size_t lines_max);
+
+// The response to GET /v1/tokens; a token can also have "last_used".
 std::string tokens_text(const Json& list);
 
 // What a write did.

@@ -12,11 +12,28 @@ namespace cairn::server {
 
 std::size_t ClientSocket::read_some(const net::mutable_buffer& into, error_code& error) {
     if (!tls_) {
-        return socket_.read_some(into, error);
+        return count_received(socket_.read_some(into, error));
     }
     const std::size_t bytes =
         tls_->read(std::span(static_cast<char*>(into.data()), into.size()), error);
     is_drained_ = error == net::error::would_block;
+    return count_received(bytes);
+}
+
+std::size_t ClientSocket::count_received(std::size_t bytes) {
+    if (bytes > 0) {
+        count_sent(0);
+        uncounted_bytes_ = bytes;
+    }
+    return bytes;
+}
+
+std::size_t ClientSocket::count_sent(std::size_t bytes) {
+    if (const SharedAccount& account = slot_.account(); account && bytes + uncounted_bytes_ > 0) {
+        const Period now = current_period();
+        account->activity.bytes_in.add(std::exchange(uncounted_bytes_, 0), now);
+        account->activity.bytes_out.add(bytes, now);
+    }
     return bytes;
 }
 

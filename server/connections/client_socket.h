@@ -53,7 +53,7 @@ class ClientSocket {
     template <class Buffers>
     std::size_t write_some(const Buffers& from, error_code& error) {
         if (!tls_) {
-            return socket_.write_some(from, error);
+            return count_sent(socket_.write_some(from, error));
         }
         std::vector<iovec> parts;
         for (auto part = net::buffer_sequence_begin(from); part != net::buffer_sequence_end(from);
@@ -61,7 +61,7 @@ class ClientSocket {
             const net::const_buffer buffer(*part);
             parts.push_back({const_cast<void*>(buffer.data()), buffer.size()});  // only read
         }
-        return tls_->write(parts, error);
+        return count_sent(tls_->write(parts, error));
     }
     // Whether the client has closed the connection, after it became readable. would_block: it sent
     // something that isn't for the program.
@@ -98,11 +98,17 @@ class ClientSocket {
     void close();
 
  private:
+    // These count for the slot's account, and return `bytes`. Received bytes count at the next read
+    // or write, because they may be the request that says whose connection this is.
+    std::size_t count_received(std::size_t bytes);
+    std::size_t count_sent(std::size_t bytes);
+
     struct Reading {
         static constexpr auto readiness = Socket::wait_read;
         static std::size_t run(ClientSocket& socket, const auto& buffers, error_code& error) {
             return socket.read_some(*net::buffer_sequence_begin(buffers), error);
         }
+        static constexpr auto count = &ClientSocket::count_received;
         static void run_plain(Socket& socket, const auto& buffers, auto handler) {
             socket.async_read_some(buffers, std::move(handler));
         }
@@ -112,6 +118,7 @@ class ClientSocket {
         static std::size_t run(ClientSocket& socket, const auto& buffers, error_code& error) {
             return socket.write_some(buffers, error);
         }
+        static constexpr auto count = &ClientSocket::count_sent;
         static void run_plain(Socket& socket, const auto& buffers, auto handler) {
             socket.async_write_some(buffers, std::move(handler));
         }
@@ -149,7 +156,11 @@ class ClientSocket {
         return net::async_initiate<Token, void(error_code, std::size_t)>(
             [this](auto handler, const Buffers& all) {
                 if (!tls_) {
-                    Direction::run_plain(socket_, all, std::move(handler));
+                    auto counting = [this, handler = std::move(handler)](
+                                        error_code error, std::size_t bytes) mutable {
+                        std::move(handler)(error, (this->*Direction::count)(bytes));
+                    };
+                    Direction::run_plain(socket_, all, std::move(counting));
                 } else {
                     net::async_compose<decltype(handler), void(error_code, std::size_t)>(
                         Operation<Direction, Buffers>{*this, all}, handler, socket_);
@@ -165,6 +176,7 @@ class ClientSocket {
     net::ip::tcp::endpoint remote_;
     ConnectionSlot slot_;
     std::unique_ptr<raft::TlsSession> tls_;  // null also after close()
+    std::size_t uncounted_bytes_ = 0;        // of the last read
     bool is_drained_ = false;                // the last read would have blocked
 };
 

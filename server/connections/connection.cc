@@ -77,13 +77,18 @@ std::optional<std::string_view> take_slot_for(const Context& context, const Gate
     return socket.slot().take(context.account, owner, context.address_key, options.tls != nullptr);
 }
 
-void write_access_line(Connection& connection, AccessLine line, int status) {
+void write_access_line(Connection& connection, AccessLine line, int status,
+                       const fsm::Token* token) {
     const GatewayState& gateway = connection.gateway();
     const NodeView& view = gateway.service->view();
     const std::string remote = connection.remote_text();
     line.time = std::chrono::system_clock::now();
     line.remote = remote;
     line.status = status;
+    if (token != nullptr) {
+        line.token = token->id;
+        line.token_name = token->name;
+    }
     line.node = view.node;
     line.index = line.index != 0 ? line.index : view.applied_index.load(std::memory_order_relaxed);
     gateway.options.access_log->write(line);

@@ -206,7 +206,7 @@ void log_call(Connection& connection, const Context& context, const CallRecord& 
                            .index = context.receipt.served ? context.receipt.served->index : 0,
                            .request_id = id,
                            .trace_id = context.trace_id},
-                          record.status);
+                          record.status, context.caller.owner());
     }
 }
 

@@ -33,6 +33,10 @@ void append_access_line(LogFormat format, const AccessLine& line, std::string& o
         if (!line.trace_id.empty()) {
             fmt::format_to(end, R"(,"trace_id":{})", printable_json(line.trace_id));
         }
+        if (line.token != 0) {
+            fmt::format_to(end, R"(,"token":"{:016x}","token_name":{})", line.token,
+                           printable_json(line.token_name));
+        }
         fmt::format_to(end,
                        R"(,"remote":{},"method":{},"route":{},"target":{},"status":{},"bytes":{},)"
                        R"("duration_ms":{},"node":{},"index":{}}})",
@@ -45,6 +49,10 @@ void append_access_line(LogFormat format, const AccessLine& line, std::string& o
             line.remote, in_quotes(line.method, 32), in_quotes(line.target, line.target.size()),
             line.status, line.bytes, ms, line.route, line.node, line.index, line.request_id,
             line.trace_id.empty() ? "" : " trace_id=", line.trace_id);
+        if (line.token != 0) {
+            fmt::format_to(end, " token={:016x} token_name={}", line.token,
+                           in_quotes(line.token_name));
+        }
     }
     out += '\n';
 }

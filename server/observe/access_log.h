@@ -28,6 +28,8 @@ struct AccessLine {
     std::uint64_t index = 0;
     std::string_view request_id;
     std::string_view trace_id;  // empty: none
+    std::uint64_t token = 0;    // its id; 0: none
+    std::string_view token_name = {};
 };
 
 // With its newline. What the client sent is escaped as in the log (printable.h).

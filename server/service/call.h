@@ -40,6 +40,7 @@ struct Receipt {
     bool is_replayed = false;      // the result is that of an earlier call with its idempotency key
     std::size_t answer_bytes = 0;  // of the names and values in the result
     bool is_settled = false;       // it has its line in the audit log, or needs none
+    bool is_counted = false;       // in its account's activity
 };
 
 // Where a front end counts the memory that it needs to format and send an answer.

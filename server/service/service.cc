@@ -82,6 +82,11 @@ Task Service::serve_charges(std::shared_ptr<Service> self) {
     }
 }
 
+void Service::count(Context& context, const Claim& claim, int status) const {
+    open_account(context);
+    count_request(context, claim, status, busy_names_);
+}
+
 std::optional<Problem> Service::authorize(Context& context, const Claim& claim) const {
     Caller& caller = context.caller;
     caller.refresh(view_.tokens);
@@ -219,6 +224,7 @@ Awaitable<Result<std::unique_ptr<Subscription>>> Service::subscribe(Context& con
     }
     std::unique_ptr<Subscription> subscription =
         hub_.subscribe(std::move(request), subscriber, open_account(context));
+    count(context, {.uses = {{fsm::Access::read, claim.name}}}, subscription ? 200 : 503);
     if (!subscription) {
         Problem problem =
             passing(Cause::overloaded,
@@ -228,6 +234,21 @@ Awaitable<Result<std::unique_ptr<Subscription>>> Service::subscribe(Context& con
         co_return problem;
     }
     co_return subscription;
+}
+
+Awaitable<Result<ClientReport>> Service::report_clients(Context& context) {
+    context.receipt = {};
+    if (std::optional<Problem> refusal = authorize(context, {.who = Claim::Who::administrator})) {
+        std::optional<Problem> unaudited =
+            co_await settle(context, {}, status_of(refusal->cause), false);
+        co_return std::move(unaudited ? *unaudited : *refusal);
+    }
+    count(context, {}, 200);
+    constexpr std::size_t few_accounts_max = 2'000;  // about a millisecond
+    const auto make = [this, tokens = context.caller.tokens()] {
+        return make_client_report(*options_.pool, *options_.busy_names, *tokens);
+    };
+    co_return co_await worker_.run(pool().accounts().size() > few_accounts_max, make);
 }
 
 Awaitable<std::optional<Problem>> Service::confirm(Context& context) {
@@ -255,6 +276,7 @@ Awaitable<std::optional<Problem>> Service::confirm(Context& context) {
 Awaitable<std::optional<Problem>> Service::settle(Context& context, std::string_view name,
                                                   int status, bool is_change) {
     const Claim claim{.is_change = is_change, .name = std::string(name)};
+    count(context, claim, status);
     if (std::exchange(context.receipt.is_settled, true) || !auditor_.is_due(claim, status)) {
         co_return std::nullopt;
     }

@@ -23,6 +23,7 @@
 #include "server/observe/gateway_statistics.h"
 #include "server/service/auditor.h"
 #include "server/service/call.h"
+#include "server/service/client_report.h"
 #include "server/service/rate_limit.h"
 #include "server/service/stream_hub.h"
 
@@ -44,6 +45,7 @@ struct ServiceOptions {
     std::shared_ptr<RateLimit> wrong_tokens = std::make_shared<RateLimit>(20, 1);
     int sweep_interval_ms = 250;  // how soon long polls and streams notice that a token is gone
     std::shared_ptr<Pool> pool = std::make_shared<Pool>();  // of all services with such copies, too
+    std::shared_ptr<AllBusyNames> busy_names = std::make_shared<AllBusyNames>();  // likewise
     ChargeQueueLimits charges = {};
 };
 
@@ -89,6 +91,10 @@ class Service : public std::enable_shared_from_this<Service> {
     Awaitable<Result<std::unique_ptr<Subscription>>> subscribe(Context& context,
                                                                StreamRequest request);
 
+    // For administrators. It needs neither the Raft thread nor a line in the audit log, so that it
+    // works under any load and can be polled.
+    Awaitable<Result<ClientReport>> report_clients(Context& context);
+
     // Sets and returns the account of the context's caller, who may have changed.
     const SharedAccount& open_account(Context& context) const {
         if (const User user = context.user(); !context.account || context.account->user != user) {
@@ -133,6 +139,7 @@ class Service : public std::enable_shared_from_this<Service> {
     static Task sweep(std::shared_ptr<Service> self);
     static Task serve_charges(std::shared_ptr<Service> self);
 
+    void count(Context& context, const Claim& claim, int status) const;
     std::optional<Problem> authorize(Context& context, const Claim& claim) const;
     // Also checks that the call can be audited, and that the node is still there.
     std::optional<Problem> admit(Context& context, const Claim& claim) const;
@@ -162,6 +169,7 @@ class Service : public std::enable_shared_from_this<Service> {
     const NodeView& view_;
     const ServiceOptions options_;
     const std::shared_ptr<GatewayStatistics> statistics_ = std::make_shared<GatewayStatistics>();
+    BusyNames& busy_names_ = options_.busy_names->add_thread();
     Auditor auditor_;
     ChargeQueue charges_;
     Event has_charges_;  // that wait
@@ -211,6 +219,7 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
     ResultOf<Call> result =
         problem ? ResultOf<Call>(std::move(*problem)) : result_of(call, asked->answer, context);
     const int status = result ? success_status(*result) : status_of(result.error().cause);
+    count(context, claim, status);
     if (auditor_.is_due(claim, status)) {
         if (result) {
             amend_claim(call, *result, claim);

@@ -22,6 +22,7 @@ import {
 import { takeScreenshots } from "./screenshots.mjs";
 import "./scenarios_arguments.mjs";
 import "./scenarios_client.mjs";
+import "./scenarios_clients.mjs";
 import "./scenarios_cluster.mjs";
 import "./scenarios_connection.mjs";
 import "./scenarios_editing.mjs";

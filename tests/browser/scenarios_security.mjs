@@ -109,7 +109,7 @@ scenario("security: what a token doesn't allow isn't offered", async (browser) =
   await signIn(page, token);
   await page.locator(".card").nth(2).waitFor();
   for (const name of ["Add member…", "Take snapshot…", "Download backup…", "Remove…"]) equal(await button(page, name).count(), 0, name);
-  equal(await page.getByRole("link", { name: "Tokens" }).count(), 0, "the Tokens view");
+  for (const name of ["Clients", "Tokens"]) equal(await page.getByRole("link", { name }).count(), 0, `the ${name} view`);
   await page.getByRole("link", { name: "Values" }).click();
   await page.getByRole("link", { name: "flags/" }).click();
   await row(page, "flags/b").click();

@@ -4,6 +4,7 @@ import "./shell/theme.css";
 import "./shell/style.css";
 import "./shell/shell.css";
 import "./cluster/cluster.css";
+import "./clients/clients.css";
 import "./parts/lists.css";
 import "./editor/panel.css";
 import "./editor/conflict.css";

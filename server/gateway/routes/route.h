@@ -52,6 +52,7 @@ std::span<const Route> value_routes();
 std::span<const Route> transaction_routes();
 std::span<const Route> stream_routes();
 std::span<const Route> cluster_routes();
+std::span<const Route> client_routes();
 std::span<const Route> token_routes();
 std::span<const Route> dashboard_routes();
 

@@ -371,10 +371,10 @@ TEST_CASE("client: a list of tokens") {
     CHECK(tokens_text(Json::parse(
               R"({"tokens":[{"id":"ab","name":"ci","grants":[{"prefix":"a/","access":"read"},
                   {"prefix":"","access":"write"}],"expire":"2026"},
-                 {"id":"cd","name":"me","grants":[{"access":"admin"}]}]})")) ==
-          "ID  NAME  EXPIRES  ACCESS\n"
-          "ab  ci    2026     read \"a/\", write \"\"\n"
-          "cd  me    -        admin\n");
+                 {"id":"cd","name":"me","last_used":"2025","grants":[{"access":"admin"}]}]})")) ==
+          "ID  NAME  EXPIRES  LAST USED  ACCESS\n"
+          "ab  ci    2026     -          read \"a/\", write \"\"\n"
+          "cd  me    -        2025       admin\n");
 }
 
 TEST_CASE("client: nothing that a terminal acts on is shown") {

@@ -84,7 +84,7 @@ export const cairn = connect(location.origin, { token: sessionToken, fetch: fetc
 
 watchPolicy((host) => connection.update({ barred: new Set([...connection.get().barred, host]) }));
 
-function isBarred(base: string): boolean {
+export function isBarred(base: string): boolean {
   return connection.get().barred.has(new URL(base).host);
 }
 
@@ -114,7 +114,7 @@ function learnMembers(cluster: Cluster): void {
  * The time counts until the body is read: an answer can stall anywhere. Nothing says how long answers are fresh, so no
  * browser reuses them. With `no-store`, browsers would ask other members for permission before each request.
  */
-function fetchWithin(url: string, timeout_ms: number, init: RequestInit = {}): Promise<Response> {
+export function fetchWithin(url: string, timeout_ms: number, init: RequestInit = {}): Promise<Response> {
   const late = AbortSignal.timeout(timeout_ms);
   const signal = init.signal ? AbortSignal.any([init.signal, late]) : late;
   return fetchNode(url, { ...init, signal });

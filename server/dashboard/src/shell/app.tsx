@@ -1,6 +1,7 @@
 // The page's frame: whether it is connected and to whom, the views, who is signed in, the theme.
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import type { Cluster } from "../connection/api";
+import { ClientsView } from "../clients/clients_view";
 import { ClusterView } from "../cluster/cluster_view";
 import { connection, startPolling } from "../connection/connection";
 import { EventsView } from "../events/events_view";
@@ -25,6 +26,7 @@ const titles: Record<View, string> = {
   values: "Values",
   locks: "Locks",
   events: "Events",
+  clients: "Clients",
   tokens: "Tokens",
 };
 
@@ -94,6 +96,7 @@ function Views(place: Place) {
       {view === "values" && <ValuesView place={here} />}
       {view === "locks" && <LocksLoader place={here} />}
       {view === "events" && <EventsView place={here} />}
+      {view === "clients" && <ClientsView />}
       {view === "tokens" && <TokensView />}
     </>
   );
@@ -116,7 +119,7 @@ export function App() {
   // Before a node has answered nobody knows whether it wants a token.
   const unknown = !state.cluster && state.status !== "lost";
   const must_sign_in = !state.cluster && (session_status === "ended" || session_status === "stranded");
-  const views = (Object.keys(titles) as View[]).filter((view) => view !== "tokens" || managed);
+  const views = (Object.keys(titles) as View[]).filter((view) => managed || (view !== "tokens" && view !== "clients"));
   return (
     <>
       <a class="skip" href="#main" onClick={(event) => {

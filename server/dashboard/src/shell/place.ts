@@ -3,7 +3,9 @@ import { useLayoutEffect } from "preact/hooks";
 import { percentDecode, percentEncode } from "cairn-client/names";
 import { Store } from "../base/store";
 
-export type View = "cluster" | "values" | "locks" | "events" | "tokens";
+const views = ["cluster", "values", "locks", "events", "clients", "tokens"] as const;
+
+export type View = (typeof views)[number];
 
 export interface Place {
   view: View;
@@ -28,7 +30,7 @@ export function parsePlace(hash: string): Place {
   // URLSearchParams would replace bytes that aren't UTF-8.
   const pairs = [...query.matchAll(/([^&=]+)=?([^&]*)/g)];
   const parameters = new Map(pairs.map(([, key, text = ""]) => [key, percentDecode(text)]));
-  const view = path === "values" || path === "locks" || path === "events" || path === "tokens" ? path : "cluster";
+  const view = views.find((each) => each === path) ?? "cluster";
   return {
     view,
     prefix: parameters.get("prefix") ?? "",

@@ -1,0 +1,172 @@
+// Who causes the load, and the busiest names, of all nodes together. For administrators.
+import { useEffect, useState } from "preact/hooks";
+import { withToken } from "cairn-client/attempt";
+import { errorOf } from "cairn-client/error";
+import { parseJson } from "cairn-client/names";
+import { sizeText, visibleName } from "../base/bytes";
+import { count } from "../base/format";
+import { memberBase, type Member } from "../connection/api";
+import { connection, fetchWithin, isBarred } from "../connection/connection";
+import { nodesText } from "../connection/members";
+import { mayAdminister } from "../connection/rights";
+import { sessionToken, useGrants } from "../connection/session";
+import { formatPlace } from "../shell/place";
+import { combined, nameKey, type BusyName, type Client, type Load } from "./load";
+
+const interval_ms = 2000;
+const clients_max = 100;
+
+/** Of one member: its report, or why there is none. */
+interface Answer {
+  id: number;
+  load?: Load;
+  problem?: string;
+}
+
+async function askMember({ id, http }: Member): Promise<Answer> {
+  const { base: present, cluster } = connection.get();
+  const base = id === cluster?.node ? present : http && memberBase(http);
+  if (!base || isBarred(base)) return { id, problem: "This page can't connect to it." };
+  try {
+    const response = await withToken(sessionToken, () => fetchWithin(`${base}/v1/clients`, interval_ms));
+    if (response.status === 404) return { id, problem: "It is too old to report its clients." };
+    if (!response.ok) return { id, problem: (await errorOf(response)).message };
+    const load = parseJson(await response.text()) as Load & { node: number };
+    // A proxy may have chosen another node, which must not count twice.
+    return load.node === id ? { id, load } : { id, problem: "Another node responded at its address." };
+  } catch {
+    return { id, problem: "It doesn't respond." };
+  }
+}
+
+/** Null until the members were asked. */
+function useAnswers(is_wanted: boolean): Answer[] | null {
+  const [answers, setAnswers] = useState<Answer[] | null>(null);
+  useEffect(() => {
+    let is_stopped = !is_wanted;
+    const loop = async () => {
+      while (!is_stopped) {
+        const { cluster, status } = connection.get();
+        if (document.visibilityState === "visible" && status !== "signed-out") {
+          setAnswers(await Promise.all((cluster?.members ?? []).map(askMember)));
+        }
+        await new Promise((done) => setTimeout(done, interval_ms));
+      }
+    };
+    void loop();
+    return () => {
+      is_stopped = true;
+    };
+  }, [is_wanted]);
+  return answers;
+}
+
+function Headings({ texts }: { texts: string[] }) {
+  return (
+    <thead>
+      <tr>
+        {texts.map((text) => (
+          <th key={text} scope="col">
+            {text}
+          </th>
+        ))}
+      </tr>
+    </thead>
+  );
+}
+
+function ClientRow({ client, has_namesake }: { client: Client; has_namesake: boolean }) {
+  return (
+    <tr>
+      <th scope="row">
+        {client.token === null ? <span class="note">None</span> : visibleName(client.token)}
+        {has_namesake && <span class="note mono"> {client.id}</span>}
+      </th>
+      <td class="mono">{client.addresses.join(", ") || "–"}</td>
+      <td>{count(client.reads)}</td>
+      <td>{count(client.writes)}</td>
+      <td class={client.refused > 0 ? "refused" : ""}>{count(client.refused)}</td>
+      <td>{sizeText(client.bytes_in)}</td>
+      <td>{sizeText(client.bytes_out)}</td>
+      <td>{count(client.connections)}</td>
+      <td>{count(client.watches)}</td>
+      <td>{sizeText(client.memory_bytes)}</td>
+    </tr>
+  );
+}
+
+function ClientTable({ clients }: { clients: Client[] }) {
+  const shown = clients.slice(0, clients_max);
+  const hasNamesake = ({ id, token }: Client) => token !== null && shown.some((other) => other.token === token && other.id !== id);
+  return (
+    <div class="panel">
+      <h2>{shown.length < clients.length ? `The ${clients_max} heaviest clients` : "Clients, heaviest first"}</h2>
+      <div class="scroll" tabIndex={0} role="region" aria-label="Heaviest clients">
+        <table>
+          <Headings texts={["Token", "Addresses", "Reads", "Writes", "Refused", "In", "Out", "Connections", "Watches", "Memory"]} />
+          <tbody>
+            {shown.map((client) => (
+              <ClientRow key={client.id} client={client} has_namesake={hasNamesake(client)} />
+            ))}
+          </tbody>
+        </table>
+      </div>
+    </div>
+  );
+}
+
+function NameRow({ entry: { name, truncated, reads, writes } }: { entry: BusyName }) {
+  const is_prefix = truncated || name === "" || name.endsWith("/");
+  const place = is_prefix ? { prefix: name } : { prefix: name.slice(0, name.lastIndexOf("/") + 1), name };
+  return (
+    <tr>
+      <th scope="row">
+        <a class="mono" href={formatPlace({ view: "values", ...place })}>
+          {visibleName(name) || "All names"}
+          {truncated && "…"}
+        </a>
+      </th>
+      <td>{count(reads)}</td>
+      <td>{count(writes)}</td>
+    </tr>
+  );
+}
+
+function NameTable({ names }: { names: BusyName[] }) {
+  return (
+    <div class="panel busy-names" role="group" aria-label="Busiest names">
+      <h2>Busiest names</h2>
+      {names.length === 0 ? (
+        <p class="note">No values were read or written in the last minute.</p>
+      ) : (
+        <table>
+          <Headings texts={["Name", "Reads", "Writes"]} />
+          <tbody>
+            {names.map((entry) => (
+              <NameRow key={nameKey(entry)} entry={entry} />
+            ))}
+          </tbody>
+        </table>
+      )}
+    </div>
+  );
+}
+
+export function ClientsView() {
+  const managed = mayAdminister(useGrants());
+  const answers = useAnswers(managed);
+  if (!managed) return <p class="empty">Only administrators can see the clients.</p>;
+  if (!answers) return <p class="empty">Loading…</p>;
+  const counted = answers.filter(({ load }) => load);
+  const { clients, names } = combined(answers.flatMap(({ load }) => load ?? []));
+  return (
+    <section aria-label="Clients" class="clients">
+      <div role="status">
+        {counted.length > 0 && <p class="note">Requests and traffic of the last minute on {nodesText(counted)}.</p>}
+        {answers.map(({ id, problem }) => problem && <p key={id} class="warn">{`Node ${id} is left out. ${problem}`}</p>)}
+      </div>
+      {counted.length > 0 && <ClientTable clients={clients} />}
+      {counted.length > 0 && <NameTable names={names} />}
+    </section>
+  );
+}

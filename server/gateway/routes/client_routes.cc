@@ -1,0 +1,87 @@
+// The route that says who causes the load of this node.
+#include <string>
+#include <utility>
+
+#include <nlohmann/json.hpp>
+
+#include "fsm/text.h"
+#include "server/base/base64.h"
+#include "server/base/duration.h"
+#include "server/base/printable.h"
+#include "server/base/rfc3339.h"
+#include "server/gateway/routes/route.h"
+
+namespace cairn::server {
+namespace {
+
+nlohmann::ordered_json client_json(const ClientReport::Client& client, Period now) {
+    const Account& account = *client.account;
+    const Activity& activity = account.activity;
+    using nlohmann::ordered_json;
+    return {{"token", client.token_name ? ordered_json(*client.token_name) : ordered_json()},
+            {"id", hexadecimal(account.user)},
+            {"addresses", activity.addresses()},
+            {"connections", account.connections.load()},
+            {"watches", account.watches.load()},
+            {"memory_bytes", account.bytes()},
+            {"reads", activity.reads.sum(now)},
+            {"writes", activity.writes.sum(now)},
+            {"refused", activity.refused.sum(now)},
+            {"bytes_in", activity.bytes_in.sum(now)},
+            {"bytes_out", activity.bytes_out.sum(now)},
+            {"load", client.load}};
+}
+
+nlohmann::ordered_json busy_name_json(const NameFigures& figures) {
+    nlohmann::ordered_json json;
+    if (fsm::is_valid_utf8(figures.name)) {
+        json["name"] = figures.name;
+    } else {
+        std::string base64;
+        append_base64(figures.name, base64);
+        json["name_base64"] = std::move(base64);
+    }
+    if (figures.is_truncated) {
+        json["truncated"] = true;
+    }
+    json["reads"] = figures.reads;
+    json["writes"] = figures.writes;
+    return json;
+}
+
+HttpResponse clients_response(const ClientReport& report, std::uint64_t node) {
+    const auto none = nlohmann::ordered_json::array();
+    nlohmann::ordered_json json = {
+        {"node", node}, {"clients", none}, {"names", none}, {"tokens", none}};
+    for (const ClientReport::Client& client : report.clients) {
+        json["clients"].push_back(client_json(client, report.period));
+    }
+    for (const NameFigures& figures : report.names) {
+        json["names"].push_back(busy_name_json(figures));
+    }
+    for (const auto& [id, time_s] : report.last_used_s) {
+        json["tokens"].push_back(
+            {{"id", hexadecimal(id)}, {"last_used", rfc3339_text(time_s * ns_per_s)}});
+    }
+    return HttpResponse(json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+}
+
+Awaitable<HttpResponse> get_clients(ApiRequest& request) {
+    const Result<ClientReport> report = co_await request.service.report_clients(request.context);
+    if (!report) {
+        co_return report.error();
+    }
+    constexpr std::size_t few_entries_max = 200;  // about a millisecond
+    const bool is_large = report->clients.size() + report->last_used_s.size() > few_entries_max;
+    const auto format = [&] { return clients_response(*report, request.service.view().node); };
+    co_return co_await request.service.worker().run(is_large, format);
+}
+
+}  // namespace
+
+std::span<const Route> client_routes() {
+    static constexpr Route routes[] = {{"/v1/clients", "GET", Input::timeout, get_clients}};
+    return routes;
+}
+
+}  // namespace cairn::server
