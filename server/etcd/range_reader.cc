@@ -39,7 +39,7 @@ Awaitable<std::optional<Problem>> RangeReader::read(Call call, std::size_t bytes
     const Consistency consistency =
         head.has_header() ? Consistency::local : consistency_of(call, *txn);
     Result<fsm::TxnReading> reading =
-        co_await ask(call.service, call.context, ReadEtcd{txn, consistency});
+        co_await ask(call.service, call.context, ReadEtcd{txn, consistency, 0, head.has_header()});
     if (!reading) {
         co_return reading.error();
     }

@@ -45,7 +45,8 @@ constexpr Error refusal_errors[] = {
      "write (10000 before cluster version 11); use smaller ranges"},
     {GrpcCode::failed_precondition,
      "cairn: the response would be too large (4 MiB of values for a request that can write, "
-     "an eighth of the memory for another txn, 2 GB for a range); use a limit, smaller ranges or "
+     "a part of the memory for other txns and sorted ranges, 2 GB for a range); use a limit, "
+     "smaller ranges or "
      "no prev_kv"},
 };
 static_assert(std::size(refusal_errors) ==

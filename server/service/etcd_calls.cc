@@ -152,7 +152,7 @@ Result<ReadRanges> query_of(ReadEtcd& call, const Terms& /*terms*/) {
 }
 
 Claim claim_of(const ReadEtcd& call) {
-    Claim claim;
+    Claim claim{.is_continuation = call.is_later_page};
     if (call.txn) {
         add_txn(*call.txn, claim);
     }

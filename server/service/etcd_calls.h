@@ -34,6 +34,7 @@ struct ReadEtcd {
     std::shared_ptr<const etcdserverpb::TxnRequest> txn;  // null once it was found invalid
     Consistency consistency = Consistency::linearizable;
     std::size_t bytes = 0;  // about its size
+    bool is_later_page = false;
 };
 
 std::size_t bytes_of(const ReadEtcd& call);

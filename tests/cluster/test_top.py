@@ -130,6 +130,16 @@ def test_the_etcd_api_counts(etcd_cluster):
                 wait_for_figures(node, token_id, lambda it: it["watches"] == 1 and it["bytes_out"] >= 2 * len(LARGE))
 
 
+def test_a_range_of_many_pages_is_one_read(etcd_cluster):
+    node = etcd_cluster.nodes[0]
+    token, token_id = create_token(etcd_cluster, "pages", "pages/")
+    with Grpc(node.etcd_port, token=token) as client:
+        for first in range(0, 1200, 100):
+            client.call("Txn", success=[{"request_put": {"key": f"pages/{first + number}"}} for number in range(100)])
+        assert len(client.call("Range", **etcd.prefix("pages/"))["kvs"]) == 1200
+    assert requests_of(wait_for_figures(node, token_id, lambda it: it["reads"] > 0)) == (1, 12, 0)
+
+
 def test_busy_names_are_found_among_many_and_can_be_any_bytes(make_cluster):
     cluster = make_cluster(size=1, options=("--gateway-threads", "2"), etcd=True)
     node = cluster.nodes[0]
