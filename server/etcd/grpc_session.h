@@ -50,7 +50,6 @@ class GrpcSession final : public Connection,
     struct Callbacks;
 
     static Task read_all(std::shared_ptr<GrpcSession> self, std::string input);
-    static Task wait_until_writable(std::shared_ptr<GrpcSession> self);
 
     // Whether so much waits for the client that nothing more is read from it.
     bool is_backed_up() const;

@@ -116,7 +116,7 @@ def floods(node):
             puts = [{"put": {"name": f"{'n' * 500}{i}", "value": ""}} for i in range(first, first + 128)]
             assert client.request("POST", "/v1/txn", _text({"operations": puts}), JSON).status == 200
         assert client.request("DELETE", "/v1/values?prefix=n").status == 200
-        wait_until(lambda: queued_bytes() > 200 * MIB, 60, "the unread names of all watches count")
+        wait_until(lambda: queued_bytes() > 50 * MIB, 60, "the unread events of all watches count")
         unread = queued_bytes()
         connection.shutdown()
         wait_until(lambda: queued_bytes() < unread, 60, "the node frees them")

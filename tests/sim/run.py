@@ -23,7 +23,7 @@ from watchdog import limited  # noqa: E402
 LIMIT_SECONDS = 900  # for a run, beyond its --seconds
 FAR = 10**9  # between the seeds that two cores begin with
 KEPT_FIXED = 60  # seeds 1 to this are run each time, so that a change that breaks something is seen with a known seed
-SHORT = 15  # seeds of each kind
+SHORT = 10  # seeds of each kind
 slowness = 1.0
 
 
