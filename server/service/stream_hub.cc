@@ -153,6 +153,16 @@ void StreamHub::note_active(Backlog& backlog) {
     backlogs_.push_back(backlog);
 }
 
+void StreamHub::discard(std::unique_ptr<Backlog> backlog, std::size_t event_count) {
+    constexpr std::size_t events_per_tick = 30'000;
+    backlog->unlink();
+    if (destroyed_events_ < events_per_tick) {
+        destroyed_events_ += event_count;
+    } else {
+        discarded_.emplace_back(std::move(backlog), event_count);
+    }
+}
+
 void StreamHub::drop_backlogs(const std::optional<Pressure>& pressure) {
     pool_.set_freed_bytes(view_.freed_bytes);
     // A reader that keeps up has this much now and then.
@@ -184,6 +194,10 @@ void StreamHub::drop_backlogs(const std::optional<Pressure>& pressure) {
 }
 
 void StreamHub::tick(std::chrono::steady_clock::time_point now) {
+    destroyed_events_ = 0;
+    for (auto& [backlog, event_count] : std::exchange(discarded_, {})) {
+        discard(std::move(backlog), event_count);
+    }
     beat(now);
     pool_.set_freed_bytes(view_.freed_bytes);
     if (const std::optional<Pressure> pressure = pool_.pressure(seen_denials_, now)) {

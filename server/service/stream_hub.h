@@ -18,6 +18,8 @@
 #include <string>
 #include <unordered_map>
 #include <unordered_set>
+#include <utility>
+#include <vector>
 
 #include "fsm/name_hash.h"
 #include "server/base/clock.h"
@@ -94,6 +96,8 @@ class StreamHub : public EventListener {
     }
     // Its slowest reader has taken something, or it is new.
     void note_active(Backlog& backlog);
+    // Destroys it now, or in a later tick if this one has destroyed many events.
+    void discard(std::unique_ptr<Backlog> backlog, std::size_t event_count);
     // After events were added to one. It may drop any of them.
     void review_backlogs();
     void drop_backlogs(const std::optional<Pressure>& pressure);
@@ -114,6 +118,8 @@ class StreamHub : public EventListener {
     AutoUnlinkList<NeedsLeader> needing_leader_;
     AutoUnlinkList<Backlog> backlogs_;  // the longest inactive first
     std::size_t reviewed_bytes_ = 0;    // of events, the least since drop_backlogs()
+    std::vector<std::pair<std::unique_ptr<Backlog>, std::size_t>> discarded_;
+    std::size_t destroyed_events_ = 0;  // since the last tick
     Pool::Seen seen_denials_;
     std::uint64_t reviewed_tokens_ = 0;  // TokenView::version()
     std::optional<std::chrono::steady_clock::time_point> beaten_at_;

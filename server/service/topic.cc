@@ -65,10 +65,13 @@ void Topic::advance(Subscription& reader, const fsm::Cursor& seen) {
 
 bool Topic::leave(Subscription& reader) {
     reader.unlink();
-    if (trim() && queue_) {
+    if (--reader_count_ == 0 && queue_) {
+        const std::size_t event_count = queue_->entries.size();
+        hub_.discard(std::move(queue_), event_count);
+    } else if (trim() && queue_) {
         queue_->active_at = hub_.now();
     }
-    return --reader_count_ > 0;
+    return reader_count_ > 0;
 }
 
 bool Topic::trim() {

@@ -117,9 +117,8 @@ def floods(node):
             assert client.request("POST", "/v1/txn", _text({"operations": puts}), JSON).status == 200
         assert client.request("DELETE", "/v1/values?prefix=n").status == 200
         wait_until(lambda: queued_bytes() > 50 * MIB, 60, "the unread events of all watches count")
-        unread = queued_bytes()
         connection.shutdown()
-        wait_until(lambda: queued_bytes() < unread, 60, "the node frees them")
+        wait_until(lambda: queued_bytes() < 50 * MIB, 60, "the node frees them")
 
     bulk.write(node, (f"a-prefix-with-too-many-values/{i}" for i in range(10001)))
     yield "deletes of a prefix that fail", lambda: at_once(600, "DELETE /v1/values?prefix=a-", 409)
