@@ -23,7 +23,7 @@ scenario("the Clients view names the heaviest token of all nodes, and a node tha
   const busiest = page.getByRole("group", { name: "Busiest names" }).locator("tbody tr").first();
   equal((await busiest.locator("th, td").allTextContents()).join(" "), "app/hot\\xff 300 1", "the busiest name");
   await checkAccess(page, "clients");
-  for (const width of [701, 390]) {
+  for (const width of [861, 701, 390]) {
     await page.setViewportSize({ width, height: 800 });
     await checkAccess(page, `clients, ${width} pixels wide`);
   }
