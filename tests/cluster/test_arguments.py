@@ -54,7 +54,8 @@ def test_a_command_gets_its_arguments(cluster, name):
 
 def test_a_missing_operand_starts_no_other_command(cluster, name):
     _, ports = prepare(cluster)
-    for start, cause in ((("lock",), "NAME is missing"), (("elect", name), "VALUE is missing"), (("Lock",), "unknown command"),
+    for start, cause in ((("lock",), "NAME is missing"), (("elect", name), "VALUE is missing"),
+                         (("Lock",), "unknown command"),
                          (("elect",), "NAME and VALUE are missing"), (("run",), "PREFIX is missing")):
         result = cairn(ports, *start, "--", "nice", "env", "echo", "hi")
         refused(result, cause, status=2)

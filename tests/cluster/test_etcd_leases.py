@@ -59,7 +59,8 @@ def test_refusals_before_the_log_and_the_branch_in_the_audit_log(make_cluster):
     with etcd.client(node, token=create_token(node, "reader", ("read", ""))) as reader, etcd.client(node) as admin:
         lease = admin.grant(600)
         applied = node.applied()
-        for refused in (lambda: reader.grant(600), lambda: reader.keep_alive(lease), lambda: reader.call("LeaseRevoke", ID=lease)):
+        for refused in (lambda: reader.grant(600), lambda: reader.keep_alive(lease),
+                        lambda: reader.call("LeaseRevoke", ID=lease)):
             assert error_of(refused).args == DENIED
         assert error_of(admin.grant, 10 ** 10).code == etcd.OUT_OF_RANGE
         assert node.applied() == applied
@@ -114,7 +115,8 @@ def test_more_than_ten_thousand_keys_in_one_request(make_cluster):
 @harness.long
 def test_a_million_keys_in_one_request_keep_the_leader(make_cluster):
     # A build with a sanitizer needs as long for fewer.
-    check_many_keys(make_cluster(options=["--default-timeout-ms", "60000"], etcd=True), int(1_000_000 / harness.slowness ** 2))
+    cluster = make_cluster(options=["--default-timeout-ms", "60000"], etcd=True)
+    check_many_keys(cluster, int(1_000_000 / harness.slowness ** 2))
 
 
 test_a_million_keys_in_one_request_keep_the_leader.deadline_seconds = 600
