@@ -117,7 +117,8 @@ struct StreamFixture : GatewayFixture {
     }
 
     void replay(StreamOpen& open) const {
-        for (fsm::Index index = std::max<fsm::Index>(8, *open.after_index + 1);
+        const fsm::Index seen = last_whole_entry({*open.after_index, open.after_position});
+        for (fsm::Index index = std::max<fsm::Index>(8, seen + 1);
              index <= published && open.replay.size() < open.items_max; ++index) {
             fsm::Event event;
             event.kind = fsm::Event::Kind::created;
