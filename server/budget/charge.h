@@ -18,6 +18,7 @@ class Charge {
     explicit Charge(Use use, SharedAccount account = nullptr)
         : account_(std::move(account)), use_(use) {}
     Charge(Charge&& other) noexcept
+        // NOLINTNEXTLINE(performance-move-constructor-init): the other one keeps its account
         : account_(other.account_), bytes_(std::exchange(other.bytes_, 0)), use_(other.use_) {}
     Charge& operator=(Charge&&) = delete;
     ~Charge() { set(0); }

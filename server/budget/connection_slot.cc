@@ -87,7 +87,9 @@ void ConnectionSlot::count(int change) const {
     if (pool.limits.connections_per_address_max) {
         for (const std::optional<User> user :
              {std::optional<User>(), std::optional(account()->user)}) {
-            if ((pool.connections_by_address[{address_key_, user}] += added) == 0) {
+            std::size_t& of_address = pool.connections_by_address[{address_key_, user}];
+            of_address += added;
+            if (of_address == 0) {
                 pool.connections_by_address.erase({address_key_, user});
             }
         }

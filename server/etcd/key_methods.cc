@@ -59,7 +59,7 @@ struct ReadResponses {
     }
 
     std::vector<fsm::RangeResult> ranges;
-    std::vector<etcdserverpb::RangeResponse> heads = {};
+    std::vector<etcdserverpb::RangeResponse> heads;
 };
 
 // Sorts and limits each range of the branch that ran.
@@ -93,7 +93,7 @@ Awaitable<Reply> read_txn(Call& call, std::shared_ptr<const TxnRequest> request,
     const auto render = [&] {
         etcdserverpb::TxnResponse layout;
         fsm::lay_out(*request, reading->successes, layout);
-        ReadResponses responses{std::move(reading->ranges)};
+        ReadResponses responses{std::move(reading->ranges), {}};
         arrange_ranges(*request, layout, reading->revision, responses);
         std::size_t measured = 0;
         const std::size_t response_bytes = responses.append(layout, measured, nullptr);
