@@ -33,7 +33,8 @@ PoolState::PoolState(const PoolLimits& given) : limits(with_own_caps(given)) {}
 bool Account::has_allowance(Use use) const {
     const PoolLimits& limits = pool->limits;
     const Balance& all = pool->balance;
-    // The copies of a large write are there only for a moment.
+    // The copies of a large write are there only for a moment. Watches and connections have their
+    // own cap, and can overdraw a pool that was full before they came.
     const std::size_t ignored =
         all.of(Use::write) + std::min<std::size_t>(all.of(Use::events), pool->freed_bytes);
     // One request of the largest size must not stop a few calls beside it.
@@ -42,7 +43,7 @@ bool Account::has_allowance(Use use) const {
         without(balance.transient(), balance.of(Use::write)) <= limits.bytes_max / 3;
     const std::size_t light_bytes = std::min(limits.bytes_max, limits.events_bytes_max * 2) / 16;
     return (balance.transient() <= light_bytes || has_few_calls) &&
-           without(all.total(), ignored) < limits.bytes_max + limits.bytes_max / 8;
+           without(all.transient(), ignored) < limits.bytes_max + limits.bytes_max / 8;
 }
 
 bool Account::allows(Use use, std::size_t held_bytes, std::size_t bytes) const {

@@ -134,6 +134,15 @@ TEST_CASE("budget: light users go on with calls while another has overdrawn the 
     CHECK(pool.balance().total() == 72'000);
 }
 
+TEST_CASE("budget: light users go on with calls beside another's responses and watches") {
+    Pool pool({.bytes_max = 64'000});
+    std::deque<Charge> charges;
+    fill_account(pool.account_of(1), Use::response, 100, charges);
+    fill_account(pool.account_of(1), Use::watch, 100, charges);
+    CHECK(pool.balance().total() > 72'000);
+    CHECK(pool.account_of(2)->allows(Use::call, 0, 100));
+}
+
 TEST_CASE("budget: what the data has shrunk by is room for events, and for nothing else") {
     Pool pool({.bytes_max = 64'000});
     std::deque<Charge> charges;
