@@ -32,7 +32,7 @@ class ConnectionSlot {
     ~ConnectionSlot();
 
     bool is_taken() const { return charge_.bytes() > 0; }
-    // Of the last take(), also if that failed.
+    // The account of the last take(), also if that failed.
     const SharedAccount& account() const { return charge_.account(); }
     // Counts the connection for this account from now on. If that is one too many, it counts for
     // nobody, and this returns why, with static storage.

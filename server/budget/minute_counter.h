@@ -37,7 +37,7 @@ class MinuteCounter {
         }
     }
 
-    // Of the last 55 to 60 seconds.
+    // Returns the total of the last 55 to 60 seconds.
     std::uint64_t sum(Period now) const {
         std::uint64_t total = 0;
         for (const std::atomic<std::uint64_t>& cell : cells_) {

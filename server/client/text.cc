@@ -182,7 +182,7 @@ std::string data_text(const Json& cluster) {
                            : limit_origin_text(member_of(cluster, "members"), max_bytes));
 }
 
-// Of strings and numbers: "1, 2".
+// Joins strings and numbers: "1, 2".
 std::string comma_list(const Json& list) {
     std::string text;
     for (const Json& each : list) {
