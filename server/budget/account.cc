@@ -47,8 +47,19 @@ bool Account::has_allowance(Use use) const {
 }
 
 bool Account::allows(Use use, std::size_t held_bytes, std::size_t bytes) const {
-    return bytes <= held_bytes || (use == Use::call && has_allowance(use)) ||
+    return bytes <= held_bytes ||
+           (use == Use::call && (is_nearly_idle(bytes - held_bytes) || has_allowance(use))) ||
            is_within(use, held_bytes, bytes);
+}
+
+// The limit for connections bounds what all such accounts have together.
+bool Account::is_nearly_idle(std::size_t more_bytes) const {
+    return is_light() && balance.of(Use::call) + more_bytes <=
+                             std::min(4 * call_charge_bytes, pool->limits.bytes_max / 2048);
+}
+
+bool Account::is_over(Use use) const {
+    return !(use == Use::call && is_nearly_idle(0)) && !has_allowance(use) && !is_within(use, 0, 0);
 }
 
 bool Account::is_within(Use use, std::size_t held_bytes, std::size_t bytes) const {

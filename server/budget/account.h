@@ -109,7 +109,7 @@ class Account {
     // is allowed whatever its size, unless the pool is nearly full.
     bool allows(Use use, std::size_t held_bytes, std::size_t bytes) const;
     // Whether it has more than its share, so that it should take nothing more for this use.
-    bool is_over(Use use) const { return !has_allowance(use) && !is_within(use, 0, 0); }
+    bool is_over(Use use) const;
     bool is_light() const { return balance.transient() <= pool->limits.bytes_max / 16; }
 
     const User user;
@@ -122,6 +122,8 @@ class Account {
  private:
     // A light account goes on with small things while another has overdrawn the pool.
     bool has_allowance(Use use) const;
+    // Such an account can make a few calls, however far the pool is overdrawn.
+    bool is_nearly_idle(std::size_t more_bytes) const;
     bool is_within(Use use, std::size_t held_bytes, std::size_t bytes) const;
     bool fits_pool(Use use, std::size_t held_bytes, std::size_t bytes) const;
 };

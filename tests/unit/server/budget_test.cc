@@ -134,6 +134,17 @@ TEST_CASE("budget: light users go on with calls while another has overdrawn the 
     CHECK(pool.balance().total() == 72'000);
 }
 
+TEST_CASE("budget: an idle user can make a few calls, however far the pool is overdrawn") {
+    Pool pool({.bytes_max = 64'000'000});
+    const Charge heavy = held_charge(pool, 1, Use::response, 90'000'000);
+    CHECK_FALSE(pool.account_of(1)->allows(Use::call, 0, call_charge_bytes));
+    CHECK_FALSE(pool.account_of(2)->is_over(Use::call));
+    CHECK_FALSE(pool.account_of(2)->allows(Use::call, 0, 1'000'000));
+    std::deque<Charge> charges;
+    CHECK(fill_account(pool.account_of(2), Use::call, call_charge_bytes, charges) ==
+          4 * call_charge_bytes);
+}
+
 TEST_CASE("budget: light users go on with calls beside another's responses and watches") {
     Pool pool({.bytes_max = 64'000});
     std::deque<Charge> charges;
