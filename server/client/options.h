@@ -130,6 +130,8 @@ struct Options {
     std::string token_id;
 
     std::optional<server::Endpoint> from_etcd;  // backup
+    bool follows = false;                       // backup: `output` is a directory
+    std::optional<std::int64_t> keep_ns;        // with `follows`
 
     std::string shell;
     std::vector<std::string> words;  // complete: after the program's name, the last unfinished

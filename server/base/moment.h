@@ -1,0 +1,32 @@
+// A moment in the past of a store, as people write it. Plain values and functions, for any thread.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace cairn::server {
+
+// Right after a log entry, or a time.
+struct Moment {
+    std::uint64_t index = 0;
+    std::optional<std::int64_t> utc_ns = {};  // then `index` means nothing
+
+    // The index, or the time in RFC 3339 with all its digits: parse_moment() gives the same again.
+    std::string text() const;
+    friend bool operator==(const Moment&, const Moment&) = default;
+};
+
+// An index, a time of RFC 3339, or a duration before `now_utc_ns`. Times are shown in whole
+// milliseconds, so such a time means the end of its millisecond. None if it is something else.
+std::optional<Moment> parse_moment(std::string_view text, std::int64_t now_utc_ns);
+
+// For the command line: also "14:05", "14:05:30", "2026-12-26" and "2026-12-26 14:05" in the local
+// time zone. A time without a date is the last one before `now_utc_ns`.
+std::optional<Moment> parse_local_moment(std::string_view text, std::int64_t now_utc_ns);
+
+// "2026-12-26 14:05:00 +0100"
+std::string local_time_text(std::int64_t utc_ns);
+
+}  // namespace cairn::server

@@ -1,0 +1,1 @@
+continuous_backup_sources = []
