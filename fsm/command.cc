@@ -186,6 +186,12 @@ void encode_clock(std::optional<std::int64_t> utc_offset_ns, std::string& out) {
     command.AppendToString(&out);
 }
 
+void encode_forget(Index index, std::string& out) {
+    server::v1::Command command;
+    command.set_forget(index);
+    command.AppendToString(&out);
+}
+
 void encode_version(Version version, std::string& out) {
     server::v1::Command command;
     command.mutable_version()->set_version(version);
@@ -314,7 +320,7 @@ bool needs_room(std::string_view command) {
                                    [](const auto& operation) { return operation.has_put(); });
     }
     const auto input = parsed.value().input().input_case();
-    return !parsed.has_clock() && !parsed.has_version() &&
+    return !parsed.has_clock() && !parsed.has_version() && !parsed.has_forget() &&
            input != seed::AtomicValueInput::kDelete && input != seed::AtomicValueInput::kGet;
 }
 

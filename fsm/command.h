@@ -65,6 +65,8 @@ bool changes_tokens(std::string_view command);
 TokenId token_revoked_by(std::string_view command);
 
 void encode_clock(std::optional<std::int64_t> utc_offset_ns, std::string& out);
+// For administrators; see StateMachine::forgotten_index(). The entry `index` has been applied.
+void encode_forget(Index index, std::string& out);
 void encode_version(Version version, std::string& out);
 // With what version 7 adds to the state from the knowledge of this node, the leader, and from
 // version 8 on with the limits. `version` may be the current one.

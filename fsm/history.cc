@@ -14,20 +14,6 @@ namespace {
 
 constexpr std::size_t prefetch_distance = 4;  // in events
 
-std::size_t value_bytes_of(const Event& event) {
-    return event.value.bytes.or_empty().size() +
-           (event.prev_value ? event.prev_value->bytes.or_empty().size() : 0);
-}
-
-std::size_t bytes_of(const Event& event) {
-    return sizeof(Event) + event.name.size() + value_bytes_of(event);
-}
-
-// The place right before `event`.
-Cursor before(const Event& event) {
-    return {event.at_index, event.at_position};
-}
-
 }  // namespace
 
 Cursor Cursor::after(const Event& event) {
@@ -55,15 +41,19 @@ std::string Cursor::format() const {
 }
 
 History::History(const HistoryOptions& options, Index begin)
-    : options_(options), oldest_{begin, Cursor::whole_entry} {}
+    : options_(options), oldest_{begin}, oldest_timed_{oldest_} {}
 
-void History::reset(Index begin) {
-    events_.clear();
-    overdue_.clear();
-    bytes_ = 0;
-    large_.clear();
-    large_bytes_ = 0;
-    oldest_ = {begin, Cursor::whole_entry};
+void History::reset(Index begin, std::int64_t utc_ns) {
+    *this = History(options_, begin);
+    oldest_timed_.time_ns = utc_ns;
+}
+
+void History::forget(Index last) {
+    while (!events_.empty() && events_.front().at_index <= last) {
+        drop_oldest();
+    }
+    oldest_ = std::max(oldest_, {last});
+    oldest_timed_.place = std::max(oldest_timed_.place, oldest_);
 }
 
 void History::limit(const HistoryOptions& options) {
@@ -74,10 +64,11 @@ void History::limit(const HistoryOptions& options) {
 void History::append(std::span<const Event> events) {
     for (const Event& event : events) {
         // replay() relies on the order.
-        FSM_INVARIANT(before(event) >= (events_.empty() ? oldest_ : Cursor::after(events_.back())));
-        bytes_ += bytes_of(event);
-        if (const std::size_t bytes = value_bytes_of(event); bytes >= large_item_bytes_min) {
-            large_.push_back(before(event));
+        FSM_INVARIANT(Cursor::before(event) >=
+                      (events_.empty() ? oldest_ : Cursor::after(events_.back())));
+        bytes_ += event.memory_bytes();
+        if (const std::size_t bytes = event.value_bytes(); bytes >= large_item_bytes_min) {
+            large_.push_back(Cursor::before(event));
             large_bytes_ += bytes;
         }
         events_.push_back(event);
@@ -85,44 +76,25 @@ void History::append(std::span<const Event> events) {
     }
 }
 
-void History::advance(Index index, std::int64_t time_ns) {
-    constexpr std::int64_t interval_ns = 1'000'000'000;
-    constexpr int dropped_max = 1000;
-    if (options_.recent_ns == 0) {
-        return;
+void History::advance(Index index, std::int64_t utc_ns, std::int64_t overdue_ns) {
+    if (oldest_timed_.time_ns == 0) {
+        oldest_timed_.time_ns = utc_ns;
     }
-    if (times_.empty() || time_ns - times_.back().second >= interval_ns) {
-        times_.emplace_back(index, time_ns);
+    if (overdue_ns != 0) {
+        overdue_.emplace_back(index, overdue_ns);
     }
-    const auto is_old = [&](std::size_t at) {
-        return at < times_.size() && time_ns - times_[at].second > options_.recent_ns;
-    };
-    while (is_old(1)) {
-        times_.pop_front();
-    }
-    for (int count = 0; count < dropped_max && is_old(0); ++count) {
-        if (!drop_one(options_.events_max, options_.bytes_max, times_.front().first)) {
-            return;
-        }
+    // While values are overdue, overdue_index() needs the entries, even without their events.
+    while (overdue_ns == 0 && !overdue_.empty() && overdue_.front().first < oldest_.index) {
+        overdue_.pop_front();
     }
 }
 
 void History::drop_excess() {
-    while (drop_one(std::max(options_.events_max, options_.recent_events_max),
-                    std::max(options_.bytes_max, options_.recent_bytes_max), UINT64_MAX)) {
+    while (events_.size() > options_.events_max || bytes_ > options_.bytes_max) {
+        const bool is_for_large =
+            events_.size() <= options_.events_max && large_bytes_ > options_.bytes_max / 2;
+        is_for_large ? drop_oldest_large_values() : drop_oldest();
     }
-}
-
-bool History::drop_one(std::size_t events_max, std::size_t bytes_max, Index last) {
-    if (events_.empty() || (events_.size() <= events_max && bytes_ <= bytes_max)) {
-        return false;
-    }
-    const bool is_for_large = events_.size() <= events_max && large_bytes_ > bytes_max / 2;
-    if ((is_for_large ? large_.front().index : events_.front().at_index) > last) {
-        return false;
-    }
-    is_for_large ? drop_oldest_large_values() : drop_oldest();
-    return true;
 }
 
 void History::drop_oldest() {
@@ -130,21 +102,23 @@ void History::drop_oldest() {
         prefetch(prefetch_distance, 2 * prefetch_distance);
     }
     const Event& event = events_.front();
-    if (!large_.empty() && large_.front() == before(event)) {
+    if (!large_.empty() && large_.front() == Cursor::before(event)) {
         drop_oldest_large_values();
     }
     // Not Cursor::after(), because a cursor for the last event of an entry can have either form.
     oldest_ = {event.at_index, event.at_position + 1};
-    bytes_ -= bytes_of(event);
+    if (oldest_ > oldest_timed_.place) {
+        oldest_timed_ = {oldest_, event.time_ns};
+    }
+    bytes_ -= event.memory_bytes();
     events_.pop_front();
-    overdue_.erase(overdue_.begin(), overdue_.lower_bound(oldest_.index));
 }
 
 void History::drop_oldest_large_values() {
     Event& event = *(events_.begin() + (first_after(large_.front()) - events_.cbegin()));
     large_.pop_front();
-    large_bytes_ -= value_bytes_of(event);
-    bytes_ -= value_bytes_of(event);
+    large_bytes_ -= event.value_bytes();
+    bytes_ -= event.value_bytes();
     event.value.bytes = nullptr;
     if (event.prev_value) {
         event.prev_value->bytes = nullptr;
@@ -182,19 +156,19 @@ bool History::restore(Event event, std::int64_t overdue_ns) {
         event.last_of_index
             ? event.at_index < (next == nullptr ? oldest_.index + 1 : next->at_index)
             : event.at_index == next->at_index && event.at_position + 1 == next->at_position;
-    const std::size_t bytes = bytes_of(event);
+    const std::size_t bytes = event.memory_bytes();
     if (!follows || (overdue_ns != 0 && !event.last_of_index) ||
         events_.size() >= options_.events_max || bytes_ + bytes > options_.bytes_max) {
         return false;
     }
     if (overdue_ns != 0) {
-        note_overdue(event.at_index, overdue_ns);
+        overdue_.emplace_front(event.at_index, overdue_ns);
     }
     bytes_ += bytes;
-    oldest_ = before(event);
-    if (value_bytes_of(event) >= large_item_bytes_min) {
+    oldest_ = Cursor::before(event);
+    if (event.value_bytes() >= large_item_bytes_min) {
         large_.push_front(oldest_);
-        large_bytes_ += value_bytes_of(event);
+        large_bytes_ += event.value_bytes();
     }
     events_.push_front(std::move(event));
     return true;
@@ -210,19 +184,26 @@ bool History::restore_oldest(const Cursor& place) {
 }
 
 std::int64_t History::overdue_time_ns(Index index) const {
-    const auto found = overdue_.find(index);
-    return found == overdue_.end() ? 0 : found->second;
+    const auto found = std::ranges::lower_bound(overdue_, std::pair(index, std::int64_t{0}));
+    return found == overdue_.end() || found->first != index ? 0 : found->second;
+}
+
+Index History::overdue_index(std::int64_t deadline_ns) const {
+    const auto found = std::ranges::partition_point(
+        overdue_, [deadline_ns](const auto& entry) { return entry.second < deadline_ns; });
+    return deadline_ns == 0 || found == overdue_.end() ? 0 : found->first;
 }
 
 std::deque<Event>::const_iterator History::first_after(Cursor place) const {
     return std::partition_point(events_.begin(), events_.end(),
-                                [&](const Event& event) { return before(event) < place; });
+                                [&](const Event& event) { return Cursor::before(event) < place; });
 }
 
 std::optional<Cursor> History::place_after(const Cursor& place, std::size_t count) const {
     return size_after(place) <= count
                ? std::nullopt
-               : std::optional(before(first_after(place)[static_cast<std::ptrdiff_t>(count)]));
+               : std::optional(
+                     Cursor::before(first_after(place)[static_cast<std::ptrdiff_t>(count)]));
 }
 
 bool History::replay(Index after_index, std::uint32_t after_position, std::string_view name,

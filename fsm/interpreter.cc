@@ -126,6 +126,8 @@ Output StateMachine::Interpreter::run(std::string_view bytes) {
                        ? invalid
                        : EtcdCommands(machine_, sender_token_, stamp_ns_, events_)
                              .run(command.etcd());
+        case server::v1::Command::kForget:
+            return {.status = forget(command.forget())};
         case server::v1::Command::COMMAND_NOT_SET:
             if (!command.GetReflection()->GetUnknownFields(command).empty()) {
                 machine_.version_ = std::max(machine_.version_, latest_version + 1);
@@ -139,6 +141,7 @@ void StateMachine::Interpreter::set_clock(const server::v1::ClockCommand& comman
     if (!command.has_utc_offset_ns()) {
         return;
     }
+    machine_.side_effects_ = SideEffects::attributes;
     machine_.utc_offset_ns_ = command.utc_offset_ns();
     if (machine_.version_ < attributes_version) {
         machine_.write_times_.note_offset(machine_.applied_index_, machine_.time_ns_,
@@ -147,6 +150,7 @@ void StateMachine::Interpreter::set_clock(const server::v1::ClockCommand& comman
 }
 
 void StateMachine::Interpreter::raise_version(const server::v1::VersionCommand& command) {
+    machine_.side_effects_ = SideEffects::command;
     const Version before =
         std::exchange(machine_.version_, std::max(machine_.version_, command.version()));
     if (machine_.version_ >= limits_version) {
@@ -189,6 +193,7 @@ Output StateMachine::Interpreter::run(const server::v1::TokenCommand& command) {
     if (output.status != Status::ok) {
         return output;
     }
+    machine_.side_effects_ = SideEffects::command;
     if (revokes_admin && machine_.version_ < strict_access_version) {
         machine_.early_revocations_.add(command.revoke());
     }
@@ -196,6 +201,21 @@ Output StateMachine::Interpreter::run(const server::v1::TokenCommand& command) {
         machine_.early_revocations_.remove(created.id());
     }
     return output;
+}
+
+Status StateMachine::Interpreter::forget(Index index) {
+    if (!machine_.tokens_->empty() && sender_token_ == nullptr) {
+        return Status::unauthorized;
+    }
+    if (sender_token_ != nullptr && !sender_token_->allows(Access::admin, {})) {
+        return Status::forbidden;
+    }
+    if (machine_.version_ < history_version || index >= machine_.applied_index_) {
+        return Status::invalid;
+    }
+    machine_.side_effects_ = SideEffects::command;
+    machine_.forget_until(index);
+    return Status::ok;
 }
 
 void StateMachine::Interpreter::set_sender(TokenId id) {

@@ -18,6 +18,7 @@ class StateMachine::Interpreter {
     void set_clock(const server::v1::ClockCommand& command);
     void raise_version(const server::v1::VersionCommand& command);
     Output run(const server::v1::TokenCommand& command);
+    Status forget(Index index);
     // Every write takes these steps: rights, idempotency key, WriteEngine, output.
     Output run(const Write& write);
     Output carry_out(const Write& write);

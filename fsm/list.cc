@@ -3,9 +3,7 @@
 #include <algorithm>
 #include <cstring>
 #include <iterator>
-#include <map>
 #include <optional>
-#include <unordered_set>
 #include <utility>
 
 #include "fsm/invariant.h"
@@ -72,25 +70,22 @@ struct Selection {
     Iterator lower_bound(std::string_view name) const {
         return {std::ranges::lower_bound(values, name, {}, &Stored::name)};
     }
-    Iterator upper_bound(std::string_view name) const {
-        return {std::ranges::upper_bound(values, name, {}, &Stored::name)};
-    }
     Iterator end() const { return {values.end()}; }
 
     Pointers values;
 };
 
+// The smallest name that can follow `after` in the list.
+std::string name_after(std::string_view after, const ListQuery& query) {
+    if (after.empty() || after < query.prefix) {
+        return std::string(query.prefix);
+    }
+    return is_folder(after, query) ? end_of_prefix(after) : std::string(after) + '\0';
+}
+
 template <typename Values>
 auto first_after(const Values& values, std::string_view after, const ListQuery& query) {
-    if (after < query.prefix) {
-        return values.lower_bound(query.prefix);
-    }
-    if (!is_folder(after, query)) {
-        return values.upper_bound(after);
-    }
-    std::string behind(after);
-    ++behind.back();
-    return values.lower_bound(behind);
+    return values.lower_bound(name_after(after, query));
 }
 
 // A page of the stored values that `is_visible` selects.
@@ -133,94 +128,6 @@ Page scan(const Values& values, const ListQuery& query, IsVisible is_visible) {
         }
     }
     page.work = page.items.size() + skipped + search.examined_bytes() / 128;
-    return page;
-}
-
-// The value that an event ended, or null.
-const Value* ended_by(const Event& event) {
-    if (event.kind == Event::Kind::created) {
-        return nullptr;
-    }
-    return event.kind == Event::Kind::deleted ? &event.value : &*event.prev_value;
-}
-
-// Which values readers could see right after an entry. Overdue ones were still stored.
-class PastVisibility {
- public:
-    PastVisibility(const StateMachine& machine, Index at_index)
-        : values_(machine.values()),
-          at_index_(at_index),
-          overdue_ns_(machine.history().overdue_time_ns(at_index)) {
-        if (overdue_ns_ == 0) {
-            return;
-        }
-        machine.history().for_each_after(at_index, [this](const Event& event) {
-            const Value* const ended = ended_by(event);
-            if (ended != nullptr && was_overdue(ended->index, ended->deadline_ns)) {
-                ended_overdue_.insert(event.name);
-            }
-        });
-    }
-
-    bool includes(Index index, std::int64_t deadline_ns, const Bytes& lease) const {
-        if (index > at_index_ || was_overdue(index, deadline_ns)) {
-            return false;
-        }
-        if (!lease || overdue_ns_ == 0) {
-            return true;
-        }
-        const Stored* const stored = values_.find(*lease);
-        return !ended_overdue_.contains(*lease) &&
-               (stored == nullptr || !was_overdue(stored->index(), stored->deadline_ns()));
-    }
-
- private:
-    bool was_overdue(Index index, std::int64_t deadline_ns) const {
-        return index <= at_index_ && deadline_ns != 0 && deadline_ns <= overdue_ns_;
-    }
-
-    const StoredValues& values_;
-    Index at_index_;
-    std::int64_t overdue_ns_;  // 0: nothing was overdue
-    std::unordered_set<std::string_view, NameHash> ended_overdue_;
-};
-
-// Needs no copy of the past: a value with an older index is unchanged, and each value that is gone
-// since is in the event that ended it.
-Page list_past(const StateMachine& machine, const ListQuery& query) {
-    const History& history = machine.history();
-    if (Cursor{query.at_index} < history.oldest()) {
-        return {.too_old = true};
-    }
-    const PastVisibility visible(machine, query.at_index);
-    Page page = scan(machine.values(), query, [&](const Stored& stored) {
-        return visible.includes(stored.index(), stored.deadline_ns(), stored.lease());
-    });
-    const std::vector<ListItem> unchanged = std::exchange(page.items, {});
-    std::map<std::string_view, const Value*> found;
-    for (const ListItem& item : unchanged) {
-        found.emplace_hint(found.end(), item.name, &item.value);
-    }
-    page.work += history.for_each_after(query.at_index, [&](const Event& event) {
-        const Value* const ended = ended_by(event);
-        if (ended == nullptr || ended->index > query.at_index || event.name <= query.after ||
-            !event.name.starts_with(query.prefix) ||
-            (!page.next.empty() && event.name > page.next) ||
-            !visible.includes(ended->index, ended->deadline_ns, ended->lease)) {
-            return;
-        }
-        found.emplace(event.name, ended);
-        if (found.size() > query.limit) {
-            found.erase(std::prev(found.end()));
-            page.next = found.rbegin()->first;
-        }
-    });
-    for (const auto& [name, value] : found) {
-        if (!value->bytes) {
-            return {.too_old = true, .work = page.work};
-        }
-        page.items.push_back({std::string(name), *value});
-    }
     return page;
 }
 
@@ -309,19 +216,64 @@ Page list_present(const StateMachine& machine, const ListQuery& query) {
 }  // namespace
 
 Page list(const StateMachine& machine, const ListQuery& query) {
-    FSM_INVARIANT(query.limit > 0 && query.at_index <= machine.applied_index());
-    const bool is_past = query.at_index != 0 && query.at_index != machine.applied_index();
-    Page page = is_past ? list_past(machine, query) : list_present(machine, query);
+    FSM_INVARIANT(query.limit > 0);
+    Page page = list_present(machine, query);
     if (query.details) {
         for (ListItem& item : page.items) {
             item.notes = machine.notes_of(item.name, item.value.index);
-            if (query.at_index == 0) {
-                page.tied_counts.push_back(machine.tied_count(item.name));
-            }
+            page.tied_counts.push_back(machine.tied_count(item.name));
         }
         page.work += page.items.size();
     }
     return page;
+}
+
+// One value beyond the limit shows that there are more. A folder can hide any number of them.
+PastList::PastList(const ListQuery& query, Index at_index, bool is_one)
+    : prefix_bytes_(query.prefix.size()),
+      limit_(query.limit),
+      delimiter_(query.delimiter),
+      has_details_(query.details),
+      first_(name_after(query.after, query)),
+      end_(is_one ? "" : end_of_prefix(query.prefix)),
+      scan_(
+          {.names = {first_, end_, true},
+           .at_index = at_index,
+           .values_max = delimiter_ != 0 ? skipped_values_max : std::min(limit_, SIZE_MAX - 1) + 1,
+           .hides_overdue = true}) {}
+
+ScanProgress PastList::step(const StateMachine& machine, std::size_t& work_left) {
+    while (page_.next.empty() && !scan_.is_at_end()) {
+        const ScanProgress progress =
+            scan_.step(machine, work_left, std::bind_front(&PastList::add, this));
+        if (progress != ScanProgress::done) {
+            return progress;
+        }
+        if (!page_.items.empty() && !page_.items.back().value.bytes) {
+            scan_.skip_to(end_of_prefix(page_.items.back().name));
+        }
+    }
+    for (std::size_t i = 0; has_details_ && i < page_.items.size(); ++i) {
+        page_.items[i].notes = machine.notes_of(page_.items[i].name, page_.items[i].value.index);
+    }
+    return ScanProgress::done;
+}
+
+bool PastList::add(std::string_view name, Value value, std::size_t copied_bytes) {
+    constexpr std::size_t copied_bytes_max = std::size_t{1} << 20;
+    if (page_.items.size() == limit_ || page_.copied_bytes > copied_bytes_max) {
+        page_.next = page_.items.back().name;
+        return false;
+    }
+    const std::size_t folder_end =
+        delimiter_ == 0 ? std::string_view::npos : name.find(delimiter_, prefix_bytes_);
+    if (folder_end != std::string_view::npos) {
+        page_.items.push_back({std::string(name.substr(0, folder_end + 1)), {}});
+        return false;
+    }
+    page_.copied_bytes += copied_bytes;
+    page_.items.push_back({std::string(name), std::move(value)});
+    return true;
 }
 
 }  // namespace cairn::fsm

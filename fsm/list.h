@@ -1,5 +1,5 @@
-// Lists values in the order of their names (by byte), one page at a time. A plain function over the
-// state machine, on its thread. A page takes a few milliseconds at most, whatever the state.
+// Lists values in the order of their names (by byte), one page at a time, on the thread of the
+// state machine. A page of the present takes a few milliseconds at most, whatever the state.
 #pragma once
 
 #include <cstddef>
@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "fsm/state_machine.h"
+#include "fsm/past_scan.h"
 
 namespace cairn::fsm {
 
@@ -31,8 +31,7 @@ struct Kinds {
     bool any() const { return expiring || leases || tied; }
 };
 
-// At most one of `delimiter`, `search` and `at_index` may be set, and at most one of `delimiter`,
-// `at_index`, `only` and `lease`.
+// `delimiter` excludes `search`, and at most one of `delimiter`, `only` and `lease` may be set.
 struct ListQuery {
     std::string_view prefix;
     std::string_view after;        // only later names
@@ -43,8 +42,6 @@ struct ListQuery {
     // Only values whose name or bytes contain each of these words, which spaces separate. ASCII
     // letters match in both cases.
     std::string_view search = {};
-    // The values right after this entry, which has been applied; 0: the current ones.
-    Index at_index = 0;
     bool details = false;  // fills in ListItem::notes and Page::tied_counts
     Kinds only = {};
     std::string_view lease = {};  // only the values that are tied to this one; empty: all
@@ -54,12 +51,38 @@ struct Page {
     std::vector<ListItem> items;
     // The `after` of the next page; empty: this is the last. Even an empty page can have one.
     std::string next;
-    bool too_old = false;  // the history doesn't reach back to at_index
     std::size_t work = 0;  // in units of the time for one value
-    // For each item, how many values are tied to it now. Empty with at_index.
+    // For each item, how many values are tied to it now. Empty for the past.
     std::vector<std::size_t> tied_counts = {};
+    std::size_t copied_bytes = 0;  // of the values that were read from the disk
 };
 
 Page list(const StateMachine& machine, const ListQuery& query);
+
+// A page of the values right after an entry that has been applied. See PastScan for its steps.
+class PastList {
+ public:
+    // The query has no `search`, `only` or `lease`. With `is_one`, its prefix is a whole name.
+    PastList(const ListQuery& query, Index at_index, bool is_one = false);
+    PastList(const PastList&) = delete;
+    PastList& operator=(const PastList&) = delete;
+
+    ScanProgress step(const StateMachine& machine, std::size_t& work_left);
+    EndedValues& ended() { return scan_.ended(); }
+    Page& page() { return page_; }
+
+ private:
+    // Returns whether the scan can go on with the next name.
+    bool add(std::string_view name, Value value, std::size_t copied_bytes);
+
+    const std::size_t prefix_bytes_;
+    const std::size_t limit_;
+    const char delimiter_;
+    const bool has_details_;
+    const std::string first_;
+    const std::string end_;
+    PastScan scan_;
+    Page page_;
+};
 
 }  // namespace cairn::fsm

@@ -1,5 +1,6 @@
 # The state machine: pure, deterministic; knows the seed's messages and nothing of Raft.
 fsm_sources = files(
+  'change_scan.cc',
   'command.cc',
   'command_cost.cc',
   'deleted_values.cc',
@@ -16,8 +17,10 @@ fsm_sources = files(
   'list.cc',
   'name_hash.cc',
   'name_range.cc',
+  'past_scan.cc',
   'pinned_state.cc',
   'quota.cc',
+  'redo.cc',
   'snapshot.cc',
   'snapshot_format.cc',
   'state_machine.cc',

@@ -32,6 +32,15 @@ std::string_view NameRange::prefix() const {
     return first.substr(0, first.find_first_not_of('\xff', length));  // no byte is after that one
 }
 
+std::string end_of_prefix(std::string_view prefix) {
+    std::string end(prefix.substr(0, prefix.find_last_not_of('\xff') + 1));
+    if (end.empty()) {
+        return {'\0'};
+    }
+    end.back() = static_cast<char>(static_cast<unsigned char>(end.back()) + 1);
+    return end;
+}
+
 Usage usage_of(const StoredValues& values, const NameRange& range) {
     if (range.is_one()) {
         const Stored* const stored = RangeCursor(values, range).get();
@@ -49,7 +58,7 @@ RangeCursor::RangeCursor(const StoredValues& values, const NameRange& range,
                          std::optional<std::string_view> after)
     : values_(values), range_(range), place_(values.end()) {
     if (range.is_one()) {
-        current_ = after || is_reserved(range.first) ? nullptr : values.find(range.first);
+        current_ = after || !range.contains(range.first) ? nullptr : values.find(range.first);
     } else {
         place_ = after ? values.upper_bound(*after) : values.lower_bound(range.first);
         settle();
@@ -64,7 +73,7 @@ void RangeCursor::next() {
 }
 
 void RangeCursor::settle() {
-    if (place_ != values_.end() && is_reserved(place_->name())) {
+    if (place_ != values_.end() && !range_.has_reserved && is_reserved(place_->name())) {
         place_ = values_.lower_bound(after_reserved);
     }
     current_ = place_ != values_.end() && range_.ends_after(place_->name()) ? &*place_ : nullptr;

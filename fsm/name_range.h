@@ -4,13 +4,14 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 
 #include "fsm/stored_values.h"
 
 namespace cairn::fsm {
 
-// The values that are numbered leases (etcd/leases.h) are in no range.
+// The values that are numbered leases (etcd/leases.h) are in no range of the etcd API.
 inline constexpr std::string_view reserved_prefix = ".etcd-leases/";
 inline bool is_reserved(std::string_view name) {
     return name.starts_with(reserved_prefix);
@@ -21,6 +22,7 @@ inline bool is_reserved(std::string_view name) {
 struct NameRange {
     std::string_view first;
     std::string_view end = {};
+    bool has_reserved = false;
 
     bool is_one() const { return end.empty(); }
     bool is_open() const { return end.size() == 1 && end.front() == '\0'; }
@@ -28,18 +30,21 @@ struct NameRange {
         return is_one() ? name <= first : is_open() || name < end;
     }
     bool contains(std::string_view name) const {
-        return name >= first && ends_after(name) && !is_reserved(name);
+        return name >= first && ends_after(name) && (has_reserved || !is_reserved(name));
     }
     // The longest that all names in it start with. A part of `first`.
     std::string_view prefix() const;
 };
 
-// Of a protobuf message with a key and a range_end.
+// The `end` of the range of all names that start with `prefix`.
+std::string end_of_prefix(std::string_view prefix);
+
+// Takes a protobuf message with a key and a range_end.
 NameRange range_of(const auto& message) {
     return {message.key(), message.range_end()};
 }
 
-// Including overdue values. The time hardly depends on their number.
+// Including overdue values, without reserved names. The time hardly depends on their number.
 Usage usage_of(const StoredValues& values, const NameRange& range);
 
 // The stored values in a range, in order, including overdue ones. Valid until a value is added or

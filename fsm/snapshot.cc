@@ -92,7 +92,7 @@ void SnapshotLoader::on_header() {
     machine_.applied_index_ = header_.applied_index;
     machine_.time_ns_ = header_.time_ns;
     machine_.utc_offset_ns_ = header_.utc_offset_ns;
-    machine_.history_.reset(header_.applied_index);
+    machine_.history_.reset(header_.applied_index, machine_.utc_ns());
     tokens_left_ = header_.version >= tokens_version;
     events_left_ = header_.version >= transactions_version;
     wait_for_tag();
@@ -155,7 +155,9 @@ void SnapshotLoader::on_fields() {
     }
     machine_.revision_ = fields_.revision();
     machine_.compact_index_ = fields_.compact_index();
+    machine_.forgotten_index_ = fields_.forgotten_index();
     if (!is_index(fields_.revision()) || fields_.compact_index() > fields_.revision() ||
+        fields_.forgotten_index() > header_.applied_index ||
         snapshot::fields_of(machine_) != record_) {
         return fail("invalid revision");
     }
@@ -455,9 +457,7 @@ void SnapshotLoader::on_footer() {
     if (footer.digest != digest_.value()) {
         return fail("checksum mismatch");
     }
-    if (machine_.has_overdue()) {
-        machine_.history_.note_overdue(machine_.applied_index_, machine_.time_ns_);
-    }
+    machine_.advance_history();
     expect(1, &SnapshotLoader::on_excess);
 }
 

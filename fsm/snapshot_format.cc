@@ -122,6 +122,7 @@ std::string fields_of(const StateMachine& machine) {
     server::v1::SnapshotFields fields;
     fields.set_revision(machine.revision());
     fields.set_compact_index(machine.compact_index());
+    fields.set_forgotten_index(machine.forgotten_index());
     return record_of(fields);
 }
 

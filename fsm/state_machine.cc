@@ -26,6 +26,11 @@ const Value& content_of(const StoredValue& stored) {
     return stored;
 }
 
+// 0 is none.
+Index earlier_of(Index a, Index b) {
+    return a == 0 || b == 0 ? a + b : std::min(a, b);
+}
+
 }  // namespace
 
 StateMachine::StateMachine() = default;
@@ -38,6 +43,8 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
     FSM_INVARIANT(index > applied_index_ && !is_dropped());
     const bool has_backlog = version_ >= short_turns_version && has_overdue();
     applied_index_ = index;
+    side_effects_ = SideEffects::none;
+    renewed_.clear();
     stamp_ns = std::max(time_ns_, stamp_ns);
     const bool expires = version_ < etcd_version || !is_etcd_command(command) || deadlines_.empty();
     time_ns_ = expires ? stamp_ns : std::clamp(deadlines_.begin()->at_ns - 1, time_ns_, stamp_ns);
@@ -63,13 +70,16 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
         events[i].at_index = index;
         events[i].at_position = static_cast<std::uint32_t>(i - first_event);
         events[i].last_of_index = i + 1 == events.size();
+        events[i].time_ns = utc_of(time_ns_, utc_offset_ns_);
+        events[i].by = events[i].expired ? nullptr : author_;
     }
     history_.append(std::span(events).subspan(first_event));
-    history_.advance(index, time_ns_);
-    if (has_overdue()) {
-        history_.note_overdue(index, time_ns_);
-    }
+    advance_history();
     return output;
+}
+
+void StateMachine::advance_history() {
+    history_.advance(applied_index_, utc_ns(), has_overdue() ? time_ns_ : 0);
 }
 
 void StateMachine::restart_leases(std::int64_t stamp_ns) {
@@ -145,6 +155,11 @@ void StateMachine::forget_history() {
     note_change({});
 }
 
+void StateMachine::leap_to(Index index) {
+    history_.reset(index - 1);
+    revision_ = version_ >= etcd_version ? index : revision_;
+}
+
 void StateMachine::inherit(std::string_view name, Value value) {
     FSM_INVARIANT(version_ >= etcd_version && value.index <= applied_index_ && !pinned_);
     track(values_.insert(name, {std::move(value)}));
@@ -160,6 +175,7 @@ StateMachine StateMachine::drop() {
     version_ = old.version_;
     applied_index_ = old.applied_index_;
     revision_ = old.revision_;
+    forgotten_index_ = old.forgotten_index_;
     time_ns_ = old.time_ns_;
     utc_offset_ns_ = old.utc_offset_ns_;
     history_.reset(applied_index_);
@@ -201,6 +217,15 @@ bool StateMachine::is_overdue(const Stored& stored) const {
         return each != nullptr && each->deadline_ns() != 0 && each->deadline_ns() <= time_ns_;
     };
     return has_passed(&stored) || (stored.lease() && has_passed(values_.find(*stored.lease())));
+}
+
+Index StateMachine::overdue_index(const Stored& stored) const {
+    if (!history_.knows_overdue()) {
+        return 0;
+    }
+    const Stored* const lease = stored.lease() ? values_.find(*stored.lease()) : nullptr;
+    return earlier_of(history_.overdue_index(stored.deadline_ns()),
+                      lease == nullptr ? 0 : history_.overdue_index(lease->deadline_ns()));
 }
 
 void StateMachine::tie(const Stored& stored) {
@@ -325,7 +350,8 @@ void StateMachine::replace(Stored& stored, StoredValue&& value, std::vector<Even
     count_lease(stored, -1);
     events.push_back({.kind = Event::Kind::updated,
                       .name = std::string(stored.name()),
-                      .value = content_of(value)});
+                      .value = content_of(value),
+                      .overdue_index = overdue_index(stored)});
     move_deadline(stored, stored.deadline_ns(), value.deadline_ns);
     bytes_ -= size_of(stored);
     untie(stored);
@@ -353,6 +379,7 @@ Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event
     if (pinned_) {
         pinned_->preserve(stored, PinnedState::Change::ends);
     }
+    const Index overdue = overdue_index(stored);
     const std::unique_ptr<Stored> removed = extract(stored);
     Value value = removed->value();
     if (keeps_versions()) {
@@ -361,11 +388,16 @@ Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event
     events.push_back({.kind = Event::Kind::deleted,
                       .expired = expired,
                       .name = std::string(removed->name()),
-                      .value = value});
+                      .value = value,
+                      .overdue_index = overdue});
     if (version_ >= large_deletes_version && has_too_many_versions(versions_excess_bytes_max)) {
         forget_versions(2);
     }
+    const std::size_t first_tied = events.size();
     remove_tied(removed->name(), expired, events);
+    for (Event& tied : std::span(events).subspan(first_tied)) {
+        tied.overdue_index = earlier_of(tied.overdue_index, overdue);
+    }
     return value;
 }
 
@@ -398,6 +430,10 @@ void StateMachine::remove_tied(std::string_view lease, bool expired, std::vector
 void StateMachine::set_deadline(Stored& stored, std::int64_t deadline_ns) {
     if (pinned_) {
         pinned_->preserve(stored, PinnedState::Change::stays);
+    }
+    if (!is_reserved(stored.name())) {  // a restored cluster restarts etcd's leases anyway
+        side_effects_ = SideEffects::attributes;
+        renewed_.emplace_back(stored.name());
     }
     move_deadline(stored, stored.deadline_ns(), deadline_ns);
     StoredValue value = stored.take();

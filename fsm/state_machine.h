@@ -131,14 +131,24 @@ class StateMachine {
     const StoredValues& values() const { return values_; }
     // Such a value is past its deadline, or its lease is, but no entry has ended it yet.
     bool is_overdue(const Stored& stored) const;
+    // The first entry after which it was; 0: it isn't.
+    Index overdue_index(const Stored& stored) const;
 
     Index applied_index() const { return applied_index_; }
     std::int64_t time_ns() const { return time_ns_; }
+    // The same time in UTC; 0 until a leader has told its clock.
+    std::int64_t utc_ns() const {
+        return utc_offset_ns_ == 0 ? 0 : utc_of(time_ns_, utc_offset_ns_);
+    }
     // From version 10 on: the last entry that changed a value in some NameRange, raised the version
     // to 10, or began a restored cluster. Before: 0.
     Index revision() const { return revision_; }
     // The etcd API refuses earlier revisions; 0: none.
     Index compact_index() const { return compact_index_; }
+    // No node may keep the changes up to this entry, or the versions that they ended; 0: none.
+    Index forgotten_index() const { return forgotten_index_; }
+    // Whether the last entry changed more than its events say; see redo.h.
+    bool has_side_effects() const { return side_effects_ != SideEffects::none; }
     // Of the values that end with this one, including overdue ones.
     std::size_t tied_count(std::string_view lease) const;
     std::vector<std::string> tied_names(std::string_view lease) const;
@@ -184,6 +194,8 @@ class StateMachine {
     // For a restored cluster, before its first entry: all nodes must do the same.
     void remove_tokens();
     void forget_history();
+    // Right before apply() of an entry that skips indexes, which other clusters may have used.
+    void leap_to(Index index);
     // Adds a value of another store, without an event. The version is at least 10, the name is new
     // and storable, the index has been applied, and the lease exists and has none itself.
     void inherit(std::string_view name, Value value);
@@ -212,6 +224,7 @@ class StateMachine {
     bool snapshot_in_progress() const { return pinned_ != nullptr; }
 
  private:
+    friend class Redo;
     friend class SnapshotLoader;
     class EtcdCommands;
     class Interpreter;  // parses commands and carries them out; keeps protobuf out of this header
@@ -219,6 +232,8 @@ class StateMachine {
     class Quota;        // whether a write may grow the data
     class WriteEngine;  // the conditions and effects of writes
 
+    // `attributes`: deadlines or the UTC offset. `command`: whatever the entry's command does.
+    enum class SideEffects : std::uint8_t { none, attributes, command };
     struct NameOrder {
         using is_transparent = void;
         bool operator()(const Stored* a, const Stored* b) const { return a->name() < b->name(); }
@@ -241,6 +256,7 @@ class StateMachine {
     static std::uint64_t size_of(const Stored& stored) {
         return stored.name().size() + stored.bytes().size();
     }
+    void advance_history();
     void expire_overdue(std::size_t count, std::vector<Event>& events);
     // Does nothing before version 6.
     void reduce_backlog(std::size_t count, std::vector<Event>& events);
@@ -291,6 +307,10 @@ class StateMachine {
     // The rule since: at most `count`, in the order of VersionShares.
     void forget_versions(std::size_t count);
     void forget(DeletedValue& deleted);
+    // Raises forgotten_index(). The time depends on the number of values.
+    void forget_until(Index index);
+    // Drops the versions that had ended by `index`; `next` follows the newest. Returns their bytes.
+    std::uint64_t forget_ended(Past& past, Index next, Index index);
     // The caller accounts for its past.
     DeletedValue take_deleted(DeletedValue& deleted);
     void add_deleted(DeletedValue deleted);
@@ -322,6 +342,10 @@ class StateMachine {
     Index applied_index_ = 0;
     Index revision_ = 0;
     Index compact_index_ = 0;
+    Index forgotten_index_ = 0;
+    // What the last entry did besides its events.
+    SideEffects side_effects_ = SideEffects::none;
+    std::vector<std::string> renewed_;  // without etcd's leases
     std::int64_t time_ns_ = 0;
     std::int64_t utc_offset_ns_ = 0;
     Version version_ = 1;

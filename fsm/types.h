@@ -38,8 +38,9 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //  11  a new leader restarts etcd's leases; revoking one needs the rights for its keys; a million
 //      keys in one command of the etcd API (etcd/leases.h)
 //  12  a large delete forgets earlier versions as it goes (state_machine.h)
+//  13  the command to forget the past; members copy history from each other
 using Version = std::uint32_t;
-constexpr Version latest_version = 12;
+constexpr Version latest_version = 13;
 constexpr Version tokens_version = 4;
 constexpr Version transactions_version = 5;
 constexpr Version short_turns_version = 6;
@@ -50,6 +51,7 @@ constexpr Version backup_access_version = 9;
 constexpr Version etcd_version = 10;
 constexpr Version etcd_leases_version = 11;
 constexpr Version large_deletes_version = 12;
+constexpr Version history_version = 13;
 
 using Index = std::uint64_t;
 
@@ -193,6 +195,22 @@ struct Event {
     std::string name;
     Value value;                      // created, updated: the new one; deleted: the old one
     std::optional<Value> prev_value;  // updated: the one before
+
+    // Events from a snapshot lack these three.
+    std::int64_t time_ns = 0;  // UTC
+    Bytes by = {};             // name of the token that caused it; null: none
+    // The ended value had been overdue, and so hidden from lists, since this entry. 0: it hadn't.
+    Index overdue_index = 0;
+
+    // The value that it replaced or deleted, or null.
+    const Value* ended() const {
+        return kind == Kind::deleted ? &value : prev_value ? &*prev_value : nullptr;
+    }
+    std::size_t value_bytes() const {
+        return value.bytes.or_empty().size() +
+               (prev_value ? prev_value->bytes.or_empty().size() : 0);
+    }
+    std::size_t memory_bytes() const { return sizeof(Event) + name.size() + value_bytes(); }
 };
 
 struct ListItem {

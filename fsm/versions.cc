@@ -106,6 +106,43 @@ void StateMachine::forget(DeletedValue& deleted) {
     history_bytes_ -= budget_bytes(taken.past);
 }
 
+void StateMachine::forget_until(Index index) {
+    forgotten_index_ = std::max(forgotten_index_, index);
+    history_.forget(index);
+    for (const Stored& each : values_) {
+        note_progress();
+        if (each.past().size() == 0) {
+            continue;
+        }
+        Stored& stored = *values_.find(each.name());
+        if (pinned_) {
+            pinned_->preserve(stored, PinnedState::Change::stays);
+        }
+        const std::uint64_t bytes = forget_ended(*stored.past_to_change(), stored.index(), index);
+        version_shares_.update(stored, -static_cast<std::int64_t>(bytes));
+    }
+    // Taking each out and adding it again keeps their order, and serves a snapshot in progress.
+    for (std::size_t left = deleted_.in_order().size(); left > 0; --left) {
+        note_progress();
+        if (deleted_.oldest().deletion.index <= index) {
+            forget(deleted_.oldest());
+            continue;
+        }
+        DeletedValue deleted = take_deleted(deleted_.oldest());
+        forget_ended(deleted.past, deleted.deletion.index, index);
+        add_deleted(std::move(deleted));
+    }
+}
+
+std::uint64_t StateMachine::forget_ended(Past& past, Index next, Index index) {
+    std::uint64_t bytes = 0;
+    while (past.size() > 0 && (past.size() > 1 ? past.at(past.size() - 2).index : next) <= index) {
+        bytes += budget_bytes(past.take_oldest());
+    }
+    history_bytes_ -= bytes;
+    return bytes;
+}
+
 DeletedValue StateMachine::take_deleted(DeletedValue& deleted) {
     version_shares_.remove(deleted);
     history_bytes_ -= budget_bytes(deleted);

@@ -33,8 +33,17 @@ settings_sources = files(
   'settings/settings_file.cc',
 )
 
+# the changes on disk
+history_sources = files(
+  'history/archive.cc',
+  'history/archive_reads.cc',
+  'history/change_file.cc',
+  'history/file_writer.cc',
+  'history/record.cc',
+)
+
 # the replica: values kept by Raft, for whoever asks as a Backend
-node_sources = files(
+node_sources = history_sources + files(
   'node/backend.cc',
   'node/backup_service.cc',
   'node/cluster_status.cc',
@@ -42,19 +51,25 @@ node_sources = files(
   'node/disk_monitor.cc',
   'node/etcd_reads.cc',
   'node/held_replies.cc',
+  'node/history_copier.cc',
+  'node/history_keeper.cc',
+  'node/history_reads.cc',
   'node/lineage.cc',
   'node/link_probe.cc',
   'node/log_room.cc',
   'node/log_trimmer.cc',
+  'node/long_polls.cc',
   'node/member_disks.cc',
   'node/member_limits.cc',
   'node/membership.cc',
   'node/new_cluster.cc',
+  'node/past_reads.cc',
   'node/read_queue.cc',
   'node/read_service.cc',
   'node/replica.cc',
   'node/replica_access.cc',
   'node/replica_leadership.cc',
+  'node/replica_requests.cc',
   'node/snapshot_service.cc',
   'node/stall_detector.cc',
   'node/stored_data.cc',
@@ -97,6 +112,7 @@ service_sources = files(
   'service/cluster_calls.cc',
   'service/etcd_calls.cc',
   'service/gateway_port.cc',
+  'service/history_calls.cc',
   'service/problem.cc',
   'service/queued_event.cc',
   'service/service.cc',
@@ -173,6 +189,7 @@ gateway_sources = files(
   'gateway/routes/client_routes.cc',
   'gateway/routes/cluster_routes.cc',
   'gateway/routes/dashboard_routes.cc',
+  'gateway/routes/history_routes.cc',
   'gateway/routes/request_hints.cc',
   'gateway/routes/router.cc',
   'gateway/routes/stream_routes.cc',

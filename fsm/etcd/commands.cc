@@ -112,8 +112,8 @@ void StateMachine::EtcdCommands::respond(const etcdserverpb::RequestOp& operatio
     } else if (operation.has_request_range()) {
         RangeScan scan(operation.request_range(), machine_.applied_index_);
         std::size_t work_left = SIZE_MAX;  // the plan has limited it
-        const RangeScan::Progress progress = scan.step(machine_, work_left);
-        FSM_INVARIANT(progress == RangeScan::Progress::done);
+        const ScanProgress progress = scan.step(machine_, work_left);
+        FSM_INVARIANT(progress == ScanProgress::done);
         encode_range(operation.request_range(), std::move(scan.result()),
                      *response.mutable_response_range());
         header = response.mutable_response_range()->mutable_header();

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <compare>
-#include <iterator>
 #include <utility>
 
 #include "fsm/etcd/leases.h"
@@ -13,11 +12,15 @@ namespace {
 
 using etcdserverpb::RangeRequest;
 
-constexpr std::size_t events_per_work_unit = 4;
 constexpr std::size_t compared_bytes_per_work_unit = 1024;
 constexpr std::size_t name_bytes_per_work_unit = 256;
 // Up to this limit, a sorted range keeps only the best items while it is read.
 constexpr std::size_t trimmed_limit_max = 10'000;
+constexpr std::size_t page_copied_bytes_max = std::size_t{1} << 20;
+
+bool needs_bytes(const RangeRequest& request) {
+    return !request.keys_only() || request.sort_target() == RangeRequest::VALUE;
+}
 
 std::size_t limit_of(const RangeRequest& request) {
     return request.limit() > 0 ? static_cast<std::size_t>(request.limit()) : SIZE_MAX - 1;
@@ -71,124 +74,61 @@ bool is_filtered(const RangeRequest& request) {
 }
 
 // One item beyond the limit shows that there are more.
-RangeScan::RangeScan(const RangeRequest& request, Index at_index)
+RangeScan::RangeScan(const RangeRequest& request, Index at_index, bool is_page)
     : request_(request),
-      names_(range_of(request)),
       at_index_(at_index),
+      is_page_(is_page),
       items_max_(request.count_only() ? 0
                  : is_sorted(request) ? SIZE_MAX
-                                      : limit_of(request) + 1),
-      followed_{at_index} {}
+                                      : limit_of(request) + 1) {}
 
-RangeScan::Progress RangeScan::step(const StateMachine& machine, std::size_t& work_left) {
-    const Stored* const one =
-        names_.is_one() ? RangeCursor(machine.values(), names_).get() : nullptr;
+ScanProgress RangeScan::step(const StateMachine& machine, std::size_t& work_left) {
+    const NameRange names = range_of(request_);
+    const Stored* const one = names.is_one() ? RangeCursor(machine.values(), names).get() : nullptr;
     if (one != nullptr && one->index() <= at_index_) {
         work_left -= std::min<std::size_t>(work_left, 1);
         result_.count = 1;
         if (items_max_ > 0) {
-            add(one->name(), one->value(), work_left);
+            add(one->name(), one->value(), 0, work_left);
         }
-        return Progress::done;
+        return ScanProgress::done;
     }
-    if (const Progress progress = follow_history(machine, work_left); progress != Progress::done) {
-        return progress;
+    if (!scan_) {
+        const bool skips = is_filtered(request_) && items_max_ > 0;
+        scan_.emplace(PastQuery{.names = names,
+                                .at_index = at_index_,
+                                .values_max = skips ? SIZE_MAX : items_max_,
+                                .keys_only = !needs_bytes(request_)});
     }
-    if (!std::exchange(is_counted_, true)) {
-        constexpr std::size_t counting_work = 100;
-        work_left -= std::min(work_left, names_.is_one() ? 1 : counting_work);
-        result_.count = usage_of(machine.values(), names_).values +
-                        static_cast<std::uint64_t>(more_names_then_);
+    const auto use = [&](std::string_view name, Value value, std::size_t copied_bytes) {
         // Growing would move all items in one step.
         const bool is_trimmed = is_sorted(request_) && limit_of(request_) <= trimmed_limit_max;
-        result_.items.reserve(is_trimmed ? 0 : std::min(result_.count, items_max_));
-    }
-    return merge(machine.values(), work_left);
+        result_.items.reserve(is_trimmed ? 0 : std::min(scan_->count(), items_max_));
+        return add(name, std::move(value), copied_bytes, work_left);
+    };
+    const ScanProgress progress = scan_->step(machine, work_left, std::cref(use));
+    result_.count = scan_->count();
+    return progress;
 }
 
 // A filter may leave most of the reserved pages untouched.
 std::size_t RangeScan::held_bytes() const {
     const std::vector<RangeItem>& items = result_.items;
     return sizeof(RangeItem) * (is_filtered(request_) ? items.size() : items.capacity()) +
-           result_.name_bytes;
+           result_.name_bytes + result_.copied_bytes;
 }
 
-RangeScan::Progress RangeScan::follow_history(const StateMachine& machine, std::size_t& work_left) {
-    if (Cursor{machine.revision()} <= followed_) {
-        return Progress::done;
-    }
-    if (followed_ < machine.history().oldest()) {
-        return Progress::compacted;
-    }
-    std::size_t passed = 0;
-    for (const Event& event : machine.history().events_after(followed_)) {
-        if (work_left == 0) {
-            return Progress::more;
-        }
-        const bool is_in_range = names_.contains(event.name);
-        if (is_in_range) {
-            undo(event);
-        }
-        work_left -= is_in_range || ++passed % events_per_work_unit == 0 ? 1 : 0;
-        followed_ = Cursor::after(event);
-    }
-    return Progress::done;
-}
-
-void RangeScan::undo(const Event& event) {
-    if (event.kind == Event::Kind::created) {
-        --more_names_then_;
-        return;
-    }
-    const bool is_deletion = event.kind == Event::Kind::deleted;
-    more_names_then_ += is_deletion ? 1 : 0;
-    const Value& ended = is_deletion ? event.value : *event.prev_value;
-    if (ended.index > at_index_ || (last_name_ && event.name <= *last_name_)) {
-        return;
-    }
-    ended_.emplace(event.name, ended);
-    if (ended_.size() > items_max_ && !is_filtered(request_)) {
-        ended_.erase(std::prev(ended_.end()));
-    }
-}
-
-RangeScan::Progress RangeScan::merge(const StoredValues& values, std::size_t& work_left) {
-    RangeCursor live(values, names_, last_name_);
-    while (result_.items.size() < items_max_ && (live.get() != nullptr || !ended_.empty())) {
-        if (work_left == 0) {
-            return Progress::more;
-        }
-        --work_left;
-        const Stored* const stored = live.get();
-        if (stored == nullptr || (!ended_.empty() && ended_.begin()->first < stored->name())) {
-            auto ended = ended_.extract(ended_.begin());
-            last_name_ = std::move(ended.key());
-            if (!add(*last_name_, std::move(ended.mapped()), work_left)) {
-                return Progress::compacted;
-            }
-            continue;
-        }
-        // If its name is in ended_ too, this one is too new, and that one comes next.
-        last_name_ = stored->name();
-        if (stored->index() <= at_index_) {
-            add(stored->name(), stored->value(), work_left);
-        }
-        live.next();
-    }
-    return Progress::done;
-}
-
-bool RangeScan::add(std::string_view name, Value value, std::size_t& work_left) {
+bool RangeScan::add(std::string_view name, Value value, std::size_t copied_bytes,
+                    std::size_t& work_left) {
     if (!is_within(value.index, request_.min_mod_revision(), request_.max_mod_revision()) ||
         !is_within(value.create_index(), request_.min_create_revision(),
                    request_.max_create_revision())) {
         return true;
     }
-    if (request_.keys_only() && request_.sort_target() != RangeRequest::VALUE) {
+    if (!needs_bytes(request_)) {
         value.bytes = nullptr;
-    } else if (!value.bytes) {
-        return false;
     }
+    result_.copied_bytes += std::min(copied_bytes, value.bytes.or_empty().size());
     if (request_.sort_target() == RangeRequest::VALUE) {
         work_left -= std::min(work_left, value.bytes.size() / compared_bytes_per_work_unit);
     }
@@ -203,8 +143,9 @@ bool RangeScan::add(std::string_view name, Value value, std::size_t& work_left) 
         for (const RangeItem& item : items) {
             count_bytes(item, result_);
         }
+        result_.copied_bytes = std::min(result_.copied_bytes, result_.bytes);
     }
-    return true;
+    return items.size() < items_max_ && !(is_page_ && result_.copied_bytes > page_copied_bytes_max);
 }
 
 bool arrange(const RangeRequest& request, std::vector<RangeItem>& items) {

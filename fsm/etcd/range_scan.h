@@ -1,22 +1,17 @@
-// Reads a range as it was after one entry, in as many steps as that takes. Entries can be applied
-// between the steps.
+// Reads a range of the etcd API with a PastScan: filters, sorts, limits and counts.
 //
-// On the thread of the state machine. It needs no copy of the past: a value with an older index is
-// unchanged, and each value that is gone since is in the event that ended it. Unlike a list, a
-// range has overdue values, so that it always matches the events up to its revision.
+// On the thread of the state machine. Unlike a list, a range has overdue values, so that it always
+// matches the events up to its revision.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
-#include <map>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "etcdserverpb/keys.pb.h"
-#include "fsm/name_range.h"
-#include "fsm/state_machine.h"
+#include "fsm/past_scan.h"
 
 namespace cairn::fsm {
 
@@ -31,40 +26,32 @@ struct RangeResult {
     std::uint64_t count = 0;  // of the whole range
     std::size_t bytes = 0;    // of the names and values in `items`
     std::size_t name_bytes = 0;
+    std::size_t copied_bytes = 0;  // of the values that were read from the disk
 };
 
 class RangeScan {
  public:
-    enum class Progress : std::uint8_t { more, done, compacted };
+    // `request` outlives it; its revision is ignored. `at_index` has been applied. A page may end
+    // before its limit, when it has read much from the disk.
+    RangeScan(const etcdserverpb::RangeRequest& request, Index at_index, bool is_page = false);
 
-    // `request` outlives it; its revision is ignored. `at_index` has been applied.
-    RangeScan(const etcdserverpb::RangeRequest& request, Index at_index);
-
-    // Takes from `work_left` what it does, in units of the time for one value. Only after `more`
-    // may it be called again.
-    Progress step(const StateMachine& machine, std::size_t& work_left);
+    // Takes from `work_left` what it does. It isn't called again once it is `done`.
+    ScanProgress step(const StateMachine& machine, std::size_t& work_left);
+    // After ScanProgress::needs_disk.
+    EndedValues& ended() { return scan_->ended(); }
     RangeResult& result() { return result_; }
-    // The memory of the result so far. The bytes of the values are shared, and don't count.
+    // The memory of the result so far. The bytes that it shares with the state don't count.
     std::size_t held_bytes() const;
 
  private:
-    // `done` once it knows of all changes since at_index_.
-    Progress follow_history(const StateMachine& machine, std::size_t& work_left);
-    void undo(const Event& event);
-    Progress merge(const StoredValues& values, std::size_t& work_left);
-    // False if the history has dropped its bytes.
-    bool add(std::string_view name, Value value, std::size_t& work_left);
+    // Returns whether it wants more.
+    bool add(std::string_view name, Value value, std::size_t copied_bytes, std::size_t& work_left);
 
     const etcdserverpb::RangeRequest& request_;
-    const NameRange names_;
     const Index at_index_;
+    const bool is_page_;
     const std::size_t items_max_;  // it can end with so many
-    Cursor followed_;              // the events up to here are undone
-    // The values at at_index_ that are gone, after last_name_.
-    std::map<std::string, Value, std::less<>> ended_;
-    std::int64_t more_names_then_ = 0;  // than after followed_
-    bool is_counted_ = false;
-    std::optional<std::string> last_name_;  // that merge() has passed
+    std::optional<PastScan> scan_;
     RangeResult result_;
 };
 

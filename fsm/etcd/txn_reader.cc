@@ -22,13 +22,17 @@ Refusal revision_fault(const etcdserverpb::RangeRequest& range, const StateMachi
                                                 : Refusal::none;
 }
 
-TxnReader::TxnReader(const etcdserverpb::TxnRequest& txn, const StateMachine& machine)
+TxnReader::TxnReader(const etcdserverpb::TxnRequest& txn, const StateMachine& machine,
+                     std::optional<Index> oldest_on_disk, bool is_page)
     : path_(choose_path(txn, machine)),
       applied_index_(machine.applied_index()),
+      has_disk_(oldest_on_disk.has_value()),
+      is_page_(is_page),
       bytes_left_(
           std::min(machine.values().usage().bytes + repeated_bytes_max, message_bytes_max)) {
     // Nothing has changed since the revision, whether or not the history still knows.
-    const Index oldest = std::min(machine.history().oldest().index, machine.revision());
+    const Index oldest = std::min({machine.history().oldest().index, machine.revision(),
+                                   oldest_on_disk.value_or(UINT64_MAX)});
     reading_.revision = machine.revision();
     reading_.first_watchable = std::max(machine.compact_index(), oldest + 1);
     reading_.successes = std::move(path_.successes);
@@ -54,15 +58,16 @@ bool TxnReader::step(const StateMachine& machine, std::size_t& work_left) {
             const auto& range = path_.operations[reading_.ranges.size()]->request_range();
             const auto revision = static_cast<Index>(range.revision());
             const bool is_past = range.revision() > 0 && revision < reading_.revision;
-            scan_.emplace(range, is_past ? revision : applied_index_);
+            scan_.emplace(range, is_past ? revision : applied_index_, is_page_);
         }
-        const RangeScan::Progress progress = scan_->step(machine, work_left);
+        const ScanProgress progress = scan_->step(machine, work_left);
+        needs_disk_ = progress == ScanProgress::needs_disk;
         RangeResult& result = scan_->result();
         const std::uint64_t bytes = result.bytes + item_overhead_bytes * result.items.size();
-        if (progress == RangeScan::Progress::compacted || bytes > bytes_left_) {
+        if ((needs_disk_ && !has_disk_) || bytes > bytes_left_) {
             return refuse(bytes > bytes_left_ ? Refusal::result_too_large : Refusal::compacted);
         }
-        if (progress == RangeScan::Progress::more) {
+        if (progress != ScanProgress::done) {
             return false;
         }
         bytes_left_ -= bytes;

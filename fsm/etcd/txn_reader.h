@@ -24,11 +24,15 @@ struct TxnReading {
 
 class TxnReader {
  public:
-    // `txn` has no fault, and outlives it.
-    TxnReader(const etcdserverpb::TxnRequest& txn, const StateMachine& machine);
+    // `txn` has no fault, and outlives it. The history on disk, if there is one, has all events
+    // after the entry `oldest_on_disk`. For `is_page`, see RangeScan.
+    TxnReader(const etcdserverpb::TxnRequest& txn, const StateMachine& machine,
+              std::optional<Index> oldest_on_disk = std::nullopt, bool is_page = false);
 
     // Returns whether it is finished. See RangeScan::step().
     bool step(const StateMachine& machine, std::size_t& work_left);
+    // What the disk has to go on with before the next step (past_scan.h); mostly null.
+    EndedValues* for_disk() { return needs_disk_ ? &scan_->ended() : nullptr; }
     TxnReading& reading() { return reading_; }
     // See RangeScan::held_bytes().
     std::size_t held_bytes() const { return held_bytes_ + (scan_ ? scan_->held_bytes() : 0); }
@@ -38,6 +42,9 @@ class TxnReader {
  private:
     TxnPath path_;
     Index applied_index_;
+    const bool has_disk_;
+    const bool is_page_;
+    bool needs_disk_ = false;
     std::uint64_t bytes_left_;    // for the results, with their overhead
     std::size_t held_bytes_ = 0;  // of the finished ranges
     std::optional<RangeScan> scan_;

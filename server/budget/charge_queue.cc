@@ -12,8 +12,10 @@
 namespace cairn::server {
 
 bool WaitingCharge::try_take(std::size_t bytes) {
-    return bytes <= this->bytes() ||
-           (!queue_.lines_.contains({account().get(), use()}) && try_set(bytes));
+    const auto is_ahead = [](const auto& line) { return line.first.second == Use::write; };
+    const bool has_line = use() == Use::write ? std::ranges::any_of(queue_.lines_, is_ahead)
+                                              : queue_.lines_.contains({account().get(), use()});
+    return bytes <= this->bytes() || (!has_line && try_set(bytes));
 }
 
 bool WaitingCharge::take_or_wait(std::size_t bytes, std::function<void()> on_done) {
@@ -63,7 +65,10 @@ bool ChargeQueue::serve(std::chrono::steady_clock::time_point now) {
     std::vector<std::tuple<std::size_t, User, Key>> order;
     order.reserve(lines_.size());
     for (const auto& [key, line] : lines_) {
-        order.emplace_back(key.first->balance.transient(), key.first->user, key);
+        // A write waits with its body, which must not put it behind several smaller ones.
+        const Balance& balance = key.first->balance;
+        order.emplace_back(key.second == Use::write ? balance.of(Use::write) : balance.transient(),
+                           key.first->user, key);
     }
     std::ranges::sort(order);
     std::size_t wanted_bytes = 0;

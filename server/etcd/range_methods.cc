@@ -203,7 +203,7 @@ class RangeStream final : public PagedStream {
 };
 
 // gRPC announces the size of a response, so all pages are read first. They are kept if there is
-// room: a second reading fails if the history has moved on by then.
+// room: a second reading costs as much again, and fails without history on disk.
 Awaitable<Reply> range_in_pieces(Call& call, std::unique_ptr<RangeReader> reader) {
     Charge& charge = *call.context.room.charge;
     const Account& account = *charge.account();

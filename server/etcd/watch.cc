@@ -51,7 +51,8 @@ StreamRequest Watch::request(fsm::Index revision, fsm::Index applied_index,
             .prefix = !names().is_one(),
             .cursor = fsm::Cursor{is_past ? start_revision_ - 1 : applied_index},
             .transport = StreamTransport::etcd,
-            .parameters = {.is_local = !needs_leader}};
+            .parameters = {.is_local = !needs_leader},
+            .needs_ended_values = wants_previous_};
 }
 
 void Watch::start(std::unique_ptr<Subscription> subscription, std::function<void()> on_ready) {

@@ -48,10 +48,34 @@ std::size_t value_bytes(const GetLease::Answer& answer) {
     return total;
 }
 
+// A deleted value is sent twice.
+std::size_t value_bytes(const ListChanges::Answer& answer) {
+    constexpr std::size_t members_bytes = 32;
+    std::size_t total = 0;
+    for (const fsm::Event& event : answer.changes) {
+        total += members_bytes + event.name.size() +
+                 event.value_bytes() * (event.kind == fsm::Event::Kind::deleted ? 2 : 1);
+    }
+    return total;
+}
+
+std::size_t value_bytes(const ReadHistory::Answer& answer) {
+    return answer.message.size();
+}
+
+std::size_t copied_bytes_of(const ListChanges::Answer& answer) {
+    std::size_t total = 0;
+    for (const fsm::Event& event : answer.changes) {
+        total += event.memory_bytes();
+    }
+    return total;
+}
+
 std::size_t copied_bytes_of(const fsm::TxnReading& reading) {
     std::size_t total = 0;
     for (const fsm::RangeResult& range : reading.ranges) {
-        total += sizeof(fsm::RangeItem) * range.items.size() + range.name_bytes;
+        total +=
+            sizeof(fsm::RangeItem) * range.items.size() + range.name_bytes + range.copied_bytes;
     }
     return total;
 }
@@ -67,7 +91,7 @@ std::size_t copied_bytes_of(const Write::Answer& answer) {
 }
 
 std::size_t copied_bytes_of(const fsm::Page& page) {
-    std::size_t total = 0;
+    std::size_t total = page.copied_bytes;
     for (const fsm::ListItem& item : page.items) {
         total += sizeof item + item.name.size();
     }

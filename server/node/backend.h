@@ -40,6 +40,7 @@ enum class Failure : std::uint8_t {
     conflict,     // this change of the membership isn't possible, or not now
     not_member,
     disk_error,
+    too_old,  // the history doesn't have that moment
 };
 
 // Of those that a write can have in the log's queue, and that other nodes can report.
@@ -96,6 +97,9 @@ std::size_t value_bytes(const List::Answer& answer);
 std::size_t value_bytes(const ListVersions::Answer& answer);
 std::size_t value_bytes(const fsm::TxnReading& reading);
 std::size_t value_bytes(const GetLease::Answer& answer);
+std::size_t value_bytes(const ListChanges::Answer& answer);
+std::size_t value_bytes(const ReadHistory::Answer& answer);
+std::size_t copied_bytes_of(const ListChanges::Answer& answer);
 std::size_t copied_bytes_of(const fsm::TxnReading& reading);
 std::size_t copied_bytes_of(const GetLease::Answer& answer);
 std::size_t copied_bytes_of(const Write::Answer& answer);
@@ -162,6 +166,8 @@ struct StreamOpen final : Request {
     bool is_first = false;      // the client has got nothing yet
     bool is_local = false;      // the node may be cut off from its cluster
     std::size_t items_max = SIZE_MAX;       // events, and values
+    std::size_t bytes_max = SIZE_MAX;       // of events from the disk, about
+    bool needs_ended_values = true;         // see StreamRequest
     std::atomic<bool> is_cancelled{false};  // set by the gateway: nobody will read the answer
 
     // The answer.
@@ -183,14 +189,13 @@ struct EndWait {
     Failure failure = Failure::none;
 };
 
-using AnyRequest =
-    std::variant<AskedPointer<Write>, AskedPointer<Get>, AskedPointer<List>,
-                 AskedPointer<ListVersions>, AskedPointer<GetUsage>, AskedPointer<ConfirmTokens>,
-                 AskedPointer<GetStatus>, AskedPointer<GetMetrics>,
-                 AskedPointer<TransferLeadership>, AskedPointer<ChangeMember>,
-                 AskedPointer<TakeSnapshot>, AskedPointer<CreateBackup>, AskedPointer<ReadPiece>,
-                 AskedPointer<ReadRanges>, AskedPointer<GetLease>, AskedPointer<ListLeases>,
-                 std::shared_ptr<StreamOpen>, EndWait>;
+using AnyRequest = std::variant<
+    AskedPointer<Write>, AskedPointer<Get>, AskedPointer<List>, AskedPointer<ListVersions>,
+    AskedPointer<GetUsage>, AskedPointer<ConfirmTokens>, AskedPointer<GetStatus>,
+    AskedPointer<GetMetrics>, AskedPointer<TransferLeadership>, AskedPointer<ChangeMember>,
+    AskedPointer<TakeSnapshot>, AskedPointer<CreateBackup>, AskedPointer<ReadPiece>,
+    AskedPointer<ReadRanges>, AskedPointer<GetLease>, AskedPointer<ListLeases>,
+    AskedPointer<ListChanges>, AskedPointer<ReadHistory>, std::shared_ptr<StreamOpen>, EndWait>;
 
 // The way back from the replica to one gateway. Called on the Raft thread.
 class ReplyChannel {

@@ -189,8 +189,11 @@ void BackupService::read_piece(const Shared& backup) {
         [backup, number = backup->reading->query.number](raft::SnapshotStore&) {
             return error_text(backup->reader->read_piece(number, backup->piece), *backup->reader);
         },
-        [backup] {
+        [this, backup] {
             if (backup->reading) {
+                if (backup->reading->query.number + 1 == backup->reader->piece_count()) {
+                    note_backed_up();
+                }
                 backup->reading->answer = std::move(backup->piece);
                 answer(backup->reading);
             }

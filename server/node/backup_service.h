@@ -36,6 +36,11 @@ class BackupService {
     void turn(std::int64_t now_ns);
     // Answers everything that waits.
     void stop();
+    // A backup is complete up to now. The last such time is steady.
+    void note_backed_up() { backed_up_ns_ = now_ns_; }
+    std::optional<std::int64_t> age_ns() const {
+        return backed_up_ns_ ? std::optional(now_ns_ - *backed_up_ns_) : std::nullopt;
+    }
 
     std::size_t size() const { return backups_.size(); }
 
@@ -88,6 +93,7 @@ class BackupService {
     const BackupLimits limits_;
     const std::uint64_t cluster_id_;
     std::function<void()> request_turn_;
+    std::optional<std::int64_t> backed_up_ns_;
     std::int64_t now_ns_ = 0;
     std::vector<Shared> backups_;
 };

@@ -23,6 +23,7 @@ inline constexpr std::string_view no_etcd_yet =
 struct ReadRanges {
     std::shared_ptr<const etcdserverpb::TxnRequest> txn;  // has no fault, and only reads
     ReadOptions read;
+    bool is_page = false;  // see fsm::RangeScan
 
     using Answer = fsm::TxnReading;
 };

@@ -18,6 +18,59 @@ constexpr std::size_t leases_per_page = 2'500;
 
 }  // namespace
 
+// Lets the history on disk go on with a range, and hands it back.
+class EtcdReads::DiskStep final : public HistoryRead {
+ public:
+    DiskStep(EtcdReads& owner, std::list<Unfinished>::iterator range)
+        : HistoryRead(range->asked->user, range->asked->deadline_ns),
+          owner_(owner),
+          range_(range),
+          txn_(range->asked->query.txn),
+          reader_(range->reader) {}
+
+    fsm::ScanProgress step(const fsm::StateMachine& /*state_machine*/,
+                           std::size_t& /*work_left*/) override {
+        if (!std::exchange(has_asked_, true)) {
+            return fsm::ScanProgress::needs_disk;
+        }
+        owner_.reading_.push_back(std::move(*range_));
+        owner_.on_disk_.erase(range_);
+        return fsm::ScanProgress::done;
+    }
+    history::Progress read_disk(history::Archive& archive) override {
+        return history::follow(archive, *reader_->for_disk());
+    }
+    fsm::ScanProgress on_too_old(const fsm::StateMachine& /*state_machine*/,
+                                 const fsm::TimedCursor& /*oldest*/) override {
+        reader_->refuse(fsm::Refusal::compacted);
+        range_->asked->answer = std::move(reader_->reading());
+        fail(Failure::none, false);
+        return fsm::ScanProgress::done;
+    }
+    void fail(Failure failure, bool /*is_reading*/) override {
+        answer(range_->asked, failure);
+        owner_.on_disk_.erase(range_);
+    }
+
+ private:
+    EtcdReads& owner_;
+    const std::list<Unfinished>::iterator range_;
+    // The history thread may need these after the answer.
+    const std::shared_ptr<const etcdserverpb::TxnRequest> txn_;
+    const std::shared_ptr<fsm::TxnReader> reader_;
+    bool has_asked_ = false;
+};
+
+std::shared_ptr<fsm::TxnReader> EtcdReads::reader_for(const ReadRanges& query) const {
+    return std::make_shared<fsm::TxnReader>(
+        *query.txn, state_machine_, history_ == nullptr ? std::nullopt : history_->oldest_on_disk(),
+        query.is_page);
+}
+
+bool EtcdReads::has_room() const {
+    return reading_.size() + on_disk_.size() < ranges_reading_max;
+}
+
 template <class Query>
 bool EtcdReads::is_refused(AskedPointer<Query>& asked) const {
     if (state_machine_.version() >= fsm::etcd_version) {
@@ -32,12 +85,12 @@ std::size_t EtcdReads::serve(AskedPointer<ReadRanges> asked) {
     if (is_refused(asked)) {
         return 1;
     }
-    auto reader = std::make_unique<fsm::TxnReader>(*asked->query.txn, state_machine_);
+    std::shared_ptr<fsm::TxnReader> reader = reader_for(asked->query);
     std::size_t work_left = first_step_work;
     if (reader->step(state_machine_, work_left)) {
         asked->answer = std::move(reader->reading());
         answer(asked);
-    } else if (reading_.size() < ranges_reading_max && waiting_.empty()) {
+    } else if (has_room() && waiting_.empty()) {
         reading_.push_back({std::move(asked), std::move(reader)});
     } else if (waiting_.size() + waiting_large_.size() < ranges_waiting_max) {
         waiting_.push_back(std::move(asked));
@@ -67,16 +120,16 @@ bool EtcdReads::turn(std::int64_t now_ns) {
 }
 
 bool EtcdReads::has_large() const {
-    return std::ranges::any_of(reading_, &Unfinished::is_large);
+    return std::ranges::any_of(reading_, &Unfinished::is_large) ||
+           std::ranges::any_of(on_disk_, &Unfinished::is_large);
 }
 
 void EtcdReads::start_next(Line& line, bool is_large, std::int64_t now_ns) {
     for (; !line.empty() && line.front()->deadline_ns <= now_ns; line.pop_front()) {
         answer(line.front(), Failure::timeout);
     }
-    if (!line.empty() && reading_.size() < ranges_reading_max && !(is_large && has_large()) &&
-        !state_machine_.is_dropped()) {
-        auto reader = std::make_unique<fsm::TxnReader>(*line.front()->query.txn, state_machine_);
+    if (!line.empty() && has_room() && !(is_large && has_large()) && !state_machine_.is_dropped()) {
+        std::shared_ptr<fsm::TxnReader> reader = reader_for(line.front()->query);
         reading_.push_back({std::move(line.front()), std::move(reader), is_large});
         line.pop_front();
     }
@@ -93,6 +146,9 @@ void EtcdReads::step(Unfinished range) {
         answer(range.asked);
     } else if (range.is_large && has_large()) {
         waiting_large_.push_back(std::move(range.asked));
+    } else if (range.reader->for_disk() != nullptr) {
+        history_->start(
+            std::make_shared<DiskStep>(*this, on_disk_.insert(on_disk_.end(), std::move(range))));
     } else {
         reading_.push_back(std::move(range));
     }

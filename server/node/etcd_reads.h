@@ -11,17 +11,21 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <list>
 #include <memory>
 
 #include "fsm/state_machine.h"
 #include "server/node/backend.h"
+#include "server/node/history_reads.h"
 
 namespace cairn::server {
 
 class EtcdReads {
  public:
-    explicit EtcdReads(const fsm::StateMachine& state_machine, std::size_t bytes_max = SIZE_MAX)
-        : state_machine_(state_machine), bytes_max_(bytes_max) {}
+    // `history` is stopped first; without it, only memory has the past.
+    explicit EtcdReads(const fsm::StateMachine& state_machine, std::size_t bytes_max = SIZE_MAX,
+                       HistoryReads* history = nullptr)
+        : state_machine_(state_machine), bytes_max_(bytes_max), history_(history) {}
 
     // These return their work, in units of the time for one value.
     std::size_t serve(AskedPointer<ReadRanges> asked);
@@ -31,26 +35,32 @@ class EtcdReads {
     // Goes on with a long range. Returns whether it needs another turn. The time is steady.
     bool turn(std::int64_t now_ns);
     bool is_idle() const { return reading_.empty() && waiting_.empty() && waiting_large_.empty(); }
+    bool wants_turn() const { return !reading_.empty(); }
     void stop();
 
  private:
     struct Unfinished {
         AskedPointer<ReadRanges> asked;
-        std::unique_ptr<fsm::TxnReader> reader;
+        std::shared_ptr<fsm::TxnReader> reader;
         bool is_large = false;
     };
+    class DiskStep;
     using Line = std::deque<AskedPointer<ReadRanges>>;
 
     // Answers it if the cluster's version is too old.
     template <class Query>
     bool is_refused(AskedPointer<Query>& asked) const;
     bool has_large() const;
+    bool has_room() const;
+    std::shared_ptr<fsm::TxnReader> reader_for(const ReadRanges& query) const;
     void start_next(Line& line, bool is_large, std::int64_t now_ns);
     void step(Unfinished range);
 
     const fsm::StateMachine& state_machine_;
     const std::size_t bytes_max_;
+    HistoryReads* const history_;
     std::deque<Unfinished> reading_;
+    std::list<Unfinished> on_disk_;  // they keep their places
     Line waiting_;
     Line waiting_large_;
 };

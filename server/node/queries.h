@@ -11,6 +11,7 @@
 #include "fsm/list.h"
 #include "fsm/tokens.h"
 #include "fsm/types.h"
+#include "server/base/moment.h"
 
 namespace cairn::server {
 
@@ -57,9 +58,10 @@ struct Write {
 struct Get {
     std::string name;
     ReadOptions read;
-    bool details = false;        // also answer with the notes
-    fsm::Index known_index = 0;  // 0: the client knows of no value
-    int wait_ms = 0;             // 0: don't wait
+    bool details = false;           // also answer with the notes
+    fsm::Index known_index = 0;     // 0: the client knows of no value
+    int wait_ms = 0;                // 0: don't wait
+    std::optional<Moment> at = {};  // as for a List; not with a wait
 
     struct Answer {
         std::optional<fsm::Value> value;  // none: it doesn't exist
@@ -71,7 +73,8 @@ struct Get {
     };
 };
 
-// The members are those of fsm::ListQuery.
+// The members are those of fsm::ListQuery. With `at` it reads the past, sets Served::index to that
+// moment, and can fail with Failure::too_old.
 struct List {
     std::string prefix;
     ReadOptions read;
@@ -79,7 +82,7 @@ struct List {
     std::size_t limit = 100;
     char delimiter = 0;
     std::string search;
-    fsm::Index at_index = 0;
+    std::optional<Moment> at = {};
     bool details = false;
     fsm::Kinds only = {};
     std::string lease = {};
@@ -93,6 +96,26 @@ struct ListVersions {
     ReadOptions read;
 
     using Answer = std::vector<fsm::PastValue>;
+};
+
+// The changes after one moment and up to another, newest first. Served::index is that of `until`.
+// It fails with Failure::too_old if one of them is before the history.
+struct ListChanges {
+    std::vector<std::string> prefixes = {};  // of their names
+    ReadOptions read = {};
+    std::optional<Moment> since = {};
+    std::optional<Moment> until = {};
+    std::optional<fsm::Cursor> after = {};  // Answer::next of the page before
+    std::string by = {};                    // the name of a token; empty: anybody
+    std::size_t limit = 100;
+    bool keys_only = false;
+
+    struct Answer {
+        std::vector<fsm::Event> changes;
+        std::optional<fsm::Cursor> next;         // there may be more
+        std::optional<fsm::TimedCursor> oldest;  // the page ends because the history does
+        std::size_t hidden = 0;                  // set by the service, see history_calls.h
+    };
 };
 
 // How much the values with a prefix take. The time hardly depends on their number.
@@ -209,6 +232,17 @@ struct CreateBackup {
     ReadOptions read;
 
     using Answer = std::shared_ptr<const Download>;  // not null
+};
+
+// The next records for a continuous backup. It fails with Failure::too_old, or with
+// Failure::conflict on a node without history on disk.
+struct ReadHistory {
+    fsm::Cursor after;
+    ReadOptions read;
+
+    struct Answer {
+        std::string message;  // a HistoryPart
+    };
 };
 
 struct ReadPiece {

@@ -38,7 +38,8 @@ using ReadRequest =
     std::variant<Probe, AskedPointer<Get>, AskedPointer<List>, AskedPointer<ListVersions>,
                  AskedPointer<GetUsage>, AskedPointer<Write>, AskedPointer<ConfirmTokens>,
                  AskedPointer<GetStatus>, AskedPointer<CreateBackup>, AskedPointer<ReadRanges>,
-                 AskedPointer<GetLease>, AskedPointer<ListLeases>, std::shared_ptr<StreamOpen>>;
+                 AskedPointer<GetLease>, AskedPointer<ListLeases>, AskedPointer<ListChanges>,
+                 AskedPointer<ReadHistory>, std::shared_ptr<StreamOpen>>;
 
 struct Read {
     ReadRequest request;

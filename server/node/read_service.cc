@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <functional>
-#include <set>
 #include <string_view>
 #include <type_traits>
 #include <utility>
@@ -11,6 +10,7 @@
 #include "fsm/list.h"
 #include "fsm/transaction.h"
 #include "server/base/duration.h"
+#include "server/node/past_reads.h"
 #include "server/node/stream_part.h"
 
 namespace cairn::server {
@@ -26,7 +26,7 @@ constexpr std::size_t looked_at_max = 5'000;
 // Counting a prefix, and one operation of a transaction, take as long as looking at so many.
 constexpr std::size_t usage_work = 100;
 constexpr std::size_t operation_work = 5;
-constexpr std::size_t reused_events_max = 4096;  // a large delete must not keep its memory
+constexpr std::size_t reserved_events_max = 256;  // for the next turn, which may be like the last
 // A stream that resumes waits this long for the leader before it opens without an answer.
 constexpr std::int64_t first_part_doubt_ns = 500 * ns_per_ms;
 constexpr std::int64_t later_part_doubt_ns = 3000 * ns_per_ms;
@@ -72,18 +72,20 @@ bool asks(const Read& read) {
 
 }  // namespace
 
-ReadService::ReadService(raft::Node& node, const fsm::StateMachine& state_machine, NodeView& view,
-                         Clock& clock, const ReadLimits& limits, Confirmed confirmed,
+ReadService::ReadService(raft::Node& node, const fsm::StateMachine& state_machine,
+                         HistoryReads& history, NodeView& view, Clock& clock,
+                         const ReadLimits& limits, Confirmed confirmed,
                          std::function<void()> request_turn)
     : node_(node),
       state_machine_(state_machine),
+      history_(history),
       view_(view),
       clock_(clock),
       limits_(limits),
       confirmed_(std::move(confirmed)),
       request_turn_(std::move(request_turn)),
       queue_(node, limits),
-      etcd_(state_machine, limits.range_bytes_max),
+      etcd_(state_machine, limits.range_bytes_max, &history),
       is_catching_up_(node.core().options().joined && node.core().log().last_index() == 0) {
     show_freshness();
 }
@@ -102,6 +104,9 @@ bool ReadService::is_in_doubt(const Read& read, fsm::Index given, fsm::Index min
 
 void ReadService::submit(AskedPointer<Get> get) {
     const Get& query = get->query;
+    if (query.at) {
+        return queue_past(std::move(get));
+    }
     Read read = read_of(std::move(get), raised_if_catching_up(query.read));
     if (query.wait_ms > 0) {
         // Not the time of the last turn, which would shorten the wait.
@@ -118,15 +123,22 @@ void ReadService::submit(AskedPointer<Get> get) {
 
 void ReadService::submit(AskedPointer<List> list) {
     const List& query = list->query;
-    if (query.at_index == 0) {
-        queue(read_of(std::move(list), raised_if_catching_up(query.read)));
-        return;
+    query.at ? queue_past(std::move(list))
+             : queue(read_of(std::move(list), raised_if_catching_up(query.read)));
+}
+
+template <class Query>
+void ReadService::queue_past(AskedPointer<Query> asked) {
+    const Query& query = asked->query;
+    const Moment at = query.at.value_or(Moment());
+    if (at.utc_ns) {
+        return queue(read_of(std::move(asked), raised_if_catching_up(query.read)));
     }
-    const std::int64_t deadline_ns = list->deadline_ns;
+    const std::int64_t deadline_ns = asked->deadline_ns;
     // The past is the same on every node.
-    Read read = read_of(std::move(list),
-                        {Consistency::local, std::max(query.read.min_index, query.at_index)});
-    if (is_in_doubt(read, query.at_index, query.read.min_index)) {
+    Read read =
+        read_of(std::move(asked), {Consistency::local, std::max(query.read.min_index, at.index)});
+    if (is_in_doubt(read, at.index, query.read.min_index)) {
         queue_in_doubt(std::move(read), now_ns_ + coming_index_wait_ns, deadline_ns);
     } else {
         queue(std::move(read));
@@ -139,6 +151,19 @@ void ReadService::submit(const AskedPointer<ListVersions>& list) {
 
 void ReadService::submit(const AskedPointer<GetUsage>& usage) {
     queue(read_of(usage, raised_if_catching_up(usage->query.read)));
+}
+
+void ReadService::submit(const AskedPointer<ListChanges>& list) {
+    queue(read_of(list, raised_if_catching_up(list->query.read)));
+}
+
+void ReadService::submit(AskedPointer<ReadHistory> read) {
+    if (history_.has_disk()) {
+        queue(read_of(read, raised_if_catching_up(read->query.read)));
+        return;
+    }
+    read->error = "This node runs with --history 0, so it can't serve a continuous backup.";
+    answer(read, Failure::conflict);
 }
 
 void ReadService::submit(const AskedPointer<Write>& transaction) {
@@ -306,6 +331,9 @@ void ReadService::serve(Probe /*probe*/, Read& /*read*/) {
 
 void ReadService::serve(AskedPointer<Get>& get, Read& read) {
     count_served(*get);
+    if (get->query.at) {
+        return history_.start(read_past(std::move(get)));
+    }
     get->answer.unchanged = !look_up(*get) && get->query.wait_ms != 0;
     if (!get->answer.unchanged || read.wait_until_ns <= now_ns_) {
         answer(get);
@@ -321,24 +349,19 @@ void ReadService::serve(AskedPointer<Get>& get, Read& read) {
 void ReadService::serve(AskedPointer<List>& list, Read& /*read*/) {
     count_served(*list);
     const List& query = list->query;
-    if (query.at_index > state_machine_.applied_index()) {  // of another cluster
-        list->answer.too_old = true;
-    } else {
-        list->answer = fsm::list(state_machine_, {.prefix = query.prefix,
-                                                  .after = query.after,
-                                                  .limit = query.limit,
-                                                  .delimiter = query.delimiter,
-                                                  .search = query.search,
-                                                  .at_index = query.at_index,
-                                                  .details = query.details,
-                                                  .only = query.only,
-                                                  .lease = query.lease});
-        list->served.now_utc_ns = query.details ? now_utc_ns() : 0;
-        looked_at_ += list->answer.work;
-        if (query.at_index != 0) {
-            list->served.index = query.at_index;
-        }
+    list->served.now_utc_ns = query.details ? now_utc_ns() : 0;
+    if (query.at) {
+        return history_.start(read_past(std::move(list)));
     }
+    list->answer = fsm::list(state_machine_, {.prefix = query.prefix,
+                                              .after = query.after,
+                                              .limit = query.limit,
+                                              .delimiter = query.delimiter,
+                                              .search = query.search,
+                                              .details = query.details,
+                                              .only = query.only,
+                                              .lease = query.lease});
+    looked_at_ += list->answer.work;
     answer(list);
 }
 
@@ -353,6 +376,16 @@ void ReadService::serve(AskedPointer<GetUsage>& usage, Read& /*read*/) {
     usage->answer = usage_of(state_machine_, usage->query.prefix);
     looked_at_ += usage_work;
     answer(usage);
+}
+
+void ReadService::serve(AskedPointer<ListChanges>& list, Read& /*read*/) {
+    count_served(*list);
+    history_.start(read_past(list));
+}
+
+void ReadService::serve(AskedPointer<ReadHistory>& asked, Read& /*read*/) {
+    asked->served.now_utc_ns = now_utc_ns();
+    history_.start(read_past(asked, view_.founding_id, confirmed_.on_backed_up));
 }
 
 void ReadService::serve(AskedPointer<Write>& transaction, Read& /*read*/) {
@@ -387,12 +420,17 @@ void ReadService::serve(AskedPointer<ListLeases>& list, Read& /*read*/) {
 
 void ReadService::serve(std::shared_ptr<StreamOpen>& open, Read& /*read*/) {
     open->founding_id = view_.founding_id;
-    looked_at_ +=
-        fill_stream_part(state_machine_, node_.core().configuration().inherited_index, *open);
     if (std::ranges::find(listeners_, open->channel) == listeners_.end()) {
         listeners_.push_back(open->channel);
     }
-    answer(open);
+    const fsm::Index inherited_index = node_.core().configuration().inherited_index;
+    if (const std::optional<std::size_t> work =
+            fill_stream_part(state_machine_, inherited_index, history_.has_disk(), *open)) {
+        looked_at_ += *work;
+        answer(open);
+    } else {
+        history_.start(read_past(open, inherited_index));
+    }
 }
 
 template <class Query>
@@ -424,68 +462,9 @@ void ReadService::count_served(const Request& request) {
     ++statistics_.served[static_cast<std::size_t>(request.served.consistency)];
 }
 
-// Fills in the current value; returns whether it is another than the client knows.
-bool ReadService::look_up(Asked<Get>& get) const {
-    Get::Answer& found = get.answer;
-    found.value = state_machine_.get(get.query.name);
-    if (get.query.details) {
-        found.notes = found.value ? state_machine_.notes_of(get.query.name, found.value->index)
-                                  : fsm::ValueNotes{};
-        found.tied_count = state_machine_.tied_count(get.query.name);
-        get.served.now_utc_ns = now_utc_ns();
-    }
-    get.served.index = state_machine_.applied_index();
-    get.served.utc_offset_ns = state_machine_.utc_offset_ns();
-    return (found.value ? found.value->index : 0) != get.query.known_index;
-}
-
-void ReadService::answer_changed(const std::vector<fsm::Event>& events) {
-    if (polls_.empty()) {
-        return;
-    }
-    std::set<std::string_view> names;
-    for (const fsm::Event& event : events) {
-        if (polls_.find(event.name) != polls_.end()) {
-            names.insert(event.name);
-        }
-    }
-    for (const std::string_view name : names) {
-        const auto [first, last] = polls_.equal_range(name, std::less<>());
-        answer_changed(first, last);
-    }
-}
-
-void ReadService::answer_changed(LongPolls::iterator first, LongPolls::iterator last) {
-    while (first != last) {
-        if (look_up(**first)) {
-            Poll poll = *first;
-            first = polls_.erase(first);
-            poll->answer.unchanged = false;
-            answer(poll);
-        } else {
-            ++first;
-        }
-    }
-}
-
-void ReadService::end_poll(Poll poll, Failure failure) {
-    poll->answer.unchanged = state_machine_.is_dropped() || !look_up(*poll);
-    answer(poll, failure);
-}
-
-void ReadService::end_wait(const EndWait& end) {
-    auto& polls = polls_.get<by_poll>();
-    if (const auto found = polls.find(end.poll); found != polls.end()) {
-        polls.erase(found);
-        end_poll(end.poll, end.failure);
-    } else if (Read* const read = queue_.find(end.poll)) {
-        read->wait_until_ns = 0;
-        read->deadline_ns = read->doubt_from_ns ? 0 : read->deadline_ns;
-    }
-}
-
 void ReadService::fail(Read& read, Failure failure) {
-    if (asks<Get, List, ListVersions, GetUsage, Write, ReadRanges, GetLease, ListLeases>(read)) {
+    if (asks<Get, List, ListVersions, ListChanges, GetUsage, Write, ReadRanges, GetLease,
+             ListLeases>(read)) {
         ++statistics_.failed;
     }
     with_request(read, [&](auto& request) {
@@ -507,27 +486,24 @@ void ReadService::finish(AskedPointer<CreateBackup>& backup, Failure failure) {
     confirmed_.backup(std::move(backup), failure);
 }
 
-void ReadService::publish(std::vector<fsm::Event>& events, std::int64_t now_ns) {
+std::shared_ptr<const std::vector<fsm::Event>> ReadService::publish(std::vector<fsm::Event>& events,
+                                                                    std::int64_t now_ns) {
     if (events.empty() &&
         (listeners_.empty() || now_ns - published_ns_ < quiet_publish_interval_ns)) {
-        return;
+        return nullptr;
     }
     published_ns_ = now_ns;
     answer_changed(events);
-    if (!listeners_.empty()) {
-        const auto batch = std::make_shared<EventBatch>();
-        batch->events = std::move(events);
-        batch->applied_index = state_machine_.applied_index();
-        batch->utc_offset_ns = state_machine_.utc_offset_ns();
-        batch->applied_ns = now_ns;
-        for (ReplyChannel* listener : listeners_) {
-            listener->published(batch);
-        }
+    const auto batch = std::make_shared<EventBatch>();
+    batch->events.swap(events);
+    batch->applied_index = state_machine_.applied_index();
+    batch->utc_offset_ns = state_machine_.utc_offset_ns();
+    batch->applied_ns = now_ns;
+    for (ReplyChannel* listener : listeners_) {
+        listener->published(batch);
     }
-    events.clear();
-    if (events.capacity() > reused_events_max) {
-        events.shrink_to_fit();
-    }
+    events.reserve(std::min(batch->events.size(), reserved_events_max));
+    return {batch, batch->events.empty() ? nullptr : &batch->events};
 }
 
 void ReadService::on_installed(fsm::Index last) {
@@ -553,24 +529,6 @@ void ReadService::sweep(std::int64_t now_ns, std::int64_t leaderless_ns) {
         }
     }
     sweep_polls();
-}
-
-void ReadService::sweep_polls() {
-    auto& polls = polls_.get<by_deadline>();
-    // Once is enough: while the node is cut off, only local polls are added.
-    const bool cuts = !std::exchange(has_cut_polls_, freshness_.is_cut_off()) && has_cut_polls_;
-    for (auto next = polls.begin(); next != polls.end();) {
-        const Poll poll = *next;
-        const bool is_local = poll->served.consistency == Consistency::local;
-        if (poll->deadline_ns <= now_ns_ || (cuts && !is_local)) {
-            next = polls.erase(next);
-            end_poll(poll, is_local || is_current() ? Failure::none : Failure::no_leader);
-        } else if (cuts) {
-            ++next;
-        } else {
-            return;
-        }
-    }
 }
 
 void ReadService::stop() {

@@ -28,6 +28,7 @@
 #include "server/node/backend.h"
 #include "server/node/etcd_reads.h"
 #include "server/node/freshness.h"
+#include "server/node/history_reads.h"
 #include "server/node/read_queue.h"
 
 namespace cairn::server {
@@ -39,16 +40,19 @@ class ReadService {
     struct Confirmed {
         std::function<void(AskedPointer<GetStatus>, Failure)> status;
         std::function<void(AskedPointer<CreateBackup>, Failure)> backup;
+        std::function<void()> on_backed_up;  // a continuous backup has got the newest changes
     };
 
-    ReadService(raft::Node& node, const fsm::StateMachine& state_machine, NodeView& view,
-                Clock& clock, const ReadLimits& limits, Confirmed confirmed,
+    ReadService(raft::Node& node, const fsm::StateMachine& state_machine, HistoryReads& history,
+                NodeView& view, Clock& clock, const ReadLimits& limits, Confirmed confirmed,
                 std::function<void()> request_turn);
 
     void submit(AskedPointer<Get> get);
     void submit(AskedPointer<List> list);
     void submit(const AskedPointer<ListVersions>& list);
     void submit(const AskedPointer<GetUsage>& usage);
+    void submit(const AskedPointer<ListChanges>& list);
+    void submit(AskedPointer<ReadHistory> read);
     // One with Write::only_reads.
     void submit(const AskedPointer<Write>& transaction);
     // `answered_index` is that of the latest write that this node has answered.
@@ -65,8 +69,10 @@ class ReadService {
     void start_turn(std::int64_t steady_ns);
     Gathering& gathering() { return queue_.gathering(); }
     void on_read(const raft::ReadState& read);
-    // Publishes the events of the entries that were applied, and clears them.
-    void publish(std::vector<fsm::Event>& events, std::int64_t now_ns);
+    // Publishes the events of the entries that were applied, and moves them to the result, which
+    // is null if there are none.
+    std::shared_ptr<const std::vector<fsm::Event>> publish(std::vector<fsm::Event>& events,
+                                                           std::int64_t now_ns);
     // A snapshot replaced the state as it was at entry `last`.
     void on_installed(fsm::Index last);
     void serve(std::int64_t now_ns);
@@ -78,6 +84,8 @@ class ReadService {
         std::uint64_t failed = 0;
     };
     const Statistics& statistics() const { return statistics_; }
+    // A range of the etcd API wants another turn.
+    bool has_ranges() const { return etcd_.wants_turn(); }
     std::size_t waiting() const { return queue_.waiting(); }
     const ReadLimits& limits() const { return limits_; }
 
@@ -102,6 +110,9 @@ class ReadService {
     ReadOptions raised_if_catching_up(ReadOptions options) const;
     bool is_in_doubt(const Read& read, fsm::Index given, fsm::Index min_index) const;
     void queue(Read read);
+    // For a Get or a List with `at`.
+    template <class Query>
+    void queue_past(AskedPointer<Query> asked);
     // Until the read's own deadline at the latest; then it is passed to give_up_doubt().
     void queue_in_doubt(Read read, std::int64_t from_ns, std::int64_t until_ns);
     void give_up_doubt(Read& read);
@@ -116,6 +127,8 @@ class ReadService {
     void serve(AskedPointer<List>& list, Read& read);
     void serve(AskedPointer<ListVersions>& list, Read& read);
     void serve(AskedPointer<GetUsage>& usage, Read& read);
+    void serve(AskedPointer<ListChanges>& list, Read& read);
+    void serve(AskedPointer<ReadHistory>& asked, Read& read);
     void serve(AskedPointer<Write>& transaction, Read& read);
     void serve(AskedPointer<ReadRanges>& ranges, Read& read);
     void serve(AskedPointer<GetLease>& get, Read& read);
@@ -139,6 +152,7 @@ class ReadService {
 
     raft::Node& node_;
     const fsm::StateMachine& state_machine_;
+    HistoryReads& history_;
     NodeView& view_;
     Clock& clock_;
     const ReadLimits limits_;

@@ -23,33 +23,6 @@ constexpr std::int64_t sweep_interval_ns = 20 * ns_per_ms;
 constexpr std::int64_t utc_tolerance_ns = 500 * ns_per_ms;
 // A clock command may get lost with its leader.
 constexpr std::int64_t clock_retry_ns = 1000 * ns_per_ms;
-constexpr std::string_view no_transactions_yet =
-    "Transactions and leases are not available yet: every member must run a version of Cairn that "
-    "supports them, and must have connected to the leader once.";
-constexpr std::string_view no_tokens_yet =
-    "Access tokens are not available yet: every member must run a version of Cairn that supports "
-    "them, and must have connected to the leader once.";
-constexpr std::string_view no_keep_expiry_yet =
-    "keep_expiry is not available yet: every member must run a version of Cairn that supports it, "
-    "and must have connected to the leader once.";
-constexpr std::string_view no_max_bytes_yet =
-    "max_bytes is not available yet: every member must run a version of Cairn that supports it, "
-    "and must have connected to the leader once.";
-constexpr std::string_view no_backup_access_yet =
-    "Tokens for backups are not available yet: every member must run a version of Cairn that "
-    "supports them, and must have connected to the leader once.";
-constexpr std::string_view no_revocation_yet =
-    "This token is in --admin-token-file, and members that run an earlier version of Cairn would "
-    "create it again. Upgrade all members first, or restart them with a new token in the file.";
-
-std::string_view not_available_before(fsm::Version needed) {
-    return needed >= fsm::etcd_version            ? no_etcd_yet
-           : needed == fsm::backup_access_version ? no_backup_access_yet
-           : needed == fsm::limits_version        ? no_max_bytes_yet
-           : needed == fsm::attributes_version    ? no_keep_expiry_yet
-           : needed == fsm::tokens_version        ? no_tokens_yet
-                                                  : no_transactions_yet;
-}
 
 }  // namespace
 
@@ -67,9 +40,13 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, raft::Storage& storag
       log_room_(node_.core(), transport, options.snapshots.log_memory_bytes_max),
       writes_(node_, transport, state_machine_, log_room_, options.writes,
               options.random_seed >> 2U),
-      reads_(node_, state_machine_, view, clock, options.reads,
+      history_keeper_(state_machine_, options.disk_history, clock, [this] { request_turn_(); }),
+      history_reads_(state_machine_, history_keeper_),
+      history_copier_(node_, transport, history_keeper_, history_reads_),
+      reads_(node_, state_machine_, history_reads_, view, clock, options.reads,
              {.status = std::bind_front(&Replica::answer_status, this),
-              .backup = std::bind_front(&Replica::open_backup, this)},
+              .backup = std::bind_front(&Replica::open_backup, this),
+              .on_backed_up = [this] { backups_.note_backed_up(); }},
              [this] { request_turn_(); }),
       snapshots_(node_, storage, state_machine_, runner, options.snapshots, options.cluster_id,
                  std::bind_front(&Replica::install, this), [this] { request_turn_(); }),
@@ -95,91 +72,13 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, raft::Storage& storag
     view_.node = node_.core().id();
     view_.cluster_id = options_.cluster_id;
     view_.founding_id = lineage_.founding_id();
+    snapshots_.preparation = {.begin = [this] { history_keeper_.seal(); },
+                              .is_running = [this] { return history_keeper_.is_sealing(); }};
     writes_.on_peers_write = options_.on_peers_write;
     if (options_.request_turn_in) {
         writes_.gathering().enable();
         reads_.gathering().enable();
     }
-}
-
-void Replica::submit(AnyRequest request, ReplyChannel& channel) {
-    request_turn_();
-    std::visit([&](auto& some) { admit(std::move(some), channel); }, request);
-}
-
-void Replica::admit(const EndWait& end, ReplyChannel& /*channel*/) {
-    reads_.end_wait(end);
-}
-
-template <class SomeRequest>
-void Replica::admit(std::shared_ptr<SomeRequest> request, ReplyChannel& channel) {
-    request->accept(channel, steady_ns_);
-    if constexpr (requires { request->query.read; }) {
-        request->served.consistency = request->query.read.consistency;
-    }
-    if (stopped_) {
-        answer(request, Failure::draining);
-    } else {
-        start(std::move(request));
-    }
-}
-
-template <class SomeRead>
-void Replica::start(std::shared_ptr<SomeRead> read) {
-    reads_.submit(std::move(read));
-}
-
-void Replica::start(AskedPointer<Write> write) {
-    const fsm::Version needed = write->query.needed_version;
-    if (write->query.only_reads) {
-        reads_.submit(write);
-    } else if (needed == 0) {
-        writes_.submit(std::move(write), steady_ns_);
-    } else if (needed == fsm::tokens_version && revokes_operator_token(write->query)) {
-        versions_.submit(std::move(write), fsm::strict_access_version, no_revocation_yet,
-                         steady_ns_);
-    } else {
-        versions_.submit(std::move(write), needed, not_available_before(needed), steady_ns_);
-    }
-}
-
-void Replica::start(const AskedPointer<GetStatus>& asked) {
-    if (can_write() && lineage_.refusal().empty() && !state_machine_.is_dropped()) {
-        reads_.submit(asked);
-    } else {
-        // Not ready, whatever the leader says; it may be unreachable.
-        answer_status(asked, Failure::none);
-    }
-}
-
-void Replica::start(AskedPointer<GetMetrics> asked) {
-    asked->served.index = state_machine_.applied_index();
-    options_.on_metrics(std::move(asked));
-}
-
-void Replica::start(AskedPointer<ChangeMember> asked) {
-    membership_.submit(std::move(asked));
-}
-
-void Replica::start(const AskedPointer<TakeSnapshot>& asked) {
-    snapshot_requests_.push_back(asked);
-    snapshots_.take([this, asked](raft::Index index, const std::string& error) {
-        const auto found = std::ranges::find(snapshot_requests_, asked);
-        if (found != snapshot_requests_.end()) {  // else it timed out
-            asked->answer.index = index;
-            asked->error = error;
-            answer(*found, error.empty() ? Failure::none : Failure::disk_error);
-            snapshot_requests_.erase(found);
-        }
-    });
-}
-
-void Replica::start(AskedPointer<ReadPiece> asked) {
-    backups_.read(std::move(asked), steady_ns_);
-}
-
-void Replica::start(const AskedPointer<ReadRanges>& asked) {
-    reads_.submit(asked, writes_.answered_index());
 }
 
 void Replica::turn() {
@@ -191,11 +90,14 @@ void Replica::turn() {
     // Not the turn's time: a lease is valid only for reads that came before.
     reads_.start_turn(clock_.steady_ns());
     applied_ = 0;
-    const bool more = node_.process(!state_machine_.is_dropped() && log_room_.may_apply());
+    const bool more = node_.process(!state_machine_.is_dropped() && log_room_.may_apply() &&
+                                    history_keeper_.may_apply());
     if (apply_began_ns_ != 0) {
         statistics_.apply.observe(clock_.steady_ns() - std::exchange(apply_began_ns_, 0));
     }
-    reads_.publish(events_, steady_ns_);
+    history_keeper_.append(reads_.publish(events_, steady_ns_));
+    history_keeper_.turn(steady_ns_, node_.core().configuration().inherited_index,
+                         storage_.is_full());
     disk_.turn();
     snapshots_.turn(steady_ns_);
     lineage_.turn(state_machine_.version(), steady_ns_);
@@ -204,7 +106,7 @@ void Replica::turn() {
         request_turn_();
     }
     view_.founding_id.store(lineage_.founding_id(), std::memory_order_relaxed);
-    reads_.serve(steady_ns_);
+    serve_reads();
     backups_.turn(steady_ns_);
     finish_transfers();
     expire_snapshot_requests();
@@ -228,6 +130,14 @@ void Replica::turn() {
     if (membership_.removed() && !removal_told_) {
         removal_told_ = true;
         options_.on_removed();
+    }
+}
+
+void Replica::serve_reads() {
+    history_copier_.turn(state_machine_.version(), steady_ns_);
+    reads_.serve(steady_ns_);
+    if (history_reads_.turn(steady_ns_, history_copier_.is_copying()) || reads_.has_ranges()) {
+        request_turn_();
     }
 }
 
@@ -371,11 +281,12 @@ bool Replica::on_committed(const raft::Entry& entry) {
     }
     const bool command = entry.kind == raft::EntryKind::command;
     const std::size_t events_before = events_.size();
-    const bool has_leapt = entry.index > state_machine_.applied_index() + 1;
-    const fsm::Output output = apply_entry(entry, state_machine_, events_);
-    if (has_leapt) {
-        state_machine_.forget_history();  // cursors from below the leap are another cluster's
+    if (entry.index > state_machine_.applied_index() + 1) {
+        state_machine_.leap_to(entry.index);
+        history_keeper_.skip_to(entry.index - 1, 0);
     }
+    const fsm::Output output = apply_entry(entry, state_machine_, events_);
+    history_keeper_.on_applied(entry.payload.view());
     note_version();
     note_tokens();
     if (command && output.kind == fsm::Output::Kind::none && entry.term == node_.core().term()) {
@@ -421,6 +332,7 @@ void Replica::install(std::optional<fsm::StateMachine> state, const std::string&
     state_machine_ = std::move(*state);
     adopt_state();
     note_tokens();
+    history_keeper_.skip_to(state_machine_.applied_index(), state_machine_.utc_ns());
     reads_.on_installed(last);
     writes_.on_installed(state_machine_.applied_index());
 }
@@ -488,10 +400,15 @@ void Replica::on_application(raft::NodeId from, std::string_view bytes) {
         disks_.on_report(from, note_.disk().state(), steady_ns_);
     } else if (note_.has_busy()) {
         busy_.on_report(from, clock_.steady_ns());
+    } else if (note_.has_history_request() && !stopped_) {
+        history_copier_.on_request(from, note_.history_request(), steady_ns_);
+    } else if (note_.has_history_part()) {
+        history_copier_.on_part(from, std::move(*note_.mutable_history_part()));
     }
 }
 
 void Replica::on_receiving(raft::NodeId peer, bool entries) {
+    history_copier_.on_receiving(peer);
     if (node_.on_receiving(peer, entries, clock_.steady_ns())) {
         request_turn_();
     }
@@ -501,6 +418,7 @@ void Replica::on_peer_connected(raft::NodeId peer) {
     node_.on_peer_connected(peer);
     limits_.tell(peer);
     disks_.on_connected(peer);
+    history_copier_.on_connected(peer);
     note_addresses();
     request_turn_();
 }
@@ -508,6 +426,7 @@ void Replica::on_peer_connected(raft::NodeId peer) {
 void Replica::on_peer_disconnected(raft::NodeId peer) {
     node_.on_peer_disconnected(peer);
     busy_.on_disconnected(peer);
+    history_copier_.on_disconnected(peer);
     writes_.on_peer_disconnected(peer);
     request_turn_();
 }
@@ -522,63 +441,12 @@ void Replica::on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id) {
     request_turn_();
 }
 
-void Replica::open_backup(AskedPointer<CreateBackup> asked, Failure failure) {
-    if (failure == Failure::none) {
-        backups_.open(std::move(asked), state_machine_.applied_index());
-    } else {
-        answer(asked, failure);
-    }
-}
-
-void Replica::answer_status(AskedPointer<GetStatus> asked, Failure failure) {
-    asked->served.index = state_machine_.applied_index();
-    asked->served.revision = state_machine_.revision();
-    ClusterStatus& status = asked->answer = cluster_status();
-    const bool linearizable = asked->served.consistency != Consistency::local;
-    // A confirmed read proves that the cluster works; otherwise it's what this node believes.
-    status.ready = failure == Failure::none && can_write() && (linearizable || status.ready) &&
-                   visible_tokens_;
-    if (std::string refusal = lineage_.refusal(); !refusal.empty()) {
-        status.ready = false;
-        status.not_ready_reason = std::move(refusal);
-    } else if (state_machine_.is_dropped()) {
-        status.ready = false;
-        status.not_ready_reason = "This node is loading a snapshot.";
-    } else if (failure == Failure::timeout) {
-        status.not_ready_reason = "The leader didn't respond in time.";
-    } else if (failure == Failure::no_leader) {
-        status.not_ready_reason = "There is no leader, or it can't be reached.";
-    } else if (!can_write()) {
-        status.not_ready_reason = disk_.is_stalled() ? "The disk is stalled." : "The disk is full.";
-    } else if (!visible_tokens_ && is_operator_token_revoked()) {
-        status.not_ready_reason =
-            "The token in --admin-token-file was revoked, and this node knows no other. Write a "
-            "new token into the file and restart this node.";
-    } else if (!visible_tokens_) {
-        status.not_ready_reason = "This node doesn't know the cluster's access tokens yet.";
-    } else if (status.ready && versions_.is_about_to_begin()) {
-        status.ready = false;
-        status.not_ready_reason = "The new cluster is setting its limits.";
-    }
-    // "Not ready" is a valid answer to this question.
-    const bool answered = failure == Failure::timeout || failure == Failure::no_leader;
-    answer(asked, answered ? Failure::none : failure);
-}
-
-void Replica::expire_snapshot_requests() {
-    std::erase_if(snapshot_requests_, [this](AskedPointer<TakeSnapshot>& asked) {
-        if (steady_ns_ >= asked->deadline_ns) {
-            answer(asked, Failure::unknown);
-        }
-        return asked == nullptr;
-    });
-}
-
 void Replica::stop() {
     stopped_ = true;
     writes_.fail_all();
     membership_.stop();
     versions_.stop();
+    history_reads_.stop();
     reads_.stop();
     backups_.stop();
     for (Transfer& transfer : std::exchange(transfers_, {})) {

@@ -27,6 +27,7 @@
 #include "server/node/backup_service.h"
 #include "server/node/busy_members.h"
 #include "server/node/disk_monitor.h"
+#include "server/node/history_copier.h"
 #include "server/node/lineage.h"
 #include "server/node/link_probe.h"
 #include "server/node/log_room.h"
@@ -49,6 +50,7 @@ struct ReplicaOptions {
     ReadLimits reads;
     std::optional<fsm::Limits> limits;  // what this node has memory for; none only in tests
     fsm::HistoryOptions history;
+    DiskHistoryOptions disk_history;
     SnapshotLimits snapshots;
     BackupLimits backups;
     // Limit for the log entries of one turn: an entry counts 1, an event 1, and every 4 KiB of its
@@ -130,6 +132,9 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     // that many, there may be more.
     std::shared_ptr<EventBatch> events_after(const fsm::Cursor& place,
                                              std::size_t events_max) const;
+    const HistoryKeeper& disk_history() const { return history_keeper_; }
+    const HistoryReads& history_reads() const { return history_reads_; }
+    const BackupService& backups() const { return backups_; }
     const WriteQueue& writes() const { return writes_; }
     const ReadService& reads() const { return reads_; }
     const SnapshotService& snapshots() const { return snapshots_; }
@@ -195,6 +200,7 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     void expire_snapshot_requests();
 
     void request_next_turn(bool has_more);
+    void serve_reads();
     void maybe_propose_clock();
     bool may_propose() const;
     void prefetch_from(raft::Index first);
@@ -229,6 +235,9 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     raft::Node node_;
     LogRoom log_room_;
     WriteQueue writes_;
+    HistoryKeeper history_keeper_;
+    HistoryReads history_reads_;
+    HistoryCopier history_copier_;
     ReadService reads_;
     SnapshotService snapshots_;
     BackupService backups_;

@@ -28,6 +28,7 @@ SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage,
       install_(std::move(install)),
       request_turn_(std::move(request_turn)),
       last_index_(std::min(node.core().log().base().index, state_machine.applied_index())),
+      forgotten_index_(state_machine.forgotten_index()),
       trimmer_(node, storage, limits, last_index_) {}
 
 void SnapshotService::turn(std::int64_t now_ns) {
@@ -72,7 +73,8 @@ void SnapshotService::maybe_begin() {
     const bool has_members = !node_.core().configurations().at(applied).voters.empty();
     // Only a success shows that the disk works again.
     const bool due =
-        has_members && (!waiting_.empty() || is_damaged_ || has_failed_ || is_log_long());
+        has_members && (!waiting_.empty() || is_damaged_ || has_failed_ || is_log_long() ||
+                        state_machine_.forgotten_index() > forgotten_index_);
     // The log of a restored cluster may begin after the state until its first entry is applied.
     const bool is_possible = applied >= last_index_ + (is_damaged_ || has_failed_ ? 0 : 1) &&
                              applied >= std::max<raft::Index>(node_.core().log().base().index, 1);
@@ -113,6 +115,9 @@ void SnapshotService::begin() {
         taking_ = nullptr;  // the next turn tries again
         return;
     }
+    taking->forgets =
+        std::exchange(forgotten_index_, state_machine_.forgotten_index()) < forgotten_index_;
+    preparation.begin();
     state_machine_.begin_snapshot();
 }
 
@@ -157,7 +162,10 @@ void SnapshotService::write_slices() {
         finish_taking(taking_->error);
         return;
     }
-    if (taking_->read_all || taking_->unwritten_bytes > limits_.unwritten_bytes_max) {
+    if (taking_->read_all) {
+        return commit();
+    }
+    if (taking_->unwritten_bytes > limits_.unwritten_bytes_max) {
         return;  // a job that ends requests another turn
     }
     auto slice = std::make_shared<std::string>();
@@ -172,16 +180,10 @@ void SnapshotService::write_slices() {
     taking->unwritten_bytes += bytes;
     taking->bytes += bytes;
     const bool queued = run_taking(
-        [slice, more](raft::SnapshotStore& store) {
-            const boost::system::error_code error = store.writer().append(*slice).error();
-            return error || more ? error : store.writer().commit().error();
-        },
-        [this, taking, bytes, more] {
+        [slice](raft::SnapshotStore& store) { return store.writer().append(*slice).error(); },
+        [this, taking, bytes] {
             taking->unwritten_bytes -= bytes;
             ++written_slices_;
-            if (!more && !taking->abandoned) {
-                finish_taking(taking->error);
-            }
             request_turn_();
         });
     if (!queued) {
@@ -191,7 +193,28 @@ void SnapshotService::write_slices() {
     } else {
         taking->read_all = true;
         state_machine_.end_snapshot();
+        commit();
     }
+}
+
+void SnapshotService::commit() {
+    const std::shared_ptr<Taking> taking = taking_;
+    if (taking->is_committing || preparation.is_running()) {
+        return;
+    }
+    taking->is_committing = run_taking(
+        [forgets = taking->forgets](raft::SnapshotStore& store) {
+            const boost::system::error_code error = store.writer().commit().error();
+            if (!error && forgets) {
+                store.delete_older();
+            }
+            return error;
+        },
+        [this, taking] {
+            if (!taking->abandoned) {
+                finish_taking(taking->error);
+            }
+        });
 }
 
 void SnapshotService::finish_taking(const std::string& error) {
@@ -538,40 +561,6 @@ void SnapshotService::start_loading() {
             install_(std::move(loading->state), loading->failure.text);
             request_turn_();
         });
-}
-
-std::optional<fsm::StateMachine> load_state_machine(raft::SnapshotStore& store,
-                                                    fsm::LoadFailure& failure) {
-    raft::SnapshotFailure unreadable;
-    const std::unique_ptr<raft::SnapshotReader> reader = store.open_latest(unreadable);
-    if (!reader) {
-        failure = {unreadable.detail};
-        return std::nullopt;
-    }
-    return load_state_machine(*reader, failure);
-}
-
-std::optional<fsm::StateMachine> load_state_machine(raft::SnapshotReader& reader,
-                                                    fsm::LoadFailure& failure) {
-    constexpr std::size_t piece_bytes = 1U << 20;
-    fsm::SnapshotLoader loader;
-    std::string piece;
-    for (std::uint64_t offset = 0; offset < reader.content_bytes(); offset += piece.size()) {
-        if (const auto read = reader.read(offset, piece_bytes, piece); !read) {
-            failure = {reader.damage().empty() ? read.error().message() : reader.damage()};
-            return std::nullopt;
-        }
-        if (!loader.feed(piece)) {
-            break;
-        }
-    }
-    std::optional<fsm::StateMachine> state = loader.finish(failure);
-    if (state && state->applied_index() != reader.meta().last_included_index) {
-        failure = {"the content is from index " + std::to_string(state->applied_index()) +
-                   ", not from index " + std::to_string(reader.meta().last_included_index)};
-        return std::nullopt;
-    }
-    return state;
 }
 
 }  // namespace cairn::server

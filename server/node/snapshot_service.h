@@ -57,6 +57,14 @@ class SnapshotService {
                     SnapshotRunner& runner, const SnapshotLimits& limits, std::uint64_t cluster_id,
                     Install install, std::function<void()> request_turn);
 
+    // What has to be durable before a snapshot lets the log go. `begin` is called when a snapshot
+    // begins, which is then not finished while `is_running`.
+    struct Preparation {
+        std::function<void()> begin = [] {};
+        std::function<bool()> is_running = [] { return false; };
+    };
+    Preparation preparation;
+
     // After the turn's entries have been applied.
     void turn(std::int64_t now_ns);
     // Takes a snapshot now. `done` gets its index, or 0 and an error. There is no timeout.
@@ -100,6 +108,8 @@ class SnapshotService {
         std::size_t unwritten_bytes = 0;
         std::string error;
         bool read_all = false;
+        bool is_committing = false;
+        bool forgets = false;  // it is the first after the past was forgotten
         bool abandoned = false;
         std::string job_error;  // used by jobs only: the first error
     };
@@ -141,6 +151,7 @@ class SnapshotService {
     void begin();
     void answer_waiting(raft::Index index, const std::string& error);
     void write_slices();
+    void commit();
     void finish_taking(const std::string& error);
     void note_written(raft::Index index);
     std::shared_ptr<Taking> end_taking();
@@ -170,6 +181,7 @@ class SnapshotService {
     std::int64_t now_ns_ = 0;
     std::int64_t retry_at_ns_ = 0;
     raft::Index last_index_ = 0;  // of the newest snapshot on disk
+    fsm::Index forgotten_index_;  // of the state when the last one began
     bool is_damaged_ = false;     // that one
     bool has_failed_ = false;     // the last one that was taken
     std::int64_t receiving_fails_until_ns_ = 0;

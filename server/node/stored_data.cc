@@ -90,6 +90,40 @@ OpenResult restore_log(const raft::DataDirectory& directory, raft::WalGroupState
 
 }  // namespace
 
+std::optional<fsm::StateMachine> load_state_machine(raft::SnapshotStore& store,
+                                                    fsm::LoadFailure& failure) {
+    raft::SnapshotFailure unreadable;
+    const std::unique_ptr<raft::SnapshotReader> reader = store.open_latest(unreadable);
+    if (!reader) {
+        failure = {unreadable.detail};
+        return std::nullopt;
+    }
+    return load_state_machine(*reader, failure);
+}
+
+std::optional<fsm::StateMachine> load_state_machine(raft::SnapshotReader& reader,
+                                                    fsm::LoadFailure& failure) {
+    constexpr std::size_t piece_bytes = 1U << 20;
+    fsm::SnapshotLoader loader;
+    std::string piece;
+    for (std::uint64_t offset = 0; offset < reader.content_bytes(); offset += piece.size()) {
+        if (const auto read = reader.read(offset, piece_bytes, piece); !read) {
+            failure = {reader.damage().empty() ? read.error().message() : reader.damage()};
+            return std::nullopt;
+        }
+        if (!loader.feed(piece)) {
+            break;
+        }
+    }
+    std::optional<fsm::StateMachine> state = loader.finish(failure);
+    if (state && state->applied_index() != reader.meta().last_included_index) {
+        failure = {"the content is from index " + std::to_string(state->applied_index()) +
+                   ", not from index " + std::to_string(reader.meta().last_included_index)};
+        return std::nullopt;
+    }
+    return state;
+}
+
 std::optional<OpenFailure> open_stored_data(raft::DataDirectory& directory,
                                             const StorageOptions& options, StoredData& data) {
     if (const raft::IoResult<bool> lost = directory.is_log_gone(); !lost || *lost) {

@@ -12,10 +12,20 @@ namespace {
 
 constexpr std::size_t passed_events_max = 100'000;  // for one part
 
+bool is_known_unchanged(const fsm::StateMachine& state_machine, fsm::Index inherited_index,
+                        const StreamOpen& open) {
+    const std::optional<fsm::Value> value =
+        open.prefix || !open.after_index ? std::nullopt : state_machine.get(open.name);
+    return value && value->index > inherited_index &&
+           is_unchanged_since(*value, {open.after_index.value_or(0), open.after_position},
+                              open.applied_index);
+}
+
 }  // namespace
 
-std::size_t fill_stream_part(const fsm::StateMachine& state_machine, fsm::Index inherited_index,
-                             StreamOpen& open) {
+std::optional<std::size_t> fill_stream_part(const fsm::StateMachine& state_machine,
+                                            fsm::Index inherited_index, bool has_disk,
+                                            StreamOpen& open) {
     std::size_t work = 0;
     open.applied_index = state_machine.applied_index();
     open.utc_offset_ns = state_machine.utc_offset_ns();
@@ -33,6 +43,10 @@ std::size_t fill_stream_part(const fsm::StateMachine& state_machine, fsm::Index 
         const std::optional<fsm::Cursor> until = history.place_after(place, passed_events_max);
         open.gap = !history.replay(place.index, place.position, open.name, open.prefix, open.replay,
                                    open.items_max, until.value_or(fsm::Cursor{UINT64_MAX}));
+        if (open.gap && has_disk && !is_known_unchanged(state_machine, inherited_index, open)) {
+            open.gap = false;
+            return std::nullopt;
+        }
         open.replayed_to = open.gap || open.replay.size() >= open.items_max ? std::nullopt : until;
         // Passing over an event takes a tenth of the time for a value.
         work += open.replay.size() + std::min(history.size_after(place), passed_events_max) / 10;
@@ -48,11 +62,7 @@ std::size_t fill_stream_part(const fsm::StateMachine& state_machine, fsm::Index 
             state_machine, {.prefix = open.name, .after = *open.listed, .limit = open.items_max});
         work += open.present.work;
     } else if (const std::optional<fsm::Value> value = state_machine.get(open.name)) {
-        if (open.gap && open.after_index) {
-            open.gap = value->index <= inherited_index ||
-                       !is_unchanged_since(*value, {*open.after_index, open.after_position},
-                                           open.applied_index);
-        }
+        open.gap = open.gap && !is_known_unchanged(state_machine, inherited_index, open);
         if (open.gap || !open.after_index) {
             open.present.items.push_back({open.name, *value});
         }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 
 #include "fsm/state_machine.h"
 #include "server/node/backend.h"
@@ -9,9 +10,11 @@
 namespace cairn::server {
 
 // Fills in the answer, but for its founding_id, which is set. `inherited_index` is that of the
-// cluster's configuration. Returns its work, in units of the time for one value.
-std::size_t fill_stream_part(const fsm::StateMachine& state_machine, fsm::Index inherited_index,
-                             StreamOpen& open);
+// cluster's configuration. Returns its work, in units of the time for one value. With `has_disk`
+// it returns none instead of a gap, if the history on disk may have the events.
+std::optional<std::size_t> fill_stream_part(const fsm::StateMachine& state_machine,
+                                            fsm::Index inherited_index, bool has_disk,
+                                            StreamOpen& open);
 
 // Whether a value certainly didn't change after `cursor`, although the history no longer reaches
 // back to it. False if the cursor may be of another cluster with the same past (new_cluster.h).

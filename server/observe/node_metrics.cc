@@ -115,6 +115,25 @@ void add_request_metrics(const Replica& replica, MetricsBuilder& out) {
     out.counter("cairn_failed_reads_total", "Failed reads of values and lists.", reads.failed);
 }
 
+void add_history_metrics(const Replica& replica, MetricsBuilder& out) {
+    const auto seconds = [](std::optional<std::int64_t> ns) {
+        return ns ? std::optional(static_cast<std::uint64_t>(*ns / 1'000'000'000)) : std::nullopt;
+    };
+    out.gauge("cairn_history_events", "Past changes in memory.", replica.history().size());
+    out.gauge("cairn_history_bytes", "Size of the past changes in memory.",
+              replica.history().bytes());
+    out.gauge("cairn_history_disk_bytes", "Size of the history on disk.",
+              replica.disk_history().status().bytes);
+    const std::int64_t oldest_ns = replica.history_reads().oldest().time_ns;
+    out.gauge("cairn_history_oldest_timestamp_seconds",
+              "Time of the oldest moment that this node can read; missing if it isn't known.");
+    out.add(seconds(oldest_ns > 0 ? std::optional(oldest_ns) : std::nullopt), {});
+    out.gauge("cairn_backup_age_seconds",
+              "Time since this node last sent a whole backup, or brought a continuous one up to "
+              "date; missing if it hasn't since its start.");
+    out.add(seconds(replica.backups().age_ns()), {});
+}
+
 void add_state_metrics(const Replica& replica, MetricsBuilder& out) {
     const fsm::StateMachine& state = replica.state_machine();
     const SnapshotService::Statistics& snapshots = replica.snapshots().statistics();
@@ -131,10 +150,7 @@ void add_state_metrics(const Replica& replica, MetricsBuilder& out) {
               state.kept().outcomes().size());
     out.gauge("cairn_idempotency_bytes", "Memory used by the outcomes of idempotency keys.",
               state.kept().bytes());
-    out.gauge("cairn_history_events", "Past changes kept for streams that resume.",
-              replica.history().size());
-    out.gauge("cairn_history_bytes", "Size of the past changes kept for streams that resume.",
-              replica.history().bytes());
+    add_history_metrics(replica, out);
     out.counter("cairn_snapshots_taken_total", "Snapshots taken by this node.", snapshots.taken);
     out.counter("cairn_snapshots_failed_total",
                 "Snapshots that this node failed to take or install.", snapshots.failed);

@@ -114,7 +114,7 @@ class App {
     void gateway_drained();
 
     const ServeOptions& options_;
-    const MemoryPlan plan_ = plan_memory(usable_memory_bytes(), options_.etcd.has_value());
+    const MemoryPlan plan_ = plan_memory(usable_memory_bytes());
     ClientLimits limits_ = plan_client_limits(options_, plan_);
     NodeSecurity security_;
     NodeData node_data_;

@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 
-MemoryPlan plan_memory(std::uint64_t memory_bytes, bool keeps_minutes) {
+MemoryPlan plan_memory(std::uint64_t memory_bytes) {
     constexpr std::uint64_t mib = std::uint64_t{1} << 20U;
     const std::uint64_t part_bytes = memory_bytes / 32;
     MemoryPlan plan{.memory_bytes = memory_bytes,
@@ -24,11 +24,6 @@ MemoryPlan plan_memory(std::uint64_t memory_bytes, bool keeps_minutes) {
              .outcomes_max = part_bytes / fsm::outcome_overhead_bytes,
              .outcome_bytes_max = part_bytes});
     plan.history.bytes_max = std::min<std::uint64_t>(plan.history.bytes_max, part_bytes);
-    if (keeps_minutes) {
-        plan.history.recent_ns = std::int64_t{300} * 1'000'000'000;
-        plan.history.recent_events_max = 1'000'000;  // a list in the past looks at all in one turn
-        plan.history.recent_bytes_max = std::min(std::uint64_t{1} << 30U, part_bytes);
-    }
     return plan;
 }
 

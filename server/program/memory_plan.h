@@ -23,8 +23,6 @@ struct MemoryPlan {
     std::uint64_t holes_bytes = 0;    // between values, before they are packed (heap_compactor.h)
 };
 
-// `keeps_minutes`: the history reaches back five minutes as far as its part allows, as Kubernetes
-// expects of the etcd API.
-MemoryPlan plan_memory(std::uint64_t memory_bytes, bool keeps_minutes = false);
+MemoryPlan plan_memory(std::uint64_t memory_bytes);
 
 }  // namespace cairn::server

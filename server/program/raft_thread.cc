@@ -6,6 +6,7 @@
 #include <utility>
 
 #include <boost/asio/post.hpp>
+#include <pthread.h>
 #include <spdlog/spdlog.h>
 
 #include "server/connections/http/request_trace.h"
@@ -105,6 +106,7 @@ RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
     options_.replica.lineage.save_committed = [this](const raft::CommittedEntry& committed) {
         runner_->run([this, committed](raft::SnapshotStore&) { save_committed(committed); }, [] {});
     };
+    start_history(options_.replica.disk_history);
     options_.replica.disk.directory = &directory;
     options_.replica.disk.was_damaged_at_start = data.was_damaged;
     options_.replica.disk.on_lost = raft::DiskThread::end_process;
@@ -132,9 +134,24 @@ RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
 RaftThread::~RaftThread() {
     stop();
     metrics_.stop();
+    history_thread_.stop();
+    history_thread_.join();
     runner_->stop();
     disk_->stop();
     save_committed(replica_->lineage().committed());
+}
+
+void RaftThread::start_history(DiskHistoryOptions& history) {
+    history.archive.file.files = &directory_.files();
+    history.archive.file.directory = directory_.path() + "/history";
+    history.archive.file.disk_id = options_.core.disk_id;
+    boost::asio::post(history_thread_, [] { pthread_setname_np(pthread_self(), "cairn-history"); });
+    history.run = [this](std::function<void()> work, std::function<void()> done) {
+        boost::asio::post(history_thread_, [this, work = std::move(work), done = std::move(done)] {
+            work();
+            boost::asio::post(context_, done);
+        });
+    };
 }
 
 // On the snapshot thread, or after its end.

@@ -12,6 +12,7 @@
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/steady_timer.hpp>
+#include <boost/asio/thread_pool.hpp>
 
 #include "raft/disk/data_directory.h"
 #include "raft/disk/disk_thread.h"
@@ -57,6 +58,7 @@ class RaftThread {
     class Relay;
     class Runner;
 
+    void start_history(DiskHistoryOptions& history);
     void save_committed(const raft::CommittedEntry& committed);
     void make_metrics(AskedPointer<GetMetrics> asked);
     void request_turn();
@@ -75,6 +77,7 @@ class RaftThread {
     std::unique_ptr<raft::TcpTransport> transport_;
     std::unique_ptr<raft::DiskThread> disk_;
     std::unique_ptr<Runner> runner_;
+    boost::asio::thread_pool history_thread_{1};
     MetricsThread metrics_;
     std::unique_ptr<Replica> replica_;
     // How late the ticks were because the thread was busy.

@@ -1,6 +1,7 @@
 #include "server/program/replication_limits.h"
 
 #include <algorithm>
+#include <filesystem>
 
 #include "fsm/types.h"
 
@@ -39,6 +40,18 @@ void fit_transit(std::uint64_t transit_bytes, std::uint64_t value_bytes_max,
         std::max(raft.transport.outbox_bytes_max, 4 * value_bytes_max);
 }
 
+void fit_history(const ServeOptions& options, const MemoryPlan& plan, DiskHistoryOptions& history) {
+    std::error_code unknown;
+    const std::uint64_t disk_bytes = std::filesystem::space(options.data_dir, unknown).capacity;
+    history.archive.keep_ns = options.history_ns;
+    history.archive.bytes_max = options.history_bytes.value_or(
+        std::min(std::uint64_t{4} << 30U, disk_bytes == 0 ? UINT64_MAX : disk_bytes / 10));
+    history.archive.file.sync = !options.unsafe_no_fsync;
+    lower(history.backlog_bytes_max, plan.transit_bytes / 4);
+    // Two more segments of the log.
+    history.log_bytes = 2 * std::max(raft::WalOptions().segment_bytes, 4 * options.max_value_bytes);
+}
+
 }  // namespace
 
 void set_replication_limits(const ServeOptions& options, const MemoryPlan& plan,
@@ -53,6 +66,7 @@ void set_replication_limits(const ServeOptions& options, const MemoryPlan& plan,
     // Not max_value_bytes: other nodes, or the log, can have larger values.
     raft.transport.frame_bytes_max = 2 * fsm::value_bytes_max + (std::uint64_t{1} << 20U);
     fit_log(plan.log_bytes, raft);
+    fit_history(options, plan, raft.replica.disk_history);
     fit_transit(plan.transit_bytes, options.max_value_bytes, raft);
 }
 

@@ -70,6 +70,7 @@ struct Context {
     AnswerRoom room;
 
     Receipt receipt;
+    std::optional<User> following;       // has a line in the audit log for its continuous backup
     std::shared_ptr<Caller> subscriber;  // the service's copy of the caller, for subscriptions
     NodeWait* wait = nullptr;            // the service's, while the node works on the call
 };

@@ -44,6 +44,14 @@ bool CatchUp::starts_with_part_of_entry() const {
            unsent().front().cursor.index > last_whole_entry(*end_.seen);
 }
 
+std::size_t CatchUp::large_entry_bytes_max() const {
+    return owner_.hub_->pool_.limits().events_bytes_max / 2;
+}
+
+bool CatchUp::has_too_large_entry() const {
+    return has_large_entry_ && bytes_ > large_entry_bytes_max();
+}
+
 bool CatchUp::wants_part() const {
     return !is_complete_ && !question_ && !charge_.is_waiting() &&
            (unsent().empty() || starts_with_part_of_entry());
@@ -56,9 +64,9 @@ void CatchUp::ask() {
         drop();
         has_large_entry_ = fills_a_part;
     }
-    // The history is smaller than the room for a large entry. A new stream has nothing to get.
+    // A new stream has nothing to get.
     const StreamHub& hub = *owner_.hub_;
-    const std::size_t bytes = has_large_entry_           ? hub.pool_.limits().events_bytes_max / 2
+    const std::size_t bytes = has_large_entry_           ? large_entry_bytes_max()
                               : end_.seen || end_.listed ? hub.limits_.part_bytes_max
                                                          : 0;
     const auto on_done = [this, bytes] {
@@ -80,6 +88,8 @@ void CatchUp::submit() {
     question_->is_first = owner_.state() == Subscription::State::opening;
     question_->is_local = request.parameters.is_local;
     question_->items_max = owner_.hub_->limits_.part_items_max;
+    question_->bytes_max = owner_.hub_->limits_.part_bytes_max;
+    question_->needs_ended_values = request.needs_ended_values;
     if (end_.seen) {
         question_->after_index = end_.seen->index;
         question_->after_position = end_.seen->position;

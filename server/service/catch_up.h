@@ -59,6 +59,8 @@ class CatchUp final : public Backlog {
     bool is_complete() const { return is_complete_; }
     // The topic has lost what comes after `seen`.
     void continue_after(const fsm::Cursor& seen);
+    // The reader needs a whole entry, and the pool has no room for one of this size.
+    bool has_too_large_entry() const;
     bool is_undecided() const { return is_undecided_; }  // see StreamOpen
 
     std::span<const Unsent> unsent() const { return std::span(unsent_).subspan(taken_); }
@@ -79,6 +81,7 @@ class CatchUp final : public Backlog {
     bool add_values(StreamOpen& part, std::size_t bytes_max);
     void add(Unsent unsent);
     bool starts_with_part_of_entry() const;
+    std::size_t large_entry_bytes_max() const;
 
     Subscription& owner_;
     WaitingCharge charge_;

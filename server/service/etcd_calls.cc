@@ -148,7 +148,7 @@ Result<ReadRanges> query_of(ReadEtcd& call, const Terms& /*terms*/) {
         call.txn = nullptr;
         return refused(fault);
     }
-    return ReadRanges{call.txn, {call.consistency}};
+    return ReadRanges{call.txn, {call.consistency}, call.is_page};
 }
 
 Claim claim_of(const ReadEtcd& call) {

@@ -35,6 +35,7 @@ struct ReadEtcd {
     Consistency consistency = Consistency::linearizable;
     std::size_t bytes = 0;  // about its size
     bool is_later_page = false;
+    bool is_page = false;  // see fsm::RangeScan
 };
 
 std::size_t bytes_of(const ReadEtcd& call);

@@ -59,6 +59,8 @@ struct StreamRequest {
     const StreamFormat* format = nullptr;
     StreamTransport transport = StreamTransport::websocket;  // for metrics
     StreamParameters parameters;
+    // Otherwise the values that events from the disk replaced or deleted are empty.
+    bool needs_ended_values = true;
 };
 
 }  // namespace cairn::server

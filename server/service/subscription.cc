@@ -55,6 +55,10 @@ void Subscription::take_part(StreamOpen& part) {
         return;
     }
     catch_up_->take(part);
+    if (catch_up_->has_too_large_entry()) {
+        end(State::lost, Failure::none);
+        return;
+    }
     const CatchUp::Position& reached = catch_up_->end();
     if (is_first && request_.format != nullptr && caught_up().empty() && !reached.listed) {
         catch_up_->add_mark(StreamMark::progress, *reached.seen);

@@ -103,15 +103,6 @@ Claim claim_of(const List& list) {
     return read_claim(list.prefix, true);
 }
 
-Result<fsm::Page> result_of(const List& list, fsm::Page& page, const Context& /*context*/) {
-    if (page.too_old) {
-        return Problem{Cause::too_old, "This node's history doesn't reach back to at_index " +
-                                           std::to_string(list.at_index) +
-                                           "; start the list again."};
-    }
-    return std::move(page);
-}
-
 Result<ListVersions> query_of(ListVersions& list, const Terms& /*terms*/) {
     return is_name(list.name, false) ? Result<ListVersions>(list) : invalid(name_rule);
 }

@@ -19,7 +19,6 @@ Result<Get> query_of(Get& get, const Terms& terms);
 Claim claim_of(const Get& get);
 
 Claim claim_of(const List& list);
-Result<fsm::Page> result_of(const List& list, fsm::Page& page, const Context& context);
 
 Result<ListVersions> query_of(ListVersions& list, const Terms& terms);
 Claim claim_of(const ListVersions& list);

@@ -6,6 +6,7 @@
 #include <CLI/CLI.hpp>
 
 #include "server/base/byte_size.h"
+#include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/settings/cli_option.h"
 
@@ -44,6 +45,15 @@ ParseResult<std::string> parse_allowed_origin(std::string_view text) {
     return ParseResult<std::string>(std::move(origin));
 }
 
+ParseResult<std::int64_t> parse_history(std::string_view text) {
+    const std::optional<std::int64_t> duration_ns =
+        text == "0" || text == "0s" ? 0 : parse_duration(text);
+    if (!duration_ns) {
+        return parse_error(in_quotes(text) + " is not a duration such as 30m, 24h or 7d, or 0");
+    }
+    return ParseResult<std::int64_t>(*duration_ns);
+}
+
 template <class Value>
 std::string default_text(const Value& value) {
     if constexpr (std::is_arithmetic_v<Value>) {
@@ -79,7 +89,7 @@ void add_cluster_options(CLI::App& app, ServeOptions& options) {
     app.option_defaults()->group("Cluster and addresses");
     add(app, "id", "ID", options.id, parse_node_id, "Id of this node, unique in the cluster");
     add(app, "data-dir", "DIR", options.data_dir, parse_path,
-        "Directory for the log and snapshots; created if missing");
+        "Directory for the log, snapshots and history; created if missing");
     add(
         app, "http", "HOST:PORT", options.http,
         [](std::string_view text) { return parse_address(text, PortZero::allowed); },
@@ -172,8 +182,15 @@ void add_node_options(CLI::App& app, ServeOptions& options) {
         "With --etcd, the default is 1572864");
     add(app, "max-data-bytes", "BYTES", options.max_data_bytes, parse_byte_size,
         "Limit for all names and values, such as 500MB or 2GiB. The\n"
-        "smallest of all voters counts. The default is about a fifth of\n"
+        "smallest of all voters counts. The default is up to half of\n"
         "the memory that this process may use");
+    add_option(app, "--history", "DURATION", options.history_ns, parse_history,
+               help("How long changes stay on disk, such as 2h or 7d. 0 keeps only\n"
+                    "what memory holds",
+                    "history", std::string("24h")));
+    add(app, "history-bytes", "BYTES", options.history_bytes, parse_byte_size,
+        "Limit for the history on disk. The default is 4GiB or a tenth of\n"
+        "the disk, whichever is less");
     add_switch(app, "lease-reads", options.lease_reads,
                "Allow reads with consistency=lease, which the leader serves\n"
                "without asking a majority. They rely on the clocks of all nodes.\n"

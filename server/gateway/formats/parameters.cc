@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "fsm/text.h"
+#include "server/base/clock.h"
 #include "server/base/duration.h"
 #include "server/base/percent.h"
 #include "server/connections/http/json_body.h"
@@ -112,11 +113,40 @@ Error parse_limit(const QueryParameter& parameter, Parameters& out) {
 }
 
 Error parse_at_index(const QueryParameter& parameter, Parameters& out) {
-    if (auto error = parse_number(parameter, out.at_index)) {
+    if (out.at) {
+        return "Use only one of the parameters at and at_index.";
+    }
+    Moment& at = out.at.emplace();
+    if (auto error = parse_number(parameter, at.index)) {
         return error;
     }
-    return out.at_index != 0 ? std::nullopt
-                             : must_be(parameter, "the index of the list's first page");
+    return at.index != 0 ? std::nullopt : must_be(parameter, "the index of the list's first page");
+}
+
+// A plus in a query that isn't encoded may have become a space.
+Error parse_past(const QueryParameter& parameter, std::optional<Moment>& out) {
+    std::string text = parameter.value;
+    if (text.size() > 20 && text[text.size() - 6] == ' ') {
+        text[text.size() - 6] = '+';
+    }
+    out = parse_moment(text, system_clock().utc_ns());
+    return out ? std::nullopt
+               : must_be(
+                     parameter,
+                     "an index, a time such as 2026-01-02T15:04:05Z, or a duration such as 10m");
+}
+
+Error parse_at(const QueryParameter& parameter, Parameters& out) {
+    out.has_at = true;
+    return out.at ? "Use only one of the parameters at and at_index."
+                  : parse_past(parameter, out.at);
+}
+
+Error parse_by(const QueryParameter& parameter, Parameters& out) {
+    out.by = parameter.value;
+    return out.by.empty() || out.by.size() > fsm::token_name_bytes_max
+               ? must_be(parameter, "the name of a token")
+               : std::nullopt;
 }
 
 Error parse_delimiter(const QueryParameter& parameter, Parameters& out) {
@@ -130,7 +160,10 @@ Error parse_delimiter(const QueryParameter& parameter, Parameters& out) {
 
 Error parse_cursor(const QueryParameter& parameter, Parameters& out) {
     out.cursor = fsm::Cursor::parse(parameter.value);
-    return out.cursor ? std::nullopt : must_be(parameter, "the cursor of a stream message");
+    const bool is_of_stream = parameter.name == "cursor";
+    return out.cursor ? std::nullopt
+                      : must_be(parameter, is_of_stream ? "the cursor of a stream message"
+                                                        : "the \"next\" of the page before");
 }
 
 Error parse_stream_consistency(const QueryParameter& parameter, Parameters& out) {
@@ -195,6 +228,13 @@ constexpr KnownParameter known_parameters[] = {
     {"keys_only", Input::keys_only,
      [](const auto& given, auto& out) { return parse_flag(given, out.keys_only); }},
     {"at_index", Input::at_index, parse_at_index},
+    {"at", Input::at, parse_at},
+    {"since", Input::changes,
+     [](const auto& given, auto& out) { return parse_past(given, out.since); }},
+    {"until", Input::changes,
+     [](const auto& given, auto& out) { return parse_past(given, out.until); }},
+    {"by", Input::changes, parse_by},
+    {"after", Input::after_cursor, parse_cursor},
     {"cursor", Input::cursor, parse_cursor},
     {"consistency", Input::stream_parameters, parse_stream_consistency},
     {"heartbeat", Input::stream_parameters, parse_heartbeat},
@@ -239,15 +279,15 @@ std::optional<std::string> parse_parameters(std::string_view query, std::uint32_
     if (parameters.read.consistency == Consistency::lease && (inputs & Input::lease) == 0) {
         return "consistency=lease is only supported for reading and listing values.";
     }
-    if (parameters.delimiter != 0 && parameters.at_index != 0) {
-        return "delimiter can't be used with at_index.";
-    }
-    if (!parameters.search.empty() && (parameters.delimiter != 0 || parameters.at_index != 0)) {
-        return "search can't be used with delimiter or at_index.";
+    if (!parameters.search.empty() && (parameters.delimiter != 0 || parameters.at)) {
+        return "search can't be used with delimiter, at or at_index.";
     }
     const int selections = int{parameters.only.any()} + int{!parameters.lease.empty()};
-    if (selections + int{parameters.delimiter != 0 || parameters.at_index != 0} > 1) {
-        return "Use at most one of the parameters only, lease, delimiter and at_index.";
+    if (selections + int{parameters.delimiter != 0 || parameters.at} > 1) {
+        return "only and lease can't be used with each other, or with delimiter, at or at_index.";
+    }
+    if (parameters.at && parameters.known_index) {
+        return "at can't be used with after: the past doesn't change.";
     }
     if (parameters.wait_ms != 0 && !parameters.known_index) {
         return "wait requires after: the index that you know, or 0 if the value doesn't exist.";

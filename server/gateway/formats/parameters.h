@@ -19,7 +19,7 @@ namespace cairn::server {
 
 // Parts of a request that a route can support. One bit each.
 struct Input {
-    // Query parameters. Two names have two meanings.
+    // Query parameters. Two names have several meanings.
     static constexpr std::uint32_t timeout = 1U << 0;
     static constexpr std::uint32_t consistency = 1U << 1;
     static constexpr std::uint32_t lease = 1U << 2;  // consistency=lease, too
@@ -32,7 +32,7 @@ struct Input {
     static constexpr std::uint32_t after_index = 1U << 9;  // after=INDEX, for long polls
     static constexpr std::uint32_t wait = 1U << 10;
     static constexpr std::uint32_t keys_only = 1U << 11;
-    static constexpr std::uint32_t at_index = 1U << 12;
+    static constexpr std::uint32_t at_index = 1U << 12;  // the same as at=INDEX
     static constexpr std::uint32_t cursor = 1U << 13;
 
     static constexpr std::uint32_t if_match = 1U << 14;
@@ -48,6 +48,9 @@ struct Input {
     static constexpr std::uint32_t details = 1U << 24;
     static constexpr std::uint32_t name = 1U << 25;  // name=NAME, instead of {name} in the path
     static constexpr std::uint32_t selection = 1U << 26;  // only=KINDS and lease=NAME, for lists
+    static constexpr std::uint32_t at = 1U << 27;
+    static constexpr std::uint32_t changes = 1U << 28;       // since, until and by
+    static constexpr std::uint32_t after_cursor = 1U << 29;  // after=CURSOR
 
     static constexpr std::uint32_t read = timeout | consistency | min_index;
     static constexpr std::uint32_t write = timeout | idempotency_key;
@@ -74,7 +77,11 @@ struct Parameters {
     std::size_t limit = 100;
     std::string after;
     bool keys_only = false;
-    std::uint64_t at_index = 0;  // 0: not set
+    std::optional<Moment> at;
+    bool has_at = false;  // under that name
+    std::optional<Moment> since;
+    std::optional<Moment> until;
+    std::string by;  // empty: not set
     std::optional<fsm::Cursor> cursor;
     StreamParameters stream;
     std::optional<std::uint64_t> known_index;  // set for a long poll

@@ -141,6 +141,39 @@ void append_version_json(const fsm::PastValue& version, std::string& out) {
     out += '}';
 }
 
+void append_change_json(const fsm::Event& change, std::int64_t utc_offset_ns, std::string& out) {
+    const bool is_deletion = change.kind == fsm::Event::Kind::deleted;
+    append_all(out, "{\"index\":", change.at_index);
+    append_notes({.time_ns = change.time_ns, .by = change.by}, out);
+    const std::string_view type = is_deletion         ? "deleted"
+                                  : change.prev_value ? "updated"
+                                                      : "created";
+    append_all(out, ",\"type\":\"", type, "\",");
+    append_bytes_member("name", change.name, out);
+    if (change.value.bytes) {
+        out += ',';
+        append_value_member(*change.value.bytes, out);
+    }
+    if (is_deletion) {
+        out += change.expired ? ",\"expired\":true" : ",\"expired\":false";
+    } else {
+        append_expire_member(change.value, utc_offset_ns, out);
+    }
+    append_lease_member(change.value.lease, out);
+    if (const fsm::Value* const ended = change.ended()) {
+        out += ",\"prev_value\":{";
+        if (ended->bytes) {
+            append_value_member(*ended->bytes, out);
+            out += ',';
+        }
+        append_all(out, "\"index\":", ended->index);
+        append_expire_member(*ended, utc_offset_ns, out);
+        append_lease_member(ended->lease, out);
+        out += '}';
+    }
+    out += '}';
+}
+
 void append_list_json(const ListPage& page, bool keys_only, std::int64_t utc_offset_ns,
                       std::size_t bytes_max, std::string& out) {
     const std::size_t begin = out.size();
@@ -182,9 +215,9 @@ void append_list_json(const ListPage& page, bool keys_only, std::int64_t utc_off
     if (!next.empty()) {
         out += ',';
         append_bytes_member("next", next, out);
-        if (page.at_index != 0) {
-            append_index(page.at_index, out);
-        }
+    }
+    if (page.at_index && (!next.empty() || page.always_has_index)) {
+        append_index(*page.at_index, out);
     }
     out += '}';
 }

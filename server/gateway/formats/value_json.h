@@ -41,13 +41,18 @@ void append_bare_value_json(const fsm::Value& value, std::string& out);
 // and "expired":true if its ttl ended it.
 void append_version_json(const fsm::PastValue& version, std::string& out);
 
+// {"index","time","by"?,"type","name","value"?,"expire"?,"lease"?,"expired"?,"prev_value"?}. The
+// index is that of the change, and a deletion has "prev_value", too.
+void append_change_json(const fsm::Event& change, std::int64_t utc_offset_ns, std::string& out);
+
 struct ListPage {
     std::span<const fsm::ListItem> items;
-    std::string next;         // the next page starts after this name; empty: there is none
-    fsm::Index at_index = 0;  // of the listed state; 0: later pages can't have the same one
+    std::string next;  // the next page starts after this name; empty: there is none
+    std::optional<fsm::Index> at_index = {};  // none: later pages can't have the same state
     bool has_folders = false;
     bool has_details = false;
     std::span<const std::size_t> tied_counts = {};  // one for each item, or none
+    bool always_has_index = false;                  // also without another page
 };
 
 // {"values":[…]}, "folders":[…] if it has them, "folders_base64":[…] if some aren't UTF-8, and if

@@ -50,6 +50,7 @@ struct Route {
 // Each source file lists its routes. Those of the same path are neighbors.
 std::span<const Route> value_routes();
 std::span<const Route> transaction_routes();
+std::span<const Route> history_routes();
 std::span<const Route> stream_routes();
 std::span<const Route> cluster_routes();
 std::span<const Route> client_routes();

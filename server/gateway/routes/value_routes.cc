@@ -122,6 +122,7 @@ HttpResponse found_response(const ApiRequest& request, const Get::Answer& found)
 Awaitable<HttpResponse> get_value(ApiRequest& request) {
     const Parameters& parameters = request.parameters;
     Get get{request.name, parameters.read, parameters.details};
+    get.at = parameters.at;
     if (parameters.known_index) {
         get.known_index = *parameters.known_index;
         get.wait_ms = parameters.wait_ms != 0 ? parameters.wait_ms
@@ -292,10 +293,11 @@ Awaitable<HttpResponse> post_input(ApiRequest& request) {
 
 HttpResponse page_response(const ApiRequest& request, const fsm::Page& found) {
     const Parameters& parameters = request.parameters;
-    ListPage page{found.items,        found.next,       0, parameters.delimiter != 0,
-                  parameters.details, found.tied_counts};
-    if (!page.has_folders && parameters.search.empty() && !parameters.only.any() &&
-        parameters.lease.empty()) {
+    ListPage page{
+        found.items,        found.next,        std::nullopt,     parameters.delimiter != 0,
+        parameters.details, found.tied_counts, parameters.has_at};
+    if ((!page.has_folders || parameters.at) && parameters.search.empty() &&
+        !parameters.only.any() && parameters.lease.empty()) {
         page.at_index = request.context.receipt.served->index;
     }
     HttpResponse response;
@@ -307,8 +309,8 @@ HttpResponse page_response(const ApiRequest& request, const fsm::Page& found) {
 
 Awaitable<HttpResponse> list_values(ApiRequest& request) {
     const Parameters& given = request.parameters;
-    List list{given.prefix, given.read,     given.after,   given.limit, given.delimiter,
-              given.search, given.at_index, given.details, given.only,  given.lease};
+    List list{given.prefix, given.read, given.after,   given.limit, given.delimiter,
+              given.search, given.at,   given.details, given.only,  given.lease};
     const Result<fsm::Page> page = co_await request.call(std::move(list));
     co_return co_await request.render(page, page_response);
 }
@@ -362,11 +364,11 @@ Awaitable<HttpResponse> get_usage(ApiRequest& request) {
 std::span<const Route> value_routes() {
     constexpr std::uint32_t get = Input::name | Input::read | Input::lease | Input::after_index |
                                   Input::wait | Input::if_match | Input::if_none_match |
-                                  Input::details;
+                                  Input::details | Input::at;
     constexpr std::uint32_t list = Input::read | Input::lease | Input::prefix_text | Input::limit |
                                    Input::after_name | Input::keys_only | Input::at_index |
                                    Input::delimiter | Input::search | Input::details |
-                                   Input::selection;
+                                   Input::selection | Input::at;
     constexpr std::uint32_t write = Input::name | Input::write;
     constexpr std::uint32_t put = write | Input::if_match | Input::if_none_match | Input::body;
     static constexpr Route routes[] = {

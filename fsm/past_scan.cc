@@ -1,0 +1,166 @@
+#include "fsm/past_scan.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+namespace cairn::fsm {
+
+namespace {
+
+constexpr std::size_t events_per_work_unit = 4;
+constexpr std::size_t counting_work = 100;
+constexpr std::size_t window_copied_bytes_max = std::size_t{512} << 10;  // or one value
+
+bool was_hidden(Index overdue_index, const PastQuery& query) {
+    return query.hides_overdue && overdue_index != 0 && overdue_index <= query.at_index;
+}
+
+}  // namespace
+
+EndedValues::EndedValues(const PastQuery& query)
+    : followed{query.at_index}, query_(query), first_name_(query.names.first) {}
+
+bool EndedValues::wants(std::string_view name, Index index) const {
+    return index != 0 && index <= query_.at_index && name >= first_name_ &&
+           names().contains(name) && !is_after_window(name);
+}
+
+void EndedValues::keep(const Event& event, bool is_copy) {
+    if (was_hidden(event.overdue_index, query_)) {
+        return;
+    }
+    Ended ended{*event.ended()};
+    if (query_.keys_only) {
+        ended.value.bytes = nullptr;
+    }
+    if (is_copy) {
+        ended.copied_bytes =
+            value_overhead_bytes + event.name.size() + ended.value.bytes.or_empty().size();
+    }
+    copied_bytes_ += ended.copied_bytes;
+    values_.emplace(event.name, std::move(ended));
+    while (values_.size() > query_.values_max ||
+           (values_.size() > 1 && copied_bytes_ > window_copied_bytes_max)) {
+        auto last = values_.extract(std::prev(values_.end()));
+        copied_bytes_ -= last.mapped().copied_bytes;
+        end_ = std::move(last.key());
+    }
+}
+
+void EndedValues::begin_window(std::string first_name) {
+    first_name_ = std::move(first_name);
+    followed = {query_.at_index};
+    end_.reset();
+    values_.clear();
+    copied_bytes_ = 0;
+}
+
+EndedValues::Ended EndedValues::take_first(std::string& name) {
+    auto first = values_.extract(values_.begin());
+    copied_bytes_ -= first.mapped().copied_bytes;
+    name = std::move(first.key());
+    return std::move(first.mapped());
+}
+
+ScanProgress PastScan::step(const StateMachine& machine, std::size_t& work_left, const Use& use) {
+    while (!is_at_end_) {
+        if (const ScanProgress progress = follow(machine, work_left);
+            progress != ScanProgress::done) {
+            return progress;
+        }
+        const NameRange& names = ended_.names();
+        if (!count_ && !names.has_reserved) {
+            work_left -= std::min(work_left, names.is_one() ? 1 : counting_work);
+            count_ = usage_of(machine.values(), names).values -
+                     static_cast<std::uint64_t>(ended_.created);
+        }
+        if (ended_.query_.values_max == 0) {
+            break;
+        }
+        if (const std::optional<ScanProgress> progress = merge(machine, work_left, use)) {
+            return *progress;
+        }
+        is_at_end_ = !ended_.end_;
+        if (ended_.end_) {
+            ended_.begin_window(std::max(*ended_.end_, ended_.first_name_));
+        }
+    }
+    return ScanProgress::done;
+}
+
+void PastScan::skip_to(std::string name) {
+    for (std::string skipped; !ended_.values_.empty() && ended_.values_.begin()->first < name;) {
+        ended_.take_first(skipped);
+    }
+    ended_.first_name_ = std::move(name);
+}
+
+ScanProgress PastScan::follow(const StateMachine& machine, std::size_t& work_left) {
+    const Index last = ended_.names().has_reserved ? machine.applied_index() : machine.revision();
+    if (Cursor{last} <= ended_.followed) {
+        return ScanProgress::done;
+    }
+    if (ended_.followed < machine.history().oldest()) {
+        return ScanProgress::needs_disk;
+    }
+    std::size_t passed = 0;
+    for (const Event& event : machine.history().events_after(ended_.followed)) {
+        if (work_left == 0) {
+            return ScanProgress::more;
+        }
+        const bool is_in_range = ended_.names().contains(event.name);
+        if (is_in_range) {
+            const Value* const ended = event.ended();
+            ended_.created += ended == nullptr ? 1 : event.prev_value ? 0 : -1;
+            if (ended != nullptr && ended_.wants(event.name, ended->index)) {
+                ended_.keep(event, false);
+            }
+        }
+        work_left -= is_in_range || ++passed % events_per_work_unit == 0 ? 1 : 0;
+        ended_.followed = Cursor::after(event);
+    }
+    ended_.followed = {machine.applied_index()};
+    return ScanProgress::done;
+}
+
+std::optional<ScanProgress> PastScan::merge(const StateMachine& machine, std::size_t& work_left,
+                                            const Use& use) {
+    const PastQuery& query = ended_.query_;
+    const std::string first = ended_.first_name_;
+    RangeCursor live(machine.values(), {first, query.names.end, query.names.has_reserved});
+    std::string& name = ended_.first_name_;
+    for (bool goes_on = true; goes_on && !is_at_end_; is_at_end_ = query.names.is_one()) {
+        const Stored* const stored =
+            live.get() == nullptr || ended_.is_after_window(live.get()->name()) ? nullptr
+                                                                                : live.get();
+        const auto ended = ended_.values_.begin();
+        if (stored == nullptr && ended == ended_.values_.end()) {
+            return std::nullopt;
+        }
+        if (work_left == 0) {
+            return ScanProgress::more;
+        }
+        --work_left;
+        if (stored != nullptr && (ended == ended_.values_.end() || stored->name() < ended->first)) {
+            name = stored->name();
+            if (stored->index() <= query.at_index &&
+                !was_hidden(machine.overdue_index(*stored), query)) {
+                goes_on = use(name, stored->value(), 0);
+            }
+        } else if (!ended->second.value.bytes && !query.keys_only) {
+            ended_.begin_window(ended->first);  // memory has dropped the bytes
+            return ScanProgress::needs_disk;
+        } else {
+            EndedValues::Ended taken = ended_.take_first(name);
+            goes_on = use(name, std::move(taken.value), taken.copied_bytes);
+        }
+        if (stored != nullptr && stored->name() == name) {
+            live.next();
+        }
+        name += '\0';
+    }
+    return ScanProgress::done;
+}
+
+}  // namespace cairn::fsm

@@ -1,0 +1,131 @@
+// The routes about the past: finding changes, forgetting them, and continuous backups.
+#include <string>
+#include <utility>
+
+#include <nlohmann/json.hpp>
+
+#include "server/base/append.h"
+#include "server/base/clock.h"
+#include "server/base/rfc3339.h"
+#include "server/connections/http/json_body.h"
+#include "server/gateway/formats/value_json.h"
+#include "server/gateway/routes/route.h"
+#include "server/service/history_calls.h"
+
+namespace cairn::server {
+namespace {
+
+HttpResponse changes_response(const ApiRequest& request, const ListChanges::Answer& page) {
+    std::string body = "{\"changes\":[";
+    for (const fsm::Event& change : page.changes) {
+        body += &change == page.changes.data() ? "" : ",";
+        append_change_json(change, request.utc_offset_ns(), body);
+    }
+    body += ']';
+    if (page.next) {
+        append_all(body, ",\"next\":\"", page.next->format(), "\"");
+    }
+    if (page.oldest) {
+        append_all(body, ",\"oldest\":{\"index\":", page.oldest->place.index);
+        if (page.oldest->time_ns != 0) {
+            append_all(body, ",\"time\":\"", rfc3339_text(page.oldest->time_ns), "\"");
+        }
+        body += '}';
+    }
+    if (page.hidden != 0) {
+        append_all(body, ",\"hidden\":", page.hidden);
+    }
+    return HttpResponse(std::move(body) + "}");
+}
+
+Awaitable<HttpResponse> list_changes(ApiRequest& request) {
+    const Parameters& given = request.parameters;
+    FindChanges find{given.prefix,
+                     {.read = given.read,
+                      .since = given.since,
+                      .until = given.until,
+                      .after = given.cursor,
+                      .by = given.by,
+                      .limit = given.limit,
+                      .keys_only = given.keys_only}};
+    const Result<ListChanges::Answer> page = co_await request.call(std::move(find));
+    co_return co_await request.render(page, changes_response);
+}
+
+Result<Moment> parse_forget(const ApiRequest& request) {
+    std::string fault;
+    const nlohmann::json json = parse_json_body(request.http.body, fault);
+    std::optional<Moment> moment;
+    if (json.is_object() && json.size() == 1 && json.contains("before")) {
+        const nlohmann::json& before = json["before"];
+        moment = parse_moment(before.is_string()            ? before.get<std::string>()
+                              : before.is_number_unsigned() ? before.dump()
+                                                            : "",
+                              system_clock().utc_ns());
+    }
+    if (!moment) {
+        return invalid(
+            "The body must be {\"before\":MOMENT}, with an index, a time such as "
+            "\"2026-01-02T15:04:05Z\", or a duration such as \"10m\".");
+    }
+    return *moment;
+}
+
+Awaitable<HttpResponse> post_forget(ApiRequest& request) {
+    if (!request.has_content_type(json_type)) {
+        co_return unsupported_media_type();
+    }
+    const Result<Moment> before = co_await request.parse(parse_forget);
+    if (!before) {
+        co_return before.error();
+    }
+    Forget forget{before->index};
+    if (before->utc_ns && request.context.caller.allows(fsm::Access::admin, {})) {
+        FindChanges find{"", {.until = *before, .limit = 1, .keys_only = true}};
+        const Result<ListChanges::Answer> found = co_await request.call(std::move(find));
+        if (!found) {
+            Problem problem = found.error();
+            problem.outcome = Outcome::not_applied;
+            co_return problem;
+        }
+        forget.index = request.context.receipt.served.value_or(Served()).index;
+    }
+    const Result<fsm::Index> index = co_await request.call(forget);
+    if (!index) {
+        co_return index.error();
+    }
+    co_return HttpResponse("{\"index\":" + std::to_string(*index) + "}");
+}
+
+Awaitable<HttpResponse> get_history_part(ApiRequest& request) {
+    if (!request.parameters.cursor) {
+        co_return invalid("Name the index of your backup: /v1/cluster/history?after=INDEX.");
+    }
+    Context& context = request.context;
+    FollowHistory follow{{*request.parameters.cursor, request.parameters.read},
+                         context.following == context.user()};
+    Result<ReadHistory::Answer> part = co_await request.call(follow);
+    if (!part) {
+        co_return part.error();
+    }
+    context.following = context.user();
+    HttpResponse response(std::move(part->message));
+    response.content_type = protobuf_type;
+    co_return response;
+}
+
+}  // namespace
+
+std::span<const Route> history_routes() {
+    static constexpr Route routes[] = {
+        {"/v1/changes", "GET, HEAD",
+         Input::read | Input::prefix_text | Input::changes | Input::limit | Input::after_cursor |
+             Input::keys_only,
+         list_changes},
+        {"/v1/cluster/forget", "POST", Input::timeout | Input::body, post_forget},
+        {"/v1/cluster/history", "GET", Input::read | Input::after_cursor, get_history_part},
+    };
+    return routes;
+}
+
+}  // namespace cairn::server

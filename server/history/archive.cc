@@ -1,0 +1,410 @@
+#include "server/history/archive.h"
+
+#include <algorithm>
+#include <utility>
+
+#include <spdlog/spdlog.h>
+
+namespace cairn::history {
+namespace {
+
+constexpr std::string_view sealed_ending = ".changes";
+constexpr std::string_view newest_name = "newest.part";
+constexpr std::string_view filler_name = "copied.part";
+// Each snapshot ends a file, however small. This bounds their number.
+constexpr std::uint64_t counted_bytes_min = 4096;
+constexpr std::size_t sealed_files_max = 50'000;
+
+std::string sealed_name(const fsm::Cursor& after) {
+    return fmt::format("{:020}-{:010}{}", after.index, after.position, sealed_ending);
+}
+
+Archive::Span span_of(const ChangeFile& file, std::uint64_t bytes) {
+    Archive::Span span{file.after(), file.last(), INT64_MAX, std::max(bytes, counted_bytes_min)};
+    for (const auto& section : file.footer().sections()) {
+        span.earliest_ns = std::min(span.earliest_ns, section.earliest_ns());
+    }
+    return span;
+}
+
+// It says nothing about the file.
+bool is_shortage(const boost::system::error_code& error) {
+    using boost::system::errc::errc_t;
+    return error == errc_t::too_many_files_open || error == errc_t::too_many_files_open_in_system ||
+           error == errc_t::not_enough_memory;
+}
+
+void remove_file(raft::FileSystem& files, const std::string& path) {
+    if (const IoResult<void> removed = files.remove(path);
+        !removed && !raft::is_missing(removed.error())) {
+        spdlog::warn("can't delete {}: {}", path, removed.error().message());
+    }
+}
+
+}  // namespace
+
+// Files are deleted whole, so each is only a small part of what may be kept.
+Archive::Archive(ArchiveOptions options) : options_(std::move(options)) {
+    options_.file.file_bytes = std::min(options_.file.file_bytes, options_.bytes_max / 16 + 1);
+    begin_newest({});
+}
+
+std::int64_t Archive::file_span_ns() const {
+    return std::max<std::int64_t>(options_.keep_ns / 24, 1'000'000'000);
+}
+
+std::string Archive::path_of(const Span& span) const {
+    return options_.file.directory + "/" + sealed_name(span.after.place);
+}
+
+void Archive::begin_newest(const fsm::TimedCursor& after) {
+    const fsm::TimedCursor kept = after;
+    newest_.reset();  // it deletes the file of this name
+    newest_ = std::make_unique<FileWriter>(options_.file, newest_name, kept);
+}
+
+void Archive::open(const fsm::TimedCursor& state) {
+    const auto names = options_.file.files->list(options_.file.directory);
+    if (!names && !raft::is_missing(names.error())) {
+        spdlog::warn("can't read the history in {}: {}", options_.file.directory,
+                     names.error().message());
+    }
+    for (const std::string& name : names ? *names : std::vector<std::string>()) {
+        adopt(name);
+    }
+    while (!sealed_.empty() && sealed_.back().last.place > state.place) {
+        const Span span = sealed_.back();
+        span.after.place < state.place ? cut(span, span.after.place, state) : remove(span);
+    }
+    begin_newest(state);
+}
+
+// The names come in order.
+void Archive::adopt(const std::string& name) {
+    ++progress_;
+    raft::FileSystem& files = *options_.file.files;
+    const std::string path = options_.file.directory + "/" + name;
+    if (!name.ends_with(sealed_ending) || options_.keep_ns == 0) {
+        if (name.ends_with(sealed_ending) || name.ends_with(".part")) {
+            remove_file(files, path);
+        }
+        return;
+    }
+    const IoResult<std::unique_ptr<ChangeFile>> file = ChangeFile::open(files, path);
+    if (!file || sealed_name((*file)->after().place) != name) {
+        spdlog::warn("the history is shorter: can't read {}: {}", path,
+                     (file ? damage_error() : file.error()).message());
+        return remove_file(files, path);
+    }
+    if ((*file)->footer().disk_id() != options_.file.disk_id) {
+        return remove_file(files, path);  // the node has started afresh, or is another one
+    }
+    if (!sealed_.empty() && sealed_.back().last.place > (*file)->after().place) {
+        remove(sealed_.back());  // a crash has interrupted cut()
+    }
+    insert(span_of(**file, (*file)->file_bytes()));
+}
+
+void Archive::insert(const Span& span) {
+    const auto next = std::ranges::partition_point(
+        sealed_, [&](const Span& each) { return each.after.place < span.after.place; });
+    sealed_.insert(next, span);
+    sealed_bytes_ += span.bytes;
+}
+
+void Archive::remove(const Span& span) {
+    ++progress_;
+    remove_file(*options_.file.files, path_of(span));
+    const auto found = std::ranges::partition_point(
+        sealed_, [&](const Span& each) { return each.after.place < span.after.place; });
+    sealed_bytes_ -= found->bytes;
+    sealed_.erase(found);
+}
+
+// ---- writing
+
+void Archive::append(const Applied& applied) {
+    if (applied.after.place != end().place) {
+        note_write(seal(newest_));
+        begin_newest(applied.after);
+    } else if (newest_->after().time_ns == 0 && newest_->bytes() == 0) {
+        begin_newest({newest_->after().place, applied.after.time_ns});  // a new cluster's time
+    }
+    const IoResult<void> written = spare_bytes_ > 0 ? write(applied) : IoResult<void>();
+    if (!written || spare_bytes_ <= 0) {
+        begin_newest(applied.last);
+    }
+    note_write(written);
+}
+
+IoResult<void> Archive::write(const Applied& applied) {
+    std::string_view side_effects = applied.side_effects;
+    std::optional<Record> next = take_record(side_effects);
+    const auto add_side_effects = [&](fsm::Index until) -> IoResult<void> {
+        for (; next && next->end.index <= until; next = take_record(side_effects)) {
+            RAFT_RETURN_IF_FAILED(make_room(newest_, *next));
+            RAFT_RETURN_IF_FAILED(newest_->add(*next));
+        }
+        return {};
+    };
+    for (const auto& events : applied.events) {
+        for (const fsm::Event& event : *events) {
+            const Record record = record_of(event);
+            RAFT_RETURN_IF_FAILED(add_side_effects(event.at_index));
+            RAFT_RETURN_IF_FAILED(make_room(newest_, record));
+            RAFT_RETURN_IF_FAILED(newest_->add(record, event));
+        }
+    }
+    RAFT_RETURN_IF_FAILED(add_side_effects(UINT64_MAX));
+    newest_->advance(applied.last);
+    ++progress_;
+    return applied.seals ? seal(newest_) : newest_->flush();
+}
+
+IoResult<void> Archive::make_room(Writer& writer, const Record& record) {
+    const bool is_old =
+        writer->section_count() > 0 &&
+        record.time_ns - writer->footer().sections(0).earliest_ns() > file_span_ns();
+    return writer->is_full() || is_old ? seal(writer) : IoResult<void>();
+}
+
+IoResult<void> Archive::seal(Writer& writer) {
+    const fsm::TimedCursor last = writer->end();
+    if (last.place == writer->after().place) {
+        return {};
+    }
+    const IoResult<void> sealed = writer->seal(sealed_name(writer->after().place));
+    if (sealed) {
+        insert(span_of(*writer, writer->bytes()));
+    }
+    const std::string_view name = writer == newest_ ? newest_name : filler_name;
+    writer.reset();
+    writer = std::make_unique<FileWriter>(options_.file, name, last);
+    ++progress_;
+    return sealed;
+}
+
+void Archive::note_write(const IoResult<void>& written) {
+    if (!written && !is_failing_) {
+        spdlog::warn("the history is shorter: can't write to {}: {}", options_.file.directory,
+                     written.error().message());
+    }
+    if (!written && raft::is_disk_full(written.error())) {
+        give_way(options_.file.file_bytes);
+    }
+    is_failing_ = !written || (is_failing_ && newest_->bytes() == 0);
+}
+
+bool Archive::fill(const server::v1::HistoryPart& part, const fsm::Cursor& until) {
+    const fsm::TimedCursor after = decode_place(part.after());
+    const fsm::TimedCursor last = decode_place(part.last());
+    const ArchiveStatus now = status();
+    if (!now.missing_after || now.oldest.place != until || after.place < *now.missing_after ||
+        last.place <= after.place || last.place > until) {
+        filler_.reset();
+        return false;
+    }
+    if (!filler_ || filler_->end().place != after.place) {
+        filler_.reset();
+        filler_ = std::make_unique<FileWriter>(options_.file, filler_name, after);
+    }
+    const auto add_all = [&]() -> IoResult<void> {
+        for (std::string_view rest = part.records(); !rest.empty();) {
+            const std::optional<Record> record = take_record(rest);
+            if (!record || record->end <= filler_->end().place || record->end > last.place) {
+                return damage_error();
+            }
+            RAFT_RETURN_IF_FAILED(make_room(filler_, *record));
+            RAFT_RETURN_IF_FAILED(filler_->add(*record));
+        }
+        filler_->advance(last.place == until ? now.oldest : last);
+        return last.place == until ? seal(filler_) : IoResult<void>();
+    };
+    const IoResult<void> added = add_all();
+    note_write(added);
+    if (!added || last.place == until) {
+        filler_.reset();
+    }
+    return added.has_value();
+}
+
+// ---- deleting
+
+void Archive::retain(const Retention& retention) {
+    utc_ns_ = retention.utc_ns;
+    erase_until({retention.erased_index});
+    if (newest_->section_count() > 0 &&
+        utc_ns_ - newest_->footer().sections(0).earliest_ns() > file_span_ns()) {
+        note_write(seal(newest_));
+    }
+    while (!sealed_.empty()) {
+        const bool is_too_much = sealed_bytes_ + options_.file.file_bytes > options_.bytes_max ||
+                                 sealed_.size() > sealed_files_max;
+        if (!is_too_much && sealed_.front().last.time_ns >= utc_ns_ - options_.keep_ns) {
+            break;
+        }
+        floor_ = is_too_much ? std::max(floor_, sealed_.front().last.place) : floor_;
+        remove(sealed_.front());
+    }
+    const std::optional<std::uint64_t> free_bytes = options_.file.files->free_bytes(
+        options_.file.directory.substr(0, options_.file.directory.rfind('/')));
+    const bool had_room = spare_bytes_ > 0;
+    spare_bytes_ = retention.is_disk_full ? INT64_MIN / 2
+                   : free_bytes           ? static_cast<std::int64_t>(*free_bytes) -
+                                      static_cast<std::int64_t>(retention.free_bytes_min)
+                                : INT64_MAX;
+    if (spare_bytes_ <= 0) {
+        give_way(options_.file.file_bytes + static_cast<std::uint64_t>(-spare_bytes_));
+    }
+    if (had_room && spare_bytes_ <= 0) {
+        spdlog::warn("the disk is nearly full: no history is kept on it until there is room");
+    }
+}
+
+void Archive::give_way(std::uint64_t bytes) {
+    filler_.reset();
+    std::uint64_t freed_bytes = 0;
+    for (; freed_bytes < bytes && !sealed_.empty(); remove(sealed_.front())) {
+        freed_bytes += sealed_.front().bytes;
+    }
+    if (freed_bytes > 0) {
+        spdlog::warn("the disk is nearly full: deleted {} bytes of the oldest history",
+                     freed_bytes);
+    }
+    if (spare_bytes_ <= 0) {
+        spare_bytes_ += static_cast<std::int64_t>(freed_bytes);
+    }
+    if (spare_bytes_ <= 0) {
+        begin_newest(end());
+    }
+}
+
+void Archive::erase_until(const fsm::Cursor& place) {
+    floor_ = std::max(floor_, place);
+    if (filler_ && filler_->after().place < place) {
+        filler_.reset();
+    }
+    if (newest_->after().place < std::min(place, end().place)) {
+        note_write(seal(newest_));
+    }
+    const bool erases = !sealed_.empty() && sealed_.front().after.place < place;
+    while (!sealed_.empty() && sealed_.front().after.place < place) {
+        const Span span = sealed_.front();
+        span.last.place > place ? cut(span, place, span.last) : remove(span);
+    }
+    if (erases) {
+        note_write(options_.file.files->sync_directory(options_.file.directory));
+    }
+}
+
+void Archive::cut(const Span& span, const fsm::Cursor& after, const fsm::TimedCursor& last) {
+    Writer writer;
+    const auto copy = [&](ChangeFile& file) -> IoResult<void> {
+        const int first = file.section_at(after);
+        fsm::TimedCursor begin{after, file.section_count() == 0
+                                          ? span.after.time_ns
+                                          : file.before_section(first).time_ns};
+        const auto output = [&]() -> FileWriter& {
+            writer = writer ? std::move(writer)
+                            : std::make_unique<FileWriter>(options_.file, "cut.part", begin);
+            return *writer;
+        };
+        for (int number = first; number < file.section_count(); ++number) {
+            const IoResult<std::vector<Record>> records = file.read_section(number);
+            RAFT_RETURN_IF_FAILED(records);
+            for (const Record& record : *records) {
+                if (record.end <= after) {
+                    begin.time_ns = record.time_ns;
+                } else if (record.end <= last.place) {
+                    RAFT_RETURN_IF_FAILED(output().add(record));
+                }
+            }
+        }
+        output().advance(last);
+        return writer->seal(sealed_name(after));
+    };
+    const IoResult<std::unique_ptr<ChangeFile>> file =
+        ChangeFile::open(*options_.file.files, path_of(span));
+    const IoResult<void> copied = file ? copy(**file) : file.error();
+    if (!copied) {
+        spdlog::warn("the history is shorter: can't copy a part of {}: {}", path_of(span),
+                     copied.error().message());
+    }
+    if (copied && after == span.after.place) {  // the new file has replaced the old one
+        sealed_bytes_ -= span.bytes;
+        std::erase_if(sealed_, [&](const Span& each) { return each.after.place == after; });
+    } else {
+        remove(span);
+    }
+    if (copied) {
+        insert(span_of(*writer, writer->bytes()));
+    }
+}
+
+// ---- reading
+
+fsm::TimedCursor Archive::oldest() const {
+    fsm::TimedCursor oldest = newest_->after();
+    for (auto span = sealed_.rbegin(); span != sealed_.rend() && span->last.place == oldest.place;
+         ++span) {
+        oldest = span->after;
+    }
+    return oldest;
+}
+
+ArchiveStatus Archive::status() const {
+    ArchiveStatus status{.oldest = oldest(), .bytes = sealed_bytes_ + newest_->bytes()};
+    const auto next = std::ranges::partition_point(
+        sealed_, [&](const Span& each) { return each.last.place <= status.oldest.place; });
+    const fsm::Cursor floor =
+        next == sealed_.begin() ? floor_ : std::max(floor_, std::prev(next)->last.place);
+    const bool is_recent =
+        status.oldest.time_ns == 0 || status.oldest.time_ns > utc_ns_ - options_.keep_ns;
+    if (floor < status.oldest.place && is_recent && !is_failing_ &&
+        std::cmp_greater(spare_bytes_, 4 * options_.file.file_bytes)) {
+        status.missing_after = floor;
+    }
+    return status;
+}
+
+std::optional<Archive::Span> Archive::span_after(const fsm::Cursor& place) const {
+    const auto found = std::ranges::partition_point(
+        sealed_, [&](const Span& each) { return each.last.place <= place; });
+    const Span span = found == sealed_.end() ? span_of(*newest_, 0) : *found;
+    return span.after.place <= place && place < span.last.place ? std::optional(span)
+                                                                : std::nullopt;
+}
+
+std::optional<Archive::Span> Archive::span_before(const fsm::Cursor& place) const {
+    const auto found = std::ranges::partition_point(
+        sealed_, [&](const Span& each) { return each.last.place < place; });
+    const Span span = found == sealed_.end() ? span_of(*newest_, 0) : *found;
+    return span.after.place < place && place <= span.last.place ? std::optional(span)
+                                                                : std::nullopt;
+}
+
+IoResult<void> Archive::read(const Span& span,
+                             const std::function<IoResult<void>(ChangeFile&)>& use) {
+    ++progress_;
+    const bool is_newest = span.after.place == newest_->after().place;
+    const auto use_sealed = [&]() -> IoResult<void> {
+        const auto file = ChangeFile::open(*options_.file.files, path_of(span));
+        RAFT_RETURN_IF_FAILED(file);
+        const bool is_the_same = (*file)->footer().disk_id() == options_.file.disk_id &&
+                                 (*file)->after().place == span.after.place &&
+                                 (*file)->last().place == span.last.place;
+        return is_the_same ? use(**file) : damage_error();
+    };
+    const IoResult<void> used = is_newest ? use(*newest_) : use_sealed();
+    if (used || is_shortage(used.error())) {
+        return used;
+    }
+    spdlog::warn(
+        "the history is shorter: {} is damaged: {}",
+        is_newest ? options_.file.directory + "/" + std::string(newest_name) : path_of(span),
+        used.error().message());
+    is_newest ? begin_newest(end()) : remove(span);
+    return used;
+}
+
+}  // namespace cairn::history

@@ -1,0 +1,118 @@
+// The history on disk: a directory of files (change_file.h), the newest of which is being written.
+//
+// Only the files that lead up to the present without a hole are used; older ones wait for the hole
+// to be filled from another node. The newest file is sealed before each snapshot. So a start needs
+// no recovery: it deletes what is newer than the snapshot, and the log brings those changes again.
+//
+// No error leaves it. A file that can't be written or read makes a hole, with a warning in the log.
+// For one thread at a time. It blocks, and is told the time.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/history/file_writer.h"
+
+namespace cairn::history {
+
+struct ArchiveOptions {
+    FileOptions file;
+    std::int64_t keep_ns = 0;  // 0: nothing is kept
+    std::uint64_t bytes_max = UINT64_MAX;
+};
+
+// Everything that was applied between two places.
+struct Applied {
+    fsm::TimedCursor after;
+    fsm::TimedCursor last;
+    std::vector<std::shared_ptr<const std::vector<fsm::Event>>> events = {};
+    std::string side_effects = {};  // records
+    bool seals = false;             // makes it durable
+};
+
+// What decides how much is kept, besides the options.
+struct Retention {
+    std::int64_t utc_ns = 0;
+    fsm::Index erased_index = 0;       // nothing up to this entry may stay
+    std::uint64_t free_bytes_min = 0;  // on the disk
+    bool is_disk_full = false;         // whatever the file system says
+};
+
+struct ArchiveStatus {
+    fsm::TimedCursor oldest;  // from here on it has everything
+    // It would take the changes from here up to `oldest`.
+    std::optional<fsm::Cursor> missing_after = {};
+    std::uint64_t bytes = 0;
+};
+
+class Archive {
+ public:
+    // A file, sealed or not. Valid until the next change.
+    struct Span {
+        fsm::TimedCursor after;
+        fsm::TimedCursor last;
+        std::int64_t earliest_ns = INT64_MAX;  // of its records
+        std::uint64_t bytes = 0;
+    };
+
+    explicit Archive(ArchiveOptions options);
+
+    // First of all. `state`: the snapshot that the node starts with.
+    void open(const fsm::TimedCursor& state);
+    // If it doesn't follow the last one, there is a hole before it.
+    void append(const Applied& applied);
+    void retain(const Retention& retention);
+    // Adds another node's records, which are still to be checked, to the hole that ends at `until`.
+    // Returns false if it can't use them.
+    bool fill(const server::v1::HistoryPart& part, const fsm::Cursor& until);
+    ArchiveStatus status() const;
+    // Grows while it works. For any thread.
+    std::uint64_t progress() const { return progress_.load(std::memory_order_relaxed); }
+
+    // ---- reading
+    const fsm::TimedCursor& end() const { return newest_->end(); }
+    fsm::TimedCursor oldest() const;
+    // The file with the records right after or before a place, also beyond a hole.
+    std::optional<Span> span_after(const fsm::Cursor& place) const;
+    std::optional<Span> span_before(const fsm::Cursor& place) const;
+    // Calls `use` with the file. If that fails, the file may be gone afterwards.
+    IoResult<void> read(const Span& span, const std::function<IoResult<void>(ChangeFile&)>& use);
+
+ private:
+    using Writer = std::unique_ptr<FileWriter>;
+
+    std::string path_of(const Span& span) const;
+    void adopt(const std::string& name);
+    IoResult<void> write(const Applied& applied);
+    // Seals the file if it is full or old, so that `record` begins the next one.
+    IoResult<void> make_room(Writer& writer, const Record& record);
+    // A new file begins at its end, also after an error.
+    IoResult<void> seal(Writer& writer);
+    void begin_newest(const fsm::TimedCursor& after);
+    void insert(const Span& span);
+    void remove(const Span& span);
+    // Keeps only the records of this file between two places.
+    void cut(const Span& span, const fsm::Cursor& after, const fsm::TimedCursor& last);
+    void erase_until(const fsm::Cursor& place);
+    void give_way(std::uint64_t bytes);
+    void note_write(const IoResult<void>& written);
+    std::int64_t file_span_ns() const;
+
+    ArchiveOptions options_;
+    std::deque<Span> sealed_;  // in order; they don't overlap
+    std::uint64_t sealed_bytes_ = 0;
+    Writer newest_;
+    Writer filler_;           // null unless a hole is being filled
+    fsm::Cursor floor_ = {};  // nothing up to here is wanted
+    std::int64_t utc_ns_ = 0;
+    std::int64_t spare_bytes_ = INT64_MAX;  // on the disk, beyond what must stay free
+    bool is_failing_ = false;
+    std::atomic<std::uint64_t> progress_{0};
+};
+
+}  // namespace cairn::history

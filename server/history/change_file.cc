@@ -1,0 +1,213 @@
+#include "server/history/change_file.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "raft/base/crc32c.h"
+#include "raft/core/little_endian.h"
+#include "server/history/varint.h"
+
+namespace cairn::history {
+namespace {
+
+using server::v1::HistoryFooter;
+
+class SealedFile final : public ChangeFile {
+ public:
+    explicit SealedFile(std::unique_ptr<raft::File> file) { file_ = std::move(file); }
+
+    IoResult<void> read_footer();
+    IoResult<void> visit_names(std::string_view first, const NameVisitor& visit) override;
+    IoResult<std::int64_t> created_in(const fsm::NameRange& names) override;
+
+ private:
+    // The page that would have this name.
+    int page_of(std::string_view name) const;
+    // Returns false if the visitor did.
+    IoResult<bool> visit_page(int number, const NameVisitor& visit);
+    // The sum of NameSummary::created of the names that come first.
+    IoResult<std::int64_t> created_while(int page,
+                                         const std::function<bool(std::string_view)>& comes_first);
+};
+
+IoResult<void> SealedFile::read_footer() {
+    constexpr std::size_t trailer_bytes = 8 + file_magic.size();
+    const IoResult<std::uint64_t> size = file_->size();
+    RAFT_RETURN_IF_FAILED(size);
+    file_bytes_ = *size;
+    if (*size < trailer_bytes) {
+        return damage_error();
+    }
+    const IoResult<std::string_view> trailer = read(*size - trailer_bytes, trailer_bytes);
+    RAFT_RETURN_IF_FAILED(trailer);
+    const auto bytes = raft::get_little_endian<std::uint32_t>(trailer->data());
+    const auto crc = raft::get_little_endian<std::uint32_t>(trailer->data() + 4);
+    constexpr std::uint64_t footer_bytes_max = std::uint64_t{16} << 20;
+    if (!trailer->ends_with(file_magic) ||
+        bytes > std::min(*size - trailer_bytes, footer_bytes_max)) {
+        return damage_error();
+    }
+    const IoResult<std::string_view> footer = read(*size - trailer_bytes - bytes, bytes);
+    RAFT_RETURN_IF_FAILED(footer);
+    if (raft::crc32c(*footer) != crc ||
+        !footer_.ParseFromArray(footer->data(), static_cast<int>(footer->size())) ||
+        section_count() > sections_max) {
+        return damage_error();
+    }
+    return {};
+}
+
+int SealedFile::page_of(std::string_view name) const {
+    const auto& pages = footer_.pages();
+    const auto next = std::partition_point(
+        pages.begin(), pages.end(), [name](const auto& page) { return page.first_name() <= name; });
+    return std::max(static_cast<int>(next - pages.begin()) - 1, 0);
+}
+
+IoResult<bool> SealedFile::visit_page(int number, const NameVisitor& visit) {
+    const HistoryFooter::IndexPage& page = footer_.pages(number);
+    std::string bytes;  // its own, because the visitor may read records
+    RAFT_RETURN_IF_FAILED(file_->read_at(page.offset(), page.bytes(), bytes));
+    raft::ByteReader checked(bytes);
+    const auto crc = checked.number<std::uint32_t>();
+    if (bytes.size() != page.bytes() || crc != raft::crc32c(checked.rest(), page.offset())) {
+        return {boost::system::in_place_error, damage_error()};
+    }
+    for (VarintReader reader(checked.rest()); !reader.rest().empty();) {
+        const std::string_view name = reader.text();
+        const NameSummary summary{.sections = reader.number(),
+                                  .ended_index = reader.number(),
+                                  .offset = static_cast<std::uint32_t>(reader.number()),
+                                  .created = static_cast<std::int32_t>(reader.number()) - 1};
+        if (!visit(name, summary)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+IoResult<void> SealedFile::visit_names(std::string_view first, const NameVisitor& visit) {
+    const NameVisitor from_first = [&](std::string_view name, const NameSummary& summary) {
+        return name < first || visit(name, summary);
+    };
+    for (int number = page_of(first); number < footer_.pages_size(); ++number) {
+        const IoResult<bool> goes_on = visit_page(number, from_first);
+        RAFT_RETURN_IF_FAILED(goes_on);
+        if (!*goes_on) {
+            break;
+        }
+    }
+    return {};
+}
+
+IoResult<std::int64_t> SealedFile::created_while(
+    int page, const std::function<bool(std::string_view)>& comes_first) {
+    std::int64_t sum = footer_.pages(page).created_before();
+    RAFT_RETURN_IF_FAILED(visit_page(page, [&](std::string_view name, const NameSummary& summary) {
+        sum += comes_first(name) ? summary.created : 0;
+        return true;
+    }));
+    return sum;
+}
+
+IoResult<std::int64_t> SealedFile::created_in(const fsm::NameRange& names) {
+    if (footer_.pages().empty() || !names.ends_after(names.first)) {
+        return 0;
+    }
+    const int last_page = names.is_open() ? footer_.pages_size() - 1
+                                          : page_of(names.is_one() ? names.first : names.end);
+    const IoResult<std::int64_t> with_range =
+        created_while(last_page, [&](std::string_view name) { return names.ends_after(name); });
+    RAFT_RETURN_IF_FAILED(with_range);
+    const IoResult<std::int64_t> before = created_while(
+        page_of(names.first), [&](std::string_view name) { return name < names.first; });
+    RAFT_RETURN_IF_FAILED(before);
+    return *with_range - *before;
+}
+
+}  // namespace
+
+boost::system::error_code damage_error() {
+    return boost::system::errc::make_error_code(boost::system::errc::bad_message);
+}
+
+IoResult<std::unique_ptr<ChangeFile>> ChangeFile::open(raft::FileSystem& files,
+                                                       const std::string& path) {
+    IoResult<std::unique_ptr<raft::File>> file = files.open(path, raft::FileSystem::OpenMode::read);
+    RAFT_RETURN_IF_FAILED(file);
+    auto sealed = std::make_unique<SealedFile>(std::move(*file));
+    RAFT_RETURN_IF_FAILED(sealed->read_footer());
+    return std::unique_ptr<ChangeFile>(std::move(sealed));
+}
+
+fsm::TimedCursor ChangeFile::before_section(int number) const {
+    return number == section_count() ? last() : decode_place(footer_.sections(number).after());
+}
+
+int ChangeFile::section_at(const fsm::Cursor& place) const {
+    int number = std::max(section_count() - 1, 0);
+    while (number > 0 && before_section(number).place > place) {
+        --number;
+    }
+    return number;
+}
+
+IoResult<std::string_view> ChangeFile::read(std::uint64_t offset, std::uint64_t bytes) {
+    RAFT_RETURN_IF_FAILED(file_->read_at(offset, bytes, read_bytes_));
+    return read_bytes_.size() == bytes ? IoResult<std::string_view>(read_bytes_) : damage_error();
+}
+
+IoResult<std::vector<Record>> ChangeFile::read_section(int number) {
+    const std::uint32_t begin = footer_.sections(number).offset();
+    const std::uint32_t end = number + 1 == section_count() ? footer_.records_bytes()
+                                                            : footer_.sections(number + 1).offset();
+    IoResult<std::string_view> bytes = read(begin, end - begin);
+    RAFT_RETURN_IF_FAILED(bytes);
+    std::vector<Record> records;
+    const fsm::Cursor limit = before_section(number + 1).place;
+    for (fsm::Cursor place = before_section(number).place; !bytes->empty();) {
+        const std::optional<Record> record = take_record(*bytes);
+        if (!record || record->end <= place || record->end > limit) {
+            return damage_error();
+        }
+        place = record->end;
+        records.push_back(*record);
+    }
+    return records;
+}
+
+IoResult<Record> ChangeFile::read_record(std::uint32_t offset) {
+    constexpr std::uint64_t usual_bytes = 512;
+    const std::uint64_t bytes_max = footer_.records_bytes() - offset;
+    IoResult<std::string_view> bytes = read(offset, std::min(usual_bytes, bytes_max));
+    if (bytes && bytes->size() == usual_bytes && record_bytes(*bytes) > usual_bytes) {
+        bytes = read(offset, std::min(record_bytes(*bytes), bytes_max));
+    }
+    RAFT_RETURN_IF_FAILED(bytes);
+    const std::optional<Record> record = take_record(*bytes);
+    return record ? IoResult<Record>(*record) : damage_error();
+}
+
+IoResult<SectionMask> ChangeFile::sections_with(const fsm::NameRange& names) {
+    if (section_count() == 0 || (names.first.empty() && names.is_open())) {
+        return all_sections;
+    }
+    const SectionMask all = all_sections >> static_cast<unsigned>(sections_max - section_count());
+    SectionMask found = 0;
+    RAFT_RETURN_IF_FAILED(
+        visit_names(names.first, [&](std::string_view name, const NameSummary& summary) {
+            const bool goes_on = found != all && names.ends_after(name);
+            found |= goes_on ? summary.sections : 0;
+            return goes_on;
+        }));
+    return found;
+}
+
+SectionMask ChangeFile::sections_by(std::string_view author) const {
+    const auto& authors = footer_.authors();
+    const auto found = std::find_if(authors.begin(), authors.end(),
+                                    [author](const auto& each) { return each.name() == author; });
+    return found == authors.end() ? 0 : found->sections();
+}
+
+}  // namespace cairn::history

@@ -1,0 +1,86 @@
+// One file of the history, for reading. It has all records between two places, and never changes
+// once it is sealed (file_writer.h):
+//
+//   records  name index  footer  footer_bytes:4 crc:4 magic:8
+//
+// The records (record.h) form up to 64 sections, so that one number can say which sections have a
+// name or an author. The name index is sorted, in pages with a CRC32C in front; an entry is a name
+// and the varints of its NameSummary. The footer is a HistoryFooter of history.proto.
+//
+// For one thread. Every byte is checked when it is read; damage is the error bad_message.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "fsm/name_range.h"
+#include "raft/disk/file_system.h"
+#include "server/history/record.h"
+
+namespace cairn::history {
+
+using raft::IoResult;
+using SectionMask = std::uint64_t;
+
+inline constexpr int sections_max = 64;
+inline constexpr SectionMask all_sections = UINT64_MAX;
+inline constexpr std::string_view file_magic = "CairnHS1";
+
+boost::system::error_code damage_error();
+
+// What one file has about a name.
+struct NameSummary {
+    SectionMask sections = 0;
+    fsm::Index ended_index = 0;  // of its first record
+    std::uint32_t offset = 0;    // of that record
+    std::int32_t created = 0;    // creations minus deletions; 0 for a reserved name
+};
+
+class ChangeFile {
+ public:
+    // Returns false if no later name is of interest.
+    using NameVisitor = std::function<bool(std::string_view, const NameSummary&)>;
+
+    // Opens a sealed one.
+    static IoResult<std::unique_ptr<ChangeFile>> open(raft::FileSystem& files,
+                                                      const std::string& path);
+    virtual ~ChangeFile() = default;
+
+    const server::v1::HistoryFooter& footer() const { return footer_; }
+    fsm::TimedCursor after() const { return decode_place(footer_.after()); }
+    fsm::TimedCursor last() const { return decode_place(footer_.last()); }
+    std::uint64_t file_bytes() const { return file_bytes_; }  // of one that was opened
+    int section_count() const { return footer_.sections_size(); }
+    // The place before a section; for section_count(), the end of the file.
+    fsm::TimedCursor before_section(int number) const;
+    // The last section that begins at or before this place; 0 if there is none.
+    int section_at(const fsm::Cursor& place) const;
+
+    // The views are valid until the next read.
+    IoResult<std::vector<Record>> read_section(int number);
+    IoResult<Record> read_record(std::uint32_t offset);
+
+    // Those that have a name of the range. For a range of all names it doesn't check.
+    IoResult<SectionMask> sections_with(const fsm::NameRange& names);
+    SectionMask sections_by(std::string_view author) const;
+    // Visits the names from `first` on, in no certain order.
+    virtual IoResult<void> visit_names(std::string_view first, const NameVisitor& visit) = 0;
+    // The sum of NameSummary::created.
+    virtual IoResult<std::int64_t> created_in(const fsm::NameRange& names) = 0;
+
+ protected:
+    IoResult<std::string_view> read(std::uint64_t offset, std::uint64_t bytes);
+
+    std::unique_ptr<raft::File> file_;
+    std::uint64_t file_bytes_ = 0;
+    server::v1::HistoryFooter footer_;
+
+ private:
+    std::string read_bytes_;
+};
+
+}  // namespace cairn::history

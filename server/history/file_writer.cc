@@ -1,0 +1,195 @@
+#include "server/history/file_writer.h"
+
+#include <algorithm>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "raft/base/crc32c.h"
+#include "raft/core/little_endian.h"
+#include "server/history/varint.h"
+
+namespace cairn::history {
+namespace {
+
+// These two limit the memory of the index.
+constexpr std::size_t section_records_max = 512;
+constexpr std::size_t index_name_bytes_max = std::size_t{2} << 20;
+constexpr std::size_t index_page_names = 128;
+constexpr std::size_t write_buffer_bytes = std::size_t{128} << 10;
+
+}  // namespace
+
+FileWriter::FileWriter(const FileOptions& options, std::string_view name,
+                       const fsm::TimedCursor& after)
+    : options_(options), path_(options.directory + "/" + std::string(name)), last_(after) {
+    footer_.set_disk_id(options.disk_id);
+    encode_place(after, *footer_.mutable_after());
+    encode_place(after, *footer_.mutable_last());
+}
+
+FileWriter::~FileWriter() {
+    if (std::exchange(file_, nullptr) != nullptr && !is_sealed_) {
+        (void)options_.files->remove(path_);  // otherwise the next file of this name does it
+    }
+}
+
+bool FileWriter::is_section_full() const {
+    return section_count() == 0 || section_records_ >= section_records_max ||
+           bytes() - footer_.sections().rbegin()->offset() >= options_.file_bytes / sections_max;
+}
+
+bool FileWriter::is_full() const {
+    return (section_count() == sections_max && is_section_full()) ||
+           bytes() >= options_.file_bytes || name_bytes_ >= index_name_bytes_max;
+}
+
+// Before its bytes are appended.
+void FileWriter::note(const Record& record) {
+    if (is_section_full() && section_count() < sections_max) {
+        server::v1::HistoryFooter::Section& section = *footer_.add_sections();
+        section.set_offset(static_cast<std::uint32_t>(bytes()));
+        section.set_earliest_ns(record.time_ns);
+        encode_place(last_, *section.mutable_after());
+        section_records_ = 0;
+    }
+    server::v1::HistoryFooter::Section& section = *footer_.mutable_sections()->rbegin();
+    section.set_earliest_ns(std::min(section.earliest_ns(), record.time_ns));
+    ++section_records_;
+    last_ = {record.end, record.time_ns};
+    if (!record.is_event()) {
+        return;
+    }
+    const SectionMask bit = SectionMask{1} << static_cast<unsigned>(section_count() - 1);
+    // Most names are new to the file. The copy of one that isn't is wasted, but saves a search.
+    auto* const copy = static_cast<char*>(name_memory_.allocate(record.name.size() + 1, 1));
+    name_bytes_ += record.name.copy(copy, record.name.size());
+    const NameSummary first{.ended_index = record.ended_index,
+                            .offset = static_cast<std::uint32_t>(bytes())};
+    NameSummary& summary = names_.try_emplace({copy, record.name.size()}, first).first->second;
+    summary.sections |= bit;
+    summary.created += fsm::is_reserved(record.name) ? 0 : record.created();
+    if (record.by.empty()) {
+        return;
+    }
+    if (last_author_ == nullptr || last_author_->name() != record.by) {
+        const auto found = authors_.find(record.by);
+        last_author_ = found == authors_.end() ? footer_.add_authors() : found->second;
+        if (found == authors_.end()) {
+            last_author_->set_name(std::string(record.by));
+            authors_.emplace(last_author_->name(), last_author_);
+        }
+    }
+    last_author_->set_sections(last_author_->sections() | bit);
+}
+
+IoResult<void> FileWriter::add(const Record& record, const fsm::Event& event) {
+    note(record);
+    append_record(event, buffer_);
+    return write_buffer(write_buffer_bytes);
+}
+
+IoResult<void> FileWriter::add(const Record& record) {
+    note(record);
+    buffer_ += record.bytes;
+    return write_buffer(write_buffer_bytes);
+}
+
+IoResult<void> FileWriter::write_buffer(std::size_t bytes_min) {
+    if (buffer_.size() < bytes_min) {
+        return {};
+    }
+    if (!file_) {
+        raft::FileSystem& files = *options_.files;
+        RAFT_RETURN_IF_FAILED(files.create_directories(options_.directory));
+        (void)files.remove(path_);  // if it is left over; if that fails, so does open()
+        auto created = files.open(path_, raft::FileSystem::OpenMode::create_new);
+        RAFT_RETURN_IF_FAILED(created);
+        file_ = std::move(*created);
+    }
+    const std::string_view part = buffer_;
+    RAFT_RETURN_IF_FAILED(file_->write_at(written_bytes_, {&part, 1}));
+    written_bytes_ += part.size();
+    buffer_.clear();
+    if (buffer_.capacity() > 4 * write_buffer_bytes) {
+        buffer_.shrink_to_fit();
+    }
+    return {};
+}
+
+IoResult<void> FileWriter::flush() {
+    encode_place(last_, *footer_.mutable_last());
+    footer_.set_records_bytes(static_cast<std::uint32_t>(bytes()));
+    return write_buffer(1);
+}
+
+IoResult<void> FileWriter::write_index() {
+    using Entry = std::pair<std::string_view, const NameSummary*>;
+    std::vector<Entry> sorted;
+    sorted.reserve(names_.size());
+    for (const auto& [name, summary] : names_) {
+        sorted.emplace_back(name, &summary);
+    }
+    std::ranges::sort(sorted, {}, &Entry::first);
+    std::int32_t created = 0;
+    std::string entries;
+    for (std::span<const Entry> rest = sorted; !rest.empty();) {
+        const std::span<const Entry> some = rest.first(std::min(rest.size(), index_page_names));
+        rest = rest.subspan(some.size());
+        server::v1::HistoryFooter::IndexPage& page = *footer_.add_pages();
+        page.set_first_name(std::string(some.front().first));
+        page.set_offset(static_cast<std::uint32_t>(bytes()));
+        page.set_created_before(created);
+        std::size_t bytes_max = 0;
+        for (const Entry& entry : some) {
+            bytes_max += entry.first.size() + 5 * varint_bytes_max;
+        }
+        entries.resize(std::max(entries.size(), bytes_max));
+        char* next = entries.data();
+        for (const auto& [name, summary] : some) {
+            next = put_varint(summary->sections, put_text(name, next));
+            next = put_varint(summary->offset, put_varint(summary->ended_index, next));
+            next = put_varint(static_cast<std::uint32_t>(summary->created + 1), next);
+            created += summary->created;
+        }
+        const std::string_view used(entries.data(), next);
+        buffer_.append(raft::little_endian(raft::crc32c(used, page.offset()))).append(used);
+        page.set_bytes(static_cast<std::uint32_t>(bytes() - page.offset()));
+        RAFT_RETURN_IF_FAILED(write_buffer(write_buffer_bytes));
+    }
+    return {};
+}
+
+IoResult<void> FileWriter::seal(const std::string& name) {
+    RAFT_RETURN_IF_FAILED(flush());
+    RAFT_RETURN_IF_FAILED(write_index());
+    const std::string footer = footer_.SerializeAsString();
+    buffer_.append(footer).append(raft::little_endian(static_cast<std::uint32_t>(footer.size())));
+    buffer_.append(raft::little_endian(raft::crc32c(footer))).append(file_magic);
+    RAFT_RETURN_IF_FAILED(write_buffer(1));
+    if (options_.sync) {
+        RAFT_RETURN_IF_FAILED(file_->sync());
+    }
+    RAFT_RETURN_IF_FAILED(options_.files->rename(path_, options_.directory + "/" + name));
+    is_sealed_ = true;
+    return options_.sync ? options_.files->sync_directory(options_.directory) : IoResult<void>();
+}
+
+IoResult<void> FileWriter::visit_names(std::string_view first, const NameVisitor& visit) {
+    for (const auto& [name, summary] : names_) {
+        if (name >= first) {
+            visit(name, summary);
+        }
+    }
+    return {};
+}
+
+IoResult<std::int64_t> FileWriter::created_in(const fsm::NameRange& names) {
+    std::int64_t sum = 0;
+    for (const auto& [name, summary] : names_) {
+        sum += summary.created != 0 && names.contains(name) ? summary.created : 0;
+    }
+    return sum;
+}
+
+}  // namespace cairn::history

@@ -1,0 +1,151 @@
+#include "server/history/record.h"
+
+#include "raft/base/crc32c.h"
+#include "raft/core/little_endian.h"
+#include "server/history/varint.h"
+
+namespace cairn::history {
+namespace {
+
+constexpr std::size_t crc_bytes = 4;
+constexpr std::size_t fixed_bytes = record_prefix_bytes + 9;
+constexpr std::size_t numbers_bytes_max = fixed_bytes + 16 * varint_bytes_max;
+constexpr unsigned kind_mask = 3;
+constexpr unsigned expired_flag = 4;
+constexpr unsigned last_flag = 8;
+
+// `put_body` writes at most `body_bytes` besides numbers, and returns their end.
+template <class PutBody>
+void append_with_body(const Record& head, std::size_t body_bytes, const PutBody& put_body,
+                      std::string& out) {
+    const std::size_t offset = out.size();
+    out.resize(offset + numbers_bytes_max + head.by.size() + head.name.size() + body_bytes);
+    char* const begin = out.data() + offset;
+    begin[record_prefix_bytes] =
+        static_cast<char>(static_cast<unsigned>(head.kind) | (head.expired ? expired_flag : 0) |
+                          (head.last_of_index ? last_flag : 0));
+    raft::put_little_endian(begin + record_prefix_bytes + 1, head.time_ns);
+    char* next = put_varint(head.end.index, begin + fixed_bytes);
+    next = put_varint(head.ended_index, put_varint(head.end.position, next));
+    next = put_body(put_text(head.name, put_text(head.by, next)));
+    const auto bytes = static_cast<std::size_t>(next - begin);
+    raft::put_little_endian(begin + crc_bytes,
+                            static_cast<std::uint32_t>(bytes - record_prefix_bytes));
+    raft::put_little_endian(begin, raft::crc32c({begin + crc_bytes, bytes - crc_bytes}));
+    out.resize(offset + bytes);
+}
+
+char* put_value(const fsm::Value& value, char* out) {
+    out = put_varint(static_cast<std::uint64_t>(value.deadline_ns), out);
+    out = put_varint(value.overwrites, put_varint(value.first_index, out));
+    return put_text(*value.bytes, put_text(value.lease.or_empty(), out));
+}
+
+fsm::Value take_value(VarintReader& reader, fsm::Index index) {
+    fsm::Value value{.index = index, .deadline_ns = static_cast<std::int64_t>(reader.number())};
+    value.first_index = reader.number();
+    value.overwrites = reader.number();
+    value.lease = fsm::Bytes::or_null(reader.text());
+    const std::string_view bytes = reader.text();
+    value.bytes = fsm::Bytes(bytes.empty() ? "" : bytes);  // which never has a null pointer
+    return value;
+}
+
+}  // namespace
+
+Record record_of(const fsm::Event& event) {
+    return {.kind = static_cast<Record::Kind>(event.kind),
+            .expired = event.expired,
+            .last_of_index = event.last_of_index,
+            .time_ns = event.time_ns,
+            .end = {event.at_index, event.at_position + 1},
+            .ended_index = event.ended() == nullptr ? 0 : event.ended()->index,
+            .by = event.by.or_empty(),
+            .name = event.name};
+}
+
+Record record_of_side_effects(fsm::Index index, std::int64_t utc_ns) {
+    return {.kind = Record::Kind::side_effects, .time_ns = utc_ns, .end = {index, 0}};
+}
+
+void append_record(const fsm::Event& event, std::string& out) {
+    const std::size_t lease_bytes =
+        event.value.lease.or_empty().size() +
+        (event.prev_value ? event.prev_value->lease.or_empty().size() : 0);
+    const auto put_body = [&event](char* next) {
+        next = put_value(event.value, put_varint(event.overdue_index, next));
+        return event.prev_value ? put_value(*event.prev_value, next) : next;
+    };
+    append_with_body(record_of(event), event.value_bytes() + lease_bytes, put_body, out);
+}
+
+void append_record(const Record& side_effects, std::string_view message, std::string& out) {
+    const auto put_body = [message](char* next) {
+        return next + message.copy(next, message.size());
+    };
+    append_with_body(side_effects, message.size(), put_body, out);
+}
+
+std::uint64_t record_bytes(std::string_view prefix) {
+    return record_prefix_bytes + raft::get_little_endian<std::uint32_t>(prefix.data() + crc_bytes);
+}
+
+std::optional<Record> take_record(std::string_view& bytes) {
+    if (bytes.size() < fixed_bytes || record_bytes(bytes) > bytes.size() ||
+        record_bytes(bytes) < fixed_bytes) {
+        return std::nullopt;
+    }
+    const std::string_view all = bytes.substr(0, record_bytes(bytes));
+    const auto flags = static_cast<std::uint8_t>(all[record_prefix_bytes]);
+    VarintReader reader(all.substr(fixed_bytes));
+    const Record record{
+        .kind = static_cast<Record::Kind>(flags & kind_mask),
+        .expired = (flags & expired_flag) != 0,
+        .last_of_index = (flags & last_flag) != 0,
+        .time_ns = raft::get_little_endian<std::int64_t>(all.data() + record_prefix_bytes + 1),
+        .end = {reader.number(), static_cast<std::uint32_t>(reader.number())},
+        .ended_index = reader.number(),
+        .by = reader.text(),
+        .name = reader.text(),
+        .body = reader.rest(),
+        .bytes = all};
+    if (raft::get_little_endian<std::uint32_t>(all.data()) != raft::crc32c(all.substr(crc_bytes)) ||
+        !reader.is_complete() || flags >= 2 * last_flag ||
+        record.is_event() != (record.end.position > 0)) {
+        return std::nullopt;
+    }
+    bytes.remove_prefix(all.size());
+    return record;
+}
+
+std::optional<fsm::Event> event_of(const Record& record) {
+    VarintReader reader(record.body);
+    fsm::Event event{.kind = static_cast<fsm::Event::Kind>(record.kind),
+                     .expired = record.expired,
+                     .at_index = record.end.index,
+                     .at_position = record.end.position - 1,
+                     .last_of_index = record.last_of_index,
+                     .name = std::string(record.name),
+                     .time_ns = record.time_ns,
+                     .by = fsm::Bytes::or_null(record.by),
+                     .overdue_index = reader.number()};
+    const bool is_deletion = record.kind == Record::Kind::deleted;
+    event.value = take_value(reader, is_deletion ? record.ended_index : record.end.index);
+    if (record.kind == Record::Kind::updated) {
+        event.prev_value = take_value(reader, record.ended_index);
+    }
+    return reader.is_complete() && reader.rest().empty() ? std::optional(std::move(event))
+                                                         : std::nullopt;
+}
+
+fsm::TimedCursor decode_place(const server::v1::HistoryPlace& message) {
+    return {{message.index(), message.position()}, message.time_ns()};
+}
+
+void encode_place(const fsm::TimedCursor& place, server::v1::HistoryPlace& message) {
+    message.set_index(place.place.index);
+    message.set_position(place.place.position);
+    message.set_time_ns(place.time_ns);
+}
+
+}  // namespace cairn::history

@@ -1,0 +1,65 @@
+// One record of the history: an event, or the side effects of an entry (fsm/redo.h). Files, the
+// messages between nodes and continuous backups all have the same bytes. Plain functions, for any
+// thread.
+//
+//   crc:4 size:4 flags:1 time_ns:8 index position ended_index by name body
+//
+// Sizes after a colon are little-endian numbers of so many bytes. `size` counts what follows it,
+// and the CRC32C covers `size` too. The other numbers are varints, and texts have their size in
+// front. The body of an event is its overdue_index, its value, and for an update the previous one:
+//
+//   deadline_ns first_index overwrites lease bytes
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "cairn/server/v1/history.pb.h"
+#include "fsm/history.h"
+
+namespace cairn::history {
+
+// What is known of a record without decoding its values. It has views.
+struct Record {
+    // The first three are those of fsm::Event.
+    enum class Kind : std::uint8_t { created, updated, deleted, side_effects };
+
+    Kind kind = Kind::created;
+    bool expired = false;
+    bool last_of_index = false;
+    std::int64_t time_ns = 0;  // UTC
+    // The place after it. Side effects come before the events of their entry, at position 0.
+    fsm::Cursor end;
+    fsm::Index ended_index = 0;  // of the value that it replaced or deleted; 0: none
+    std::string_view by;
+    std::string_view name;
+    // Only of records that were read.
+    std::string_view body = {};   // for side effects, a serialized SideEffects
+    std::string_view bytes = {};  // all of it
+
+    bool is_event() const { return kind != Kind::side_effects; }
+    // By how much it changes the number of values.
+    int created() const { return kind == Kind::created ? 1 : kind == Kind::deleted ? -1 : 0; }
+};
+
+inline constexpr std::size_t record_prefix_bytes = 8;
+
+// These return views of the event, and none.
+Record record_of(const fsm::Event& event);
+Record record_of_side_effects(fsm::Index index, std::int64_t utc_ns);
+void append_record(const fsm::Event& event, std::string& out);
+void append_record(const Record& side_effects, std::string_view message, std::string& out);
+
+// The size of the record that begins with these record_prefix_bytes.
+std::uint64_t record_bytes(std::string_view prefix);
+// Takes the first record off `bytes`, which may be anything. None if it is incomplete or damaged.
+std::optional<Record> take_record(std::string_view& bytes);
+// For a record that was read and is_event(). None if its body is malformed.
+std::optional<fsm::Event> event_of(const Record& record);
+
+fsm::TimedCursor decode_place(const server::v1::HistoryPlace& message);
+void encode_place(const fsm::TimedCursor& place, server::v1::HistoryPlace& message);
+
+}  // namespace cairn::history

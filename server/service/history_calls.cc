@@ -1,0 +1,98 @@
+#include "server/service/history_calls.h"
+
+#include <utility>
+#include <vector>
+
+#include "fsm/command.h"
+
+namespace cairn::server {
+namespace {
+
+std::vector<std::string> readable_prefixes(const Caller& caller, const std::string& prefix) {
+    if (caller.allows(fsm::Access::read, prefix)) {
+        return {prefix};
+    }
+    std::vector<std::string> prefixes;
+    if (const fsm::Token* const token = caller.token()) {
+        for (const fsm::Grant& grant : token->grants) {
+            if (grant.prefix.starts_with(prefix) &&
+                token->allows(fsm::Access::read, grant.prefix)) {
+                prefixes.push_back(grant.prefix);
+            }
+        }
+    }
+    return prefixes;
+}
+
+bool is_one_entry(const ListChanges& query) {
+    return query.since && query.until && !query.since->utc_ns && !query.until->utc_ns &&
+           query.since->index + 1 == query.until->index;
+}
+
+}  // namespace
+
+Result<ListChanges> query_of(FindChanges& call, const Terms& terms) {
+    ListChanges query = call.query;
+    query.prefixes = readable_prefixes(terms.caller, call.prefix);
+    call.is_permitted = !query.prefixes.empty();
+    if (is_one_entry(query)) {
+        query.prefixes = {call.prefix};
+    }
+    return query;
+}
+
+Claim claim_of(const FindChanges& call) {
+    Claim claim{.name = call.prefix};
+    if (!call.is_permitted) {
+        claim.uses.push_back({fsm::Access::read, call.prefix, true});
+    }
+    return claim;
+}
+
+Result<ListChanges::Answer> result_of(const FindChanges& /*call*/, ListChanges::Answer& answer,
+                                      const Context& context) {
+    std::erase_if(answer.changes, [&](const fsm::Event& event) {
+        const bool is_hidden = !context.caller.allows(fsm::Access::read, event.name);
+        answer.hidden += is_hidden && !event.expired ? 1 : 0;
+        return is_hidden;
+    });
+    return std::move(answer);
+}
+
+Result<Write> query_of(Forget& call, const Terms& /*terms*/) {
+    Write write{.needed_version = fsm::history_version};
+    fsm::encode_forget(call.index, write.command);
+    return write;
+}
+
+Claim claim_of(const Forget& call) {
+    return {
+        .who = Claim::Who::administrator, .is_change = true, .name = std::to_string(call.index)};
+}
+
+Result<fsm::Index> result_of(const Forget& call, Write::Answer& answer,
+                             const Context& /*context*/) {
+    if (answer.output.status == fsm::Status::invalid) {
+        return invalid("The index " + std::to_string(call.index) + " is ahead of this cluster.");
+    }
+    if (answer.output.status != fsm::Status::ok) {
+        return problem_of(answer.output, {});
+    }
+    return call.index;
+}
+
+Result<ReadHistory> query_of(FollowHistory& call, const Terms& /*terms*/) {
+    return ReadHistory{call.after, call.read};
+}
+
+Claim claim_of(const FollowHistory& call) {
+    return {.who = Claim::Who::backup, .is_continuation = call.is_continuation};
+}
+
+void explain(const FollowHistory& /*call*/, Failure failure, Problem& problem) {
+    if (failure == Failure::conflict) {
+        problem.reason = Reason::wrong_state;
+    }
+}
+
+}  // namespace cairn::server
