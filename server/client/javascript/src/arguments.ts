@@ -64,6 +64,14 @@ export const an_index: Rule = {
   accepts: (given) => Number.isSafeInteger(given) && (given as number) > 0,
 };
 
+export const a_moment: Rule = {
+  expected: 'an index, a valid Date, or a string such as "10m" or "2026-12-26T14:05:00Z"',
+  accepts: (given) =>
+    classOf(given) === "Date"
+      ? !Number.isNaN((given as Date).getTime())
+      : (Number.isSafeInteger(given) && (given as number) >= 0) || (given !== "" && a_text.accepts(given)),
+};
+
 export const a_signal: Rule = {
   expected: "an AbortSignal",
   accepts: (given) => typeof (given as Partial<AbortSignal> | null)?.throwIfAborted === "function",

@@ -9,11 +9,21 @@ import {
   check,
   checkedOptions,
 } from "./arguments.js";
+import {
+  changesPageOf,
+  changesRequest,
+  heldMoment,
+  momentText,
+  type ChangeFilter,
+  type Moment,
+  type PastChange,
+} from "./changes.js";
 import { elect, lock, type ElectOptions, type LockOptions, type Work } from "./lock.js";
 import { hasStatus } from "./error.js";
 import { Nodes, type CallOptions, type ConnectOptions } from "./nodes.js";
 import {
   call_rules,
+  changes_rules,
   checkCombination,
   checkedDeleteOptions,
   checkedOperations,
@@ -21,6 +31,7 @@ import {
   connect_rules,
   elect_rules,
   events_rules,
+  get_rules,
   list_rules,
   lock_rules,
   read_rules,
@@ -45,6 +56,11 @@ import { decodeValue, expiryOf, type Bytes, type Expiry, type JsonBytes, type Va
 
 export interface ReadOptions extends CallOptions {
   consistency?: Consistency;
+}
+
+export interface GetOptions extends ReadOptions {
+  /** Reads the state of an earlier moment. Fails with status 410 if the history doesn't reach back to it. */
+  at?: Moment;
 }
 
 export interface DeleteOptions extends CallOptions {
@@ -150,11 +166,12 @@ export class Client {
   }
 
   /** Null if there is no value. */
-  async get(name: string, given: ReadOptions = {}): Promise<Value | null> {
+  async get(name: string, given: GetOptions = {}): Promise<Value | null> {
     check("get()", "the name", name, a_name);
-    const { consistency, ...options } = checkedOptions("get()", given, read_rules);
+    const { consistency, at, ...options } = checkedOptions("get()", given, get_rules);
+    const request = getRequest(name, consistency, momentText(at));
     try {
-      return valueOf((await this.nodes.ask(getRequest(name, consistency), "harmless", options)) as Wire);
+      return valueOf((await this.nodes.ask(request, "harmless", options)) as Wire);
     } catch (error) {
       if (hasStatus(error, 404)) return null;
       throw error;
@@ -214,27 +231,30 @@ export class Client {
    * All values whose names start with the prefix, in name order, as they were at one moment. `search`: only those whose
    * name or value contains each of these words. They are then as they were when their page was read.
    */
-  async *list(prefix = "", given: { search?: string } & ReadOptions = {}): AsyncGenerator<Value> {
+  async *list(prefix = "", given: { search?: string } & GetOptions = {}): AsyncGenerator<Value> {
     check("list()", "the prefix", prefix, a_name);
     const { search, ...options } = checkedOptions("list()", given, list_rules);
+    if (search !== undefined && options.at !== undefined) throw new ArgumentError("list(): use only one of search and at");
     for await (const value of this.pages({ prefix, search, limit: page_max }, options)) yield valueOf(value);
   }
 
   /** The same without the values. */
-  async *names(prefix = "", given: ReadOptions = {}): AsyncGenerator<string> {
+  async *names(prefix = "", given: GetOptions = {}): AsyncGenerator<string> {
     check("names()", "the prefix", prefix, a_name);
-    const options = checkedOptions("names()", given, read_rules);
+    const options = checkedOptions("names()", given, get_rules);
     for await (const { name } of this.pages({ prefix, limit: page_max, keys_only: "true" }, options)) yield name;
   }
 
   private async *pages(
     query: Record<string, string | number | undefined>,
-    { consistency, ...options }: ReadOptions,
+    { consistency, at, ...options }: GetOptions,
   ): AsyncGenerator<Wire> {
     let after: string | undefined;
-    let at_index: number | undefined;
+    let index: number | undefined;
     do {
-      const path = withQuery("/v1/values", { ...query, consistency, after, at_index });
+      // Older nodes know only `at_index`.
+      const moment = at === undefined ? { at_index: index } : { at: momentText(index ?? at) };
+      const path = withQuery("/v1/values", { ...query, consistency, after, ...moment });
       const page = (await this.nodes.ask({ method: "GET", path }, "harmless", options)) as {
         values: Wire[];
         next?: string;
@@ -242,7 +262,7 @@ export class Client {
       };
       yield* page.values;
       after = page.next;
-      at_index ??= page.index;
+      index ??= page.index;
     } while (after !== undefined);
   }
 
@@ -290,6 +310,25 @@ export class Client {
       if (page.next === undefined) return { versions, truncated: page.truncated === true };
       after = page.next;
     }
+  }
+
+  /**
+   * The changes in the history that the token can read, newest first. It reads one page after the other while the loop
+   * goes on. Fails with status 410 if the history doesn't reach back to `since` or `until`.
+   */
+  async *changes(given: ChangeFilter & ReadOptions = {}): AsyncGenerator<PastChange> {
+    const { consistency, signal, timeout, ...filter } = checkedOptions("changes()", given, changes_rules);
+    const began_ms = performance.now();
+    let after: string | undefined;
+    do {
+      const is_first = after === undefined;
+      const since = is_first ? filter.since : heldMoment(filter.since, performance.now() - began_ms);
+      // Many callers want only the latest few.
+      const request = changesRequest({ ...filter, since }, { consistency, after, limit: is_first ? undefined : page_max });
+      const page = changesPageOf(await this.nodes.ask(request, "harmless", { signal, timeout }));
+      yield* page.changes;
+      after = page.next;
+    } while (after !== undefined);
   }
 
   /**

@@ -2,9 +2,11 @@ export { connect } from "./client.js";
 export { CairnError } from "./error.js";
 export { nameFromBytes, nameToBytes, toBytes } from "./values.js";
 export type { TokenSource } from "./attempt.js";
+export type { ChangeFilter, Moment, PastChange } from "./changes.js";
 export type {
   Client,
   DeleteOptions,
+  GetOptions,
   Grant,
   History,
   OperationResult,

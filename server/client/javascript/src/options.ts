@@ -3,6 +3,7 @@ import {
   a_boolean,
   a_duration,
   a_function,
+  a_moment,
   a_name,
   a_signal,
   a_string,
@@ -30,7 +31,9 @@ export const connect_rules = {
 };
 export const call_rules = { signal: a_signal, timeout: a_duration };
 export const read_rules = { consistency: oneOf("linearizable", "lease", "local"), ...call_rules };
-export const list_rules = { search: a_text, ...read_rules };
+export const get_rules = { at: a_moment, ...read_rules };
+export const list_rules = { search: a_text, ...get_rules };
+export const changes_rules = { prefix: a_name, since: a_moment, until: a_moment, by: a_text, ...read_rules };
 const put_rules = { ttl: a_duration, lease: a_name, keepExpiry: a_boolean, index: an_index, create: a_boolean };
 export const set_rules = { ...put_rules, index: either(an_index, oneOf("*")), ...call_rules };
 export const watch_rules = { prefix: a_boolean, onSynced: a_function, onConnection: a_function, ...call_rules };

@@ -68,8 +68,8 @@ function withCondition(request: Request, index: number | "*" | undefined): Reque
   return { ...request, headers: { ...request.headers, "If-Match": index === "*" ? "*" : `"${index}"` } };
 }
 
-export function getRequest(name: string, consistency?: Consistency): Request {
-  return { method: "GET", path: withQuery(namePath("/v1/values/", name), { consistency }) };
+export function getRequest(name: string, consistency?: Consistency, at?: string): Request {
+  return { method: "GET", path: withQuery(namePath("/v1/values/", name), { consistency, at }) };
 }
 
 /** Older nodes reject `keep_expiry`, also when it is false. */

@@ -1,0 +1,81 @@
+// The history of changes (/v1/changes), and moments in it. Pure functions.
+import { withQuery, type Request } from "./requests.js";
+import { decodeValue, expiryOf, parseDuration, type Bytes, type Expiry, type JsonBytes } from "./values.js";
+
+/** An index, a time, or text: an RFC 3339 time, or a duration such as "10m" for so long ago. */
+export type Moment = number | Date | string;
+
+export interface ChangeFilter {
+  /** Only names that start with it. */
+  prefix?: string;
+  /** Only changes after this moment. */
+  since?: Moment;
+  /** Only changes up to and including this moment. */
+  until?: Moment;
+  /** Only changes that were made with the token of this name. */
+  by?: string;
+}
+
+export interface PastChange extends Expiry {
+  type: "created" | "updated" | "deleted";
+  name: string;
+  /** Of a deletion: the deleted value. */
+  value: Bytes;
+  /** Of the write. All changes of a transaction have the same. */
+  index: number;
+  /** ISO 8601 */
+  time: string;
+  /** Name of the token that made it. */
+  by?: string;
+  /** A TTL ended the value. */
+  expired?: boolean;
+  /** The value that was replaced or deleted. */
+  previous?: { value: Bytes; index: number } & Expiry;
+}
+
+export interface ChangesPage {
+  /** Newest first. A page can end inside a transaction, and can be empty although more follow. */
+  changes: PastChange[];
+  /** The `after` of the next page; missing on the last one. */
+  next?: string;
+  /** Where the history begins, if this page has reached that. */
+  oldest?: { index: number; time?: string };
+  /** If the filter selects one index: the number of its changes that the token can't read. */
+  hidden?: number;
+}
+
+type WireChange = Omit<PastChange, "value" | "previous"> & JsonBytes & { prev_value?: JsonBytes & Expiry & { index: number } };
+
+export function momentText(moment: Moment | undefined): string | undefined {
+  return typeof moment === "object" ? moment.toISOString() : moment?.toString();
+}
+
+/** The same moment `elapsed_ms` later. A duration has to grow, because nodes count it from each request. */
+export function heldMoment(moment: Moment | undefined, elapsed_ms: number): Moment | undefined {
+  const is_duration = typeof moment === "string" && /^(\d+(\.\d+)?(ms|[smhd]))+$/.test(moment);
+  return is_duration ? `${Math.ceil(parseDuration(moment) + elapsed_ms)}ms` : moment;
+}
+
+/** `more` has the other parameters, such as `limit` and `after`. */
+export function changesRequest(
+  { prefix, since, until, by }: ChangeFilter,
+  more: Record<string, string | number | undefined>,
+): Request {
+  const filter = { prefix, since: momentText(since), until: momentText(until), by };
+  return { method: "GET", path: withQuery("/v1/changes", { ...filter, ...more }) };
+}
+
+function pastChangeOf(wire: WireChange): PastChange {
+  const { type, name, index, time, by, expired, prev_value } = wire;
+  const change: PastChange = { type, name, value: decodeValue(wire) ?? "", index, time, ...expiryOf(wire) };
+  if (by !== undefined) change.by = by;
+  if (expired) change.expired = true;
+  if (prev_value) change.previous = { value: decodeValue(prev_value) ?? "", index: prev_value.index, ...expiryOf(prev_value) };
+  return change;
+}
+
+/** Takes the response to changesRequest(). */
+export function changesPageOf(answer: unknown): ChangesPage {
+  const { changes, ...rest } = answer as Omit<ChangesPage, "changes"> & { changes: WireChange[] };
+  return { ...rest, changes: changes.map(pastChangeOf) };
+}
