@@ -30,6 +30,7 @@ import "./scenarios_editor.mjs";
 import "./scenarios_expiry.mjs";
 import "./scenarios_failover.mjs";
 import "./scenarios_folders.mjs";
+import "./scenarios_history.mjs";
 import "./scenarios_leases.mjs";
 import "./scenarios_lists.mjs";
 import "./scenarios_live.mjs";
@@ -141,34 +142,7 @@ scenario("events come as they happen, and can be paused and filtered", async (br
   await page.getByLabel("updated").uncheck();
   await page.locator(".kind.updated").waitFor({ state: "detached" });
   await row(page, "e/two").click();
-  await panel(page, "e/two").waitFor();
-  await close();
-});
-
-scenario("events that are no longer kept leave a line at their place", async (browser) => {
-  const cluster = await startCluster(1);
-  const { page, close } = await open(browser, cluster, "#/events?prefix=g/");
-  await page.getByText("No events yet").waitFor();
-  await put(cluster.base, "g/before", "1");
-  await row(page, "g/before").waitFor();
-  // Offline the page keeps the stream that it has, so that has to go as well.
-  await page.context().setOffline(true);
-  const restart = async (name) => {
-    await ask({ do: "kill", node: 1 });
-    await ask({ do: "start", node: 1 });
-    await until("the node serves", () => put(cluster.base, name, "x"));
-  };
-  await restart("g/missed");
-  // So many that the first ones are no longer kept.
-  const body = new Uint8Array(1 << 20);
-  for (let i = 0; i < 70; i += 1) await fetch(`${cluster.base}/v1/raw/other`, { method: "PUT", body });
-  equal((await fetch(`${cluster.base}/v1/cluster/snapshot`, { method: "POST" })).status, 200, "snapshot");
-  await restart("g/after");
-  await page.context().setOffline(false);
-  await page.getByText("Events are missing here").waitFor();
-  await put(cluster.base, "g/later", "4");
-  await row(page, "g/later").waitFor();
-  await page.getByText("· 1 gap").waitFor();
+  await panel(page).getByText("e/two").waitFor();
   await close();
 });
 

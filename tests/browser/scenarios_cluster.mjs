@@ -64,7 +64,7 @@ scenario("the leader is killed: the page follows, values and events go on withou
   await until("a write without the leader", () => put(other, "f/meanwhile", "2"));
   await row(page, "f/meanwhile").waitFor();
   await page.getByText(new RegExp(`Connected to node [${survivors.join("")}] · ready`)).waitFor();
-  equal(await page.locator(".kind.gap").count(), 0, "gaps");
+  equal(await page.locator(".cell-hole.gap").count(), 0, "gaps");
   equal(await page.locator(".virtual-row").count(), 2, "events");
   await page.locator("a.incident", { hasText: `Node ${leader} is unreachable` }).click();
   await page.getByText(/is no longer the leader|became leader, replacing node/).first().waitFor();

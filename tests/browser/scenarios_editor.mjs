@@ -349,6 +349,7 @@ scenario("history: a deleted value is shown and restored from its event", async 
   // The events are from before the page was opened.
   const { page, close } = await open(browser, cluster, "#/events");
   await page.locator(".virtual-row", { hasText: "deleted" }).click();
+  await panel(page).getByRole("link", { name: "Open value" }).click();
   await panel(page, "lost").locator(".difference .removed", { hasText: "precious" }).waitFor();
   await button(page, "Restore").click();
   await page.getByText(/^Restored\. The index is now/).waitFor();

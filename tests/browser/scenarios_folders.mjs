@@ -172,7 +172,7 @@ longScenario("folders: a file that can't be imported says why", async (browser) 
   await act(page, "Import…");
   await offer(page, lines(...many(600, "x".repeat(1900)).reverse()));
   await button(page, "200 unchanged").click();
-  equal((await texts(dialog(page).locator(".import-name")))[0], "app/199", "the first that exists");
+  equal((await texts(dialog(page).locator(".preview-name")))[0], "app/199", "the first that exists");
   await close(/41[23]/);
 });
 

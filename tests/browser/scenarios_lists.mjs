@@ -6,6 +6,16 @@ scenario("unit: values and figures as a list and a chart show them", async () =>
   const { previewOf } = await load("base/preview.ts");
   equal(previewOf(`a\n\u0000${"b".repeat(500)}`).length, 160, "a preview");
   equal(previewOf(new Uint8Array(3)), "binary, 3 B", "bytes");
+  const objects = {
+    "k8s\0\n\x0c\n\x02v1\x12\x06Secret\x12\x01\xff": "Secret (v1), 21 B",
+    "k8s\0\n\x15\n\x07apps/v1\x12\nDeploymentX": "Deployment (apps/v1), 28 B",
+    "k8s:enc:aescbc:v1:key1:\xff": "encrypted object (aescbc), 24 B",
+    "k8s\0\n\x0c\n\x02v1\x12\x06Sec": "binary, 15 B",
+    "k8s\0\n\x0c\n\x03v1\x12\x06Secret": "binary, 18 B",
+  };
+  for (const [object, text] of Object.entries(objects)) equal(previewOf(Buffer.from(object, "latin1")), text, "an object of Kubernetes");
+  equal(previewOf("k8s\0\n\t\n\x02v1\x12\x03Pod\x12\x02ä"), "Pod (v1), 19 B", "one that is valid UTF-8");
+  equal(previewOf("k8s is text"), "k8s is text", "text");
   const { milliseconds } = await load("base/format.ts");
   equal(milliseconds(7090), "7.1 s", "over a second");
   const { alone, withPoint } = await load("cluster/figures.ts");
@@ -76,7 +86,7 @@ scenario("the timeline and its pause are kept while a value is looked at, and en
   for (const name of ["t/a", "t/b", "t/c"]) await put(cluster.base, name, "1");
   await row(page, "t/c").waitFor();
   await row(page, "t/b").click();
-  await panel(page, "t/b").getByLabel("Difference").waitFor();
+  await panel(page).getByLabel("Difference").waitFor();
   await page.mouse.move(0, 0);
   await put(cluster.base, "t/meanwhile", "1");
   await page.keyboard.press("Escape");
@@ -89,9 +99,8 @@ scenario("the timeline and its pause are kept while a value is looked at, and en
   await put(cluster.base, "t/held", "1");
   await page.getByText("paused, 1 new event").waitFor();
   await page.getByLabel("deleted").uncheck();
-  await page.getByLabel("Search").fill("T/ A");
-  await until("the address", () => page.url().endsWith("#/events?prefix=t/&search=T/+A&hidden=deleted"));
-  equal((await names()).join(), "t/meanwhile,t/a", "still newest first");
+  await until("the address", () => page.url().endsWith("#/events?prefix=t/&hidden=deleted"));
+  equal((await names()).join(), "t/meanwhile,t/c,t/b,t/a", "still paused");
   await page.evaluate(() => (location.hash = "#/events?prefix=u/"));
   await page.getByText("No events yet").waitFor();
   equal(await page.getByText("paused").count(), 0, "not paused");
@@ -121,7 +130,7 @@ scenario("what is selected and what is read stay as other rows come", async (bro
   await page.getByText("62 events").waitFor();
   await until("the row is where it was", async () => (await at()) === before);
   await list.press("Enter");
-  await panel(page, "s/158").waitFor();
+  await panel(page).getByText("s/158").waitFor();
   await close();
 });
 
@@ -136,7 +145,7 @@ scenario("a click opens the row that was pressed, however far it has moved since
   for (let i = 0; i < 4; i += 1) await put(cluster.base, `m/${i}`, "1");
   await page.getByText("5 events").waitFor();
   await page.mouse.up();
-  await panel(page, "m/wanted").waitFor();
+  await panel(page).getByText("m/wanted").waitFor();
   await close();
 });
 

@@ -38,16 +38,14 @@ async function watchTraffic(page) {
   const network = await page.context().newCDPSession(page);
   const traffic = { bytes: 0, messages: 0, sockets: new Set() };
   const counted = new Map();
-  const streams = new Set();
   const add = (requestId, total) => {
     traffic.bytes += Math.max(0, total - (counted.get(requestId) ?? 0));
     counted.set(requestId, total);
   };
   // A response that the page gives up never finishes.
-  network.on("Network.dataReceived", ({ requestId, dataLength, encodedDataLength }) => {
-    add(requestId, (counted.get(requestId) ?? 0) + (streams.has(requestId) ? dataLength : encodedDataLength));
+  network.on("Network.dataReceived", ({ requestId, encodedDataLength }) => {
+    add(requestId, (counted.get(requestId) ?? 0) + encodedDataLength);
   });
-  network.on("Network.requestWillBeSent", ({ requestId, request }) => request.url.includes("/v1/events") && streams.add(requestId));
   network.on("Network.loadingFinished", ({ requestId, encodedDataLength }) => add(requestId, encodedDataLength));
   network.on("Network.webSocketCreated", ({ requestId }) => traffic.sockets.add(requestId));
   network.on("Network.webSocketClosed", ({ requestId }) => traffic.sockets.delete(requestId));
@@ -78,7 +76,7 @@ function setVisibility(page, value) {
 }
 
 scenario("live: unit: rows that hold still, transactions, ages and searches", async () => {
-  const { addChange, ago, commonName, groupText, linesOf, nodeSearch, RowList, rowOf } = await load(
+  const { ago, commonName, groupText, linesOf, nodeSearch, RowList, rowOf, takePage } = await load(
     "values/value_rows.ts",
     "events/timeline.ts",
     "base/format.ts",
@@ -93,18 +91,21 @@ scenario("live: unit: rows that hold still, transactions, ages and searches", as
   for (const name of ["\udcff", "💀", "\uff21", "\udc80"]) rows.put(rowOf({ name, value: "", index: 1 }));
   equal(shown(rows), "acd\udc80\uff21💀\udcff", "a page replaces its range, and names are in the order of their bytes");
 
-  const entries = [];
+  const hole = { type: "unread", after: 0, index: 9, until: 9 };
+  const take = (next, bytes, ...changes) => takePage(hole, { changes, next }, bytes);
   const long = "x".repeat(20_000);
-  addChange(entries, { type: "updated", cursor: "7.1", name: "a/b/1", index: 7, value: long, previous: { value: long } });
-  same(entries[0].events, [{ kind: "updated", name: "a/b/1", text: "x".repeat(160) }], "an event is kept without its values");
-  equal(groupText(entries[0], entries[0].events), "at least 1 change at once", "within a transaction");
-  addChange(entries, { type: "deleted", expired: true, cursor: "7", name: "a/c", index: 7, value: "y" });
-  addChange(entries, { type: "value", cursor: "0", name: "z", index: 8, value: "z" });
-  addChange(entries, { type: "created", cursor: "9", name: "n", index: 9, value: "1" });
-  equal(groupText(entries[0], entries[0].events), "2 changes at once: 1 updated, 1 expired", "a whole one");
-  equal(commonName(entries[0].events), "a/…", "its folder");
-  const lines = (search, ...toggled) => linesOf(entries, { search, hidden: [], toggled: new Set(toggled) }).map(({ type }) => type);
-  same([lines(""), lines("", 7).length, lines("a/c"), lines("a/c", 7)], [["event", "group"], 4, ["group", "event"], ["group"]], "rows");
+  const expiry = { type: "deleted", expired: true, name: "a/c", index: 7, value: "y" };
+  const [newest, ...others] = take("7.1", 1, { type: "created", name: "n", index: 9, value: "1" }, expiry);
+  same([newest.index, others, hole.index], [9, [], 7], "a transaction waits for its next page");
+  same(take("7.1", 1), [], "also after an empty one");
+  const [older] = take("5.0", 1, { type: "updated", name: "a/b/1", index: 7, by: "me", value: long, previous: { value: long } });
+  same([older.by, older.events[0]], ["me", { kind: "updated", name: "a/b/1", text: "x".repeat(160) }], "an event is kept without its values");
+  equal(groupText(older, older.events), "2 changes at once: 1 updated, 1 expired", "a whole one");
+  equal(commonName(older.events), "a/…", "its folder");
+  const lines = (hidden, ...opened) => linesOf([older, newest], hidden, new Set(opened)).map(({ type }) => type);
+  same([lines([]), lines([], 7).length, lines(["created", "updated"], 7)], [["event", "group"], 4, ["group", "event"]], "rows");
+  const [huge] = take("4.9", 5_000_000, { type: "created", name: "h", index: 4, value: "" });
+  same([groupText(huge, huge.events), hole.until, hole.cursor], ["at least 1 change at once", 3, undefined], "the rest of a huge one is skipped");
 
   same([-5, 59, 300, 7200, 200_000].map((s) => ago(0, s * 1000)), ["just now", "just now", "5 min ago", "2 h ago", "2 d ago"], "ages");
   same(["a b", "id\\xffz", "a␊b", "ä".repeat(300)].map(nodeSearch), ["a b", "id z", "a b", "ä".repeat(128)], "what a node searches");
@@ -152,8 +153,8 @@ scenario("live: a transaction is one row; streams that nobody sees are closed, a
   const { page, close } = await open(browser, cluster, "#/tokens", { bypassCSP: true });
   const traffic = await watchTraffic(page);
   await view(page, "Events");
-  await row(page, "Show earlier events").waitFor();
-  good((await names(page)).length <= 10, "more than the latest transactions were read");
+  await page.getByText("2,500 events").waitFor();
+  equal(await row(page, "125 changes at once").count(), 20, "transactions, of which some cross the end of a page");
   await page.getByRole("grid").press("ArrowDown");
   await page.keyboard.press("ArrowRight");
   await row(page, "t/002375").waitFor();
@@ -162,8 +163,7 @@ scenario("live: a transaction is one row; streams that nobody sees are closed, a
   await page.keyboard.press("ArrowLeft");
   await row(page, "t/002375").waitFor({ state: "detached" });
   await page.getByLabel("Search").fill("t/002400");
-  await row(page, "1 of 125 changes at once").waitFor();
-  await shows(page, "t/…,t/002400");
+  await shows(page, "t/002400");
 
   await go(page, "#/values?prefix=t/");
   await row(page, "t/000000").waitFor();
@@ -182,25 +182,13 @@ scenario("live: a transaction is one row; streams that nobody sees are closed, a
   await close();
 });
 
-longScenario("live: a transaction that ends outside the folder is counted exactly", async (browser) => {
-  const cluster = await startCluster(1);
-  const write = (...written) => connect(cluster.base).txn(written.map((name) => ({ put: { name, value: "x" } })));
-  await write("in/a", "in/b", "out");
-  const { page, close } = await open(browser, cluster, "#/events?prefix=in/");
-  await row(page, "2 changes at once").waitFor();
-  await write("in/c", "out");
-  await shows(page, "in/c,in/…");
-  equal(await row(page, "at least").count(), 0, "rows that seem incomplete");
-  await close();
-});
-
 longScenario("live: lists say when and by whom, by the cluster's clock", async (browser) => {
   const cluster = await startCluster(1, true);
   const admin = connect(cluster.base, { token: cluster.token });
   const body = JSON.stringify({ name: "web-team", grants: [{ prefix: "w/", access: "write" }] });
   const { token } = await admin.request({ method: "POST", path: "/v1/tokens", headers: { "Content-Type": "application/json" }, body });
   const team = connect(cluster.base, { token });
-  const { index } = await team.set("w/often", "first");
+  await team.set("w/often", "first");
   for (let i = 0; i < 12; i += 1) await team.set("w/often", "again");
   const { page, close } = await open(browser, cluster, "#/values?prefix=w/");
   await page.addInitScript(() => {
@@ -217,7 +205,7 @@ longScenario("live: lists say when and by whom, by the cluster's clock", async (
   await row(page, "w/streamed").getByText("just now by web-team").waitFor();
   await team.delete("w/streamed");
   await row(page, "deleted").getByText("just now by web-team").waitFor();
-  await row(page, "created").getByText(`index ${index}`, { exact: true }).waitFor();
+  await row(page, "first").last().getByText("just now by web-team").waitFor();
   await close();
 });
 
@@ -265,6 +253,7 @@ longScenario("live: any name opens by click, keys, link and search", async (brow
       await page.getByRole("region", { name: list }).getByLabel("Search").fill(shown);
       await until("the search", () => page.url().includes("search="));
       await row(page, "wanted").getByTitle(shown, { exact: true }).first().click();
+      if (list === "events") await panel(page).getByRole("link", { name: "Open value" }).click();
       await isOpen(`by a search in ${list}`);
     }
     await cairn.delete(name);
@@ -287,7 +276,7 @@ longScenario("live: at 50 new names a second, a click half a second after aiming
       await page.waitForTimeout(500);
       await page.mouse.down();
       await page.mouse.up();
-      await panel(page, aimed).waitFor();
+      await panel(page).getByText(aimed).waitFor();
     }
   }
   await stop();
@@ -307,19 +296,19 @@ longScenario("live: events begin with the latest, whatever was written before", 
     traffic.bytes = 0;
     await go(page, `#/events?prefix=${prefix}`);
     await row(page, text).first().waitFor();
-    await row(page, "Loading…").waitFor({ state: "detached" });
+    await row(page, "Searching…").waitFor({ state: "detached" });
     console.log(`    ${what}: ${traffic.bytes} bytes`);
     good(traffic.bytes < bytes_max, `${what}: ${traffic.bytes} bytes`);
   };
   await opens("after 50,000 values in 400 transactions", "", "many/", 500_000);
   const before = (await names(page)).length;
-  await row(page, "Show earlier events").click();
+  await row(page, "Show earlier events").dispatchEvent("click");
   await until("earlier events", async () => (await names(page)).length > before);
   await opens("a quiet prefix", "quiet/", "quiet/old", 100_000);
   for (let i = 0; i < 300; i += 1) await cairn.set("other", "1");
   await opens("a prefix that has become quiet", "many/", "125 changes", 5_000_000);
   // While the list is open, it skips what it can't keep up with.
-  traffic.messages = 0;
+  traffic.bytes = 0;
   await page.mouse.move(0, 0);
   const processor = await page.context().newCDPSession(page);
   await processor.send("Emulation.setCPUThrottlingRate", { rate: 2 });
@@ -327,8 +316,8 @@ longScenario("live: events begin with the latest, whatever was written before", 
   await putMany(cairn, "many/again/", 40_000);
   await cairn.set("many/last", "1");
   await row(page, "many/last").waitFor();
-  console.log(`    ${traffic.messages} messages while 40,000 values were written`);
-  good(traffic.messages < 30_000, `${traffic.messages} messages`);
+  console.log(`    ${traffic.bytes} bytes while 40,000 values were written`);
+  good(traffic.bytes < 3_000_000, `${traffic.bytes} bytes`);
   equal(await wasLost(), false, "said that the node is lost");
   await processor.detach();
   await view(page, "Cluster");

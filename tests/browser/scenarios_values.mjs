@@ -41,7 +41,7 @@ scenario("unit: places, colours of JSON, and several values", async () => {
     "values/marks.tsx",
     "shell/palette_items.ts",
   );
-  const place = { view: "values", prefix: "app/", search: "a b", hidden: "", only: "", name: "app/x?y", version: 7 };
+  const place = { view: "values", prefix: "app/", search: "a b", hidden: "", only: "", at: "", since: "", until: "", by: "", name: "app/x?y", version: 7 };
   equal(formatPlace(place), "#/values?prefix=app/&search=a+b&name=app/x%3Fy&version=7", "an address");
   same(parsePlace(formatPlace(place)), place, "and back");
   same(crumbsOf("app/web/po").map(({ prefix, text }) => [prefix, text]), [["app/", "app"], ["app/web/", "web"], ["app/web/po", "po…"]], "folders");

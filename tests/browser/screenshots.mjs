@@ -67,6 +67,15 @@ export async function takeScreenshots(directory) {
     await page.getByText("remove this comma").waitFor();
   });
 
+  const puts = { "config/db/host": "db-3", "config/limits": JSON.stringify({ uploads_mb: 20, requests_per_minute: 6 }) };
+  const operations = [...Object.entries(puts).map(([name, value]) => ({ put: { name, value } })), { delete: { name: "config/db/replica" } }];
+  await send(cluster.base, tokens.deploy, "POST", "/v1/txn", { operations });
+  await write("web-team", "config/banner", "We are sorry: the shop is slow today");
+  await shoot("events", "#/events?prefix=config/&since=10m", async (page) => {
+    await page.getByText("3 changes at once").click();
+    await page.getByRole("button", { name: "Undo…" }).waitFor();
+  });
+
   const { leader } = await send(cluster.base, tokens.ops, "GET", "/v1/cluster");
   const load = setInterval(() => void write("web-team", "flags/dark-launch", `${Math.ceil(Math.random() * 20)}%`).catch(() => {}), 20);
   await shoot("cluster", "", async (page) => {

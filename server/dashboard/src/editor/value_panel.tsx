@@ -15,6 +15,7 @@ import { Difference } from "./difference";
 import { ExpiryQuestion } from "./expiry_question";
 import { moment } from "../base/format";
 import { useKey } from "../base/keys";
+import { kubernetesKind } from "../base/kubernetes";
 import { LeaseFacts } from "../leases/lease_facts";
 import { Menu } from "../parts/menu";
 import { closeValue, openValue, useQuestionOnLeaving, type Place } from "../shell/place";
@@ -180,10 +181,12 @@ function VersionView({ history, version, live, fixed, edit }: VersionProps) {
 
 function Facts({ value }: { value: Value }) {
   const size = useMemo(() => toBytes(value.value).length, [value]);
+  const kind = kubernetesKind(value.value);
   return (
     <p class="facts">
       <span>index {value.index}</span>
       <span>{sizeText(size)}</span>
+      {kind && <span>{kind}</span>}
       <LeaseFacts value={value} />
     </p>
   );

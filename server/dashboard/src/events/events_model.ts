@@ -1,53 +1,74 @@
-// What happened under a prefix, newest last. The list starts with the latest events, and continues with them after a
-// time in which nobody saw it or too much happened. What it leaves out is a hole, which is read when somebody asks.
+// The writes that a search of the history finds, newest last. Nodes do the searching. The list starts with the latest
+// writes, and continues with them after a time in which nobody saw it or too much happened. What it leaves out is a
+// hole, which is read when somebody asks. A stream has no times and authors, so it only says when to read again.
 import { pause } from "cairn-client/attempt";
-import { namePath, withQuery } from "cairn-client/requests";
-import { changeOf, follow, type Change } from "cairn-client/stream";
+import type { ChangeFilter, ChangesPage } from "cairn-client/changes";
+import { hasStatus, maySucceedLater } from "cairn-client/error";
 import { Allowance } from "../base/allowance";
 import { Store } from "../base/store";
-import { problemText } from "../connection/api";
 import { serverNow } from "../connection/clock";
 import { cairn } from "../connection/connection";
-import { bytesOfChange, Feed, keptModel, newestIndex, response_bytes, type FeedOptions } from "../connection/feed";
-import { signedIn } from "../connection/session";
-import { fillHole } from "./earlier_events";
-import { addChange, isBehind, eventCount, type Entry, type Hole, type Write } from "./timeline";
+import { Feed, keptModel, newestIndex, response_bytes, type FeedOptions } from "../connection/feed";
+import { fixedMoment, isIndex } from "../past/moments";
+import { bytesOfChanges, historyProblem, readChanges } from "../past/reading";
+import { eventCount, takePage, type Entry, type Hole, type Write } from "./timeline";
+
+/** As the page's address has them; empty: not set. */
+export interface Search {
+  since: string;
+  until: string;
+  by: string;
+}
 
 const entries_max = 5000;
 const events_max = 20_000;
 const trim_every_events = 1000;
-// Beyond this the list skips to the latest events. It must be far less than a busy computer can take, or the stream
-// would never exceed it there, and delay all other responses.
+const page_changes = 200;
+const long_page_changes = 1000;
+// Reading a hole stops at this many writes, bytes or pages: a screen or two.
+const wanted_writes = 100;
+const wanted_bytes = 100_000;
+const pages_max = 60;
+// Beyond this the list skips to the latest events. It must be far less than a busy computer can take, or the reading
+// would delay all other responses there.
 const flood_bytes_per_s = 25_000;
 const flood_burst_bytes = 150_000;
-const skip_pause_ms = 1000;
-const authors_bytes_per_s = 500;
-const authors_burst_bytes = 300_000;
-const authors_reserve_bytes = 200_000;
+const flood_pause_s_max = 3;
+const read_interval_ms = 300;
 const retry_after_ms = 1000;
+// The end of the list reads this much while it is in sight. More takes a click.
+const unasked_bytes_max = 300_000;
 
 export class EventsModel {
   entries: Entry[] = [];
   /** The list is paused, and shows the entries up to this index. */
   readonly paused_at = new Store<number | null>(null);
-  /** The hole that is being read, and why that fails. */
-  filling: Hole | null = null;
+  /** Where the history begins, once the list has reached that. */
+  oldest: ChangesPage["oldest"];
+  /** Why the latest writes can't be read now. */
   failure = "";
-  readonly feed: Feed<Change>;
-  /** The entries cover everything up to this index. */
+  readonly authors = new Set<string>();
+  readonly feed: Feed<Write[]>;
+  /** The entries cover everything up to this index; 0: nothing was read yet. */
   private seen = 0;
   /** Aborts when nobody sees the list. */
   private shown = AbortSignal.abort();
-  private stop_filling = new AbortController();
-  private taken = 0;
-  private readonly asked = new WeakSet<Write>();
-  private readonly authors = new Allowance(authors_bytes_per_s, authors_burst_bytes);
+  private untrimmed_events = 0;
+  private unasked_bytes = 0;
+  private readonly since: string;
+  private readonly until: string;
+  private readonly flood = new Allowance(flood_bytes_per_s, flood_burst_bytes, flood_pause_s_max);
 
-  constructor(readonly prefix: string) {
+  constructor(
+    readonly prefix: string,
+    private readonly search: Search,
+  ) {
+    this.since = fixedMoment(search.since, serverNow());
+    this.until = fixedMoment(search.until, serverNow());
     this.feed = new Feed(
       prefix,
       (options) => this.follow(options),
-      (change) => this.take(change),
+      (writes) => this.trimAfter(writes),
     );
   }
 
@@ -55,126 +76,148 @@ export class EventsModel {
     this.feed.stop();
   }
 
-  /** Whether it is still unknown if there are any events. */
-  get is_loading(): boolean {
-    return this.seen === 0 || this.filling !== null;
+  get has_begun(): boolean {
+    return this.seen > 0;
   }
 
-  private async *follow(options: FeedOptions): AsyncGenerator<Change> {
+  /** Yields the new writes, which are in `entries` already. */
+  private async *follow(options: FeedOptions): AsyncGenerator<Write[]> {
     const { signal } = options;
     this.shown = signal;
-    let is_gap = false;
+    let was_woken = false;
     while (true) {
-      const newest = await newestIndex(signal);
-      // A cluster that was set up anew has lower indexes.
-      if (is_gap && newest < this.seen) this.seen = 0;
-      this.skipTo(newest);
-      is_gap = yield* this.keepUp(options);
-      await pause(skip_pause_ms, signal);
+      const writes = await this.readLatest(options);
+      yield writes;
+      if (this.until) return await new Promise((_, fail) => signal.addEventListener("abort", fail));
+      // With a filter for an author, the writes of all others end the wait, too.
+      if (writes.length > 0 || was_woken) await pause(Math.max(writes.length > 0 ? read_interval_ms : retry_after_ms, this.flood.wait_ms), signal);
       signal.throwIfAborted();
+      was_woken = writes.length === 0;
+      if (was_woken) await this.waitForChange(options);
     }
   }
 
-  /** Follows the stream until it brings too much or has a gap. True: it has a gap. */
-  private async *keepUp(options: FeedOptions): AsyncGenerator<Change, boolean> {
-    const flood = new Allowance(flood_bytes_per_s, flood_burst_bytes);
-    /** The index of the last event of this stream. */
-    let open_index = 0;
-    // The client's events() leaves out `progress`, which says how far a quiet stream has come.
-    for await (const message of follow(cairn["nodes"], "events", this.prefix, options, String(this.seen))) {
-      options.signal.throwIfAborted();
-      // All current values would follow.
-      if (message.type === "gap") return true;
-      if (!message.cursor.includes(".")) this.seen = Math.max(this.seen, Number(message.cursor));
-      const open = this.entries.at(-1);
-      if (open?.type === "write" && open.index === open_index && !open.is_whole && isBehind(message.cursor, open_index)) {
-        open.is_whole = true;
-        this.feed.draw();
-      }
-      const change = changeOf(message);
-      if (!change) continue;
-      open_index = change.index;
-      yield change;
-      flood.spend(bytesOfChange(change));
-      if (flood.left < 0) break;
+  private async waitForChange(options: FeedOptions): Promise<void> {
+    for await (const { type, index } of cairn.events(this.prefix, { ...options, cursor: String(this.seen) })) {
+      // After a long quiet time, `seen` may be older than the history.
+      if (type !== "gap") this.seen = Math.max(this.seen, index - 1);
+      return;
     }
-    return false;
   }
 
-  private skipTo(newest: number): void {
-    // A write that the stream left in the middle is read again. A node that only lags behind doesn't lower `seen`.
-    this.entries = this.entries.filter(({ index }) => index <= this.seen);
-    const last = this.entries.at(-1);
-    if (newest > this.seen) {
-      const after = last?.type === "unread" && last.index === this.seen ? last.after : this.seen;
-      if (after !== this.seen) this.entries.pop();
-      this.entries.push({ type: "unread", after, index: newest });
-      this.seen = newest;
-    }
-    const hole = this.entries.at(-1);
-    if (hole?.type === "unread") void this.fill(hole);
-  }
-
-  /** Reads the latest events of this hole. Tries until it works, or nobody sees the list. */
-  async fill(hole: Hole): Promise<void> {
-    this.stop_filling.abort();
-    const stop = new AbortController();
-    const signal = AbortSignal.any([this.shown, stop.signal]);
-    this.stop_filling = stop;
-    this.filling = hole;
-    while (!signal.aborted) {
-      this.feed.draw();
+  /** Tries until it works. Throws if a node refuses the search. */
+  private async readLatest({ signal, onConnection }: FeedOptions): Promise<Write[]> {
+    while (true) {
       try {
-        for await (const writes of fillHole(this.prefix, hole, signal)) {
-          const position = this.entries.indexOf(hole);
-          // The list has moved on.
-          if (position < 0) break;
-          this.entries.splice(position, 1, ...(hole.index > hole.after ? [hole] : []), ...writes);
-          this.feed.draw();
-        }
-        break;
+        const newest = this.until && this.has_begun ? 0 : await newestIndex(signal);
+        const hole: Hole = { type: "unread", after: this.seen, index: newest, until: this.until || newest };
+        const writes = newest > this.seen ? await this.fill(hole, signal) : [];
+        this.failure = "";
+        void onConnection?.(null);
+        return writes;
       } catch (error) {
-        if (!signal.aborted) this.failure = problemText(error);
+        // The page may move to a node that is newer and knows the route.
+        if (signal.aborted || !(maySucceedLater(error) || hasStatus(error, 401, 404))) throw error;
+        this.failure = historyProblem(error);
         this.feed.draw();
-        await Promise.all([pause(retry_after_ms, signal), signedIn()]);
+        await Promise.all([onConnection?.(error), pause(retry_after_ms, signal)]);
       }
     }
-    if (stop.signal.aborted) return;
-    this.filling = null;
-    this.failure = "";
+  }
+
+  /** Reads the latest writes of a hole of the list. The hole says why if that fails. */
+  async open(hole: Hole): Promise<void> {
+    this.unasked_bytes = 0;
+    await this.fillListed(hole);
+  }
+
+  /** The view calls this with the hole at the end of the list while that is in sight, and otherwise with null. */
+  look(hole: Hole | null): void {
+    if (!hole) this.unasked_bytes = 0;
+    else if (!hole.failure && this.unasked_bytes < unasked_bytes_max) void this.fillListed(hole);
+  }
+
+  private async fillListed(hole: Hole): Promise<void> {
+    const signal = this.shown;
+    if (hole.is_reading || signal.aborted || !this.entries.includes(hole)) return;
     this.feed.draw();
+    try {
+      await this.fill(hole, signal);
+    } catch (error) {
+      if (!signal.aborted) hole.failure = historyProblem(error);
+    }
   }
 
-  /** When a write was, and with which token. Streams don't say it, but a name's history does. False: ask again later. */
-  readAuthor(write: Write): boolean {
-    const [event] = write.events;
-    if (this.asked.has(write) || !event) return true;
-    // New events have a time already, and leave most of the allowance to those that people scroll to.
-    if (this.shown.aborted || this.authors.left < (write.at_ms ? authors_reserve_bytes : 0)) return false;
-    this.asked.add(write);
-    this.authors.spend(response_bytes);
-    const path = withQuery(namePath("/v1/history/", event.name), { after: write.index + 1, limit: 1, consistency: "local" });
-    const take = (answer: unknown) => {
-      this.authors.spend(JSON.stringify(answer).length);
-      const [version] = (answer as { versions: { index: number; time?: string; by?: string }[] }).versions;
-      if (version?.index !== write.index) return;
-      write.at_ms = Date.parse(version.time ?? "") || write.at_ms;
-      write.by = version.by;
+  /** A hole that is newer than the list joins it with its first page, so that new writes come without a row "Loading…". */
+  private async fill(hole: Hole, signal: AbortSignal): Promise<Write[]> {
+    const found: Write[] = [];
+    const is_latest = hole.index > this.seen;
+    let bytes = 0;
+    Object.assign(hole, { is_reading: true, failure: "" });
+    try {
+      for (let pages = 0; pages < pages_max; pages += 1) {
+        const page = await this.readPage(hole, signal);
+        signal.throwIfAborted();
+        if (hole.index > this.seen) {
+          this.entries.push(hole);
+          this.seen = hole.index;
+        }
+        const page_bytes = response_bytes + bytesOfChanges(page.changes);
+        bytes += page_bytes;
+        if (is_latest && hole.after > 0) this.flood.spend(page_bytes);
+        else this.unasked_bytes += page_bytes;
+        found.push(...this.insert(hole, page, page_bytes));
+        if (!this.entries.includes(hole) || found.length >= wanted_writes || (found.length > 0 && bytes >= wanted_bytes)) break;
+      }
+    } finally {
+      hole.is_reading = false;
       this.feed.draw();
-    };
-    // The row then shows its index, and asks again when it next comes into sight.
-    cairn.request({ method: "GET", path }, { signal: this.shown }).then(take, () => this.asked.delete(write));
-    return true;
+    }
+    return found;
   }
 
-  private take(change: Change): void {
-    addChange(this.entries, change, serverNow());
-    this.taken += 1;
-    if (this.taken % trim_every_events === 0) this.trim();
+  private async readPage({ after, until, cursor, begun, index }: Hole, signal: AbortSignal): Promise<ChangesPage> {
+    const filter: ChangeFilter = { prefix: this.prefix, by: this.search.by || undefined, since: after || this.since || undefined, until };
+    const is_large = begun !== undefined && begun.events.length >= page_changes;
+    // The index is one that some node has applied, so no quorum has to confirm it.
+    const more = { after: cursor, limit: is_large ? long_page_changes : page_changes, consistency: "local", min_index: Math.max(1, index) };
+    try {
+      return await readChanges(filter, more, signal);
+    } catch (error) {
+      if (!hasStatus(error, 410) || filter.since === undefined) throw error;
+    }
+    // The history begins later than `since`, so all of it is wanted.
+    return readChanges({ ...filter, since: undefined }, more, signal).catch((error: unknown) => {
+      if (after === 0 || !hasStatus(error, 410)) throw error;
+      return { changes: [], oldest: { index } };
+    });
+  }
+
+  private insert(hole: Hole, page: ChangesPage, bytes: number): Write[] {
+    const position = this.entries.indexOf(hole);
+    // The list has moved on.
+    if (position < 0) return [];
+    const writes = takePage(hole, page, bytes).filter((write) => write.index > hole.after && this.isAfterSince(write));
+    const { after } = hole;
+    const rest: Entry[] = page.next !== undefined ? [hole] : [];
+    if (page.oldest && after === 0) this.oldest = page.oldest;
+    else if (page.oldest && page.oldest.index > after) rest.push({ type: "gap", after, index: Math.min(page.oldest.index, hole.index) });
+    this.entries.splice(position, 1, ...rest, ...writes);
+    for (const { by } of writes) if (by) this.authors.add(by);
+    this.feed.draw();
+    return writes;
+  }
+
+  /** Later reads go on from `seen`, but `since` can be in the future. */
+  private isAfterSince({ index, at_ms }: Write): boolean {
+    return isIndex(this.since) ? index > Number(this.since) : !(at_ms < Date.parse(this.since));
   }
 
   /** The oldest entries become a hole. What a paused list shows stays. */
-  private trim(): void {
+  private trimAfter(writes: readonly Write[]): void {
+    this.untrimmed_events += eventCount(writes);
+    if (this.untrimmed_events < trim_every_events) return;
+    this.untrimmed_events = 0;
     const { entries } = this;
     const paused_at = this.paused_at.get() ?? -1;
     const from = entries.findIndex(({ index }) => index > paused_at);
@@ -187,8 +230,12 @@ export class EventsModel {
     }
     const last = entries[to - 1];
     if (to === from || !last) return;
-    entries.splice(from, to - from, { type: "unread", after: entries[from - 1]?.index ?? 0, index: last.index });
+    entries.splice(from, to - from, { type: "unread", after: entries[from - 1]?.index ?? 0, index: last.index, until: last.index });
   }
 }
 
-export const timelineOf = keptModel((prefix) => new EventsModel(prefix));
+const keptTimeline = keptModel((prefix, search) => new EventsModel(prefix, JSON.parse(search) as Search));
+
+export function timelineOf(prefix: string, { since, until, by }: Search): EventsModel {
+  return keptTimeline(prefix, JSON.stringify({ since, until, by }));
+}

@@ -1,19 +1,24 @@
-// What happens to the values of a folder, live and newest first. An event opens its version of the value.
+// What has happened to the values of a folder, live and newest first. An event opens its write, which can be undone.
 import { useMemo, useRef, useState } from "preact/hooks";
+import { changesRequest } from "cairn-client/changes";
 import { streamPath } from "cairn-client/requests";
+import { visibleName } from "../base/bytes";
 import { connection } from "../connection/connection";
 import { copyAndTell } from "../parts/copy";
-import { curlStreamLine } from "../connection/curl";
-import { EventRow } from "./event_row";
+import { curlLine, curlStreamLine } from "../connection/curl";
+import { ChangePanel } from "./change_panel";
+import { EventFilters, isFiltered, searchedPrefix } from "./event_filters";
+import { EventRow, nameOfLine } from "./event_row";
 import { timelineOf, type EventsModel } from "./events_model";
 import { useFeed } from "../connection/feed";
 import { FeedNote, PlaceBar, ReadablePrefixes } from "../parts/feed_view";
-import { counted } from "../base/format";
+import { count, counted } from "../base/format";
 import { HoldNote, useHold, type Hold } from "../parts/hold";
 import { Menu } from "../parts/menu";
-import { filterBy, openValue, type Place } from "../shell/place";
+import { timeText } from "../past/moments";
+import { openValue, type Place } from "../shell/place";
 import { useStore } from "../base/store";
-import { eventCount, kinds, linesOf, type Entry, type Kind, type Line } from "./timeline";
+import { eventCount, linesOf, type Entry, type Line } from "./timeline";
 import { ValuePanel } from "../editor/value_panel";
 import { VirtualList, type Column } from "../parts/virtual_list";
 
@@ -25,47 +30,44 @@ const columns: Column[] = [
   { cell: "cell-changed", heading: "Changed" },
 ];
 
-function KindFilter({ hidden }: { hidden: readonly string[] }) {
-  const toggle = (kind: Kind) => {
-    const next = kinds.filter((other) => hidden.includes(other) !== (other === kind));
-    filterBy({ hidden: next.join() });
-  };
-  return (
-    <span class="checks" role="group" aria-label="Event types">
-      {kinds.map((kind) => (
-        <label key={kind} class="check">
-          <input type="checkbox" checked={!hidden.includes(kind)} onChange={() => toggle(kind)} /> {kind}
-        </label>
-      ))}
-    </span>
-  );
-}
-
 /** Such as "3 new events"; with "at least" if some weren't read. */
 function newText(entries: readonly Entry[]): string {
   const is_all = entries.every(({ type }) => type === "write");
   return `${is_all ? "" : "at least "}${counted(eventCount(entries), "new event")}`;
 }
 
+/** Such as "200+ events · 1 gap". */
+function countText(entries: readonly Entry[]): string {
+  const events = eventCount(entries);
+  const gaps = entries.filter(({ type }) => type === "gap").length;
+  const text = entries.some(({ type }) => type === "unread") ? `${count(events)}+ events` : counted(events, "event");
+  return gaps > 0 ? `${text} · ${counted(gaps, "gap")}` : text;
+}
+
+function beginningText({ oldest }: EventsModel): string {
+  if (!oldest) return "";
+  if (oldest.index === 0) return "The history reaches back to the start of the cluster.";
+  return `The history begins ${oldest.time ? `on ${timeText(oldest.time)}, ` : ""}after index ${oldest.index}. Earlier changes are no longer kept.`;
+}
+
 /** What the list shows, and what is newer: it waits while the list is paused or holds still. */
-function useLines(model: EventsModel, { search, hidden }: Place, is_held: boolean) {
+function useLines(model: EventsModel, hidden: string, is_held: boolean) {
   const { version } = useStore(model.feed.state);
   const paused_at = useStore(model.paused_at);
-  const [toggles, setToggles] = useState({ search, toggled: new Set<number>() });
-  const toggled = toggles.search === search ? toggles.toggled : new Set<number>();
+  const [opened, setOpened] = useState<ReadonlySet<number>>(new Set());
   const toggle = (index: number) => {
-    const next = new Set(toggled);
+    const next = new Set(opened);
     if (!next.delete(index)) next.add(index);
-    setToggles({ search, toggled: next });
+    setOpened(next);
   };
   /** The newest index that was drawn. */
   const drawn = useRef(0);
   const shown = useMemo(() => {
     drawn.current = paused_at ?? (is_held ? drawn.current : (model.entries.at(-1)?.index ?? 0));
     const entries = model.entries.filter(({ index }) => index <= drawn.current);
-    const lines = linesOf(entries, { search, hidden: hidden.split(","), toggled });
+    const lines = linesOf(entries, hidden.split(","), opened);
     return { lines, newer: model.entries.slice(entries.length), newest: drawn.current };
-  }, [model, version, paused_at, is_held, search, hidden, toggles]);
+  }, [model, version, paused_at, is_held, hidden, opened]);
   return { ...shown, toggle, is_paused: paused_at !== null };
 }
 
@@ -81,8 +83,8 @@ function EventList({ model, lines, hold, onToggle }: ListProps) {
   const selected_at = useMemo(() => lines.findIndex(({ key }) => key === selected), [lines, selected]);
   const open = (line: Line | undefined) => {
     if (line?.type === "event") openValue(line.event.name, line.write.index);
-    else if (line?.type === "group") onToggle(line.write.index);
-    else if (line?.hole.type === "unread" && line.hole !== model.filling) void model.fill(line.hole);
+    else if (line?.type === "group") openValue(line.events[0]?.name ?? "", line.write.index);
+    else if (line?.hole.type === "unread") void model.open(line.hole);
   };
   // As in a tree: Right opens a group, and Left closes it, also from one of its events.
   const onKey = (key: string) => {
@@ -91,9 +93,13 @@ function EventList({ model, lines, hold, onToggle }: ListProps) {
     const group = lines.find((each) => each.type === "group" && each.write === line.write);
     if (group?.type === "group" && group.is_open !== (key === "ArrowRight")) {
       setSelected(group.key);
-      open(group);
+      onToggle(group.write.index);
     }
     return true;
+  };
+  const onSight = (first: number, rows: number) => {
+    const last = first + rows >= lines.length ? lines.at(-1) : undefined;
+    model.look(last?.type === "hole" && last.hole.type === "unread" ? last.hole : null);
   };
   return (
     <VirtualList
@@ -106,10 +112,12 @@ function EventList({ model, lines, hold, onToggle }: ListProps) {
       onSelect={(position) => setSelected(lines[position]?.key ?? null)}
       onOpen={(position) => open(lines[position])}
       onKey={onKey}
+      onSight={onSight}
       rowKey={(position) => lines[position]?.key ?? ""}
+      nameLength={(position) => visibleName(nameOfLine(lines[position] as Line)).length}
       row={(position) => {
         const line = lines[position];
-        return line && <EventRow line={line} model={model} onToggle={() => open(line)} />;
+        return line && <EventRow line={line} onToggle={() => line.type === "group" && onToggle(line.write.index)} />;
       }}
     />
   );
@@ -117,57 +125,73 @@ function EventList({ model, lines, hold, onToggle }: ListProps) {
 
 function NoEvents({ model, place }: { model: EventsModel; place: Place }) {
   const { base } = useStore(connection);
-  const problem = model.failure || model.feed.state.get().problem;
-  if (model.is_loading || problem) return <p class="empty">{problem || "Loading…"}</p>;
-  if (model.entries.length > 0) return <p class="empty">No events match the filters.</p>;
+  const problem = model.feed.state.get().problem || model.failure;
+  if (!model.has_begun || problem) return <p class="empty">{problem || "Loading…"}</p>;
+  if (isFiltered(place)) {
+    return (
+      <div class="empty">
+        <p>No events match the filters.</p>
+        {place.search && <p>The search covers names that start with <code>{visibleName(model.prefix)}</code>.</p>}
+      </div>
+    );
+  }
   return (
     <div class="empty">
-      <h2>No events yet.</h2>
+      <h2>{model.oldest?.index ? "No events in the history." : "No events yet."}</h2>
       <p>Every change of a value appears here. To follow them in a shell:</p>
       <pre>{curlStreamLine(base, streamPath("events", place.prefix, true))}</pre>
     </div>
   );
 }
 
+function CurlMenu({ prefix, place: { since, until, by } }: { prefix: string; place: Place }) {
+  const { base } = useStore(connection);
+  const request = changesRequest({ prefix, since: since || undefined, until: until || undefined, by: by || undefined }, {});
+  const items = [
+    { label: "Copy search as curl", onSelect: () => void copyAndTell(curlLine(base, request)) },
+    { label: "Copy stream as curl", onSelect: () => void copyAndTell(curlStreamLine(base, streamPath("events", prefix, true))) },
+  ];
+  return <Menu label="Actions for this list" items={items} />;
+}
+
 export function EventsView({ place }: { place: Place }) {
-  const { prefix } = place;
-  const model = timelineOf(prefix);
+  const { name, version, since, until, by } = place;
+  const prefix = searchedPrefix(place);
+  const model = timelineOf(prefix, place);
   const state = useFeed(model.feed);
   const hold = useHold(model);
-  const { base } = useStore(connection);
-  const { lines, newer, newest, toggle, is_paused } = useLines(model, place, hold.is_held);
-  const gaps = model.entries.filter(({ type }) => type === "gap").length;
-  const is_empty = lines.every((line) => line.type === "hole" && line.hole === model.filling);
-  const copy = () => void copyAndTell(curlStreamLine(base, streamPath("events", prefix, true)));
+  const { lines, newer, newest, toggle, is_paused } = useLines(model, place.hidden, hold.is_held);
+  const note = state.problem ? (
+    <p class="note" role="status">
+      <span class="dot broken" aria-hidden="true" /> The search has failed
+    </p>
+  ) : (
+    <FeedNote state={state} pace={until ? "Not live" : undefined}>
+      {countText(model.entries)}
+      {is_paused ? ` · paused, ${newText(newer)}` : ""}
+    </FeedNote>
+  );
   return (
     <section aria-label="Events">
-      <PlaceBar
-        place={place}
-        note={
-          <FeedNote state={state}>
-            {counted(eventCount(model.entries), "event")}
-            {is_paused ? ` · paused, ${newText(newer)}` : ""}
-            {gaps > 0 ? ` · ${counted(gaps, "gap")}` : ""}
-          </FeedNote>
-        }
-      >
-        <KindFilter hidden={place.hidden.split(",")} />
-        <button type="button" aria-pressed={is_paused} onClick={() => model.paused_at.set(is_paused ? null : newest)}>
+      <PlaceBar place={place} note={note} placeholder="Search by the start of a name">
+        <button type="button" aria-pressed={is_paused} disabled={until !== ""} onClick={() => model.paused_at.set(is_paused ? null : newest)}>
           {is_paused ? "Resume" : "Pause"}
         </button>
-        <Menu label="Actions for this list" items={[{ label: "Copy stream as curl", onSelect: copy }]} />
+        <CurlMenu prefix={prefix} place={place} />
       </PlaceBar>
+      <EventFilters place={place} authors={model.authors} />
       <HoldNote waiting={!is_paused && newer.length > 0 ? newText(newer) : ""} />
       <div class="split">
         {state.status === "forbidden" ? (
           <ReadablePrefixes place={place} />
-        ) : is_empty ? (
+        ) : lines.length === 0 ? (
           <NoEvents model={model} place={place} />
         ) : (
-          <EventList key={prefix} model={model} lines={lines} hold={hold} onToggle={toggle} />
+          <EventList key={JSON.stringify([prefix, since, until, by])} model={model} lines={lines} hold={hold} onToggle={toggle} />
         )}
-        <ValuePanel place={place} takes_focus={false} />
+        {name !== null && version !== null ? <ChangePanel index={version} name={name} /> : <ValuePanel place={place} takes_focus={false} />}
       </div>
+      <p class="list-foot history-note">{(lines.length > 0 && (state.problem || model.failure)) || beginningText(model)}</p>
     </section>
   );
 }

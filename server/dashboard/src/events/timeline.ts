@@ -1,8 +1,7 @@
 // Events, grouped by the write that caused them, and the rows that show them. Pure.
-import type { Change } from "cairn-client/stream";
+import type { ChangesPage, Moment, PastChange } from "cairn-client/changes";
 import { count, counted } from "../base/format";
 import { previewOf } from "../base/preview";
-import { containsWords } from "../values/value_rows";
 
 export const kinds = ["created", "updated", "deleted", "expired"] as const;
 export type Kind = (typeof kinds)[number];
@@ -18,50 +17,84 @@ export interface ValueEvent {
 export interface Write {
   type: "write";
   index: number;
+  /** In the order of the transaction. */
   events: ValueEvent[];
-  /** False while more events may come, and if they were too many to read. */
+  /** False: its events were too many to read. */
   is_whole: boolean;
-  at_ms?: number;
+  at_ms: number;
   by?: string;
 }
 
-/** The writes behind `after`, up to and including `index`. unread: they weren't loaded. gap: they no longer can be. */
+/** Writes that weren't read. They are read from the newest on. */
 export interface Hole {
-  type: "unread" | "gap";
+  type: "unread";
+  /** They are behind this index; 0: they reach to the beginning of the search. */
+  after: number;
+  /** None of them is newer. */
+  index: number;
+  /** The upper bound of its requests, and the `next` of its last page. */
+  until: Moment;
+  cursor?: string;
+  /** The write that the last page may have left in the middle, with its newest event first, and its size so far. */
+  begun?: Write;
+  begun_bytes?: number;
+  is_reading?: boolean;
+  failure?: string;
+}
+
+/** Writes that had left the history before they were read. */
+export interface Gap {
+  type: "gap";
   after: number;
   index: number;
 }
 
-export type Entry = Write | Hole;
+export type Entry = Write | Hole | Gap;
 
 // Longer ones say more alone than beside each other.
 const both_characters_max = 32;
+// The rest of a larger write is skipped.
+const write_bytes_max = 4_000_000;
+
+export function kindOf({ type, expired }: PastChange): Kind {
+  return expired ? "expired" : type;
+}
 
 /** What it was before and is now, where that is short. */
-function changeText({ value, previous }: Change): string {
-  const now = previewOf(value ?? "");
-  if (!previous || previous.value === null) return now;
+function changeText({ type, value, previous }: PastChange): string {
+  const now = previewOf(value);
+  if (!previous || type === "deleted") return now;
   const before = previewOf(previous.value);
   return Math.max(now.length, before.length) > both_characters_max || now === before ? now : `${before} → ${now}`;
 }
 
-/** Adds a change to the last write, or begins the next. Current values and gaps are no events. */
-export function addChange(entries: Entry[], change: Change, at_ms?: number): void {
-  const { type, name, index, cursor } = change;
-  if (type === "gap" || type === "value") return;
-  let write = entries.at(-1);
-  if (write?.type !== "write" || write.index !== index) {
-    write = { type: "write", index, events: [], is_whole: false, at_ms };
-    entries.push(write);
+/** Returns the writes that this page of `bytes` completes, oldest first, and makes the hole smaller by them. */
+export function takePage(hole: Hole, { changes, next }: ChangesPage, bytes: number): Write[] {
+  const writes = hole.begun ? [hole.begun] : [];
+  for (const change of changes) {
+    const { index, name, time, by } = change;
+    if (writes.at(-1)?.index !== index) writes.push({ type: "write", index, events: [], is_whole: true, at_ms: Date.parse(time) });
+    const write = writes.at(-1) as Write;
+    write.events.push({ kind: kindOf(change), name, text: changeText(change) });
+    // Expiries have no author, and can share their index with a write.
+    write.by ??= by;
   }
-  write.events.push({ kind: change.expired ? "expired" : type, name, text: changeText(change) });
-  // A cursor such as "42.3" is within a write.
-  write.is_whole = !cursor.includes(".");
-}
-
-/** A write can end with names that a stream doesn't follow. Then only a later cursor shows that it is complete. */
-export function isBehind(cursor: string, index: number): boolean {
-  return parseInt(cursor) > index || cursor === String(index);
+  const last = writes.at(-1);
+  hole.begun_bytes = bytes + (last === hole.begun ? (hole.begun_bytes ?? 0) : 0);
+  hole.begun = undefined;
+  hole.cursor = next;
+  // A cursor starts with the index at which the next page goes on.
+  if (last && next !== undefined && !(parseInt(next) < last.index)) {
+    if (hole.begun_bytes <= write_bytes_max) hole.begun = writes.pop();
+    else {
+      last.is_whole = false;
+      hole.until = last.index - 1;
+      hole.cursor = undefined;
+    }
+  }
+  if (last) hole.index = hole.begun ? last.index : last.index - 1;
+  for (const write of writes) write.events.reverse();
+  return writes.reverse();
 }
 
 export function eventCount(entries: readonly Entry[]): number {
@@ -70,23 +103,14 @@ export function eventCount(entries: readonly Entry[]): number {
 
 /** One row of the list. */
 export type Line = { key: string } & (
-  | { type: "hole"; hole: Hole }
+  | { type: "hole"; hole: Hole | Gap }
   | { type: "event"; write: Write; event: ValueEvent; is_inner: boolean }
-  /** `events`: those that pass the filters. */
+  /** `events`: those of the kinds that are shown. */
   | { type: "group"; write: Write; events: ValueEvent[]; is_open: boolean }
 );
 
-export interface Filter {
-  search: string;
-  hidden: readonly string[];
-  /** Indexes of the groups that somebody has opened. During a search groups start open, and these are closed. */
-  toggled: ReadonlySet<number>;
-}
-
-/** Newest first. The events of a group are in the order of its transaction. */
-export function linesOf(entries: readonly Entry[], { search, hidden, toggled }: Filter): Line[] {
-  const passes = ({ kind, name, text }: ValueEvent) =>
-    !hidden.includes(kind) && (!search || containsWords(search, name, text));
+/** Newest first. `hidden` are kinds of events, and `opened` the indexes of the groups whose events are listed. */
+export function linesOf(entries: readonly Entry[], hidden: readonly string[], opened: ReadonlySet<number>): Line[] {
   const lines: Line[] = [];
   for (const entry of [...entries].reverse()) {
     if (entry.type !== "write") {
@@ -94,9 +118,9 @@ export function linesOf(entries: readonly Entry[], { search, hidden, toggled }: 
       continue;
     }
     const key = String(entry.index);
-    const events = entry.events.filter(passes);
+    const events = entry.events.filter(({ kind }) => !hidden.includes(kind));
     const is_group = entry.events.length > 1 || !entry.is_whole;
-    const is_open = toggled.has(entry.index) !== Boolean(search);
+    const is_open = opened.has(entry.index);
     if (is_group && events.length > 0) lines.push({ key, type: "group", write: entry, events, is_open });
     if (is_group && !is_open) continue;
     for (const [i, event] of events.entries()) {
@@ -106,11 +130,20 @@ export function linesOf(entries: readonly Entry[], { search, hidden, toggled }: 
   return lines;
 }
 
+export function folderOf(name: string): string {
+  return name.slice(0, name.lastIndexOf("/") + 1);
+}
+
+/** The innermost folder that all are in. */
+export function commonFolder(named: readonly { name: string }[]): string {
+  let folder = folderOf(named[0]?.name ?? "");
+  for (const { name } of named) while (!name.startsWith(folder)) folder = folderOf(folder.slice(0, -1));
+  return folder;
+}
+
 /** The folder that all are in, with "…" for the rest of their names. Without one, the first name. */
 export function commonName(events: readonly ValueEvent[]): string {
-  const up = (name: string) => name.slice(0, name.lastIndexOf("/") + 1);
-  let folder = up(events[0]?.name ?? "");
-  for (const { name } of events) while (!name.startsWith(folder)) folder = up(folder.slice(0, -1));
+  const folder = commonFolder(events);
   return folder ? `${folder}…` : `${events[0]?.name}, …`;
 }
 

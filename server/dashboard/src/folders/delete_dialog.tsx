@@ -32,7 +32,7 @@ function Consequences({ prefix, usage: { values, bytes } }: { prefix: string; us
         {values > deleted_together_max
           ? `More than ${count(deleted_together_max)} values take several steps. Other clients can see a part of the folder meanwhile, and what they write there is deleted, too.`
           : "They are deleted at once."}{" "}
-        The history keeps deleted values only for a while: export the folder first if you may need it.
+        You can revert the folder while the history has these values. To keep them longer, export it first.
       </p>
     </>
   );

@@ -5,11 +5,8 @@ import { visibleName } from "../base/bytes";
 import { mayWrite, type Grants } from "../connection/rights";
 import { faults_max, type Entry } from "./import_reader";
 import type { Fault } from "./import_text";
+import { splitIntoBatches } from "./transactions";
 
-export const operations_max = 128;
-// As JSON, this fits into the body of a request. A transaction returns the values that it replaces, up to 4 MiB.
-const sent_bytes_max = 1 << 20;
-const returned_bytes_max = 3 << 20;
 const name_bytes_max = 4096;
 const value_overhead_bytes = 200;
 const sources_max = 8;
@@ -17,7 +14,7 @@ const sources_max = 8;
 const same_expiry_ms = 2000;
 
 /** The etcd API finds its leases only under their own names. */
-const isEtcdLease = (name: string) => name.startsWith(".etcd-leases/");
+export const isEtcdLease = (name: string) => name.startsWith(".etcd-leases/");
 
 /** The start of the file's names that the open folder replaces; empty: it goes before them. Null: the names stay. */
 export type Source = string | null;
@@ -158,16 +155,6 @@ export function growthOf({ entry: { name, value, lease }, current }: Item): numb
 /** What is written, as one list for each transaction. Leases come before their values. */
 export function batchesOf(items: readonly Item[]): Item[][] {
   const written = items.filter(isWritten);
-  const batches: Item[][] = [];
-  let [sent, returned] = [0, 0];
-  for (const item of [...written.filter(({ entry }) => !entry.lease), ...written.filter(({ entry }) => entry.lease)]) {
-    const old_bytes = item.current?.stored_bytes ?? 0;
-    const new_bytes = growthOf(item) + old_bytes;
-    const last = batches[batches.length - 1];
-    const fits = last && last.length < operations_max && sent + new_bytes <= sent_bytes_max && returned + old_bytes <= returned_bytes_max;
-    if (fits) last.push(item);
-    else batches.push([item]);
-    [sent, returned] = fits ? [sent + new_bytes, returned + old_bytes] : [new_bytes, old_bytes];
-  }
-  return batches;
+  const ordered = [...written.filter(({ entry }) => !entry.lease), ...written.filter(({ entry }) => entry.lease)];
+  return splitIntoBatches(ordered, ({ entry: { name, value, lease }, current }) => [current?.stored_bytes ?? 0, storedBytes(name, value, lease)]);
 }

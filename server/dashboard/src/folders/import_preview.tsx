@@ -47,8 +47,8 @@ function Row({ item, is_first, now_ms }: { item: Item; is_first: boolean; now_ms
     <details open={is_open} onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>
         <span class={`badge ${actions[action].badge}`}>{actions[action].label}</span>{" "}
-        <span class="mono import-name">{visibleName(entry.name)}</span>{" "}
-        {remark ? <span class="import-remark">{remark}</span> : <span class="import-remark mono cut">{previewOf(entry.value)}</span>}
+        <span class="mono preview-name">{visibleName(entry.name)}</span>{" "}
+        {remark ? <span class="preview-remark">{remark}</span> : <span class="preview-remark mono cut">{previewOf(entry.value)}</span>}
       </summary>
       {is_open && <Content {...item} />}
     </details>
@@ -66,14 +66,14 @@ export function ImportPreview({ items, now_ms }: { items: readonly Item[]; now_m
   const listed = useMemo(() => only?.members ?? groups.flatMap(({ members }) => members), [groups, only]);
   return (
     <>
-      <div class="bar import-counts" role="group" aria-label="Show only">
+      <div class="bar preview-counts" role="group" aria-label="Show only">
         {groups.map(({ action, members }) => (
           <button key={action} type="button" aria-pressed={action === chosen} onClick={() => setChosen(action === chosen ? null : action)}>
             {count(members.length)} {actions[action].summary}
           </button>
         ))}
       </div>
-      <div class="import-rows" role="group" aria-label="Preview">
+      <div class="preview-rows" role="group" aria-label="Preview">
         {listed.slice(0, shown_max).map((item, i) => (
           <Row key={`${item.entry.line} ${i} ${item.entry.name}`} item={item} is_first={i < opened_rows} now_ms={now_ms} />
         ))}

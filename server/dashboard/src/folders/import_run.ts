@@ -1,29 +1,15 @@
 // The requests of an import: it reads the values that the file names, and later writes what the preview showed.
-import type { Client, OperationResult } from "cairn-client/client";
+import type { Client } from "cairn-client/client";
 import { CairnError, hasStatus } from "cairn-client/error";
 import type { Operation } from "cairn-client/requests";
 import { sizeText, visibleName } from "../base/bytes";
-import { isExpired, isSameValue, operations_max, storedBytes, valueBytes, type Current, type Item, type Placed } from "./import_plan";
+import { isExpired, isSameValue, storedBytes, valueBytes, type Current, type Item, type Placed } from "./import_plan";
 import { ttl_max_ms, type Entry } from "./import_reader";
+import { operations_max, readNames } from "./transactions";
 
 // Of the values that differ from the file's; the preview has no lines for the rest.
 const kept_bytes_max = 64 << 20;
 const reads_at_once = 4;
-
-/** A transaction refuses to return more than 4 MiB, and a node with a small --max-value-bytes takes few long names. */
-async function readNames(client: Client, names: string[], signal: AbortSignal): Promise<OperationResult[]> {
-  if (names.length > operations_max) {
-    const parts = [names.slice(0, operations_max), names.slice(operations_max)];
-    return (await Promise.all(parts.map((part) => readNames(client, part, signal)))).flat();
-  }
-  try {
-    return (await client.txn(names.map((name) => ({ get: { name } })), { signal })).results;
-  } catch (error) {
-    if (!hasStatus(error, 400, 413) || names.length === 1) throw error;
-    const first = await readNames(client, names.slice(0, names.length >> 1), signal);
-    return [...first, ...(await readNames(client, names.slice(names.length >> 1), signal))];
-  }
-}
 
 /** Those names and leases of the entries that exist. */
 export async function readCurrents(

@@ -22,7 +22,11 @@ export interface Listed extends JsonBytes, Expiry {
 
 export interface Page {
   values: Listed[];
+  /** With `delimiter`. */
+  folders?: string[];
   next?: string;
+  /** With `at`: the index that the moment stands for. */
+  index?: number;
   /** About what it took to load. */
   bytes: number;
 }

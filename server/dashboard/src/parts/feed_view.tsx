@@ -22,7 +22,7 @@ export function crumbsOf(prefix: string): { prefix: string; text: string }[] {
 
 const crumbs_max = 7;
 
-function Crumbs({ place }: { place: Place }) {
+export function Crumbs({ place }: { place: Place }) {
   const crumbs = [{ prefix: "", text: "All names" }, ...crumbsOf(place.prefix)];
   // One link stands for the folders in the middle, and leads to the last of them.
   const hidden_count = crumbs.length - crumbs_max + 1;
@@ -47,7 +47,7 @@ function Crumbs({ place }: { place: Place }) {
 const typing_pause_ms = 150;
 
 /** What is typed is searched for when the person pauses. `/` leads here. */
-function SearchField({ place }: { place: Place }) {
+function SearchField({ place, placeholder = "Search names and values" }: Pick<BarProps, "place" | "placeholder">) {
   const [typed, setTyped] = useState(place.search);
   const field = useRef<HTMLInputElement>(null);
   const timer = useRef<ReturnType<typeof setTimeout>>();
@@ -68,7 +68,7 @@ function SearchField({ place }: { place: Place }) {
         type="search"
         ref={field}
         aria-label="Search"
-        placeholder="Search names and values"
+        placeholder={placeholder}
         value={typed}
         spellcheck={false}
         autocapitalize="off"
@@ -86,17 +86,19 @@ interface BarProps {
   place: Place;
   /** How current the list is. */
   note: ComponentChildren;
+  /** Of the search field. */
+  placeholder?: string;
   /** More fields and buttons. */
   children: ComponentChildren;
 }
 
 /** Where in the tree of names the list is, and what it is searched for. */
-export function PlaceBar({ place, note, children }: BarProps) {
+export function PlaceBar({ place, note, placeholder, children }: BarProps) {
   return (
     <div class="bar place-bar">
       <Crumbs place={place} />
       {note}
-      <SearchField place={place} />
+      <SearchField place={place} placeholder={placeholder} />
       {children}
     </div>
   );

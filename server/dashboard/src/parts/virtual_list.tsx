@@ -38,6 +38,8 @@ interface Props {
   /** Its cells, with role="gridcell". */
   row(position: number): ComponentChildren;
   rowKey(position: number): string;
+  /** In characters. The column of names grows with the longest one that was drawn. */
+  nameLength?(position: number): number;
 }
 
 const margin_rows = 8;
@@ -193,6 +195,10 @@ export function VirtualList(props: Props) {
   }, [last, count]);
   useLayoutEffect(() => props.onSight?.(Math.floor(top / row_px), Math.ceil(height / row_px)));
 
+  const drawn = Array.from({ length: Math.max(0, last - first) }, (_, i) => first + i);
+  const longest = useRef(0);
+  longest.current = Math.max(longest.current, ...drawn.map((position) => props.nameLength?.(position) ?? 0));
+
   const pointer = usePointer(props);
   const onKeyDown = useKeys(props, box, sight, last_selected.current);
   const is_in_sight = selected >= first && selected < last;
@@ -200,6 +206,7 @@ export function VirtualList(props: Props) {
   return (
     <div
       class={`virtual ${props.kind}`}
+      style={{ "--name-length": longest.current }}
       ref={box}
       role="grid"
       tabIndex={0}
@@ -220,7 +227,7 @@ export function VirtualList(props: Props) {
         ))}
       </div>
       <div class="virtual-all" role="rowgroup" style={{ height: `${count * row_px}px` }} {...hold?.rows}>
-        {Array.from({ length: Math.max(0, last - first) }, (_, i) => first + i).map((position) => (
+        {drawn.map((position) => (
           <div
             key={props.rowKey(position)}
             id={row_id(position)}

@@ -4,11 +4,10 @@ import type { Cluster } from "../connection/api";
 import { ClientsView } from "../clients/clients_view";
 import { ClusterView } from "../cluster/cluster_view";
 import { connection, startPolling } from "../connection/connection";
-import { EventsView } from "../events/events_view";
 import { startFigures } from "../cluster/figures";
 import { startChangeLog } from "../cluster/history_log";
 import { IncidentLine } from "../cluster/incident_view";
-import { LocksLoader } from "../leases/locks_loader";
+import { lazyView } from "../parts/lazy_view";
 import { Palette } from "./palette";
 import { formatPlace, isBusy, place, type Place, type View } from "./place";
 import { listPrefix, mayAdminister } from "../connection/rights";
@@ -20,6 +19,10 @@ import { chooseTheme, currentTheme } from "./theme";
 import { Toast } from "../parts/toast";
 import { TokensView } from "../tokens/tokens_view";
 import { ValuesView } from "../values/values_view";
+
+const LocksView = lazyView(async () => (await import("../leases/locks_view")).LocksView);
+const EventsView = lazyView(async () => (await import("../past/views")).EventsView);
+const PastView = lazyView(async () => (await import("../past/views")).PastView);
 
 const titles: Record<View, string> = {
   cluster: "Cluster",
@@ -93,8 +96,8 @@ function Views(place: Place) {
   return (
     <>
       {view === "cluster" && <ClusterView />}
-      {view === "values" && <ValuesView place={here} />}
-      {view === "locks" && <LocksLoader place={here} />}
+      {view === "values" && (place.at ? <PastView place={here} /> : <ValuesView place={here} />)}
+      {view === "locks" && <LocksView place={here} />}
       {view === "events" && <EventsView place={here} />}
       {view === "clients" && <ClientsView />}
       {view === "tokens" && <TokensView />}

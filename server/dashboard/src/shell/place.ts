@@ -11,19 +11,28 @@ export interface Place {
   view: View;
   /** Of the lists; cluster: to come back to. */
   prefix: string;
-  /** Words that the lists are searched for. */
+  /** Words that the lists are searched for. In Events: how names go on after the prefix. */
   search: string;
   /** Kinds of events that aren't shown, with commas between them. */
   hidden: string;
   /** The kind of values that the Locks view is limited to; empty: all. */
   only: string;
+  /** The moment at which the Values view shows its folder, as the HTTP API takes it; empty: now. */
+  at: string;
+  /** The moments between which events are searched, and the name of their token; empty: any. */
+  since: string;
+  until: string;
+  by: string;
   /** The value that is open beside the list; empty: a new one. */
   name: string | null;
-  /** Index of the version of it that is shown; null: the current one, to edit. */
+  /** Index of the version of it that is shown; null: the current one, to edit. Events shows that whole write. */
   version: number | null;
 }
 
-const nowhere: Place = { view: "cluster", prefix: "", search: "", hidden: "", only: "", name: null, version: null };
+const present = { at: "", since: "", until: "", by: "" };
+const no_texts = { prefix: "", search: "", hidden: "", only: "", ...present };
+const text_keys = Object.keys(no_texts) as (keyof typeof no_texts)[];
+const nowhere: Place = { view: "cluster", ...no_texts, name: null, version: null };
 
 export function parsePlace(hash: string): Place {
   const [path = "", query = ""] = hash.replace(/^#\/?/, "").split("?");
@@ -33,28 +42,23 @@ export function parsePlace(hash: string): Place {
   const view = views.find((each) => each === path) ?? "cluster";
   return {
     view,
-    prefix: parameters.get("prefix") ?? "",
-    search: parameters.get("search") ?? "",
-    hidden: parameters.get("hidden") ?? "",
-    only: parameters.get("only") ?? "",
+    ...(Object.fromEntries(text_keys.map((key) => [key, parameters.get(key) ?? ""])) as typeof no_texts),
     name: parameters.get("name") ?? null,
     version: Number(parameters.get("version")) || null,
   };
 }
 
 export function formatPlace(place: Partial<Place>): string {
-  const { view, prefix, search, hidden, only, name, version } = { ...nowhere, ...place };
+  const { view, name, version, ...texts } = { ...nowhere, ...place };
   const parameters = new Map<string, string>();
-  if (prefix) parameters.set("prefix", prefix);
-  if (search) parameters.set("search", search);
-  if (hidden) parameters.set("hidden", hidden);
-  if (only) parameters.set("only", only);
+  for (const key of text_keys) if (texts[key]) parameters.set(key, texts[key]);
   if (name !== null) parameters.set("name", name);
   if (version !== null) parameters.set("version", String(version));
   const query = Array.from(parameters, ([key, text]) => `${key}=${percentEncode(text)}`)
     .join("&")
     .replace(/%20/g, "+")
-    .replace(/%2C/g, ",");
+    .replace(/%2C/g, ",")
+    .replace(/%3A/g, ":");
   return `#/${view}${query ? `?${query}` : ""}`;
 }
 
@@ -71,7 +75,7 @@ export function isBusy(): boolean {
 /** What is typed belongs to the value that is open. */
 function isLeft(next: Place): boolean {
   const here = place.get();
-  return next.view !== here.view || next.name !== here.name;
+  return next.view !== here.view || next.name !== here.name || next.at !== here.at;
 }
 
 function leave(next: Place, go: () => void): void {
@@ -109,13 +113,14 @@ function show(next: Place, how: "pushState" | "replaceState", state: unknown): v
   place.set(next);
 }
 
+/** A change with a `view` leads to its present. */
 export function goTo(change: Partial<Place>): void {
-  const next = { ...place.get(), ...change };
+  const next = { ...place.get(), ...(change.view ? present : {}), ...change };
   leave(next, () => show(next, "pushState", null));
 }
 
 /** What the list is searched for, and what of it is hidden, makes no steps for Back. */
-export function filterBy(filter: Partial<Pick<Place, "search" | "hidden" | "only">>): void {
+export function filterBy(filter: Partial<Pick<Place, "search" | "hidden" | "only" | "since" | "until" | "by">>): void {
   show({ ...place.get(), ...filter }, "replaceState", history.state);
 }
 

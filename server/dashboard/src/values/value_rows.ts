@@ -2,6 +2,7 @@
 import { binaryOf } from "cairn-client/names";
 import type { Bytes, Expiry, Value } from "cairn-client/values";
 import { visibleName } from "../base/bytes";
+import { kubernetesKind } from "../base/kubernetes";
 import { previewOf } from "../base/preview";
 
 export interface Row extends Expiry {
@@ -29,7 +30,7 @@ export function orderOf(name: string): string {
 }
 
 export function rowOf({ name, value, index, expire, lease }: Value, more: Partial<Row> = {}): Row {
-  const is_binary = typeof value !== "string";
+  const is_binary = typeof value !== "string" || kubernetesKind(value) !== null;
   return { name, order: orderOf(name), index, text: previewOf(value), is_binary, expire, lease, ...more };
 }
 

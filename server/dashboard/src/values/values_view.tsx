@@ -193,6 +193,7 @@ function ValueList({ place, rows, hold, onSight, marks, marking, opening }: List
       hold={hold}
       onSight={onSight}
       rowKey={(position) => rows.at(position)?.name ?? ""}
+      nameLength={(position) => visibleName(rows.at(position)?.name.slice(folder_length) ?? "").length}
       row={(position) => {
         const row = rows.at(position);
         const mark = () => marks.toggle(position, false);
@@ -208,7 +209,7 @@ export function ValuesView({ place }: { place: Place }) {
   const state = useFeed(model.feed);
   const hold = useHold(model);
   const { rows, waiting, onSight } = useRows(model, state.version, hold.is_held);
-  const { base } = useStore(connection);
+  const { base, cluster } = useStore(connection);
   const grants = useGrants();
   const marks = useMarks(rows);
   const [marking, setMarking] = useState(false);
@@ -225,6 +226,7 @@ export function ValuesView({ place }: { place: Place }) {
       label: "Copy watch as curl",
       onSelect: () => void copyAndTell(curlStreamLine(base, streamPath("watch", prefix, true))),
     },
+    { label: "View earlier state", onSelect: () => goTo({ at: String(cluster?.applied_index ?? 0), search: "", name: null, version: null }) },
     ...folder.items,
   ];
   return (

@@ -1,0 +1,63 @@
+// Names, each with a difference that opens below it.
+import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+import type { Bytes } from "cairn-client/values";
+import { visibleName } from "../base/bytes";
+import { count } from "../base/format";
+import { previewOf } from "../base/preview";
+import { Difference } from "../editor/difference";
+
+export interface NamedDifference {
+  name: string;
+  /** A word for what happens, and the class of its badge. */
+  label: string;
+  badge: "good" | "warn" | "bad" | "";
+  /** In place of the beginning of the value. */
+  remark: string;
+  old: Bytes | null;
+  now: Bytes | null;
+}
+
+const page_rows = 100;
+const opened_rows = 3;
+
+interface RowProps {
+  item: NamedDifference;
+  starts_open: boolean;
+  below?(name: string): ComponentChildren;
+}
+
+function Row({ item: { name, label, badge, remark, old, now }, starts_open, below }: RowProps) {
+  const [is_open, setOpen] = useState(starts_open);
+  return (
+    <details open={is_open} onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>
+        <span class={`badge ${badge}`}>{label}</span> <span class="mono preview-name">{visibleName(name)}</span>{" "}
+        {remark ? <span class="preview-remark">{remark}</span> : !is_open && <span class="preview-remark mono cut">{previewOf(now ?? old ?? "")}</span>}
+      </summary>
+      {is_open && <Difference old={old} now={now} />}
+      {is_open && below?.(name)}
+    </details>
+  );
+}
+
+interface Props extends Pick<RowProps, "below"> {
+  label: string;
+  items: readonly NamedDifference[];
+}
+
+export function DifferenceList({ label, items, below }: Props) {
+  const [shown_max, setShownMax] = useState(page_rows);
+  return (
+    <div class="preview-rows differences" role="group" aria-label={label}>
+      {items.slice(0, shown_max).map((item, i) => (
+        <Row key={`${i} ${item.name}`} item={item} starts_open={i < opened_rows && item.badge !== ""} below={below} />
+      ))}
+      {items.length > shown_max && (
+        <button type="button" class="quiet" onClick={() => setShownMax(shown_max + page_rows)}>
+          Show more ({count(items.length - shown_max)} left)
+        </button>
+      )}
+    </div>
+  );
+}

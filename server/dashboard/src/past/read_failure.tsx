@@ -1,0 +1,16 @@
+// Says why a read has failed, and offers to repeat it where that can help.
+import { hasStatus } from "cairn-client/error";
+import { historyProblem } from "./reading";
+
+export function ReadFailure({ error, again }: { error?: unknown; again(): void }) {
+  return (
+    <div role="status">
+      <p class="bad">{historyProblem(error)}</p>
+      {!hasStatus(error, 400, 403, 410) && (
+        <button type="button" onClick={again}>
+          Try again
+        </button>
+      )}
+    </div>
+  );
+}

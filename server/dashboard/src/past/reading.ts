@@ -1,0 +1,81 @@
+// Reads the history for the views.
+import { useEffect, useState } from "preact/hooks";
+import { changesPageOf, changesRequest, type ChangeFilter, type ChangesPage, type PastChange } from "cairn-client/changes";
+import { hasStatus } from "cairn-client/error";
+import { problemText } from "../connection/api";
+import { cairn, connection } from "../connection/connection";
+import type { Query } from "../leases/reading";
+
+/** The page holds no more than this of one write or folder. The command line has no such limit. */
+export const held_values_max = 50_000;
+export const held_bytes_max = 32 << 20;
+
+const change_overhead_bytes = 100;
+
+/** About what it took on the wire. */
+export function bytesOfChanges(changes: readonly PastChange[]): number {
+  return changes.reduce((sum, { name, value, previous }) => sum + change_overhead_bytes + name.length + value.length + (previous?.value.length ?? 0), 0);
+}
+
+/** Without a quorum, reads take what the node in use has. */
+export function usualConsistency(): "local" | undefined {
+  return connection.get().cluster?.ready ? undefined : "local";
+}
+
+export async function readChanges(filter: ChangeFilter, more: Query, signal: AbortSignal): Promise<ChangesPage> {
+  return changesPageOf(await cairn.request(changesRequest(filter, { consistency: usualConsistency(), ...more }), { signal }));
+}
+
+export function historyProblem(error: unknown): string {
+  if (hasStatus(error, 404)) return "This node's version can't search the history. Upgrade it, or open the dashboard of another member.";
+  return problemText(error);
+}
+
+/** What one entry of the log has changed, in all folders that the token can read. */
+export interface LogEntry {
+  index: number;
+  /** In the order of its transaction. */
+  changes: PastChange[];
+  /** The number of changes that the token can't read. */
+  hidden: number;
+  /** False: it has more changes than the page holds. */
+  is_whole: boolean;
+}
+
+export async function readEntry(index: number, signal: AbortSignal): Promise<LogEntry> {
+  const changes: PastChange[] = [];
+  let [hidden, bytes] = [0, 0];
+  let after: string | undefined;
+  do {
+    const page = await readChanges({ since: index - 1, until: index }, { limit: 1000, after }, signal);
+    changes.push(...page.changes);
+    hidden = Math.max(hidden, page.hidden ?? 0);
+    bytes += bytesOfChanges(page.changes);
+    after = page.next;
+  } while (after !== undefined && changes.length < held_values_max && bytes < held_bytes_max);
+  return { index, changes: changes.reverse(), hidden, is_whole: after === undefined };
+}
+
+export interface Read<Result> {
+  /** Undefined while it is read, and after a failure. */
+  result?: Result;
+  error?: unknown;
+  again(): void;
+}
+
+/** Calls `read` once, and again when `key` changes. */
+export function useRead<Result>(key: unknown, read: (signal: AbortSignal) => Promise<Result>): Read<Result> {
+  const [round, setRound] = useState(0);
+  const [outcome, setOutcome] = useState<{ key: unknown; round: number; result?: Result; error?: unknown } | null>(null);
+  useEffect(() => {
+    const abort = new AbortController();
+    const end = (ended: { result: Result } | { error: unknown }) => abort.signal.aborted || setOutcome({ key, round, ...ended });
+    read(abort.signal).then(
+      (result) => end({ result }),
+      (error: unknown) => end({ error }),
+    );
+    return () => abort.abort();
+  }, [key, round]);
+  const { result, error } = outcome !== null && outcome.key === key && outcome.round === round ? outcome : ({} as Partial<Read<Result>>);
+  return { result, error, again: () => setRound(round + 1) };
+}

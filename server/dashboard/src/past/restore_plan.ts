@@ -1,0 +1,128 @@
+// What an undo or a revert would write, what it leaves out, and why it can't be done. Pure.
+import type { PastChange } from "cairn-client/changes";
+import type { Bytes, Expiry } from "cairn-client/values";
+import { visibleName } from "../base/bytes";
+import { count, counted } from "../base/format";
+import { mayWrite, type Grants } from "../connection/rights";
+import { isEtcdLease, isSameValue, storedBytes } from "../folders/import_plan";
+import { splitIntoBatches } from "../folders/transactions";
+
+export interface Stored extends Expiry {
+  value: Bytes;
+  index: number;
+}
+
+/** One name that differs from what it was. */
+export interface Step {
+  name: string;
+  /** Null: there is no value now. */
+  current: Stored | null;
+  /** Null: there was no value. */
+  wanted: Bytes | null;
+  /** Why it is left out; empty: it is written. */
+  omission: string;
+  /** It was written again after the write that is to be undone. */
+  is_newer?: boolean;
+}
+
+export interface Plan {
+  steps: Step[];
+  /** Why nothing may be written; empty: it may. */
+  refusal: string;
+  /** The page can't do it, but the command line can. */
+  needs_command?: boolean;
+}
+
+/** 79 transactions of small values, and what one deletion of a folder can remove. */
+const steps_max = 10_000;
+
+export const too_large: Plan = { steps: [], refusal: "This is too much for the dashboard. Use the command line:", needs_command: true };
+
+export const isWritten = ({ omission }: Step) => omission === "";
+
+/** Locks, leases and other values that end belong to running programs. They are neither revived nor touched. */
+function omissionOf(name: string, before: Expiry | null, now: Expiry | null): string {
+  if (isEtcdLease(name)) return "an etcd lease";
+  if (now?.lease !== undefined) return "tied to a lease";
+  if (now?.expire !== undefined) return "has a TTL";
+  if (before?.lease !== undefined) return "was tied to a lease";
+  return before?.expire !== undefined ? "had a TTL" : "";
+}
+
+function isSame(one: Bytes | null, other: Bytes | null): boolean {
+  return other === null ? one === null : isSameValue(one, other);
+}
+
+function isRestored({ current, wanted }: Step): boolean {
+  return isSame(current?.value ?? null, wanted);
+}
+
+/** Why the history alone rules out taking this change back; empty: it doesn't. */
+export function omissionOfChange(change: PastChange): string {
+  return change.expired ? "expired" : omissionOf(change.name, change.previous ?? null, change.type === "deleted" ? null : change);
+}
+
+/**
+ * `currents` has the present values of the names for which omissionOfChange() is empty. `deleted_again` has those that the
+ * write deleted, and that have come and gone since.
+ */
+export function undoSteps(changes: readonly PastChange[], currents: ReadonlyMap<string, Stored>, deleted_again: ReadonlySet<string>): Step[] {
+  return changes.flatMap((change): Step[] => {
+    const { name, type, previous } = change;
+    const wanted = previous?.value ?? null;
+    const written = type === "deleted" ? null : change;
+    const omission = omissionOfChange(change);
+    if (omission) return [{ name, current: written, wanted, omission }];
+    if (isSame(written?.value ?? null, wanted)) return [];
+    const current = currents.get(name) ?? null;
+    if (current?.index !== written?.index || deleted_again.has(name)) return [{ name, current, wanted, omission: "", is_newer: true }];
+    // A value can get a TTL later and keep its index.
+    return [{ name, current, wanted, omission: omissionOf(name, null, current) }];
+  });
+}
+
+/** Both maps have all values of the folder. */
+export function revertSteps(past: ReadonlyMap<string, Stored>, currents: ReadonlyMap<string, Stored>): Step[] {
+  const ends = (value: Stored | null) => value?.expire !== undefined || value?.lease !== undefined;
+  return [...new Set([...past.keys(), ...currents.keys()])].sort().flatMap((name) => {
+    const [before, current] = [past.get(name) ?? null, currents.get(name) ?? null];
+    const step = { name, current, wanted: before?.value ?? null, omission: omissionOf(name, before, current) };
+    return isRestored(step) && ends(before) === ends(current) ? [] : [step];
+  });
+}
+
+export function deletedNames(steps: readonly Step[]): string[] {
+  return steps.filter((step) => isWritten(step) && step.current && step.wanted === null).map(({ name }) => name);
+}
+
+function namesText([first, ...others]: readonly Step[]): string {
+  return `${visibleName(first?.name ?? "")}${others.length > 0 ? ` and ${count(others.length)} more` : ""}`;
+}
+
+/** `leases` are those of deletedNames() that other values are tied to. Deleting one would delete these, too. */
+export function planOf(found: readonly Step[], leases: ReadonlySet<string>, grants: Grants): Plan {
+  const steps = found.map((step) => (leases.has(step.name) && !step.is_newer ? { ...step, omission: "other values are tied to it" } : step));
+  const written = steps.filter(isWritten);
+  const newer = written.filter((step) => step.is_newer);
+  const barred = written.filter(({ name }) => !mayWrite(grants, name));
+  if (newer.length > 0 && written.every(isRestored)) return { steps: [], refusal: "These values are already what they were before this write." };
+  if (newer.length > 0) {
+    const changed = `${namesText(newer)} ${newer.length > 1 ? "have" : "has"} changed since.`;
+    return { steps, refusal: `${changed} Undo never overwrites a newer change. To do that, view the folder before this write and revert it.` };
+  }
+  if (barred.length > 0) return { steps, refusal: `Your token can't change ${namesText(barred)}.` };
+  return written.length > steps_max ? { ...too_large, steps } : { steps, refusal: "" };
+}
+
+export function hiddenRefusal(hidden: number): string {
+  return `This write also changed ${counted(hidden, "value")} that your token can't read, so you can't undo it.`;
+}
+
+/** One list for each transaction. Deletions come first, because they make room under a size limit. */
+export function transactionsOf(steps: readonly Step[]): Step[][] {
+  const written = steps.filter(isWritten);
+  const ordered = [...written.filter(({ wanted }) => wanted === null), ...written.filter(({ wanted }) => wanted !== null)];
+  return splitIntoBatches(ordered, ({ name, current, wanted }) =>
+    wanted === null ? [0, storedBytes(name, "")] : [current ? storedBytes(name, current.value) : 0, storedBytes(name, wanted)],
+  );
+}

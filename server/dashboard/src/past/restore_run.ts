@@ -1,0 +1,152 @@
+// The requests of an undo or a revert: it reads what differs, and later writes what the preview showed.
+import { CairnError, hasStatus } from "cairn-client/error";
+import type { Operation } from "cairn-client/requests";
+import { visibleName } from "../base/bytes";
+import { cairn } from "../connection/connection";
+import { session } from "../connection/session";
+import { commonFolder } from "../events/timeline";
+import { operations_max, readNames } from "../folders/transactions";
+import { readFirstNames, sortedNames } from "../leases/reading";
+import { held_bytes_max, held_values_max, readChanges, type LogEntry } from "./reading";
+import { deletedNames, hiddenRefusal, omissionOfChange, planOf, revertSteps, too_large, undoSteps, type Plan, type Step, type Stored } from "./restore_plan";
+
+const names_at_once = 4 * operations_max;
+// More names are searched for together, by their folder.
+const single_searches_max = 16;
+const search_pages_max = 200;
+
+/** Those of the names that other values are tied to. */
+async function readLeases(names: readonly string[], signal: AbortSignal): Promise<Set<string>> {
+  const leases = new Set<string>();
+  for (let left = sortedNames(names); left.length > 0; ) {
+    const { values, covered } = await readFirstNames(left, { only: "leases" }, signal);
+    const asked = new Set(left.slice(0, covered));
+    for (const { name } of values) if (asked.has(name)) leases.add(name);
+    left = left.slice(covered);
+  }
+  return leases;
+}
+
+/** Those of the names that exist. Null: they are more than the page holds. */
+async function readCurrents(names: readonly string[], signal: AbortSignal): Promise<Map<string, Stored> | null> {
+  const currents = new Map<string, Stored>();
+  let bytes = 0;
+  for (let done = 0; done < names.length; done += names_at_once) {
+    const part = names.slice(done, done + names_at_once);
+    for (const [i, { value, index = 0, expire, lease }] of (await readNames(cairn, part, signal)).entries()) {
+      if (value === null || value === undefined) continue;
+      currents.set(part[i] as string, { value, index, expire, lease });
+      bytes += value.length;
+    }
+    if (bytes > 2 * held_bytes_max) return null;
+  }
+  return currents;
+}
+
+/** Those of the names that have changed after the index. Null: their folder has too many changes to search. */
+async function readChangedSince(names: readonly string[], since: number, signal: AbortSignal): Promise<Set<string> | null> {
+  const wanted = new Set(names);
+  const changed = new Set<string>();
+  let pages = 0;
+  for (const prefix of names.length > single_searches_max ? [commonFolder(names.map((name) => ({ name })))] : names) {
+    let after: string | undefined;
+    do {
+      if ((pages += 1) > search_pages_max) return null;
+      const page = await readChanges({ prefix, since }, { limit: 1000, keys_only: "true", after }, signal);
+      for (const { name } of page.changes) if (wanted.has(name)) changed.add(name);
+      after = page.next;
+    } while (after !== undefined);
+  }
+  return changed;
+}
+
+/** `at` undefined: now. Null: the folder is more than the page holds. */
+async function readFolder(prefix: string, at: number | undefined, signal: AbortSignal): Promise<Map<string, Stored> | null> {
+  const values = new Map<string, Stored>();
+  let bytes = 0;
+  for await (const value of cairn.list(prefix, { at, signal })) {
+    values.set(value.name, value);
+    bytes += value.name.length + value.value.length;
+    if (values.size > held_values_max || bytes > held_bytes_max) return null;
+  }
+  return values;
+}
+
+async function completePlan(steps: Step[], signal: AbortSignal): Promise<Plan> {
+  return planOf(steps, await readLeases(deletedNames(steps), signal), session.get().session?.grants ?? null);
+}
+
+export async function planUndo({ index, changes, hidden, is_whole }: LogEntry, signal: AbortSignal): Promise<Plan> {
+  if (hidden > 0) return { steps: [], refusal: hiddenRefusal(hidden) };
+  const names = changes.filter((change) => !omissionOfChange(change)).map(({ name }) => name);
+  const currents = is_whole && (await readCurrents(names, signal));
+  if (!currents) return too_large;
+  // A missing value has no index that would show a later write.
+  const missing = changes.filter((change) => change.type === "deleted" && !omissionOfChange(change) && !currents.has(change.name));
+  const deleted_again = await readChangedSince(missing.map(({ name }) => name), index, signal);
+  return deleted_again ? completePlan(undoSteps(changes, currents, deleted_again), signal) : too_large;
+}
+
+export async function planRevert(prefix: string, index: number, signal: AbortSignal): Promise<Plan> {
+  const past = await readFolder(prefix, index, signal);
+  const currents = past && (await readFolder(prefix, undefined, signal));
+  return past && currents ? completePlan(revertSteps(past, currents), signal) : too_large;
+}
+
+function changedText(name: string, others = 0): string {
+  return `${visibleName(name)}${others > 0 ? ` and ${others} more have` : " has"} changed since the preview.`;
+}
+
+/**
+ * Throws unless the values are as the preview showed them. The conditions of a transaction can't replace this: they cover
+ * only its own part, and a value keeps its index when it gets a TTL or becomes a lease.
+ */
+async function checkUnchanged(steps: readonly Step[], signal: AbortSignal): Promise<void> {
+  const currents = await readCurrents(steps.map(({ name }) => name), signal);
+  if (!currents) throw new Error("The values have grown since the preview.");
+  const leases = await readLeases(deletedNames(steps), signal);
+  const [first, ...others] = steps.filter(({ name, current }) => {
+    const now = currents.get(name);
+    return now?.index !== current?.index || now?.expire !== undefined || leases.has(name);
+  });
+  if (first) throw new Error(changedText(first.name, others.length));
+}
+
+function operationOf({ name, current, wanted }: Step): Operation {
+  if (wanted === null) return { delete: { name, index: current?.index } };
+  return { put: { name, value: wanted, ...(current ? { index: current.index } : { create: true }) } };
+}
+
+export class RestoreWriter {
+  written = 0;
+  /** Of the transactions so far. */
+  readonly indexes: number[] = [];
+
+  /** `stop` lets the current request end, so that the count is right. */
+  constructor(
+    private readonly stop: AbortSignal,
+    private readonly onProgress: (written: number) => void,
+  ) {}
+
+  async write(batches: readonly Step[][]): Promise<void> {
+    await checkUnchanged(batches.flat(), this.stop);
+    for (const batch of batches) await this.send(batch, batches.length > 1);
+  }
+
+  private async send(batch: Step[], may_split: boolean): Promise<void> {
+    this.stop.throwIfAborted();
+    try {
+      this.indexes.push((await cairn.txn(batch.map(operationOf))).index);
+    } catch (error) {
+      if (hasStatus(error, 412) && error.failed?.[0]) throw new CairnError(changedText(error.failed[0].name, error.failed.length - 1), error);
+      // A small --max-value-bytes, or a proxy, limits the size of a request.
+      if (!hasStatus(error, 413) || batch.length === 1) throw error;
+      if (!may_split) throw new CairnError(`${error.message} If each value fits, use the command line.`, error);
+      await this.send(batch.slice(0, batch.length >> 1), true);
+      await this.send(batch.slice(batch.length >> 1), true);
+      return;
+    }
+    this.written += batch.length;
+    this.onProgress(this.written);
+  }
+}
