@@ -8,7 +8,8 @@ import jsonschema
 import contract
 from client import Response
 
-VALUES = {  # of each parameter, one that is always right
+VALUES = {"at": "1", "since": "1h", "until": "1", "by": "x",
+            # of each parameter, one that is always right
     "timeout": "2s", "consistency": "local", "min_index": "1", "ttl": "30s", "prefix": "a", "limit": "10", "after": "a",
     "keys_only": "true", "cursor": "1", "wait": "1s", "at_index": "1", "heartbeat": "1s", "cluster": "0",
     "only": "expiring,leases", "lease": "a",
@@ -86,6 +87,7 @@ def requests(cluster, name):
         "addMember": (json.dumps(member).encode(), as_json, ""), "removeMember": (None, {}, "99"),
         # Refused with 409: the first token must be permanent.
         "createToken": (b'{"name":"x","grants":[{"access":"admin"}],"ttl":"1s"}', as_json, ""),
+        "forget": (b'{"before":0}', as_json, ""), "getHistoryPart": (None, {}, "?after=0"),
         "revokeToken": (None, {}, "0123456789abcdef"),
     }
 
@@ -119,6 +121,8 @@ def test_parameters_are_those_of_the_document(cluster, name):
                 value += "&after=7"  # goes with it only
             if operation["operationId"] == "deleteValues" and parameter != "prefix":
                 value += "&prefix=nothing"
+            if operation["operationId"] == "getHistoryPart" and parameter != "after":
+                value += "&after=0"
             answer = ask(node, method, f"{where}?{parameter}={value}", body, headers)
             if parameter in described:
                 assert answer.status != 400, (method, path, parameter, answer)
