@@ -25,8 +25,8 @@ std::vector<std::string> readable_prefixes(const Caller& caller, const std::stri
 }
 
 bool is_one_entry(const ListChanges& query) {
-    return query.since && query.until && !query.since->utc_ns && !query.until->utc_ns &&
-           query.since->index + 1 == query.until->index;
+    return query.by.empty() && query.since && query.until && !query.since->utc_ns &&
+           !query.until->utc_ns && query.since->index + 1 == query.until->index;
 }
 
 }  // namespace
@@ -49,13 +49,16 @@ Claim claim_of(const FindChanges& call) {
     return claim;
 }
 
-Result<ListChanges::Answer> result_of(const FindChanges& /*call*/, ListChanges::Answer& answer,
+Result<ListChanges::Answer> result_of(const FindChanges& call, ListChanges::Answer& answer,
                                       const Context& context) {
     std::erase_if(answer.changes, [&](const fsm::Event& event) {
         const bool is_hidden = !context.caller.allows(fsm::Access::read, event.name);
         answer.hidden += is_hidden && !event.expired ? 1 : 0;
         return is_hidden;
     });
+    if (answer.changes.empty() && !answer.next && !call.query.after) {
+        answer.hidden = 0;  // the entry is none of the caller's business
+    }
     return std::move(answer);
 }
 

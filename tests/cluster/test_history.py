@@ -138,6 +138,7 @@ def test_times_authors_and_rights(make_cluster):
     wait_until(lambda: now_text()[:21] > between[:21], 5, "the clock has moved on")
     both = admin.request("POST", "/v1/txn", {"operations": [{"put": {"name": name, "value": "2"}}
                                                             for name in ("team/a", "secret")]}).json["index"]
+    other = admin.put("secret", "3").json["index"]
     for is_from_disk in (False, True):
         assert [change["index"] for change in changes(admin, by="team")] == [first]
         assert [change["name"] for change in changes(team)] == ["team/a", "team/a"]
@@ -147,6 +148,7 @@ def test_times_authors_and_rights(make_cluster):
         assert values_at(team, before, prefix="team/") == {}
         one = ask(team, "/v1/changes", since=both - 1, until=both).json
         assert (len(one["changes"]), one["hidden"]) == (1, 1)
+        assert ask(team, "/v1/changes", since=other - 1, until=other).json == {"changes": []}
         assert ask(team, "/v1/changes", prefix="secret").status == ask(team, "/v1/values/secret", at=both).status == 403
         too_old = ask(admin, "/v1/values", at="2020-01-01T00:00:00Z")
         assert too_old.status == 410 and "oldest moment is index 0, at 20" in too_old.json["detail"], too_old

@@ -176,13 +176,13 @@ def list_over_json(node):
 
 @contextlib.contextmanager
 def changing(client, values):
-    """Overwrites, deletes and creates keys, but not more than the history keeps. Yields the list of changes: a revision,
+    """Overwrites, deletes and creates keys, and displaces the history in memory. Yields the list of changes: a revision,
     a key, and a value or None."""
     changes, stopping, keys = [], threading.Event(), list(values)
 
     def change():
-        count_max = max(1, 1_000_000 // max(len(values[keys[0]]), 1000))
-        while not stopping.wait(0.05) and len(changes) < 2 * count_max:
+        count_max = max(1, 10_000_000 // max(len(values[keys[0]]), 10_000))
+        while not stopping.wait(0.005) and len(changes) < 2 * count_max:
             key, deleted = random.sample(keys, 2)
             value = random.randbytes(len(values[key]))
             key += random.choice((b"", b"", b"+"))

@@ -76,7 +76,7 @@ def test_pages_at_one_index_under_writes(cluster, name):
 
 
 def test_a_list_of_the_future_waits_and_of_the_past_is_gone(make_cluster, name):
-    cluster = make_cluster(1)
+    cluster = make_cluster(1, ["--history", "0"])
     cluster.wait_for_transactions()  # snapshots have the recent events since then
     node = cluster.nodes[0]
     client = node.client()
@@ -99,4 +99,4 @@ def test_a_list_of_the_future_waits_and_of_the_past_is_gone(make_cluster, name):
     assert [v["value"] for v in answer.json["values"]] == ["x"], answer
     push_out_of_history(client, f"{name}-other")
     answer = client.request("GET", f"/v1/values?at_index={index}")
-    assert answer.status == 410 and answer.json["code"] == "NOT_FOUND" and "again" in answer.json["detail"], answer
+    assert answer.status == 410 and answer.json["code"] == "NOT_FOUND" and "oldest" in answer.json["detail"], answer
