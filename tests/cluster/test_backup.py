@@ -342,8 +342,8 @@ def test_a_survivor_becomes_a_new_cluster(make_cluster, name):
     assert sorted(os.listdir(aside)) == ["identity", "snapshot", "wal"]
     old_content = {path.replace(aside, survivor.data_dir): digest for path, digest in content(aside).items()}
     # The node may have been killed while it replaced its identity.
-    stays = [os.path.join(survivor.data_dir, file) for file in ("lock", "identity.tmp")]
-    assert old_content == {path: digest for path, digest in before.items() if path not in stays}
+    stays = [os.path.join(survivor.data_dir, file) for file in ("lock", "identity.tmp", "history")]
+    assert old_content == {path: digest for path, digest in before.items() if not path.startswith(tuple(stays))}
 
     survivor.start(told_the_cluster=False)
     cluster.wait_ready([survivor])
