@@ -34,6 +34,7 @@ def use_everything(cluster, name):
 
 def test_the_format_and_the_table(cluster, name):
     stream = use_everything(cluster, name)
+    assert cluster.leader().client().request("GET", "/v1/cluster/history?after=0").status == 200
     answer = cluster.leader().client().request("GET", "/metrics")
     assert answer.headers["content-type"] == "text/plain; version=0.0.4; charset=utf-8", answer.headers
     def all_links():
