@@ -80,6 +80,15 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} can't take snapshots"}
+      - alert: CairnBackupOld
+        # Only the nodes that sent a backup have the metric, and they lose it when they restart.
+        # For backups on a schedule, raise 300 above their interval.
+        expr: |
+          min by (job) (cairn_backup_age_seconds) > 300
+          or (min by (job) (last_over_time(cairn_backup_age_seconds[1d])) unless min by (job) (last_over_time(cairn_backup_age_seconds[5m])))
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "The newest backup of {{ $labels.job }} is more than 5 minutes old"}
       - alert: CairnMemoryHigh
         # For nodes with a raised --max-data-bytes or a shared machine: set this to what they may use.
         expr: cairn_process_resident_memory_bytes > 6e9

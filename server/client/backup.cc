@@ -22,6 +22,7 @@
 #include "server/base/file_access.h"
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
+#include "server/client/continuous_backup/follower.h"
 #include "server/client/descriptor.h"
 #include "server/client/etcd_source.h"
 #include "server/client/failure.h"
@@ -132,12 +133,6 @@ class BackupTarget {
     bool has_part_ = false;
 };
 
-struct Downloaded {
-    Asked asked;
-    std::uint64_t bytes = 0;
-    int write_error = 0;  // errno
-};
-
 // Something else must never replace a good backup, such as the login page of a proxy. But a proxy
 // may drop the digest.
 void check_content(std::uint32_t crc, server::HttpReply& reply) {
@@ -151,45 +146,6 @@ void check_content(std::uint32_t crc, server::HttpReply& reply) {
     } else if (!reply.digest.empty() && reply.digest != server::digest_field(crc)) {
         reply.failure = "the backup was damaged on its way";
     }
-}
-
-// One attempt.
-Downloaded download_backup(const Options& options, int file, Endpoints& endpoints) {
-    constexpr std::chrono::milliseconds silence{30'000};
-    // A node responds when it has written and checked the whole file.
-    constexpr std::chrono::milliseconds preparation_max{300'000};
-    const bool shows_progress = ::isatty(STDERR_FILENO) != 0;
-    Downloaded got{.asked = {.endpoint = endpoints.current()}};
-    // So a node that hangs has to be found out first.
-    got.asked.reply = endpoints.client().ask(endpoints.current(), {.target = "/livez"},
-                                             {.timeout = endpoints.attempt()});
-    if (got.asked.reply.status == 0) {
-        got.asked.verdict = judge(got.asked.reply, Repeat::harmless, false);
-        return got;
-    }
-    server::HttpQuestion question = make_question(options, {});
-    add_deadline(server_deadline(endpoints.attempt()), question);
-    std::uint64_t shown_mib = 0;
-    std::uint32_t crc = 0;
-    got.asked.reply = endpoints.client().ask(
-        endpoints.current(), question,
-        {.timeout = options.has_timeout ? options.timeout : preparation_max, .silence = silence},
-        [&](std::string_view piece) {
-            crc = raft::crc32c(piece, crc);
-            got.write_error = write_whole(file, piece) ? 0 : errno;
-            got.bytes += piece.size();
-            if (shows_progress && got.bytes >> 20U != shown_mib) {
-                shown_mib = got.bytes >> 20U;
-                std::fputs(fmt::format("\r{} MiB", shown_mib).c_str(), stderr);
-            }
-            return got.write_error == 0;
-        });
-    if (shown_mib > 0) {
-        std::fputs("\n", stderr);
-    }
-    check_content(crc, got.asked.reply);
-    got.asked.verdict = judge(got.asked.reply, Repeat::harmless, false);
-    return got;
 }
 
 std::string way_out(const Options& options, const Asked& asked) {
@@ -283,7 +239,51 @@ int save_etcd_backup(const Options& options, BackupTarget& target) {
 
 }  // namespace
 
+Downloaded download_backup(const Options& options, int file, Endpoints& endpoints) {
+    constexpr std::chrono::milliseconds silence{30'000};
+    // A node responds when it has written and checked the whole file.
+    constexpr std::chrono::milliseconds preparation_max{300'000};
+    const bool shows_progress = ::isatty(STDERR_FILENO) != 0;
+    Downloaded got{.asked = {.endpoint = endpoints.current()}};
+    // So a node that hangs has to be found out first.
+    got.asked.reply =
+        endpoints.client().ask(endpoints.current(), {.target = "/livez"},
+                               {.timeout = endpoints.attempt(), .stop = endpoints.stop()});
+    if (got.asked.reply.status == 0) {
+        got.asked.verdict = judge(got.asked.reply, Repeat::harmless, false);
+        return got;
+    }
+    server::HttpQuestion question = make_question(options, {});
+    add_deadline(server_deadline(endpoints.attempt()), question);
+    std::uint64_t shown_mib = 0;
+    std::uint32_t crc = 0;
+    got.asked.reply = endpoints.client().ask(
+        endpoints.current(), question,
+        {.timeout = options.has_timeout ? options.timeout : preparation_max,
+         .silence = silence,
+         .stop = endpoints.stop()},
+        [&](std::string_view piece) {
+            crc = raft::crc32c(piece, crc);
+            got.write_error = write_whole(file, piece) ? 0 : errno;
+            got.bytes += piece.size();
+            if (shows_progress && got.bytes >> 20U != shown_mib) {
+                shown_mib = got.bytes >> 20U;
+                std::fputs(fmt::format("\r{} MiB", shown_mib).c_str(), stderr);
+            }
+            return got.write_error == 0;
+        });
+    if (shown_mib > 0) {
+        std::fputs("\n", stderr);
+    }
+    check_content(crc, got.asked.reply);
+    got.asked.verdict = judge(got.asked.reply, Repeat::harmless, false);
+    return got;
+}
+
 int save_backup(const Options& options, Endpoints& endpoints) {
+    if (options.follows) {
+        return follow_backup(options, endpoints);
+    }
     BackupTarget target(options.output);
     const auto refuse = [](const std::string& path) {
         complain(system_error(path == "-" ? "can't write to standard output" : path));

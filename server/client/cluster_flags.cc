@@ -5,6 +5,7 @@
 #include "fsm/text.h"
 #include "fsm/tokens.h"
 #include "server/base/byte_size.h"
+#include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/client/common_flags.h"
 #include "server/settings/cli_option.h"
@@ -55,18 +56,34 @@ ParseResult<std::string> parse_token_id(const std::string& text) {
     return ParseResult<std::string>(text);
 }
 
+ParseResult<std::int64_t> parse_keep_ns(const std::string& text) {
+    const std::optional<std::int64_t> keep_ns = server::parse_duration(text);
+    if (!keep_ns) {
+        return parse_error(in_quotes(text) + " is not a duration such as 7d");
+    }
+    return ParseResult<std::int64_t>(*keep_ns);
+}
+
 void add_backup(CLI::App& app, Options& options) {
     CLI::App& backup =
         *add(Verb::backup, app, "backup", "Download a backup of the cluster", options)
              .group("Cluster");
     add_option(backup, "FILE", "", options.output, server::parse_path,
                "File for cairn restore; replaced if it exists. The backup is streamed\nto a pipe, "
-               "a device, or - for standard output")
+               "a device, or - for standard output. With --follow, a directory")
         .required();
     add_read(backup, options);
     add_option(backup, "--from-etcd", "URL", options.from_etcd, server::parse_endpoint,
                "Make the backup from the keys and leases of this etcd, to move to\n"
                "Cairn. Uses --ca, --client-cert, --client-key and\nETCDCTL_USER=NAME:PASSWORD");
+    backup
+        .add_flag("--follow", options.follows,
+                  "Keep saving all changes in the directory until stopped, so that\n"
+                  "cairn restore can return to any moment")
+        ->excludes("--from-etcd", "--consistency", "--min-index", "--curl");
+    add_option(backup, "--keep", "DURATION", options.keep_ns, parse_keep_ns,
+               "Delete the files that only older moments need, such as 7d\n[default keep all]")
+        .needs("--follow");
 }
 
 void add_cluster(CLI::App& app, Options& options) {

@@ -8,6 +8,7 @@
 
 #include <CLI/CLI.hpp>
 
+#include "server/base/clock.h"
 #include "server/base/nearest_word.h"
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
@@ -59,7 +60,8 @@ void add_verify_and_dump(CLI::App& app, CommandLineResult& result) {
         "For a data directory, stop its node first.\nExit status: 0 intact, 1 corrupt, 2 not "
         "checked.");
     add_option(verify, "FILE", "", result.verify.file, parse_path,
-               "Backup file to check instead of the data directory; - is standard\ninput");
+               "Backup file, or directory of cairn backup --follow, to check instead\n"
+               "of the data directory; - is standard input");
     verify.add_flag("--json", result.verify.json, "Print JSON");
     verify.callback([&result, &verify] {
         result.action = Action::verify;
@@ -107,6 +109,15 @@ void add_recover(CLI::App& app, CommandLineResult& result) {
     recover.callback([&result] { result.action = Action::recover; });
 }
 
+ParseResult<Moment> parse_restored_moment(const std::string& text) {
+    const std::optional<Moment> moment = parse_local_moment(text, system_clock().utc_ns());
+    if (!moment) {
+        return parse_error(in_quotes(text) +
+                           " is not an index, a time such as 14:05, or a duration such as 10m");
+    }
+    return ParseResult<Moment>(*moment);
+}
+
 void add_restore(CLI::App& app, CommandLineResult& result) {
     RestoreOptions& options = result.restore;
     CLI::App& restore =
@@ -114,9 +125,13 @@ void add_restore(CLI::App& app, CommandLineResult& result) {
     restore.footer(
         "The data directory must be new. For several nodes, restore the same file with the\n"
         "same --initial-cluster and --keep-tokens on each of them before you start any.\n"
-        "Exit status: 0 done, 1 the file is corrupt, 2 not done.");
-    add_option(restore, "FILE", "", options.file, parse_path, "Backup file; - is standard input")
+        "Exit status: 0 done, 1 the backup is corrupt or has a hole, 2 not done.");
+    add_option(restore, "FILE", "", options.file, parse_path,
+               "Backup file, or directory of cairn backup --follow; - is standard\ninput")
         .required();
+    add_option(restore, "--to", "MOMENT", options.to, parse_restored_moment,
+               "For a directory: an index, a time such as 14:05 or\n"
+               "'2026-12-26 14:05', or a duration ago such as 10m\n[default the newest]");
     add_option(restore, "--id", "ID", options.id, parse_node_id, "Id of this node\n[default 1]");
     CLI::Option& raft =
         add_option(restore, "--raft", "HOST:PORT", result.options.raft, parse_peer_address,

@@ -17,6 +17,7 @@
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
 #include "server/tools/piped_file.h"
+#include "server/tools/point_in_time.h"
 #include "server/tools/restore.h"
 #include "server/tools/verify.h"
 
@@ -52,12 +53,6 @@ std::string unreadable(const std::string& file) {
 std::string backup_name(const std::string& file) {
     return file == "-" ? "standard input" : file;
 }
-
-struct ReadBackup {
-    std::optional<LoadedSnapshot> backup;
-    std::string error;        // if there is none
-    bool is_damaged = false;  // otherwise it couldn't be read
-};
 
 ReadBackup read_file_or_pipe(const std::string& file) {
     ReadBackup read{.error = file == "-" ? "" : unreadable(file)};
@@ -108,6 +103,56 @@ int verify_backup(const VerifyOptions& options) {
     return finish(backup ? 0 : 1);
 }
 
+int verify_continuous_backup(const std::string& path, bool json) {
+    BackupDirectory directory(path);
+    if (const std::string error = directory.list(); !error.empty()) {
+        return print_refusal(error);
+    }
+    const nlohmann::ordered_json report = verify_backup_directory(directory);
+    print(json ? json_text(report) + "\n" : backup_report_text(report));
+    return finish(report["sound"] == true ? 0 : 1);
+}
+
+// Both set `text` to the lines that say what was read.
+ReadBackup read_continuous_backup(const RestoreOptions& options, std::string& text) {
+    BackupDirectory directory(options.file);
+    if (std::string error = directory.list(); !error.empty()) {
+        return {.error = std::move(error)};
+    }
+    if (directory.founding_id() == 0) {
+        return {.error = in_quotes(options.file, 1000) +
+                         ": the directory has no files of cairn backup --follow"};
+    }
+    ReadBackup read = read_moment(directory, options.to);
+    if (!read.backup) {
+        return read;
+    }
+    for (const auto& [file, what] : directory.damage()) {
+        print_refusal("warning: " + directory.path_of(file) + ": " + what +
+                      "; this moment doesn't need the file");
+    }
+    const fsm::StateMachine& state = read.backup->state;
+    if (options.to && options.to->utc_ns) {
+        text = "--to is " + local_time_text(*options.to->utc_ns) + ".\n";
+    }
+    text += fmt::format(
+        "{0}: {1} value{2}, index {3} of {4}, digest {5:016x}\n"
+        "On the other nodes, restore the same files with --to {3}.\n",
+        printable(options.file), state.size(), state.size() == 1 ? "" : "s", state.applied_index(),
+        local_time_text(state.utc_ns()), state.digest());
+    return read;
+}
+
+ReadBackup read_single_backup(const RestoreOptions& options, std::string& text) {
+    if (options.to) {
+        return {.error = "--to: needs the directory of cairn backup --follow, but " +
+                         in_quotes(options.file, 1000) + " is not a directory"};
+    }
+    ReadBackup read = read_file_or_pipe(options.file);
+    text = read.backup ? backup_line(options.file, *read.backup) : "";
+    return read;
+}
+
 }  // namespace
 
 int run_verify(const VerifyOptions& options) {
@@ -116,6 +161,10 @@ int run_verify(const VerifyOptions& options) {
         return verify_backup(options);
     }
     const std::string& directory = options.file.empty() ? options.data_dir : options.file;
+    if (!refuse_directory(raft::posix_file_system(), directory).empty() &&
+        is_backup_directory(directory)) {
+        return verify_continuous_backup(directory, options.json);
+    }
     std::string refusal;
     const std::unique_ptr<raft::SharedLock> lock = raft::SharedLock::acquire(directory, refusal);
     if (!lock) {
@@ -176,7 +225,12 @@ int run_recover(const RecoverOptions& options) {
 
 int run_restore(const RestoreOptions& options) {
     raft::FileSystem& files = raft::posix_file_system();
-    auto [backup, error, is_damaged] = read_file_or_pipe(options.file);
+    std::error_code unknown;  // then read_single_backup() says why
+    std::string text;
+    auto [backup, error, is_damaged] =
+        options.file != "-" && std::filesystem::is_directory(options.file, unknown)
+            ? read_continuous_backup(options, text)
+            : read_single_backup(options, text);
     if (!backup) {
         return print_refusal(error, is_damaged ? 1 : 2);
     }
@@ -190,7 +244,6 @@ int run_restore(const RestoreOptions& options) {
                              ": the directory already contains data; restore into a new one");
     }
     const std::size_t token_count = backup->state.tokens()->size();
-    std::string text = backup_line(options.file, *backup);
     if (!options.keep_tokens) {
         backup->state.remove_tokens();
     }

@@ -7,8 +7,10 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
+#include "server/base/moment.h"
 #include "server/settings/initial_cluster.h"
 #include "server/tools/certs.h"
 #include "server/tools/dump.h"
@@ -17,17 +19,18 @@
 namespace cairn::server {
 
 struct VerifyOptions {
-    std::string file;  // a backup or a data directory; empty: data_dir
+    std::string file;  // a backup, continuous or not, or a data directory; empty: data_dir
     std::string data_dir = "./cairn-data";
     bool json = false;
 };
 
 struct RestoreOptions {
-    std::string file;
+    std::string file;  // or the directory of a continuous backup
     std::string data_dir = "./cairn-data";
     std::uint64_t id = 1;
     InitialCluster founders;  // contains id
     bool keep_tokens = false;
+    std::optional<Moment> to = {};  // of a continuous backup; none: the newest
 };
 
 int run_verify(const VerifyOptions& options);

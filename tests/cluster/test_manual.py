@@ -173,14 +173,19 @@ def renew_certificates(lab):
 
 
 def restore_scheduled_backup(lab):
-    lab.run(TOOLS, "cd /var/backups/cairn && touch cairn-2020{001..170}.backup && systemctl start cairn-backup")
-    kept = lab.run(TOOLS, "ls /var/backups/cairn").split()
-    assert len(kept) == 168 and kept[0] in ("cairn-2020004.backup", "cairn-2020005.backup"), kept
-    lab.reader.run("cairn set greeting 'after the backup'")
+    lab.run(TOOLS, "systemctl restart cairn-backup")  # it reads the new addresses and the new CA
+    lab.reader.run("cairn set last 'just before the restore'")
+    index = json.loads(lab.reader.run("cairn get last --json"))["index"]
+
+    def saved_index():
+        report = json.loads(lab.run(TOOLS, "cairn verify /var/backups/cairn --json 2> /dev/null || echo {}"))
+        return report["ranges"][-1]["last"]["index"] if report else 0
+
+    wait_until(lambda: saved_index() >= index, 20 * harness.slowness, "the backup has the write")
     before = voters(lab)
     lab.follow("backup.md#Restore a backup")
-    assert voters(lab) == before and lab.reader.run("cairn get greeting") == "hello"
-    lab.run(TOOLS, "systemctl start cairn-backup")  # its token was kept
+    assert voters(lab) == before and lab.reader.run("cairn get last") == "just before the restore"
+    wait_until(lambda: saved_index() > 10 ** 12, 20 * harness.slowness, "the new cluster is backed up with the old token")
 
 
 def test_from_the_package_to_a_restore(directory):

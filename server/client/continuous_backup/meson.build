@@ -1,1 +1,4 @@
-continuous_backup_sources = []
+continuous_backup_sources = files(
+  'backup_store.cc',
+  'follower.cc',
+)

@@ -1,0 +1,215 @@
+#include "server/tools/backup_directory.h"
+
+#include <algorithm>
+#include <charconv>
+#include <climits>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "raft/base/crc32c.h"
+#include "raft/core/little_endian.h"
+#include "server/base/duration.h"
+#include "server/base/printable.h"
+#include "server/history/record.h"
+#include "server/tools/restore.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr const char* misnamed_backup_file = "the content does not match the file name";
+
+// Takes the text up to the next '-' off `name`.
+std::string_view take_name_field(std::string_view& name) {
+    const std::string_view field = name.substr(0, name.find('-'));
+    name.remove_prefix(std::min(field.size() + 1, name.size()));
+    return field;
+}
+
+raft::IoResult<void> read_changes_file(const std::string& path, std::string& bytes) {
+    const auto file = raft::posix_file_system().open(path, raft::FileSystem::OpenMode::read);
+    RAFT_RETURN_IF_FAILED(file);
+    const raft::IoResult<std::uint64_t> size = (*file)->size();
+    RAFT_RETURN_IF_FAILED(size);
+    if (*size > INT_MAX) {  // the limit of protobuf
+        return make_error_code(boost::system::errc::file_too_large);
+    }
+    return (*file)->read_at(0, *size, bytes);
+}
+
+}  // namespace
+
+BackupFile BackupFile::of(const LoadedSnapshot& base) {
+    const fsm::Cursor place{base.meta.last_included_index};
+    return {true, base.meta.configuration.founding_id, place, place, base.state.utc_ns()};
+}
+
+BackupFile BackupFile::of(const v1::HistoryPart& changes) {
+    return {false, changes.founding_id(), history::decode_place(changes.after()).place,
+            history::decode_place(changes.last()).place, changes.last().time_ns()};
+}
+
+std::optional<BackupFile> BackupFile::parse(const std::string& name) {
+    BackupFile file{.is_base = name.ends_with(".backup")};
+    std::string_view rest = name;
+    const std::string_view cluster = take_name_field(rest);
+    const std::optional<fsm::Cursor> after = fsm::Cursor::parse(take_name_field(rest));
+    const std::optional<fsm::Cursor> last =
+        file.is_base ? after : fsm::Cursor::parse(take_name_field(rest));
+    if (!after || !last || *last < *after) {
+        return std::nullopt;
+    }
+    file.after = *after;
+    file.last = *last;
+    // The comparison below finds what these can't read.
+    std::from_chars(cluster.data(), cluster.data() + cluster.size(), file.founding_id, 16);
+    std::from_chars(rest.data(), rest.data() + rest.size(), file.time_ns);
+    return file.name() == name && file.time_ns >= 0 ? std::optional(file) : std::nullopt;
+}
+
+std::string BackupFile::name() const {
+    return is_base ? fmt::format("{:016x}-{}-{}.backup", founding_id, last.index, time_ns)
+                   : fmt::format("{:016x}-{}-{}-{}.changes", founding_id, after.format(),
+                                 last.format(), time_ns);
+}
+
+bool is_valid_part(const v1::HistoryPart& part) {
+    const BackupFile file = BackupFile::of(part);
+    fsm::Cursor place = file.after;
+    for (std::string_view rest = part.records(); !rest.empty();) {
+        const std::optional<history::Record> record = history::take_record(rest);
+        if (!record || record->end <= place) {
+            return false;
+        }
+        place = record->end;
+    }
+    return part.has_after() && place <= file.last && file.time_ns >= 0;
+}
+
+std::string encode_changes(const v1::HistoryPart& part) {
+    std::string bytes(sizeof(std::uint32_t), '\0');
+    part.AppendToString(&bytes);
+    raft::put_little_endian(bytes.data(),
+                            raft::crc32c(std::string_view(bytes).substr(sizeof(std::uint32_t))));
+    return bytes;
+}
+
+std::string BackupDirectory::list() {
+    bases_.clear();
+    changes_.clear();
+    founding_id_ = 0;
+    newest_ = {};
+    const raft::IoResult<std::vector<std::string>> names = raft::posix_file_system().list(path_);
+    if (!names) {
+        return in_quotes(path_, 1000) + ": " + names.error().message();
+    }
+    std::map<BackupFile, std::string> remaining_damage;
+    for (const std::string& name : *names) {
+        const std::optional<BackupFile> file = BackupFile::parse(name);
+        if (!file) {
+            continue;
+        }
+        if (founding_id_ != 0 && file->founding_id != founding_id_) {
+            bases_.clear();
+            changes_.clear();
+            return fmt::format(
+                "{}: has backups of two clusters; move the files {:016x}-* or {:016x}-* to another "
+                "directory",
+                in_quotes(path_, 1000), founding_id_, file->founding_id);
+        }
+        founding_id_ = file->founding_id;
+        newest_ = std::max(newest_, file->last);
+        if (const auto known = damage_.find(*file); known != damage_.end()) {
+            remaining_damage.insert(*known);
+        } else {
+            (file->is_base ? bases_ : changes_).push_back(*file);
+        }
+    }
+    damage_ = std::move(remaining_damage);
+    std::ranges::sort(bases_);
+    std::ranges::sort(changes_);
+    return {};
+}
+
+std::vector<BackupRange> BackupDirectory::ranges() const {
+    std::vector<BackupRange> found;
+    auto next = changes_.begin();
+    for (const BackupFile& base : bases_) {
+        if (found.empty() || base.last > found.back().end) {
+            found.push_back({base.last.index, base.time_ns, base.last, base.time_ns});
+        }
+        BackupRange& range = found.back();
+        range.last_ns = std::max(range.last_ns, base.time_ns);
+        for (; next != changes_.end() && next->after <= range.end; ++next) {
+            if (next->last >= range.end) {
+                // The time of an incomplete entry can't be restored.
+                const bool is_whole = next->last.position == fsm::Cursor::whole_entry;
+                range.end = next->last;
+                range.last_ns = std::max(range.last_ns, next->time_ns - (is_whole ? 0 : ns_per_ms));
+            }
+        }
+    }
+    return found;
+}
+
+std::optional<BackupFile> BackupDirectory::changes_after(const fsm::Cursor& place) const {
+    std::optional<BackupFile> best;
+    for (const BackupFile& file : changes_) {
+        if (file.after <= place && file.last > (best ? best->last : place)) {
+            best = file;
+        }
+    }
+    return best;
+}
+
+std::optional<LoadedSnapshot> BackupDirectory::read_base(BackupFile file) {
+    const std::string path = path_of(file);
+    std::string error;
+    std::optional<LoadedSnapshot> base = read_backup(raft::posix_file_system(), path, error);
+    if (base && BackupFile::of(*base) == file) {
+        return base;
+    }
+    if (error.starts_with(path + ": ")) {
+        error.erase(0, path.size() + 2);
+    }
+    reject(file, base ? misnamed_backup_file : error);
+    return std::nullopt;
+}
+
+std::optional<v1::HistoryPart> BackupDirectory::read_changes(BackupFile file) {
+    std::string bytes;
+    if (const raft::IoResult<void> read = read_changes_file(path_of(file), bytes); !read) {
+        reject(file, "can't be read: " + read.error().message());
+        return std::nullopt;
+    }
+    raft::ByteReader reader(bytes);
+    const auto crc = reader.number<std::uint32_t>();
+    const std::string_view message = reader.rest();
+    v1::HistoryPart part;
+    if (!reader.is_complete() || crc != raft::crc32c(message)) {
+        reject(file, "corrupt: the checksum doesn't match");
+    } else if (!part.ParseFromArray(message.data(), static_cast<int>(message.size())) ||
+               !is_valid_part(part)) {
+        reject(file, "corrupt: it has invalid records");
+    } else if (BackupFile::of(part) != file) {
+        reject(file, misnamed_backup_file);
+    } else {
+        return part;
+    }
+    return std::nullopt;
+}
+
+void BackupDirectory::reject(BackupFile file, std::string what) {
+    damage_[file] = std::move(what);
+    if (const std::string error = list(); !error.empty()) {
+        damage_[file] += "; " + error;
+    }
+}
+
+bool is_backup_directory(const std::string& path) {
+    const raft::IoResult<std::vector<std::string>> names = raft::posix_file_system().list(path);
+    return names && std::ranges::any_of(*names, [](const std::string& name) {
+               return BackupFile::parse(name).has_value();
+           });
+}
+
+}  // namespace cairn::server

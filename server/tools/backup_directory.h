@@ -1,0 +1,105 @@
+// The directory of a continuous backup. Its files never change, and their names say what they have:
+//
+//   CLUSTER-INDEX-TIME.backup          a base: an ordinary backup
+//   CLUSTER-AFTER-LAST-TIME.changes    a CRC32C, and then a HistoryPart with the records between
+//   two
+//                                      places. Without records, it only shows that time has passed
+//
+// CLUSTER is the founding id, and TIME is in nanoseconds of UTC. Files may overlap. For one thread;
+// blocks. `cairn backup --follow` may add and delete files meanwhile.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "cairn/server/v1/history.pb.h"
+#include "fsm/history.h"
+#include "server/tools/verify.h"
+
+namespace cairn::server {
+
+struct BackupFile {
+    bool is_base = false;
+    std::uint64_t founding_id = 0;
+    fsm::Cursor after;  // of a base: the same as `last`
+    fsm::Cursor last;
+    std::int64_t time_ns = 0;  // at `last`
+
+    static BackupFile of(const LoadedSnapshot& base);
+    static BackupFile of(const v1::HistoryPart& changes);
+    // None unless name() could have written it.
+    static std::optional<BackupFile> parse(const std::string& name);
+    std::string name() const;
+
+    friend auto operator<=>(const BackupFile&, const BackupFile&) = default;
+};
+
+// Moments that can all be restored.
+struct BackupRange {
+    fsm::Index first_index = 0;
+    std::int64_t first_ns = 0;
+    fsm::Cursor end;  // can be inside an entry
+    std::int64_t last_ns = 0;
+
+    fsm::Index last_index() const {
+        return end.position == fsm::Cursor::whole_entry ? end.index : end.index - 1;
+    }
+};
+
+// Whether all its records are intact, in order and between its two places.
+bool is_valid_part(const v1::HistoryPart& part);
+// The content of its file.
+std::string encode_changes(const v1::HistoryPart& part);
+
+class BackupDirectory {
+ public:
+    // It is empty until list().
+    explicit BackupDirectory(std::string path) : path_(std::move(path)) {}
+
+    // Reads the names again. Returns an empty string, or an error in one line, also if the files
+    // are of several clusters.
+    std::string list();
+
+    const std::string& path() const { return path_; }
+    std::string path_of(const BackupFile& file) const { return path_ + "/" + file.name(); }
+    // 0: there are no files.
+    std::uint64_t founding_id() const { return founding_id_; }
+    // The latest place that a name shows, even that of a damaged file.
+    const fsm::Cursor& newest() const { return newest_; }
+
+    // These are sorted, oldest first, and leave out the files that are known to be damaged.
+    const std::vector<BackupFile>& bases() const { return bases_; }
+    const std::vector<BackupFile>& changes() const { return changes_; }
+    std::vector<BackupRange> ranges() const;
+    // The file that reaches furthest of those that have the record after `place`.
+    std::optional<BackupFile> changes_after(const fsm::Cursor& place) const;
+
+    // These check the whole file. If they return none, they have called reject().
+    std::optional<LoadedSnapshot> read_base(BackupFile file);
+    std::optional<v1::HistoryPart> read_changes(BackupFile file);
+
+    // Lists the directory again, and counts the file as damaged if it is still there.
+    void reject(BackupFile file, std::string what);
+    // After a damaged file was written anew, and before list().
+    void accept(const BackupFile& file) { damage_.erase(file); }
+    // What is wrong with each file.
+    const std::map<BackupFile, std::string>& damage() const { return damage_; }
+
+ private:
+    std::string path_;
+    std::uint64_t founding_id_ = 0;
+    fsm::Cursor newest_;
+    std::vector<BackupFile> bases_;
+    std::vector<BackupFile> changes_;
+    std::map<BackupFile, std::string> damage_;
+};
+
+// Whether it is a directory with such files.
+bool is_backup_directory(const std::string& path);
+
+}  // namespace cairn::server

@@ -1,0 +1,269 @@
+#include "server/tools/point_in_time.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "fsm/redo.h"
+#include "server/base/duration.h"
+#include "server/base/printable.h"
+#include "server/base/rfc3339.h"
+#include "server/history/record.h"
+
+namespace cairn::server {
+namespace {
+
+// Calls `take` for each record after entry `after`, up to the end of entry `last`. False if a file
+// is damaged or gone and no other has its records, or if `take` returns false, which rejects it.
+template <class Take>
+bool visit_backup_records(BackupDirectory& directory, fsm::Index after, fsm::Index last,
+                          const Take& take) {
+    for (fsm::Cursor place{after}; place < fsm::Cursor{last};) {
+        const std::optional<BackupFile> file = directory.changes_after(place);
+        if (!file) {
+            return false;
+        }
+        const std::optional<v1::HistoryPart> part = directory.read_changes(*file);
+        if (!part) {
+            continue;
+        }
+        std::string_view rest = part->records();
+        while (const std::optional<history::Record> record = history::take_record(rest)) {
+            if (record->end > place && record->end.index <= last && !take(*record)) {
+                directory.reject(*file, fmt::format("entry {} doesn't fit the state before it",
+                                                    record->end.index));
+                return false;
+            }
+        }
+        place = file->last;
+    }
+    return true;
+}
+
+// The state after entry `index`. None if a file has been rejected.
+std::optional<LoadedSnapshot> replay_from_base(BackupDirectory& directory, BackupFile base,
+                                               fsm::Index index) {
+    std::optional<LoadedSnapshot> backup = directory.read_base(base);
+    if (!backup) {
+        return std::nullopt;
+    }
+    fsm::Redo redo(backup->state);
+    const auto take = [&redo](const history::Record& record) {
+        if (!record.is_event()) {
+            return redo.add_side_effects(record.end.index, record.time_ns, record.body);
+        }
+        const std::optional<fsm::Event> event = history::event_of(record);
+        return event && redo.add(*event);
+    };
+    if (!visit_backup_records(directory, base.last.index, index, take)) {
+        return std::nullopt;
+    }
+    const fsm::Index applied = backup->state.applied_index();
+    if (!redo.finish()) {
+        directory.reject(directory.changes_after({applied - 1}).value_or(base),
+                         fmt::format("entry {} doesn't fit the state before it", applied));
+        return std::nullopt;
+    }
+    backup->meta.last_included_index = applied;
+    backup->meta.last_included_stamp_ns = backup->state.time_ns();
+    return backup;
+}
+
+// Times count in whole milliseconds, as they are shown.
+bool is_before_range(const Moment& moment, const BackupRange& range) {
+    return moment.utc_ns ? *moment.utc_ns < range.first_ns : moment.index < range.first_index;
+}
+
+bool is_after_range(const Moment& moment, const BackupRange& range) {
+    return moment.utc_ns ? *moment.utc_ns / ns_per_ms > range.last_ns / ns_per_ms
+                         : moment.index > range.last_index();
+}
+
+std::optional<BackupRange> backup_range_with(const BackupDirectory& directory,
+                                             const Moment& moment) {
+    std::optional<BackupRange> found;
+    for (const BackupRange& range : directory.ranges()) {
+        if (!is_before_range(moment, range) && !is_after_range(moment, range)) {
+            found = range;
+        }
+    }
+    return found;
+}
+
+// The newest base of the range at or before a moment in it.
+BackupFile base_before(const BackupDirectory& directory, const BackupRange& range,
+                       const Moment& moment) {
+    BackupFile found;
+    for (const BackupFile& base : directory.bases()) {
+        if (base.last <= range.end &&
+            (moment.utc_ns ? base.time_ns <= *moment.utc_ns : base.last.index <= moment.index)) {
+            found = base;
+        }
+    }
+    return found;
+}
+
+// The last entry for which this base is the newest.
+fsm::Index last_index_of_base(const BackupDirectory& directory, const BackupFile& base) {
+    const std::optional<BackupRange> range = backup_range_with(directory, {base.last.index});
+    const fsm::Index last = range ? range->last_index() : base.last.index;
+    const auto next = std::ranges::upper_bound(directory.bases(), base);
+    return next == directory.bases().end() ? last : std::min(last, next->last.index);
+}
+
+// None if a file has been rejected.
+std::optional<fsm::Index> backup_index_at(BackupDirectory& directory, const BackupRange& range,
+                                          const Moment& moment) {
+    if (!moment.utc_ns) {
+        return moment.index;
+    }
+    const BackupFile base = base_before(directory, range, moment);
+    fsm::Index index = base.last.index;
+    // It doesn't stop at the first later record, because the clock may have been set back.
+    const auto take = [&](const history::Record& record) {
+        index = record.time_ns <= *moment.utc_ns ? record.end.index : index;
+        return true;
+    };
+    return visit_backup_records(directory, index, last_index_of_base(directory, base), take)
+               ? std::optional(index)
+               : std::nullopt;
+}
+
+nlohmann::ordered_json backup_moment_json(fsm::Index index, std::int64_t utc_ns) {
+    return {{"index", index}, {"time", rfc3339_text(utc_ns)}};
+}
+
+std::string backup_moment_text(const nlohmann::ordered_json& moment) {
+    return fmt::format("{} (index {})", moment["time"].get<std::string>(), moment["index"].dump());
+}
+
+// The ranges, the holes and the damage that is known so far.
+nlohmann::ordered_json describe_backup_directory(const BackupDirectory& directory) {
+    using Report = nlohmann::ordered_json;
+    Report ranges = Report::array();
+    Report holes = Report::array();
+    Report damage = Report::array();
+    const std::vector<BackupRange> found = directory.ranges();
+    for (const BackupRange& range : found) {
+        const Report first = backup_moment_json(range.first_index, range.first_ns);
+        if (!ranges.empty()) {
+            holes.push_back({{"after", ranges.back()["last"]}, {"before", first}});
+        }
+        ranges.push_back(
+            {{"first", first}, {"last", backup_moment_json(range.last_index(), range.last_ns)}});
+    }
+    if (!found.empty() && found.back().end < directory.newest()) {
+        holes.emplace_back()["after"] = ranges.back()["last"];
+    }
+    for (const auto& [file, what] : directory.damage()) {
+        damage.push_back({{"file", directory.path_of(file)}, {"what", what}});
+    }
+    return {{"directory", directory.path()},
+            {"sound", !ranges.empty() && holes.empty() && damage.empty()},
+            {"founding_id", hexadecimal(directory.founding_id())},
+            {"ranges", ranges},
+            {"holes", holes},
+            {"damage", damage}};
+}
+
+std::string backup_range_text(const nlohmann::ordered_json& range) {
+    return "from " + backup_moment_text(range["first"]) + " to " +
+           backup_moment_text(range["last"]);
+}
+
+ReadBackup refuse_backup_moment(const BackupDirectory& directory,
+                                const std::optional<Moment>& moment) {
+    const std::vector<BackupRange> ranges = directory.ranges();
+    const bool is_outside =
+        moment && !ranges.empty() && directory.damage().empty() &&
+        (is_before_range(*moment, ranges.front()) ||
+         (is_after_range(*moment, ranges.back()) && ranges.back().end == directory.newest()));
+    std::string error = fmt::format(
+        "{}: can't restore {}: {}", directory.path(),
+        !moment          ? "the newest moment"
+        : moment->utc_ns ? local_time_text(*moment->utc_ns)
+                         : "index " + moment->text(),
+        is_outside ? "the backup doesn't reach that far" : "the backup has a hole there");
+    if (!directory.damage().empty()) {
+        const auto& [file, what] = *directory.damage().begin();
+        error += fmt::format(" ({}: {})", file.name(), what);
+    }
+    const nlohmann::ordered_json report = describe_backup_directory(directory);
+    const char* joint = "; choose a moment with --to, ";
+    for (const nlohmann::ordered_json& range : report["ranges"]) {
+        error += std::exchange(joint, ", or ") + backup_range_text(range);
+    }
+    return {.error = error + (ranges.empty() ? "; it has no intact .backup file" : ""),
+            .is_damaged = !is_outside};
+}
+
+}  // namespace
+
+ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& moment) {
+    // Each repetition has one file less to choose from.
+    while (true) {
+        const std::vector<BackupRange> ranges = directory.ranges();
+        if (ranges.empty() || (!moment && ranges.back().end < directory.newest())) {
+            return refuse_backup_moment(directory, moment);
+        }
+        const Moment wanted = moment.value_or(Moment{ranges.back().last_index()});
+        const std::optional<BackupRange> range = backup_range_with(directory, wanted);
+        if (!range) {
+            return refuse_backup_moment(directory, moment);
+        }
+        const std::optional<fsm::Index> index = backup_index_at(directory, *range, wanted);
+        if (!index || !backup_range_with(directory, {*index})) {
+            continue;
+        }
+        const BackupFile base = base_before(directory, *range, {*index});
+        if (std::optional<LoadedSnapshot> backup = replay_from_base(directory, base, *index)) {
+            return {.backup = std::move(backup)};
+        }
+    }
+}
+
+nlohmann::ordered_json verify_backup_directory(BackupDirectory& directory) {
+    // The newest come first, because a running backup soon merges them.
+    std::set<BackupFile> checked;
+    for (bool is_complete = false; !is_complete;) {
+        const std::vector<BackupFile> changes = directory.changes();
+        is_complete = std::all_of(changes.rbegin(), changes.rend(), [&](const BackupFile& file) {
+            return !checked.insert(file).second || directory.read_changes(file).has_value();
+        });
+    }
+    // An older base has to reach further if a newer one is damaged.
+    const std::vector<BackupFile> bases = directory.bases();
+    for (auto base = bases.rbegin(); base != bases.rend(); ++base) {
+        replay_from_base(directory, *base, last_index_of_base(directory, *base));
+    }
+    return describe_backup_directory(directory);
+}
+
+std::string backup_report_text(const nlohmann::ordered_json& report) {
+    std::string text;
+    for (const nlohmann::ordered_json& range : report["ranges"]) {
+        text += "can restore " + backup_range_text(range) + "\n";
+    }
+    if (report["ranges"].empty()) {
+        text += "problem: there is no intact .backup file, so nothing can be restored\n";
+    }
+    for (const nlohmann::ordered_json& hole : report["holes"]) {
+        text += "problem: a hole after " + backup_moment_text(hole["after"]) +
+                (hole.contains("before") ? ", before " + backup_moment_text(hole["before"])
+                                         : "; the later changes can't be restored") +
+                "\n";
+    }
+    for (const nlohmann::ordered_json& damage : report["damage"]) {
+        text += fmt::format("problem: {}: {}\n", printable(damage["file"].get<std::string>()),
+                            printable(damage["what"].get<std::string>()));
+    }
+    return text + printable(report["directory"].get<std::string>()) +
+           (report["sound"] == true    ? ": intact\n"
+            : report["damage"].empty() ? ": INCOMPLETE\n"
+                                       : ": CORRUPT\n");
+}
+
+}  // namespace cairn::server

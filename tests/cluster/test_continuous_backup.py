@@ -1,0 +1,247 @@
+"""cairn backup --follow, and cairn restore and cairn verify with its directory."""
+import json
+import pathlib
+import re
+import shutil
+import subprocess
+import tempfile
+
+import cluster as harness
+from client import bearer, wait_until
+from test_cli import content, refused, run
+
+
+class Follower:
+    def __init__(self, directory, nodes, *options, token=""):
+        self.path = pathlib.Path(directory, "backup")
+        self.log = pathlib.Path(directory, "follower.log")
+        self.arguments = ["backup", "--follow", str(self.path), *options,
+                          "--endpoint", ",".join(f"{node.host}:{node.http_port}" for node in nodes)]
+        self.token = token
+        self.process = None
+
+    def __enter__(self):
+        with open(self.log, "ab") as log:
+            self.process = subprocess.Popen(
+                harness.dying_with_parent([harness.binary, *self.arguments]), stdin=subprocess.DEVNULL, stdout=log,
+                stderr=log, env=harness.clean_environment(CAIRN_TOKEN=self.token))
+        self.wait_for(0)
+        return self
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.wait()
+
+    def stop(self):
+        self.process.terminate()
+        assert self.process.wait(20 * harness.slowness) == 0, self.log.read_text()
+
+    def wait_for(self, index):
+        def has_index():
+            assert self.process.poll() is None, self.log.read_text()
+            return any(span(file)[1] >= index for file in files_in(self.path))
+        wait_until(has_index, 30 * harness.slowness, f"the backup has index {index}")
+
+
+def files_in(path):
+    return [*path.glob("*.backup"), *path.glob("*.changes")]
+
+
+def span(file):
+    """The first and the last index in the name of a file."""
+    places = file.stem.split("-")[1:-1]
+    return float(places[0]), float(places[-1])
+
+
+def verify(path, status=0):
+    result = run("verify", path, "--json")
+    assert result.returncode == status, result
+    return json.loads(result.stdout)
+
+
+def restore(directory, backup, *options):
+    target = tempfile.mkdtemp(dir=directory)
+    return run("restore", backup, "--data-dir", target, "--keep-tokens", *options), target
+
+
+def restored(directory, backup, *options):
+    """The index, the digest of the whole state, and the id of the new cluster."""
+    result, _ = restore(directory, backup, *options)
+    assert result.returncode == 0, result
+    found = re.search(r"index (\d+).* digest (\w+).*new cluster (\w+)", result.stdout, re.DOTALL)
+    return int(found[1]), found[2], found[3]
+
+
+def not_restored(directory, backup, status, text, *options):
+    result, target = restore(directory, backup, *options)
+    assert result.returncode == status and text in result.stderr and not content(target), result
+    return result.stderr
+
+
+def ok(answer):
+    assert answer.status in (200, 201, 204), answer
+    return answer
+
+
+def write(node, name, value, **fields):
+    return int(ok(node.client().put(name, value, **fields)).headers["ETag"].strip('"'))
+
+
+def test_every_moment_is_restored_exactly(make_cluster, directory):
+    cluster = make_cluster(1, etcd=True).require_tokens()
+    node = cluster.nodes[0]
+    client = node.client()
+    token = ok(client.request("POST", "/v1/tokens", {"name": "b", "grants": [{"access": "backup"}]})).json["token"]
+    old_token, old_id = cluster.create_token("read ")
+    write(node, "before", "the base")
+    moments = []
+
+    def remember():
+        file = pathlib.Path(directory, f"single-{len(moments)}")
+        file.write_bytes(ok(client.request("GET", "/v1/cluster/backup")).body)
+        moments.append(restored(directory, file)[:2])
+
+    with Follower(directory, [node], token=token) as follower:
+        second = run(*follower.arguments, environment={"CAIRN_TOKEN": token})
+        assert second.returncode == 1 and "another cairn backup --follow" in second.stderr, second
+        write(node, "lease", "", ttl="1h")
+        write(node, "tied", b"\xff\x00", lease="lease")
+        timed = write(node, "before", "changed")
+        remember()
+        ok(client.request("PATCH", "/v1/values/lease", {"ttl": "2h"}))
+        remember()
+        new_token, _ = cluster.create_token("read ")
+        ok(client.request("DELETE", f"/v1/tokens/{old_id}"))
+        write(node, "short", "lived", ttl="100ms")
+        wait_until(lambda: client.get("short").status == 404, 10 * harness.slowness, "the value expires")
+        remember()
+        for number in range(3):
+            write(node, f"large/{number}", "x" * 600_000)
+        ok(client.request("DELETE", "/v1/values?prefix=large/"))  # an entry of several parts
+        ok(client.delete("lease"))
+        remember()
+        follower.stop()
+
+    assert {file.stat().st_mode & 0o777 for file in follower.path.iterdir()} == {0o600}
+    [whole] = verify(follower.path)["ranges"]
+    for index, digest in moments:
+        assert restored(directory, follower.path, "--to", str(index))[:2] == (index, digest)
+    newest = restored(directory, follower.path)
+    assert newest[:2] == moments[-1] and newest == restored(directory, follower.path, "--to", whole["last"]["time"])
+    assert restored(directory, follower.path, "--to", whole["first"]["time"])[0] >= whole["first"]["index"]
+    time = client.get("before", "?details=true").json["time"]
+    assert restored(directory, follower.path, "--to", time) == restored(directory, follower.path, "--to", str(timed))
+    for outside in ("1h", "0", "2200-01-01", str(newest[0] + 1)):
+        not_restored(directory, follower.path, 2, f"from {whole['first']['time']}", "--to", outside)
+    not_restored(directory, f"{directory}/single-0", 2, "--to: needs the directory", "--to", "5")
+
+    copy = make_cluster(1, start=False)
+    copy.token = cluster.token
+    result = run("restore", follower.path, "--to", str(moments[2][0]), "--data-dir", copy.nodes[0].data_dir,
+                 "--initial-cluster", copy.initial_cluster, "--keep-tokens")
+    assert result.returncode == 0, result
+    reader = copy.start().nodes[0].client()
+    assert [reader.get("tied", headers=bearer(each)).status for each in (new_token, old_token)] == [200, 401]
+    ok(reader.delete("lease"))
+    assert list(copy.nodes[0].values()) == ["before"]
+
+    before = content(follower.path)
+    other = run(*Follower(directory, copy.nodes).arguments, environment={"CAIRN_TOKEN": token})
+    assert other.returncode == 1 and "another cluster" in other.stderr and content(follower.path) == before, other
+
+
+def test_the_backup_survives_a_failover_and_a_crash(make_cluster, directory):
+    cluster = make_cluster()
+    leader, others = cluster.leader(), cluster.followers()
+    with Follower(directory, [leader, *others]) as follower:
+        follower.wait_for(write(leader, "a", "1"))
+        leader.kill()
+        wait_until(lambda: others[0].client().put("b", "2").status in (200, 201), 20 * harness.slowness, "a new leader")
+        follower.wait_for(write(others[0], "c", "3"))
+    before = content(follower.path)
+    write(others[0], "d", "while it was down")
+    with follower:
+        last = write(others[1], "e", "5")
+        follower.wait_for(last)
+    after = content(follower.path)
+    assert all(after[name] == before[name] for name in before.keys() & after.keys())
+    assert len(verify(follower.path)["ranges"]) == 1 and len(list(follower.path.glob("*.backup"))) == 1
+    result, _ = restore(directory, follower.path)
+    assert f"5 values, index {last} " in result.stdout, result
+
+
+def test_holes_and_damage_are_reported(make_cluster, directory):
+    node = make_cluster(1, etcd=True).nodes[0]
+    with Follower(directory, [node]) as follower:
+        first = write(node, "a", "1")
+        follower.wait_for(first)
+        second = write(node, "a", "2")
+        follower.wait_for(second)
+        third = write(node, "a", "3")
+        follower.stop()
+    newest = restored(directory, follower.path)
+
+    copy = shutil.copytree(follower.path, pathlib.Path(directory, "copy"))
+    [middle] = [file for file in copy.glob("*.changes") if span(file)[0] < second <= span(file)[1]]
+    good = middle.read_bytes()
+    for bad in (good[:-1], good[:20] + bytes([good[20] ^ 1]) + good[21:], b"", None):
+        middle.unlink()
+        if bad is not None:
+            middle.write_bytes(bad)
+        report = verify(copy, 1)
+        assert [each["file"] for each in report["damage"]] == ([] if bad is None else [str(middle)]), report
+        for options in ((), ("--to", str(third))):
+            assert f"(index {first})" in not_restored(directory, copy, 1, "has a hole", *options)
+        assert restored(directory, copy, "--to", str(first))[0] == first
+    [base] = copy.glob("*.backup")
+    base.write_bytes(base.read_bytes()[:-1])
+    not_restored(directory, copy, 1, "no intact .backup file", "--to", str(first))
+
+    (follower.path / middle.name).unlink()
+    with follower:  # it fetches again what is missing
+        wait_until(lambda: run("verify", follower.path).returncode == 0, 20 * harness.slowness, "the backup is whole")
+    assert restored(directory, follower.path) == newest
+
+    lost = write(node, "a", "lost")
+    last = write(node, "a", "last")
+    ok(node.client().request("POST", "/v1/cluster/forget", {"before": str(last)}))
+    with follower:
+        follower.wait_for(last)
+    assert "the backup has a hole" in follower.log.read_text()
+    [hole] = verify(follower.path, 1)["holes"]
+    assert hole["after"]["index"] == third and hole["before"]["index"] >= last, hole
+    assert "problem: a hole after" in run("verify", follower.path).stdout
+    not_restored(directory, follower.path, 1, ", or from ", "--to", str(lost))
+    assert restored(directory, follower.path)[0] >= last and restored(directory, follower.path, "--to", str(third)) == newest
+
+
+def test_small_files_are_merged_and_old_ones_deleted(make_cluster, directory):
+    node = make_cluster(1, etcd=True).nodes[0]
+    follower = Follower(directory, [node])
+    unmerged = pathlib.Path(directory, "unmerged")
+    for number in range(18):  # each run writes a file at once
+        index = write(node, "a", str(number))
+        with follower:
+            follower.wait_for(index)
+            follower.stop()
+        shutil.copytree(follower.path, unmerged, dirs_exist_ok=True)  # a copy that never deletes
+    assert len(files_in(follower.path)) <= len(files_in(unmerged)) - 13
+    newest = restored(directory, follower.path)
+    assert newest[0] == index and restored(directory, unmerged) == newest and len(verify(unmerged)["ranges"]) == 1
+
+    [old_base] = follower.path.glob("*.backup")
+    with Follower(directory, [node], "--keep", "1ms") as follower:
+        wait_until(lambda: write(node, "a", "later") and not old_base.exists(), 30 * harness.slowness, "it is deleted")
+        last = write(node, "a", "last")
+        follower.stop()
+    [kept] = verify(follower.path)["ranges"]
+    assert kept["first"]["index"] >= index and restored(directory, follower.path)[0] == last
+
+
+def test_invalid_options(directory):
+    refused(run("backup", directory, "--keep", "7d"), "--follow")
+    refused(run("backup", "--follow", directory, "--keep", "long"), "not a duration")
+    refused(run("backup", "--follow", directory, "--consistency", "local"), "--follow")
+    refused(run("backup", "--follow", "-"), "needs a directory")
+    refused(run("restore", directory, "--to", "noon"), "--to", "noon")
+    refused(run("restore", directory, "--data-dir", f"{directory}/data"), "no files of cairn backup --follow")
