@@ -203,7 +203,8 @@ def test_nodes_copy_what_they_lack_and_all_forget(make_cluster):
         assert [change["index"] for change in changes(node.client())] == [kept]
         assert ask(node.client(), "/v1/values", at=gone - 1).status == 410
         assert node.client().get("password", f"?at={gone}").json["value"] == "removed"
-        assert [each["value"] for each in node.client().request("GET", "/v1/history/password").json["versions"]] == ["removed"]
+        versions = node.client().request("GET", "/v1/history/password").json["versions"]
+        assert [each["value"] for each in versions] == ["removed"]
         wait_until(lambda n=node: not contains(history_files(n) + glob.glob(n.data_dir + "/snapshot/*"), "a secret by"),
                    15, f"the files of node {node.id} are clean")
 
