@@ -173,7 +173,6 @@ def renew_certificates(lab):
 
 
 def restore_scheduled_backup(lab):
-    lab.run(TOOLS, "systemctl restart cairn-backup")  # it reads the new addresses and the new CA
     lab.reader.run("cairn set last 'just before the restore'")
     index = json.loads(lab.reader.run("cairn get last --json"))["index"]
 
