@@ -220,7 +220,10 @@ void Clients::attempt(Client& client) {
         send(client, server::Write{.command = client.command,
                                    .needed_version = client.needed_version,
                                    .only_reads = client.only_reads});
-    } else if (client.lists && client.operation % 2 == 0) {
+    } else if (client.lists && client.operation % 3 == 1 && newest_told_index_ != 0) {
+        const server::Moment at{1 + client.random.below(newest_told_index_)};
+        send(client, server::List{.prefix = operation.name.substr(0, 4), .at = at});
+    } else if (client.lists && client.operation % 3 == 0) {
         send(client, server::GetUsage{.prefix = operation.name.substr(0, 4), .read = read});
     } else if (client.lists) {
         send(client, server::List{.prefix = operation.name.substr(0, 4), .read = read});
@@ -249,6 +252,11 @@ void Clients::send(Client& client, Query query) {
         if constexpr (std::is_same_v<Query, server::Write>) {
             if (!client.only_reads) {
                 return on_answer(client, answered);
+            }
+        }
+        if constexpr (std::is_same_v<Query, server::List>) {
+            if (answered.query.at) {
+                return on_past_list(client, answered);
             }
         }
         on_read(client, answered);
@@ -335,6 +343,7 @@ void Clients::on_answer(Client& client, const server::Asked<server::Write>& writ
         case Failure::conflict:
         case Failure::not_member:
         case Failure::disk_error:
+        case Failure::too_old:
             require(false, "a write failed with ", static_cast<int>(write.failure));
     }
     if (client.keyed) {
@@ -469,6 +478,22 @@ void Clients::check(Client& /*client*/, const server::Asked<server::List>& list)
                     *item.value.bytes == *expected.bytes,
                 "a list at ", list.served.index, " shows another ", names[i]);
     }
+}
+
+void Clients::on_past_list(Client& client, const server::Asked<server::List>& list) {
+    const SimNode& node = *nodes_.at(client.at);
+    const fsm::Index index = list.served.index;
+    if (list.failure == Failure::none) {
+        require(list.query.at == server::Moment{index}, "a list of the past is at ", index);
+        check(client, list);
+        if (node.is_running() && fsm::Cursor{index} < node.replica().history().oldest()) {
+            world_.trace.sometimes(node.has_skipped(index) ? "list from copied history"
+                                                           : "list from the disk");
+        }
+    } else if (list.failure == Failure::too_old) {
+        world_.trace.sometimes("list too old");
+    }
+    end(client, Outcome::not_applied);
 }
 
 void Clients::check(Client& /*client*/, const server::Asked<server::GetUsage>& usage) const {

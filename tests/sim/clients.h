@@ -106,6 +106,7 @@ class Clients {
     void check(Client& client, const server::Asked<server::Get>& get);
     void check(Client& client, const server::Asked<server::GetUsage>& usage) const;
     void check(Client& client, const server::Asked<server::List>& list) const;
+    void on_past_list(Client& client, const server::Asked<server::List>& list);
     void end(Client& client, HistoryOperation::Outcome outcome);
     void become_another(Client& client);
 

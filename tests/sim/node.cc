@@ -166,9 +166,12 @@ fsm::Version SimNode::supported_version() const {
     if (starts_ > 1 || identity_.joined || !random.chance(3000)) {
         return fsm::latest_version;
     }
-    static const std::vector<fsm::Version> older{1, fsm::limits_version - 1, fsm::etcd_version - 1,
+    static const std::vector<fsm::Version> older{1,
+                                                 fsm::limits_version - 1,
+                                                 fsm::etcd_version - 1,
                                                  fsm::etcd_leases_version - 1,
-                                                 fsm::large_deletes_version - 1};
+                                                 fsm::large_deletes_version - 1,
+                                                 fsm::history_version - 1};
     return random.pick(older);
 }
 
@@ -197,6 +200,7 @@ server::ReplicaOptions SimNode::replica_options() {
     options.reads.waiting_max = swarm.reads_waiting_max;
     options.history.events_max = swarm.history_events_max;
     options.history.bytes_max = swarm.history_bytes_max;
+    options.disk_history = history_options();
     options.snapshots.entries_between = swarm.snapshot_entries;
     options.snapshots.entries_kept = swarm.snapshot_entries / 10;
     options.snapshots.trimmed_per_turn_max = swarm.snapshot_entries / 4 + 1;
@@ -404,6 +408,9 @@ void SimNode::crash(End end) {
         runner_->run_what_is_under_way();
         storage_->run_what_is_under_way();
     }
+    if (!history_jobs_.empty() && history_jobs_.front().work) {
+        history_jobs_.front().work();
+    }
     end_process();
     using Crash = raft::test::MemoryFileSystem::Crash;
     Crash kept = Crash::keep;
@@ -438,6 +445,8 @@ void SimNode::end_process() {
     deferred_.clear();
     answers_.clear();
     replica_.reset();
+    history_jobs_.clear();
+    skipped_ = {};
     storage_.reset();
     runner_.reset();
     transport_.reset();
@@ -502,6 +511,7 @@ void SimNode::published(const std::shared_ptr<const server::EventBatch>& batch) 
 }
 
 void SimNode::installed(fsm::Index last) {
+    skipped_ = {last, replica_->state_machine().applied_index()};
     published(replica_->events_after({last}, SIZE_MAX));
 }
 

@@ -26,6 +26,7 @@ namespace cairn::sim {
 inline constexpr const char* data_directory = "/data";
 inline constexpr const char* wal_directory = "/data/wal";
 inline constexpr const char* snapshot_directory = "/data/snapshot";
+inline constexpr const char* history_directory = "/data/history";
 
 template <class Query>
 server::AskedPointer<Query> make_asked(Query query) {
@@ -74,6 +75,10 @@ class SimNode final : public Host,
     std::uint64_t disk_id() const { return identity_.disk_id; }
     const server::Replica& replica() const { return *replica_; }
     const server::NodeView& view() const { return view_; }
+    // Whether the last snapshot that this process has installed stood for that entry.
+    bool has_skipped(fsm::Index index) const {
+        return index > skipped_.first && index < skipped_.second;
+    }
     // What it has memory for since its last start.
     fsm::Limits limits() const {
         return draw_limits(world_.swarm, random_of_limits_.stream("start", starts_));
@@ -143,6 +148,10 @@ class SimNode final : public Host,
         std::uint64_t of_directory = 0;
         std::uint64_t of_log = 0;
     };
+    struct HistoryJob {
+        std::function<void()> work;
+        std::function<void()> done;
+    };
 
     std::int64_t rated(std::int64_t virtual_ns) const;
     void schedule(std::int64_t delay_ns, std::function<void()> action);
@@ -158,6 +167,8 @@ class SimNode final : public Host,
     raft::CoreOptions core_options() const;
     fsm::Version supported_version() const;
     server::ReplicaOptions replica_options();
+    server::DiskHistoryOptions history_options();
+    void begin_history_job();
     void save(std::function<std::string(raft::DataDirectory&)> write);
     // Ends by itself, and is started again.
     void die();
@@ -196,6 +207,9 @@ class SimNode final : public Host,
     std::int64_t turn_at_ns_ = 0;      // the last steady time for which a turn was scheduled
     std::size_t applied_in_turn_ = 0;  // entries and events
     std::vector<std::function<void()>> answers_;
+
+    std::deque<HistoryJob> history_jobs_;  // the first one is running
+    std::pair<fsm::Index, fsm::Index> skipped_;
 
     server::NodeView view_;
     std::unique_ptr<SimStorage> storage_;

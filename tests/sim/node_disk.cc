@@ -1,10 +1,48 @@
 // SimNode: what can happen to its disk and its files.
 #include <algorithm>
+#include <utility>
 
 #include "raft/disk/wal_format.h"
 #include "tests/sim/node.h"
 
 namespace cairn::sim {
+
+server::DiskHistoryOptions SimNode::history_options() {
+    const Swarm& swarm = world_.swarm;
+    server::DiskHistoryOptions options;
+    options.archive.file = {.files = files_.get(),
+                            .directory = history_directory,
+                            .disk_id = identity_.disk_id,
+                            .file_bytes = swarm.history_file_bytes};
+    options.archive.keep_ns = supported_version() < fsm::history_version ? 0 : swarm.history_ns;
+    options.archive.bytes_max = swarm.history_disk_bytes;
+    options.backlog_bytes_max = swarm.history_backlog_bytes;
+    options.log_bytes = 2 * swarm.segment_bytes;
+    options.run = [this](std::function<void()> work, std::function<void()> done) {
+        history_jobs_.push_back({std::move(work), std::move(done)});
+        if (history_jobs_.size() == 1) {
+            begin_history_job();
+        }
+    };
+    return options;
+}
+
+// The Raft thread goes on between the work and its report. A few jobs take so long that the node
+// gives up on them.
+void SimNode::begin_history_job() {
+    const bool is_stuck = mischief_ && world_.swarm.every.disk_stall_ns != 0 && random_.chance(10);
+    schedule(random_.around(is_stuck ? 4 * second : world_.swarm.write_ns), [this] {
+        std::exchange(history_jobs_.front().work, nullptr)();
+        schedule(random_.between(0, 100 * us), [this] {
+            const std::function<void()> done = std::move(history_jobs_.front().done);
+            history_jobs_.pop_front();
+            if (!history_jobs_.empty()) {
+                begin_history_job();
+            }
+            done();
+        });
+    });
+}
 
 void SimNode::stall_disk(std::int64_t ns) {
     if (is_running()) {
@@ -87,7 +125,14 @@ bool SimNode::flip_bit() {
 }
 
 void SimNode::tamper() {
-    const std::vector<std::string> paths = files_->paths();
+    std::vector<std::string> paths = files_->paths();
+    const auto is_history = [](const std::string& each) {
+        return each.starts_with(history_directory);
+    };
+    // Otherwise the many files of the history would take nearly all the damage.
+    if (random_.chance(7000) && !std::ranges::all_of(paths, is_history)) {
+        std::erase_if(paths, is_history);
+    }
     const std::string& path = random_.pick(paths);
     const std::uint64_t used =
         std::min<std::uint64_t>(files_->written_end(path), files_->content(path).size());

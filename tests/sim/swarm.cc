@@ -58,6 +58,14 @@ void draw_bounds(Swarm& swarm, Random random) {
     draw(swarm.log_memory_bytes_max, 100'000);
 }
 
+void draw_history(Swarm& swarm, Random random) {
+    static const std::vector<std::int64_t> times{0, 5 * second, 3600 * second, 3600 * second};
+    swarm.history_ns = random.pick(times);
+    swarm.history_disk_bytes = random.chance(3000) ? 100U << 10 : 1U << 20;
+    swarm.history_file_bytes = random.chance(5000) ? 4U << 10 : 64U << 10;
+    swarm.history_backlog_bytes = random.chance(2000) ? 1000 : swarm.history_backlog_bytes;
+}
+
 void draw_network(Swarm& swarm, Random random) {
     static const std::vector<std::int64_t> delays{50 * us, 200 * us, 1 * ms, 5 * ms};
     swarm.delay_ns = random.pick(delays);
@@ -166,6 +174,7 @@ Swarm Swarm::of(std::uint64_t seed) {
     Swarm swarm;
     draw_cluster(swarm, random.stream("cluster"));
     draw_bounds(swarm, random.stream("bounds"));
+    draw_history(swarm, random.stream("history"));
     draw_network(swarm, random.stream("network"));
     // If several of the messages under way to a follower overtake others, it rejects so many of the
     // rest that they are sent again for ever.

@@ -55,6 +55,10 @@ struct Swarm {
     std::uint64_t segment_bytes = 64U << 10;
     std::uint64_t record_bytes_max = 16U << 10;
     std::size_t history_events_max = 1000;
+    std::int64_t history_ns = 0;  // on disk; 0: only in memory
+    std::uint64_t history_disk_bytes = 1U << 20;
+    std::uint64_t history_file_bytes = 4096;
+    std::size_t history_backlog_bytes = 16U << 20;
     int drift_per_mille = 0;  // at most, of a node's clock against the others
 
     // The network.

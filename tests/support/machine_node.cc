@@ -6,6 +6,7 @@
 #include "fsm/command.h"
 #include "fsm/list.h"
 #include "fsm/transaction.h"
+#include "tests/support/past_list.h"
 
 namespace cairn::server {
 
@@ -78,10 +79,17 @@ void MachineNode::carry_out(Asked<Get>& get) const {
 
 void MachineNode::carry_out(Asked<List>& list) const {
     const List& query = list.query;
-    list.answer =
-        fsm::list(machine, {query.prefix, query.after, query.limit, query.delimiter, query.search,
-                            std::min(query.at_index, machine.applied_index()), query.details});
-    list.answer.too_old = list.answer.too_old || (query.at_index != 0 && !has_history);
+    const fsm::ListQuery page{query.prefix,    query.after,  query.limit,
+                              query.delimiter, query.search, query.details};
+    std::optional<fsm::Page> found =
+        query.at ? fsm::list_at(machine, page, std::min(query.at->index, machine.applied_index()))
+                 : fsm::list(machine, page);
+    if (found && (!query.at || has_history)) {
+        list.answer = std::move(*found);
+    } else {
+        list.failure = Failure::too_old;
+        list.error = "The history doesn't reach back that far.";
+    }
 }
 
 void MachineNode::carry_out(Asked<ListVersions>& list) const {

@@ -45,7 +45,7 @@ class MachineNode : public Backend {
     std::string error;                // for that failure
     ClusterStatus cluster;
     bool has_lease = true;
-    bool has_history = true;  // for lists with at_index
+    bool has_history = true;  // for lists of the past
     bool changes_members = true;
     Download download;
 
@@ -70,6 +70,8 @@ class MachineNode : public Backend {
     static void carry_out(Asked<ConfirmTokens>& /*confirm*/) {}
     static void carry_out(Asked<GetLease>& /*get*/) {}
     static void carry_out(Asked<ListLeases>& /*list*/) {}
+    static void carry_out(Asked<ListChanges>& /*list*/) {}
+    static void carry_out(Asked<ReadHistory>& /*read*/) {}
     static void carry_out(Asked<GetMetrics>& get);
     static void carry_out(Asked<TransferLeadership>& transfer);
     static void carry_out(Asked<ReadPiece>& read);

@@ -510,9 +510,7 @@ TEST_CASE("etcd: the estimated cost of a command covers what it returns") {
 
 TEST_CASE("etcd: a snapshot has the newest 100,000 events of a longer history") {
     EtcdTeams teams;
-    teams.machine.limit_history({.recent_ns = 300 * second_ns,
-                                 .recent_events_max = 1'000'000,
-                                 .recent_bytes_max = std::size_t{1} << 30});
+    teams.machine.limit_history({.events_max = 1'000'000});
     const std::string command = etcd_command(many_puts("", 0, 128));
     while (teams.machine.history().size() <= HistoryOptions().events_max) {
         REQUIRE(teams.send(admin, command) == Status::ok);
@@ -540,7 +538,7 @@ TEST_CASE("etcd: a sort by value takes more steps over large values") {
         request.set_sort_target(target);
         RangeScan scan(request, teams.machine.applied_index());
         std::size_t work_left = 150;
-        const bool is_done = scan.step(teams.machine, work_left) == RangeScan::Progress::done;
+        const bool is_done = scan.step(teams.machine, work_left) == ScanProgress::done;
         CHECK(is_done == (target == RangeRequest::MOD));
     }
 }

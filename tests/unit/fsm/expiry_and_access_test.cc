@@ -10,6 +10,7 @@
 #include "fsm/list.h"
 #include "fsm/snapshot.h"
 #include "fsm/transaction.h"
+#include "tests/support/past_list.h"
 
 namespace {
 
@@ -241,8 +242,10 @@ TEST_CASE("leases: a list of the past leaves out values whose lease was overdue"
     REQUIRE(m.state.values().find("tied") != nullptr);
     for (int step = 0; step < 2; ++step) {  // while it is stored, and afterwards
         step == 0 ? static_cast<void>(m.apply("")) : m.set_clock(0);
-        CHECK(list(m.state, {.prefix = "tied", .at_index = before + 1}).items.empty());
-        const Page page = list(m.state, {.prefix = "tied", .at_index = before, .details = true});
+        const auto overdue = list_at(m.state, {.prefix = "tied"}, before + 1);
+        CHECK((overdue && overdue->items.empty()));
+        const Page page =
+            list_at(m.state, {.prefix = "tied", .details = true}, before).value_or(Page());
         CHECK(page.items.at(0).value.lease.or_empty() == "lease");
         CHECK(page.items.at(0).notes.time_ns == second);
     }

@@ -207,7 +207,7 @@ TEST_CASE("history: restored from its end") {
     History history(options);
     history.append(entry(3, {"a", "b", "a"}));
     history.append(entry(5, {"c"}));
-    history.note_overdue(5, 77);
+    history.advance(5, 0, 77);
     history.append(entry(8, {"d"}));
     History restored({}, 9);
     REQUIRE(restore(history, restored));
@@ -280,45 +280,4 @@ TEST_CASE("history: against a list of everything") {
             }
         }
     }
-}
-
-TEST_CASE("history: recent events stay beyond the limits, and go a few at a time") {
-    constexpr std::int64_t second_ns = 1'000'000'000;
-    History history({.events_max = 10,
-                     .recent_ns = 5 * second_ns,
-                     .recent_events_max = 3'000,
-                     .recent_bytes_max = std::size_t{1} << 30});
-    Index index = 0;
-    const auto apply = [&](std::int64_t time_s, std::size_t events) {
-        history.append(entry(++index, std::vector<std::string>(events, "a")));
-        history.advance(index, time_s * second_ns);
-    };
-    for (std::int64_t time_s = 1; time_s <= 20; ++time_s) {
-        apply(time_s, 100);
-    }
-    CHECK(history.size() == 600);  // from second 15 on
-    CHECK(replay(history, 14, whole) != "gap");
-
-    apply(21, 5'000);
-    CHECK(history.size() == 3'000);
-    apply(26, 0);
-    CHECK(history.size() == 3'000);
-    apply(27, 0);
-    CHECK(history.size() == 2'000);
-    apply(27, 0);
-    apply(27, 0);
-    CHECK(history.size() == 10);
-}
-
-TEST_CASE("history: recent events have a limit for their bytes, too") {
-    History history({.bytes_max = 10'000,
-                     .recent_ns = 1'000,
-                     .recent_events_max = 1'000,
-                     .recent_bytes_max = 50'000});
-    for (Index index = 1; index <= 100; ++index) {
-        history.append(std::vector{event(index, 0, true, "a", 1'000)});
-        history.advance(index, 1);
-    }
-    CHECK(history.bytes() > 48'000);
-    CHECK(history.bytes() <= 50'000);
 }

@@ -8,6 +8,7 @@
 #include <doctest/doctest.h>
 
 #include "fsm/command.h"
+#include "tests/support/past_list.h"
 
 namespace cairn::fsm {
 namespace {
@@ -35,10 +36,9 @@ struct Kept {
     Names present() const { return names(list(machine, {}).items); }
     std::optional<Names> past(Index at, std::string_view prefix = {}, std::string_view after = {},
                               std::size_t limit = 1000) {
-        const Page page =
-            list(machine, {.prefix = prefix, .after = after, .limit = limit, .at_index = at});
-        more = !page.next.empty();
-        return page.too_old ? std::nullopt : std::optional(names(page.items));
+        const auto page = list_at(machine, {.prefix = prefix, .after = after, .limit = limit}, at);
+        more = page && !page->next.empty();
+        return page ? std::optional(names(page->items)) : std::nullopt;
     }
     // The names on all pages, with a bar between two pages.
     std::string pages(ListQuery query) const {
@@ -103,7 +103,7 @@ TEST_CASE("past list: none when the history doesn't go back so far") {
     CHECK(kept.past(5) == Names{{"a", 5}});
 }
 
-TEST_CASE("past list: a page skips a limited number of newer values") {
+TEST_CASE("past list: a step skips a limited number of newer values") {
     Kept kept;
     for (const char* name : {"a", "y", "z"}) {
         kept.set(name);
@@ -113,7 +113,14 @@ TEST_CASE("past list: a page skips a limited number of newer values") {
     }
     kept.remove("a");
     kept.remove("y");
-    CHECK(kept.pages({.at_index = 3}) == "a | | y z ");
+    PastList past({}, 3);
+    std::size_t steps = 1;
+    for (std::size_t work_left = 100; past.step(kept.machine, work_left) == ScanProgress::more;
+         work_left = 100) {
+        ++steps;
+    }
+    CHECK(steps > 2 * skipped_values_max / 100);
+    CHECK(Kept::names(past.page().items) == Names{{"a", 1}, {"y", 2}, {"z", 3}});
 }
 
 TEST_CASE("list: a page skips a limited number of overdue values") {
@@ -135,7 +142,7 @@ TEST_CASE("list: a page skips a limited number of overdue values") {
     CHECK(list(kept.machine, {}).work == skipped_values_max + 1);
     const Index then = kept.machine.applied_index();
     kept.apply({}, 200);
-    CHECK(kept.pages({.at_index = then}) == "a | o:1 z ");
+    CHECK(kept.past(then) == Names{{"a", then - 3}, {"o:1", then - 2}, {"z", then - 1}});
 }
 
 // More than one entry may expire: those left were not to be seen, and are not in the past either.

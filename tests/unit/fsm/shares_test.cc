@@ -6,6 +6,7 @@
 
 #include "fsm/list.h"
 #include "fsm/shared_set.h"
+#include "tests/support/past_list.h"
 #include "tests/unit/fsm/teams.h"
 
 namespace cairn::fsm::test {
@@ -172,10 +173,10 @@ TEST_CASE("recent changes: large values of one name cut off only those who follo
     CHECK(events.empty());
     CHECK(replays(start, "light/"));
     CHECK(events.size() == 1);
-    const Page page = list(teams.machine, {.prefix = "light/", .at_index = start});
+    const Page page = list_at(teams.machine, {.prefix = "light/"}, start).value_or(Page());
     REQUIRE(page.items.size() == 2);
     CHECK(page.items[0].value.bytes.size() == 1);
-    CHECK(list(teams.machine, {.prefix = "h", .at_index = start}).too_old);
+    CHECK_FALSE(list_at(teams.machine, {.prefix = "h"}, start));
 
     teams.reload();
     CHECK(replays(end - 1, "heavy"));

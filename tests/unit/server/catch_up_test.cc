@@ -61,7 +61,7 @@ std::uint64_t mirror_at_random(std::uint64_t seed) {
         bench.charges.serve(now);
         if (answered < bench.backend.opens.size()) {
             const std::shared_ptr<StreamOpen> open = bench.backend.opens[answered++];
-            fill_stream_part(machine, 0, *open);
+            fill_stream_part(machine, 0, false, *open);
             deliver(*open);
         }
     };

@@ -130,7 +130,7 @@ class WatchBench {
         }
         publish();
         const std::shared_ptr<StreamOpen> open = node_.opens[parts_answered++];
-        fill_stream_part(machine, 0, *open);
+        fill_stream_part(machine, 0, false, *open);
         deliver(*open);
         return true;
     }

@@ -113,7 +113,7 @@ TEST_CASE("replica: a local long poll that knows more than this node ends unchan
 TEST_CASE("replica: a list at an index is that of then, waits for what is to come, or is too old") {
     Rig rig({1}, {3, 1U << 20U});
     const auto list_at = [&](fsm::Index at) {
-        auto list = rig.submit(List{.at_index = at});
+        auto list = rig.submit(List{.at = Moment{at}});
         rig.settle();
         return list;
     };
@@ -126,15 +126,15 @@ TEST_CASE("replica: a list at an index is that of then, waits for what is to com
     REQUIRE(past->answer.items.size() == 2);
     CHECK(*past->answer.items[0].value.bytes == "1");
     CHECK(past->served.index == then);
-    CHECK_FALSE(past->answer.too_old);
+    CHECK(past->failure == Failure::none);
     rig.write(set_command("d", "1"));
-    CHECK_FALSE(list_at(then)->answer.too_old);
+    CHECK(list_at(then)->failure == Failure::none);
     const auto future = list_at(rig.replica.state_machine().applied_index() + 1);
     CHECK_FALSE(rig.is_done(future));
     rig.write(set_command("e", "1"));
     CHECK(rig.is_done(future));
     CHECK(future->answer.items.size() == 5);
-    CHECK(list_at(then)->answer.too_old);
+    CHECK(list_at(then)->failure == Failure::too_old);
 }
 
 TEST_CASE("replica: what is as before at the end of a turn is not new to a long poll") {

@@ -59,7 +59,7 @@ struct MachineBackend : PlayedNode {
 
     void serve(StreamOpen& open) const {
         open.failure = failure;
-        fill_stream_part(machine, 0, open);
+        fill_stream_part(machine, 0, false, open);
         open.on_done();
     }
 

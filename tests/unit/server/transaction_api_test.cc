@@ -141,7 +141,9 @@ TEST_CASE("DELETE of a prefix, one level of a list, and a search") {
     CHECK(api.ask("GET", "/v1/values?prefix=app/&delimiter=/&limit=1") ==
           R"(200 {"values":[],"folders":["app/web/"],"next":"app/web/"})");
     CHECK(api.ask("GET", "/v1/values?delimiter=ab").starts_with("400 "));
-    CHECK(api.ask("GET", "/v1/values?delimiter=/&at_index=2").starts_with("400 "));
+    CHECK(api.ask("GET", "/v1/values?delimiter=/&at_index=2") ==
+          R"(200 {"values":[],"folders":["app/"]})");
+    CHECK(api.ask("GET", "/v1/values?search=web&at=2").starts_with("400 "));
     CHECK(api.ask("GET", "/v1/values?prefix=app/&search=WEB+2&keys_only=true") ==
           R"(200 {"values":[{"name":"app/web/2","index":3}]})");
     CHECK(api.ask("GET", "/v1/values?search=web&limit=1&keys_only=true") ==

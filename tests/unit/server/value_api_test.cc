@@ -382,9 +382,9 @@ TEST_CASE("list at an index") {
     api.send("GET", "/v1/values?limit=1");
     CHECK(api.json()["next"] == "a");
     CHECK(api.json()["index"] == index);
-    CHECK(api.asked<List>().query.at_index == 0);
+    CHECK_FALSE(api.asked<List>().query.at);
     api.send("GET", "/v1/values?limit=1&after=a&at_index=" + std::to_string(index));
-    CHECK(api.asked<List>().query.at_index == index);
+    CHECK(api.asked<List>().query.at == Moment{index});
     CHECK_FALSE(api.json().contains("index"));
     api.has_history = false;
     CHECK(api.status("GET", "/v1/values?after=a&at_index=" + std::to_string(index)) == 410);
