@@ -248,11 +248,14 @@ void Archive::retain(const Retention& retention) {
     }
     const std::optional<std::uint64_t> free_bytes = options_.file.files->free_bytes(
         options_.file.directory.substr(0, options_.file.directory.rfind('/')));
+    // A file system without a limit may report any large number.
+    constexpr std::uint64_t plenty_bytes = INT64_MAX / 2;
     const bool had_room = spare_bytes_ > 0;
-    spare_bytes_ = retention.is_disk_full ? INT64_MIN / 2
-                   : free_bytes           ? static_cast<std::int64_t>(*free_bytes) -
-                                      static_cast<std::int64_t>(retention.free_bytes_min)
-                                : INT64_MAX;
+    spare_bytes_ =
+        retention.is_disk_full
+            ? INT64_MIN / 2
+            : static_cast<std::int64_t>(std::min(free_bytes.value_or(plenty_bytes), plenty_bytes)) -
+                  static_cast<std::int64_t>(retention.free_bytes_min);
     if (spare_bytes_ <= 0) {
         give_way(options_.file.file_bytes + static_cast<std::uint64_t>(-spare_bytes_));
     }
