@@ -269,8 +269,9 @@ std::string random_write(std::mt19937_64& random) {
 std::uint64_t watch_at_random(std::uint64_t seed) {
     CAPTURE(seed);
     std::mt19937_64 random(seed);
+    // Half of the pool has room for the largest revision, or the watch would end.
     WatchBench bench({.streams = {.part_items_max = 1 + random() % 6},
-                      .pool = events_pool(1000 + random() % 10'000)});
+                      .pool = events_pool(9000 + random() % 2000)});
     WatchJudge judge(bench);
     const std::pair<std::string, std::string> ranges[] = {
         {"a", "b"}, {zero_byte, zero_byte}, {"b00002", ""}, {"a00003", "c00001"}};

@@ -170,9 +170,9 @@ class HistoryModel {
     explicit HistoryModel(unsigned seed)
         : random_(seed), node_(seed % 3 == 0 ? 1U << 20U : 1'500), peer_(4'000) {
         std::string command;
-        fsm::encode_version(fsm::latest_version, {}, peer_.machine, command);
-        apply(std::exchange(command, {}));
         fsm::encode_clock(offset_ns, command);
+        apply(std::exchange(command, {}));
+        fsm::encode_version(fsm::latest_version, {}, peer_.machine, command);
         apply(command);
         create_token(fsm::test::admin, fsm::Access::admin);
         create_token(fsm::test::light, fsm::Access::write);

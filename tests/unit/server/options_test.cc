@@ -107,6 +107,8 @@ std::vector<Example> examples() {
             {"snapshot-entries", "10", "10"},
             {"max-value-bytes", "2048", "2_048"},
             {"max-data-bytes", "50MB", "\"50MB\""},
+            {"history", "2h", R"("2h")"},
+            {"history-bytes", "60MB", R"("60MB")"},
             {"gateway-threads", "5", "5"},
             {"max-connections", "7", "7"},
             {"max-connections-per-address", "6", "6"},
@@ -150,6 +152,8 @@ ServeOptions expected_of_examples() {
     options.max_value_bytes = 2048;
     options.max_value_bytes_given = true;
     options.max_data_bytes = 50'000'000;
+    options.history_ns = 7'200'000'000'000;
+    options.history_bytes = 60'000'000;
     options.gateway_threads = 5;
     options.gateway_threads_given = true;
     options.max_connections = 7;
