@@ -96,7 +96,8 @@ TEST_CASE("access: what each route requires") {
         if (route.is_public) {
             return Needs::nothing;
         }
-        if (path == "/v1/cluster" || path == "/metrics" || path == "/v1/stream") {
+        if (path == "/v1/cluster" || path == "/metrics" || path == "/v1/stream" ||
+            path == "/v1/changes") {  // it shows what the token may read
             return Needs::token;
         }
         if (path.starts_with("/v1/values") || path.starts_with("/v1/raw") ||
@@ -117,14 +118,16 @@ TEST_CASE("access: what each route requires") {
             : method != "POST"                     ? ""
             : route.path.starts_with("/v1/values") ? R"({"set":{"value":"eA=="}})"
             : route.path == "/v1/cluster/leader"   ? R"({"id":1})"
+            : route.path == "/v1/cluster/forget"   ? R"({"before":1})"
             : route.path == "/v1/cluster/members"  ? R"({"id":9,"raft":"h:1"})"
             : route.path == "/v1/tokens"           ? R"({"name":"n","grants":[{"access":"admin"}]})"
                                                    : "";
-        const std::string path = route.path == "/v1/values" ? "/v1/values?prefix=a"
-                                 : route.path == "/v1/cluster/members/{id}"
-                                     ? "/v1/cluster/members/9"
-                                 : route.path == "/v1/tokens/{id}" ? "/v1/tokens/0123456789abcdef"
-                                                                   : path_of(route);
+        const std::string path =
+            route.path == "/v1/values"                 ? "/v1/values?prefix=a"
+            : route.path == "/v1/cluster/members/{id}" ? "/v1/cluster/members/9"
+            : route.path == "/v1/cluster/history"      ? "/v1/cluster/history?after=1"
+            : route.path == "/v1/tokens/{id}"          ? "/v1/tokens/0123456789abcdef"
+                                                       : path_of(route);
         cluster.api.upgrade_websocket = (route.inputs & Input::websocket) != 0;
         const auto is_refused = [&](const std::string& token) {
             return cluster.status(token, method, path, body) == 403;
@@ -135,6 +138,8 @@ TEST_CASE("access: what each route requires") {
         CHECK(is_refused(writer) == (needed > Needs::write));
         CHECK_FALSE(is_refused(cluster.admin));
     }
+    CHECK(cluster.status(any, "GET", "/v1/changes?prefix=a") == 403);
+    CHECK(cluster.status(reader, "GET", "/v1/changes?prefix=a") == 200);
 }
 
 TEST_CASE("access: rights are for the name as it is stored, however it is written") {
