@@ -101,11 +101,15 @@ ScanProgress PastScan::follow(const StateMachine& machine, std::size_t& work_lef
     if (Cursor{last} <= ended_.followed) {
         return ScanProgress::done;
     }
-    if (ended_.followed < machine.history().oldest()) {
+    // Events from a snapshot don't say since when a value was overdue.
+    const History& history = machine.history();
+    const bool hides_some =
+        ended_.query_.hides_overdue && history.overdue_time_ns(ended_.query_.at_index) != 0;
+    if (ended_.followed < (hides_some ? history.oldest_timed().place : history.oldest())) {
         return ScanProgress::needs_disk;
     }
     std::size_t passed = 0;
-    for (const Event& event : machine.history().events_after(ended_.followed)) {
+    for (const Event& event : history.events_after(ended_.followed)) {
         if (work_left == 0) {
             return ScanProgress::more;
         }
