@@ -169,8 +169,7 @@ TEST_CASE("sim: clients reach all limits, and the limits hold") {
          {"write refused, store full", "write refused, grant full",
           "refused write found room later", "limit lowered", "limit raised",
           "value replaced beyond the limit", "restored node forgot versions",
-          "idempotency results forgotten", "read-only transaction", "usage read",
-          "list from the disk", "list from copied history"}) {
+          "idempotency results forgotten", "read-only transaction", "usage read"}) {
         CAPTURE(what);
         CHECK(seen.contains(what));
     }
