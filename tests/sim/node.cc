@@ -235,6 +235,10 @@ server::ReplicaOptions SimNode::replica_options() {
         require(applied_in_turn_ < world_.swarm.applied_per_turn_max, "node ", id_,
                 " applies too much in one turn");
         applied_in_turn_ += 1 + events.size();
+        if (entry.index > applied_index_ + 1) {
+            skipped_.emplace_back(applied_index_, entry.index - 1);
+        }
+        applied_index_ = entry.index;
         if (replica_->state_machine().version() > 1) {
             world_.trace.sometimes("cluster version raised");
         }
@@ -381,6 +385,7 @@ void SimNode::build(server::StoredData data) {
     replica_ = std::make_unique<server::Replica>(
         raft::Core(core_options(), std::move(data.log.start)), std::move(data.state), *storage_,
         *transport_, *runner_, replica_options(), view_, *this, [this] { request_turn(); });
+    applied_index_ = replica_->state_machine().applied_index();
     replica_->add_channel(*this);
     if (!mischief_) {
         transport_->stop_mischief();
@@ -446,7 +451,7 @@ void SimNode::end_process() {
     answers_.clear();
     replica_.reset();
     history_jobs_.clear();
-    skipped_ = {};
+    skipped_.clear();
     storage_.reset();
     runner_.reset();
     transport_.reset();
@@ -511,7 +516,6 @@ void SimNode::published(const std::shared_ptr<const server::EventBatch>& batch) 
 }
 
 void SimNode::installed(fsm::Index last) {
-    skipped_ = {last, replica_->state_machine().applied_index()};
     published(replica_->events_after({last}, SIZE_MAX));
 }
 

@@ -6,6 +6,7 @@
 // they gather, and happen when it goes on.
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <functional>
 #include <memory>
@@ -75,9 +76,11 @@ class SimNode final : public Host,
     std::uint64_t disk_id() const { return identity_.disk_id; }
     const server::Replica& replica() const { return *replica_; }
     const server::NodeView& view() const { return view_; }
-    // Whether the last snapshot that this process has installed stood for that entry.
+    // Whether this process has installed a snapshot instead of applying the entry after that one.
     bool has_skipped(fsm::Index index) const {
-        return index > skipped_.first && index < skipped_.second;
+        return std::ranges::any_of(skipped_, [index](const auto& range) {
+            return index >= range.first && index < range.second;
+        });
     }
     // What it has memory for since its last start.
     fsm::Limits limits() const {
@@ -209,7 +212,8 @@ class SimNode final : public Host,
     std::vector<std::function<void()>> answers_;
 
     std::deque<HistoryJob> history_jobs_;  // the first one is running
-    std::pair<fsm::Index, fsm::Index> skipped_;
+    fsm::Index applied_index_ = 0;
+    std::vector<std::pair<fsm::Index, fsm::Index>> skipped_;
 
     server::NodeView view_;
     std::unique_ptr<SimStorage> storage_;
