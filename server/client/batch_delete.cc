@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <csignal>
 #include <optional>
 #include <span>
 #include <string>
@@ -15,6 +14,7 @@
 
 #include "fsm/text.h"
 #include "server/base/printable.h"
+#include "server/client/batch_writer.h"
 #include "server/client/delete_preview.h"
 #include "server/client/failure.h"
 #include "server/client/output.h"
@@ -28,25 +28,17 @@ namespace {
 constexpr std::size_t batch_names_max = 128;  // the operations of one transaction
 constexpr std::chrono::seconds report_interval{1};
 
-volatile std::sig_atomic_t stop_signal = 0;
-
-// The first signal lets the current request end, so that the count is right. A second one doesn't.
-void catch_stop_signals() {
-    struct sigaction action{};
-    action.sa_handler = [](int signal) { stop_signal = signal; };
-    action.sa_flags = static_cast<int>(SA_RESTART | SA_RESETHAND);
-    for (const int signal : {SIGINT, SIGTERM}) {
-        struct sigaction before{};
-        if (::sigaction(signal, nullptr, &before) == 0 && before.sa_handler != SIG_IGN) {
-            ::sigaction(signal, &action, nullptr);
-        }
-    }
-}
-
 // In whole characters.
 std::string_view common_start(std::string_view a, std::string_view b) {
     const std::string_view same(a.begin(), std::ranges::mismatch(a, b).in1);
     return same.substr(0, fsm::valid_utf8_prefix(same));
+}
+
+bool is_interrupted() {
+    if (is_stop_requested()) {
+        complain("interrupted; run the command again to delete the rest");
+    }
+    return is_stop_requested();
 }
 
 // Walks through the names in order, a page at a time. If a page's names have a longer prefix in
@@ -55,7 +47,7 @@ std::string_view common_start(std::string_view a, std::string_view b) {
 class BatchDelete {
  public:
     BatchDelete(const Options& options, Endpoints& endpoints)
-        : options_(options), endpoints_(endpoints), crowded_(options.name) {}
+        : options_(options), endpoints_(endpoints), writer_(endpoints), crowded_(options.name) {}
 
     int run();
 
@@ -66,12 +58,13 @@ class BatchDelete {
     bool delete_page(const std::vector<std::string>& names);
     bool delete_names(std::span<const std::string> names);
     Result delete_prefix(std::string_view prefix);
-    Result send(Options request, std::string body);
+    Result count_deleted(const Asked& asked);
     void show_progress();
     std::string summary() const;
 
     const Options& options_;
     Endpoints& endpoints_;
+    BatchWriter writer_;
     std::string crowded_;      // the last prefix that had too many values for one request
     std::uint64_t total_ = 0;  // at the start; 0: not counted
     std::uint64_t deleted_ = 0;
@@ -163,39 +156,35 @@ bool BatchDelete::delete_page(const std::vector<std::string>& names) {
     return delete_names(names);
 }
 
-// Leases may have too many values together, but one alone never has.
 bool BatchDelete::delete_names(std::span<const std::string> names) {
-    for (std::size_t count = names.size(); !names.empty();) {
-        count = std::min(count, names.size());
-        Json operations = Json::array();
-        for (const std::string& name : names.first(count)) {
-            operations.push_back(Json{{"delete", with_bytes("name", name)}});
-        }
-        const Result result =
-            send({.verb = Verb::transact}, Json{{"operations", std::move(operations)}}.dump());
-        if (result == Result::stopped) {
+    const BatchSource source{names.size(),
+                             [names](std::size_t at) { return BatchOperation{names[at]}; }};
+    for (std::size_t done = 0; done < names.size();) {
+        if (is_interrupted()) {
             return false;
         }
-        // If even one is refused, the last request reports that values are left.
-        const bool is_split = result == Result::too_many && count > 1;
-        names = names.subspan(is_split ? 0 : count);
-        count = is_split ? count / 2 : count * 2;
+        const BatchWriter::Sent sent = writer_.send(source, done);
+        // If even one name is too many, the last request reports that values are left.
+        if (count_deleted(sent.asked) == Result::stopped) {
+            return false;
+        }
+        done += sent.count;
     }
     return true;
 }
 
 BatchDelete::Result BatchDelete::delete_prefix(std::string_view prefix) {
-    return send({.verb = Verb::remove, .name = std::string(prefix), .is_prefix = true}, {});
-}
-
-BatchDelete::Result BatchDelete::send(Options request, std::string body) {
-    if (stop_signal != 0) {
-        complain("interrupted; run the command again to delete the rest");
+    if (is_interrupted()) {
         return Result::stopped;
     }
-    request.idempotency_key = new_idempotency_key();
-    const Asked asked = endpoints_.ask(make_question(request, std::move(body)), Repeat::keyed);
-    // 413: the names are too long together.
+    const Options request{.verb = Verb::remove,
+                          .name = std::string(prefix),
+                          .is_prefix = true,
+                          .idempotency_key = new_idempotency_key()};
+    return count_deleted(endpoints_.ask(make_question(request, {}), Repeat::keyed));
+}
+
+BatchDelete::Result BatchDelete::count_deleted(const Asked& asked) {
     if (asked.reply.failure.empty() && (asked.reply.status == 409 || asked.reply.status == 413)) {
         return Result::too_many;
     }
@@ -234,12 +223,8 @@ int delete_in_batches(const Options& options, Endpoints& endpoints) {
     if (options.dry_run) {
         return preview_delete(options, endpoints);
     }
-    catch_stop_signals();
-    const int status = BatchDelete(options, endpoints).run();
-    if (stop_signal != 0) {
-        std::raise(stop_signal);  // so that a shell script ends, too
-    }
-    return status;
+    defer_stop_signals();
+    return BatchDelete(options, endpoints).run();
 }
 
 }  // namespace cairn::client

@@ -7,8 +7,8 @@
 namespace cairn::client {
 
 // Returns the exit status. After exit_done, there was a moment at which no name had the prefix.
-// Prints how many values it deleted, also after a failure, and before SIGINT or SIGTERM ends the
-// process. With --dry-run, it only calls preview_delete().
+// Prints how many values it deleted, also after a failure, and after SIGINT or SIGTERM, which it
+// defers. With --dry-run, it only calls preview_delete().
 int delete_in_batches(const Options& options, Endpoints& endpoints);
 
 }  // namespace cairn::client

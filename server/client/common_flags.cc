@@ -9,6 +9,7 @@
 #include "fsm/text.h"
 #include "server/base/base64.h"
 #include "server/base/duration.h"
+#include "server/base/moment.h"
 #include "server/base/printable.h"
 #include "server/client/files/exclude_checks.h"
 #include "server/client/flags.h"
@@ -44,8 +45,9 @@ void check_curl(const Options& options) {
     const Verb verb = options.verb;
     if (verb == Verb::lock || verb == Verb::elect || verb == Verb::edit ||
         verb == Verb::import_values || verb == Verb::usage || options.in_batches ||
-        verb == Verb::run || verb == Verb::top || !options.directory.empty() ||
-        !options.on_update.empty() || options.restored_index != 0 || options.from_etcd) {
+        verb == Verb::undo || verb == Verb::revert || verb == Verb::run || verb == Verb::top ||
+        !options.directory.empty() || !options.on_update.empty() || options.restored_index != 0 ||
+        options.from_etcd) {
         throw CLI::ValidationError("--curl", "can't show a command that sends several requests");
     }
     if ((verb == Verb::watch || verb == Verb::events) && options.limit != 0) {
@@ -87,6 +89,22 @@ void check_exclude_patterns(const Options& options) {
     }
 }
 
+void finish_history(Options& options) {
+    // Most likely a variable of the shell that isn't set.
+    if (options.verb == Verb::revert && options.name.empty() && !options.reverts_all) {
+        throw CLI::ValidationError("PREFIX", "name a folder, or revert every value with --all");
+    }
+    const std::optional<server::Moment> since = server::parse_moment(options.since, 0);
+    const std::optional<server::Moment> until = server::parse_moment(options.until, 0);
+    if (since && until && since->utc_ns.has_value() == until->utc_ns.has_value() &&
+        (since->index > until->index || since->utc_ns > until->utc_ns)) {
+        throw CLI::ValidationError("--since", "is later than --until; swap them");
+    }
+    if (options.verb == Verb::changes) {
+        options.keys_only = !options.with_diff && !options.json;
+    }
+}
+
 // Checks that need more than one option.
 void finish(const CLI::App& command, Options& options) {
     const Verb verb = options.verb;
@@ -96,11 +114,12 @@ void finish(const CLI::App& command, Options& options) {
     }
     finish_name(command, options);
     // So that `app` doesn't reach into `app2/`.
-    const bool is_folder =
-        verb == Verb::run || verb == Verb::import_values || !options.directory.empty();
+    const bool is_folder = verb == Verb::run || verb == Verb::import_values ||
+                           verb == Verb::revert || !options.directory.empty();
     if (is_folder && !options.name.empty() && !options.name.ends_with('/')) {
         options.name += '/';
     }
+    finish_history(options);
     check_allowed_variables(options);
     check_exclude_patterns(options);
     options.has_stop_timeout =

@@ -14,6 +14,7 @@
 
 namespace CLI {
 class App;
+class Option;
 }  // namespace CLI
 
 namespace cairn::client {
@@ -22,6 +23,9 @@ inline constexpr const char* exit_statuses =
     "Exit status: 0 success, 1 rejected or failed, 2 invalid command line, 3 not found,\n"
     "4 condition not met, 5 unavailable (nothing was changed), 6 unknown (the change may or\n"
     "may not have been applied).";
+inline constexpr const char* at_help =
+    "Read the data as it was then: at an index, at a time such as\n14:05, or so long ago, such as "
+    "10m";
 
 template <class Value>
 using FlagParser = std::function<server::ParseResult<Value>(const std::string&)>;
@@ -44,7 +48,12 @@ void add_repeated(CLI::App& command, const std::string& option, const std::strin
 void add_program(CLI::App& command, Options& options);
 // --consistency and --min-index.
 void add_read(CLI::App& command, Options& options);
+// `moment` gets the text for requests, and options.notes what a local time was taken for.
+CLI::Option& add_moment(CLI::App& command, const std::string& option, std::string& moment,
+                        Options& options, const std::string& help);
 
+// changes, undo, revert and forget.
+void add_history_commands(CLI::App& app, Options& options);
 // Commands between values and files or programs: watch, events, export, import, sync and run.
 void add_file_commands(CLI::App& app, Options& options);
 // backup, status, members and token.

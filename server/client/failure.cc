@@ -5,6 +5,7 @@
 #include "server/client/delete_preview.h"
 #include "server/client/name_hints.h"
 #include "server/client/output.h"
+#include "server/client/reason.h"
 #include "server/client/text.h"
 
 namespace cairn::client {
@@ -25,6 +26,12 @@ int fail(const Options& options, const Asked& asked) {
     }
     if (verdict.exit_status == exit_unavailable) {
         return fail(options, asked, "no node could handle the request: " + who);
+    }
+    const bool needs_history = options.verb == Verb::changes || options.verb == Verb::forget;
+    if ((needs_history && verdict.exit_status == exit_not_found) ||
+        (!options.at.empty() && problem_reason(asked.reply) == Reason::unknown_parameter)) {
+        fail(options, asked, asked.endpoint.text() + " is too old to have a history; upgrade it");
+        return exit_refused;
     }
     if (verdict.exit_status == exit_not_found) {
         return fail(options, asked, verdict.reason + missing_name_hint(options));

@@ -98,6 +98,7 @@ void add_export(CLI::App& app, Options& options) {
                             "Print values for cairn import, or write them to files", options);
     command.group("Files and programs");
     add_prefix(command, options, "Export only names that start with this");
+    add_moment(command, "--at", options.at, options, at_help);
     add_option(command, "--dir", "DIR", options.directory, server::parse_path,
                "Write each value to a file in this folder, as cairn sync reads them");
     add_exclude(command, options);

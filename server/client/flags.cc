@@ -69,6 +69,7 @@ void add_reads(CLI::App& app, Options& options) {
                    "How long to wait for a change, up to 60s; exit status 4 if there\nis none");
     after.needs(&wait);
     wait.needs(&after);
+    add_moment(get, "--at", options.at, options, at_help).excludes(&after);
 
     CLI::App& list =
         *add(Verb::list, app, "list", "List values in name order", options).group("Values");
@@ -78,6 +79,7 @@ void add_reads(CLI::App& app, Options& options) {
                server::whole_number<std::uint64_t>(0, UINT64_MAX),
                "Maximum number of values\n[default all]");
     list.add_flag("--keys-only", options.keys_only, "Print only the names");
+    add_moment(list, "--at", options.at, options, at_help);
     list.alias("ls");
 
     CLI::App& usage = add(Verb::usage, app, "usage",
@@ -202,6 +204,7 @@ void add_commands(CLI::App& app, Options& options) {
     add_writes(app, options);
     add_locks(app, options);
     add_edit(app, options);
+    add_history_commands(app, options);
     add_file_commands(app, options);
     add_cluster_commands(app, options);
     CLI::App& completion =

@@ -14,36 +14,63 @@
 
 namespace cairn::client {
 
-int for_each_page(Options options, Endpoints& endpoints, const PageSink& sink) {
-    const bool is_limited = options.limit != 0;
-    for (bool is_first = true;; is_first = false) {
-        const Asked asked = endpoints.ask(make_question(options, {}), Repeat::harmless);
-        if (asked.verdict.exit_status != exit_done) {
-            return fail(options, asked);
+int PageReader::read(Json& page) {
+    const Asked asked = endpoints_.ask(make_question(options_, {}), Repeat::harmless);
+    if (asked.verdict.exit_status != exit_done) {
+        return fail(options_, asked);
+    }
+    page = parse_json(asked.reply.body);
+    if (!member_of(page, "values").is_array()) {
+        return foreign_answer(asked);
+    }
+    const std::uint64_t size = page["values"].size();
+    const std::optional<std::string> next = bytes_of(page, "next");
+    if (!next || (options_.limit != 0 && size >= options_.limit)) {
+        has_more_ = false;
+        return exit_done;
+    }
+    // Names have to grow, or a faulty server could keep this running forever.
+    if (*next <= options_.after_name) {
+        return foreign_answer(asked);
+    }
+    // Later pages show the moment of the first.
+    if (const Json& index = member_of(page, "index");
+        index.is_number_unsigned() && options_.after_name.empty()) {
+        if (!options_.at.empty()) {
+            options_.at = index.dump();
+        } else if (is_one_moment_ && index != 0) {
+            options_.at_index = index.dump();
         }
-        const Json page = parse_json(asked.reply.body);
-        if (!member_of(page, "values").is_array()) {
-            return foreign_answer(asked);
+    }
+    options_.limit -= options_.limit != 0 ? size : 0;
+    options_.after_name = *next;
+    return exit_done;
+}
+
+int for_each_page(Options options, Endpoints& endpoints, const PageSink& sink) {
+    PageReader reader(std::move(options), endpoints);
+    for (bool is_first = true; reader.has_more(); is_first = false) {
+        Json page;
+        if (const int status = reader.read(page); status != exit_done) {
+            return status;
         }
         if (!sink(page, is_first)) {
             return exit_refused;
         }
-        const std::uint64_t size = page["values"].size();
-        const std::optional<std::string> next = bytes_of(page, "next");
-        if (!next || (is_limited && size >= options.limit)) {
-            return exit_done;
-        }
-        options.limit -= is_limited ? size : 0;
-        // Names have to grow, or a faulty server could keep this running forever.
-        if (*next <= options.after_name) {
-            return foreign_answer(asked);
-        }
-        options.after_name = *next;
-        // All pages show the same moment.
-        if (is_first && number_of(page, "index") != 0) {
-            options.at_index = std::to_string(number_of(page, "index"));
-        }
     }
+    return exit_done;
+}
+
+std::optional<StoredValue> stored_value_of(const Json& value) {
+    std::optional<std::string> bytes = value_bytes(value);
+    if (!bytes) {
+        return std::nullopt;
+    }
+    return StoredValue{.bytes = *std::move(bytes),
+                       .index = number_of(value, "index"),
+                       .lease = name_of(value, "lease"),
+                       .expires = value.contains("expire"),
+                       .is_lease = value.contains("tied")};
 }
 
 bool is_folder_marker(const std::string& rest, const std::string& bytes) {
@@ -67,12 +94,12 @@ int read_stored_values(const Options& options, Endpoints& endpoints, StoredValue
     return for_each_page(listing, endpoints, [&](const Json& page, bool) {
         for (const Json& value : page["values"]) {
             const std::string name = name_of(value);
-            std::optional<std::string> bytes = value_bytes(value);
-            if (!bytes || !name.starts_with(options.name)) {
+            std::optional<StoredValue> stored = stored_value_of(value);
+            if (!stored || !name.starts_with(options.name)) {
                 (void)foreign_answer({.endpoint = endpoints.current()});
                 return false;
             }
-            total_bytes += held_bytes(name.size(), bytes->size());
+            total_bytes += held_bytes(name.size(), stored->bytes.size());
             if (total_bytes > held_bytes_max()) {
                 complain("the values under " + server::in_quotes(options.name) +
                          " are too large for the memory of this machine; the limit is " +
@@ -80,11 +107,8 @@ int read_stored_values(const Options& options, Endpoints& endpoints, StoredValue
                 return false;
             }
             if (std::string rest = name.substr(options.name.size());
-                !is_folder_marker(rest, *bytes)) {
-                values[std::move(rest)] = {.bytes = *std::move(bytes),
-                                           .index = number_of(value, "index"),
-                                           .lease = name_of(value, "lease"),
-                                           .expires = value.contains("expire")};
+                !is_folder_marker(rest, stored->bytes)) {
+                values[std::move(rest)] = *std::move(stored);
             }
         }
         return true;

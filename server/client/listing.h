@@ -6,13 +6,33 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
+#include <utility>
 
 #include "server/client/endpoints.h"
 #include "server/client/options.h"
 #include "server/client/text.h"
 
 namespace cairn::client {
+
+class PageReader {
+ public:
+    // Lists what `options` describe. Without `is_one_moment` and options.at, each page shows the
+    // present.
+    PageReader(Options options, Endpoints& endpoints, bool is_one_moment = true)
+        : options_(std::move(options)), endpoints_(endpoints), is_one_moment_(is_one_moment) {}
+
+    bool has_more() const { return has_more_; }
+    // Reads the next page, whose "values" is an array. Returns the exit status.
+    int read(Json& page);
+
+ private:
+    Options options_;
+    Endpoints& endpoints_;
+    bool is_one_moment_;
+    bool has_more_ = true;
+};
 
 // Gets a page whose "values" is an array. False ends the list with exit_refused.
 using PageSink = std::function<bool(const Json& page, bool is_first)>;
@@ -25,7 +45,11 @@ struct StoredValue {
     std::uint64_t index = 0;
     std::string lease;  // empty: none
     bool expires = false;
+    bool is_lease = false;  // values are tied to it; only the details of the present say so
 };
+
+// Of a value in a response. None if it has no bytes.
+std::optional<StoredValue> stored_value_of(const Json& value);
 
 // By the rest of the name after the prefix.
 using StoredValues = std::map<std::string, StoredValue>;

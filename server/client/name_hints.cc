@@ -50,7 +50,7 @@ std::string first_name_under(const std::string& prefix, Endpoints& endpoints) {
 }  // namespace
 
 std::string missing_name_hint(const Options& options) {
-    if (options.is_prefix || !looks_like_prefix(options.name)) {
+    if (options.is_prefix || !options.at.empty() || !looks_like_prefix(options.name)) {
         return {};
     }
     const std::string prefix = without_star(options.name);
@@ -65,7 +65,7 @@ std::string missing_name_hint(const Options& options) {
 
 std::string missing_name_hint(const Options& options, Endpoints& endpoints) {
     const std::string& name = options.name;
-    if (looks_like_prefix(name) || !is_read_by_person()) {
+    if (looks_like_prefix(name) || !options.at.empty() || !is_read_by_person()) {
         return missing_name_hint(options);
     }
     if (!first_name_under(name + "/", endpoints).empty()) {

@@ -29,6 +29,10 @@ enum class Verb : std::uint8_t {
     edit,
     backup,
     history,
+    changes,
+    undo,
+    revert,
+    forget,
     watch,
     events,
     status,
@@ -63,6 +67,7 @@ struct Options {
     bool has_timeout = false;                   // it isn't the default
     // The options above as the command line had them, each after a space: for commands in hints.
     std::string connection_words = {};
+    std::vector<std::string> notes = {};  // for standard error: what local times were taken for
     bool json = false;
     bool curl = false;  // print the curl line instead
 
@@ -109,10 +114,19 @@ struct Options {
 
     std::uint64_t limit = 0;  // list: values; watch, events: messages; 0: all
     bool keys_only = false;
-    bool by_folder = false;  // list: only one level
-    std::string after_name;  // list
-    std::string at_index;    // list, from its second page on: that of the first
+    bool by_folder = false;     // list: only one level
+    bool with_details = false;  // list
+    std::string after_name;     // list
+    std::string at_index;       // list, from its second page on: that of the first
     std::string cursor;
+
+    // Moments as requests carry them; empty: none.
+    std::string at;                  // get, list, export, revert
+    std::string since;               // changes
+    std::string until;               // changes, forget
+    bool with_diff = false;          // changes
+    std::uint64_t undone_index = 0;  // undo
+    bool reverts_all = false;
 
     bool once = false;  // top
 

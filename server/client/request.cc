@@ -37,6 +37,11 @@ void add_if_given(std::string_view name, std::string_view value, std::string& ta
     }
 }
 
+void add_consistency(const Options& options, std::string& target) {
+    add_if_given("consistency", options.consistency, target);
+    add_if_given("min_index", options.min_index, target);
+}
+
 std::string in_tag(const std::string& condition) {
     return condition == "*" ? condition : "\"" + condition + "\"";
 }
@@ -44,8 +49,8 @@ std::string in_tag(const std::string& condition) {
 void make_read(const Options& options, server::HttpQuestion& question) {
     const bool waits = !options.after_index.empty();
     question.target = name_target(options.json || waits ? "/v1/values/" : "/v1/raw/", options.name);
-    add_if_given("consistency", options.consistency, question.target);
-    add_if_given("min_index", options.min_index, question.target);
+    add_consistency(options, question.target);
+    add_if_given("at", options.at, question.target);
     if (waits) {
         add_parameter("after", options.after_index, question.target);
         add_parameter("wait", server::format_duration(options.wait.count() * ns_per_ms),
@@ -90,26 +95,44 @@ void make_write(const Options& options, std::string value, server::HttpQuestion&
 void make_list(const Options& options, server::HttpQuestion& question) {
     question.target = "/v1/values";
     add_if_given("prefix", options.name, question.target);
-    const std::uint64_t page_max = options.keys_only ? page_names_max : page_values_max;
+    // Nodes that have a history end a page at about 2 MiB.
+    const bool is_bounded =
+        options.keys_only || !options.at.empty() || options.verb == Verb::revert;
+    const std::uint64_t page_max = is_bounded ? page_names_max : page_values_max;
     const std::uint64_t limit = options.limit == 0 ? page_max : std::min(options.limit, page_max);
     add_parameter("limit", std::to_string(limit), question.target);
     if (options.keys_only) {
         add_parameter("keys_only", "true", question.target);
     }
+    add_if_given("details", options.with_details ? "true" : "", question.target);
     if (options.by_folder) {
         add_parameter("delimiter", "/", question.target);
     }
-    add_if_given("consistency", options.consistency, question.target);
-    add_if_given("min_index", options.min_index, question.target);
+    add_consistency(options, question.target);
     add_if_given("after", options.after_name, question.target);
     add_if_given("at_index", options.at_index, question.target);
+    add_if_given("at", options.at, question.target);
+}
+
+void make_changes(const Options& options, server::HttpQuestion& question) {
+    question.target = "/v1/changes";
+    add_if_given("prefix", options.name, question.target);
+    add_if_given("since", options.since, question.target);
+    add_if_given("until", options.until, question.target);
+    add_if_given("by", options.token_name, question.target);
+    const std::uint64_t limit = options.limit == 0 ? page_names_max : options.limit;
+    add_parameter("limit", std::to_string(std::min(limit, page_names_max)), question.target);
+    if (options.keys_only) {
+        add_parameter("keys_only", "true", question.target);
+    }
+    add_consistency(options, question.target);
+    add_if_given("after", options.cursor, question.target);
 }
 
 void make_usage(const Options& options, server::HttpQuestion& question) {
     question.target = "/v1/usage";
     add_if_given("prefix", options.name, question.target);
-    add_if_given("consistency", options.consistency, question.target);
-    add_if_given("min_index", options.min_index, question.target);
+    add_consistency(options, question.target);
 }
 
 void make_renewal(const Options& options, server::HttpQuestion& question) {
@@ -213,12 +236,14 @@ server::HttpQuestion make_question(const Options& options, std::string value) {
         case Verb::import_values:
         case Verb::sync:
         case Verb::run:
+        case Verb::undo:
             break;  // several requests, one after the other
         case Verb::renew:
             make_renewal(options, question);
             break;
         case Verb::list:
         case Verb::export_values:
+        case Verb::revert:
             make_list(options, question);
             break;
         case Verb::usage:
@@ -226,11 +251,16 @@ server::HttpQuestion make_question(const Options& options, std::string value) {
             break;
         case Verb::backup:
             question.target = "/v1/cluster/backup";
-            add_if_given("consistency", options.consistency, question.target);
-            add_if_given("min_index", options.min_index, question.target);
+            add_consistency(options, question.target);
             break;
         case Verb::history:
             question.target = name_target("/v1/history/", options.name);
+            break;
+        case Verb::changes:
+            make_changes(options, question);
+            break;
+        case Verb::forget:
+            make_post("/v1/cluster/forget", {{"before", options.until}}, question);
             break;
         case Verb::watch:
         case Verb::events:

@@ -10,6 +10,7 @@
 #include "server/base/token_text.h"
 #include "server/client/backup.h"
 #include "server/client/batch_delete.h"
+#include "server/client/batch_writer.h"
 #include "server/client/completion.h"
 #include "server/client/edit.h"
 #include "server/client/endpoints.h"
@@ -19,6 +20,8 @@
 #include "server/client/files/export_folder.h"
 #include "server/client/files/sync.h"
 #include "server/client/follow.h"
+#include "server/client/history/changes.h"
+#include "server/client/history/undo.h"
 #include "server/client/import/import.h"
 #include "server/client/listing.h"
 #include "server/client/lock.h"
@@ -200,6 +203,18 @@ int run_history(const Options& options, Endpoints& endpoints) {
     return restore_version(options, versions.front(), *bytes, endpoints);
 }
 
+int run_forget(const Options& options, Endpoints& endpoints) {
+    // It needs no idempotency key: a second time, it erases nothing more.
+    const Asked asked = endpoints.ask(make_question(options, {}), Repeat::keyed);
+    if (asked.verdict.exit_status != exit_done || options.json) {
+        return report_write(options, asked);
+    }
+    const Json answer = parse_json(asked.reply.body);
+    return answer.contains("index") ? printed(fmt::format("erased the history up to index {}\n",
+                                                          number_of(answer, "index")))
+                                    : foreign_answer(asked);
+}
+
 std::string names_text(const Json& page) {
     std::string text;
     for (const Json& value : member_of(page, "values")) {
@@ -364,6 +379,14 @@ int run_verb(const Options& options, std::string value, Endpoints& endpoints) {
             return show_top(options, endpoints);
         case Verb::history:
             return run_history(options, endpoints);
+        case Verb::changes:
+            return show_changes(options, endpoints);
+        case Verb::undo:
+            return undo_entry(options, endpoints);
+        case Verb::revert:
+            return revert_folder(options, endpoints);
+        case Verb::forget:
+            return run_forget(options, endpoints);
         case Verb::create_token:
             make_new_output_private();
             return run_write(options, {}, endpoints);
@@ -384,6 +407,7 @@ int run(const Options& options) {
     if (options.verb == Verb::completion) {
         return printed(completion_script(options.shell));
     }
+    std::ranges::for_each(options.notes, complain);
     if (options.curl) {
         return printed(curl_line(options, options.endpoints.front(), make_question(options, {})));
     }
@@ -415,7 +439,9 @@ int run(const Options& options) {
         }
     }
     Endpoints endpoints(options.endpoints, options.timeout, std::move(access));
-    return run_verb(options, std::move(value), endpoints);
+    const int status = run_verb(options, std::move(value), endpoints);
+    raise_deferred_signal();
+    return status;
 }
 
 }  // namespace cairn::client

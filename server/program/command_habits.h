@@ -81,11 +81,12 @@ inline constexpr Habit option_habits[] = {
 };
 
 // Commands and options that destroy data. A hint shows them only with --dry-run.
-inline constexpr std::string_view destructive_commands = "delete|remove|revoke|recover";
+inline constexpr std::string_view destructive_commands =
+    "delete|remove|revoke|recover|undo|revert|forget";
 inline constexpr std::string_view destructive_options = "prune|replace|renew|restore";
 // Commands that change nothing. A hint shows the whole line for a typo of these only.
 inline constexpr std::string_view reading_commands =
-    "get|list|usage|history|watch|events|status|members|token|verify|dump|completion";
+    "get|list|usage|history|changes|watch|events|status|members|token|verify|dump|completion";
 
 // Options that mean all names with a prefix.
 inline constexpr std::string_view recursive_options = "prefix|recursive|recurse|r|R|rf";

@@ -108,18 +108,23 @@ def follow_locally(cluster, directory, pages):
     os.makedirs(os.path.join(directory, "build", "server"))
     os.symlink(harness.binary, os.path.join(directory, "build", "server", "cairn"))
 
-    def with_ports(script):
+    def adapted(script):
+        if "cairn undo 7" in script:  # in the README, the index of the write before it
+            script = script.replace("undo 7", "undo $(build/server/cairn get greeting --json | jq .index)")
         return re.sub(r":808(\d)", lambda port: f":{cluster.nodes[int(port[1])].http_port}", script)
 
     for page in pages:
-        with manual.Shell(directory, environment=harness.clean_environment(LC_ALL="C.UTF-8")) as shell:
+        environment = harness.clean_environment(LC_ALL="C.UTF-8", CAIRN_ENDPOINT=adapted("127.0.0.1:8080"))
+        with manual.Shell(directory, environment=environment) as shell:
             preparation = [] if page in (manual.README, manual.NPM_README) else manual.runnable(LOCAL)
-            manual.follow(preparation + manual.runnable(page), shell, with_ports)
+            manual.follow(preparation + manual.runnable(page), shell, adapted)
 
 
 @manual.covers(manual.README, manual.NPM_README)
 def test_readme(cluster, directory):
-    follow_locally(cluster, directory, [manual.README, manual.NPM_README])
+    follow_locally(cluster, directory, [manual.README])
+    assert cluster.nodes[0].client().get("greeting").json["value"] == "hello again"
+    follow_locally(cluster, os.path.join(directory, "npm"), [manual.NPM_README])
 
 
 @manual.covers(LOCAL, *REFERENCE)
@@ -132,3 +137,9 @@ def test_guides(cluster, directory):
     follow_locally(cluster, directory, GUIDES)
     with open(os.path.join(directory, "web.json"), encoding="utf-8") as file:
         assert file.read() == '{"log":"debug"}'
+
+
+@manual.covers("history.md")
+def test_history(cluster, directory):
+    """It comes last, because it erases history that the guides read."""
+    follow_locally(cluster, directory, ["history.md"])

@@ -35,12 +35,20 @@ bool print_changes(const Options& options, const std::string& folder,
     });
 }
 
-int print_summary(const Options& options, std::span<const FileChange> changes, Untouched untouched,
-                  std::uint64_t index) {
-    const auto created = std::ranges::count(changes, std::string_view("create"), kind_of);
-    const auto updated = std::ranges::count(changes, std::string_view("update"), kind_of);
-    const auto deleted = std::ranges::count(changes, std::string_view("delete"), kind_of);
-    const int status = options.dry_run && !changes.empty() ? exit_condition : exit_done;
+ChangeCounts counts_of(std::span<const FileChange> changes) {
+    ChangeCounts counts;
+    for (const FileChange& change : changes) {
+        counts.add(change);
+    }
+    return counts;
+}
+
+int print_summary(const Options& options, ChangeCounts changes, Untouched untouched,
+                  std::span<const std::uint64_t> indexes) {
+    const auto [created, updated, deleted] = changes;
+    const bool has_changes = created + updated + deleted != 0;
+    const bool detects_drift = options.dry_run && !options.directory.empty();
+    const int status = detects_drift && has_changes ? exit_condition : exit_done;
     if (options.json) {
         Json counts{{"created", created},
                     {"updated", updated},
@@ -52,20 +60,27 @@ int print_summary(const Options& options, std::span<const FileChange> changes, U
         if (untouched.excluded != 0) {
             counts["excluded"] = untouched.excluded;
         }
-        if (index != 0) {
-            counts["index"] = index;
+        if (untouched.left_out != 0) {
+            counts["left_out"] = untouched.left_out;
+        }
+        if (!indexes.empty()) {
+            counts["index"] = indexes.back();
+        }
+        if (indexes.size() > 1) {
+            counts["indexes"] = indexes;
         }
         return printed(json_line(counts.dump()), status);
     }
     std::string text = "nothing to change";
-    if (!changes.empty()) {
+    if (has_changes) {
         text = options.dry_run
                    ? fmt::format("would create {}, update {}, delete {}", created, updated, deleted)
                    : fmt::format("created {}, updated {}, deleted {}", created, updated, deleted);
     }
-    text += index != 0 ? fmt::format(" at index {}", index) : "";
+    text += !indexes.empty() ? fmt::format(" at index {}", indexes.back()) : "";
     text += fmt::format("; {} unchanged", untouched.equal);
     text += untouched.excluded != 0 ? fmt::format("; {} excluded", untouched.excluded) : "";
+    text += untouched.left_out != 0 ? fmt::format("; {} left out", untouched.left_out) : "";
     if (untouched.extra != 0) {
         text +=
             fmt::format("; kept {} without a file, which --prune would delete", untouched.extra);

@@ -1,4 +1,4 @@
-// What `cairn sync` and `cairn export --dir` change, and how they show it. For the main thread.
+// What sync, export --dir, undo and revert change, and how they show it. For the main thread.
 #pragma once
 
 #include <cstddef>
@@ -21,11 +21,24 @@ struct FileChange {
     bool hides_content = false;
 };
 
+struct ChangeCounts {
+    std::size_t created = 0;
+    std::size_t updated = 0;
+    std::size_t deleted = 0;
+
+    void add(const FileChange& change) {
+        ++(!change.before ? created : !change.after ? deleted : updated);
+    }
+};
+
+ChangeCounts counts_of(std::span<const FileChange> changes);
+
 // What stays as it is.
 struct Untouched {
     std::size_t equal = 0;
     std::size_t extra = 0;     // values that --prune would delete
     std::size_t excluded = 0;  // values that export doesn't write
+    std::size_t left_out = 0;  // locks and leases, which undo and revert don't write
 };
 
 // Prints a line for each, with `folder` before its path. With `with_diff`, the changed lines
@@ -33,9 +46,9 @@ struct Untouched {
 bool print_changes(const Options& options, const std::string& folder,
                    std::span<const FileChange> changes, bool with_diff);
 
-// Prints the numbers, and the index of the last write unless it is 0. Returns the exit status of a
-// run that had no error: exit_condition if --dry-run has found changes.
-int print_summary(const Options& options, std::span<const FileChange> changes, Untouched untouched,
-                  std::uint64_t index);
+// Prints the numbers, and the `indexes` of the writes. Returns the exit status of a run that had no
+// error: exit_condition if the dry run of sync or export has found changes.
+int print_summary(const Options& options, ChangeCounts changes, Untouched untouched,
+                  std::span<const std::uint64_t> indexes);
 
 }  // namespace cairn::client

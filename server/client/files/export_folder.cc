@@ -430,7 +430,8 @@ int FolderExport::run() {
         return exit_refused;
     }
     const int status = options_.dry_run ? exit_done : write_all();
-    return status != exit_done ? status : print_summary(options_, changes_, untouched_, 0);
+    return status != exit_done ? status
+                               : print_summary(options_, counts_of(changes_), untouched_, {});
 }
 
 }  // namespace

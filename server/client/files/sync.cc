@@ -2,126 +2,30 @@
 
 #include <algorithm>
 #include <set>
-#include <span>
 #include <utility>
 #include <vector>
 
-#include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
-#include "fsm/limits.h"
 #include "fsm/text.h"
-#include "fsm/transaction.h"
-#include "server/base/base64.h"
-#include "server/base/byte_size.h"
 #include "server/base/printable.h"
-#include "server/client/failure.h"
 #include "server/client/files/change.h"
 #include "server/client/files/exclude_checks.h"
 #include "server/client/files/folder_reader.h"
 #include "server/client/files/folder_writer.h"
 #include "server/client/files/git_ignored.h"
-#include "server/client/files/sync_forecast.h"
 #include "server/client/listing.h"
 #include "server/client/output.h"
-#include "server/client/reason.h"
-#include "server/client/request.h"
-#include "server/client/text.h"
+#include "server/client/plan_writer.h"
 
 namespace cairn::client {
 namespace {
 
-constexpr std::size_t sync_operations_max = fsm::transaction_operations_max;
-
-// No value ever has this index.
-constexpr std::uint64_t impossible_index = (std::uint64_t{1} << 53U) - 1;
-
-// The operations for one change. Their JSON is made when it is sent, which halves the memory.
 struct SyncStep {
     const FileChange* change = nullptr;
     const StoredValue* stored = nullptr;  // null: the value is created
     bool keeps_expiry = false;
-    std::size_t json_bytes = 0;
-
-    // `prev_index` returns the old value, and a transaction can't return many large ones.
-    bool needs_check() const {
-        return stored != nullptr && change->after &&
-               stored->bytes.size() > fsm::returned_bytes_max / sync_operations_max;
-    }
 };
-
-// What a dry run sends instead of a file: it takes as much space in JSON, but reveals no secret.
-std::string placeholder_for(std::string_view bytes) {
-    std::string placeholder(bytes.size(), '\xff');
-    if (fsm::is_valid_utf8(bytes)) {
-        std::ranges::transform(bytes, placeholder.begin(), [](char byte) {
-            return static_cast<unsigned char>(byte) < ' ' || byte == '"' || byte == '\\' ? byte
-                                                                                         : 'x';
-        });
-    }
-    return placeholder;
-}
-
-void set_value(Json& operation, std::string_view bytes) {
-    std::size_t escape_bytes = 0;
-    for (const char byte : bytes) {
-        const bool is_short =
-            std::string_view("\b\t\n\f\r\"\\").find(byte) != std::string_view::npos;
-        escape_bytes += is_short ? 1U : static_cast<unsigned char>(byte) < ' ' ? 5U : 0U;
-    }
-    if (escape_bytes <= bytes.size() / 2) {
-        set_bytes(operation, "value", bytes);
-        return;
-    }
-    // As text, a file of zeros would take six times its size.
-    std::string base64;
-    server::append_base64(bytes, base64);
-    operation["value_base64"] = std::move(base64);
-}
-
-// JSON objects, separated by commas. With `must_fail`, their condition can't hold.
-std::string operations_of(const SyncStep& step, const Options& options, bool must_fail) {
-    const FileChange& change = *step.change;
-    const std::uint64_t index = must_fail                ? impossible_index
-                                : step.stored != nullptr ? step.stored->index
-                                                         : 0;
-    std::string operations;
-    Json operation = with_bytes("name", options.name + change.rest);
-    if (step.needs_check()) {
-        Json check = operation;
-        check["index"] = index;
-        operations = Json{{"check", std::move(check)}}.dump() + ",";
-    } else if (index == 0) {
-        operation["create"] = true;
-    } else {
-        operation["prev_index"] = index;
-    }
-    if (step.keeps_expiry) {
-        operation["keep_expiry"] = true;
-    }
-    if (change.after) {
-        set_value(operation, options.dry_run ? placeholder_for(*change.after) : *change.after);
-    }
-    operations += change.after ? R"({"put":)" : R"({"delete":)";
-    operations += operation.dump();
-    operations += '}';
-    return operations;
-}
-
-Growth growth_of(const SyncStep& step, const std::string& prefix) {
-    Growth growth{.name = prefix + step.change->rest};
-    const auto counted = [&](std::string_view bytes, std::string_view lease) {
-        return static_cast<std::int64_t>(fsm::value_overhead_bytes + growth.name.size() +
-                                         bytes.size() + lease.size());
-    };
-    if (step.change->after) {
-        growth.bytes = counted(*step.change->after, step.keeps_expiry ? step.stored->lease : "");
-    }
-    if (step.stored != nullptr) {
-        growth.bytes -= counted(step.stored->bytes, step.stored->lease);
-    }
-    return growth;
-}
 
 struct SyncPlan {
     std::vector<FileChange> changes;  // by name
@@ -215,157 +119,7 @@ SyncStep SyncPlanner::step_for(const FileChange& change) const {
         step.keeps_expiry =
             change.after && (value.expires || !value.lease.empty()) && !loses_lease(value);
     }
-    step.json_bytes = operations_of(step, options_, false).size();
     return step;
-}
-
-class SyncWriter {
- public:
-    SyncWriter(Options options, Endpoints& endpoints, std::span<const SyncStep> steps)
-        : options_(std::move(options)), endpoints_(endpoints), left_(steps), total_(steps.size()) {
-        options_.verb = Verb::transact;
-    }
-
-    // Says so if the change needs several transactions. False: --atomic forbids that.
-    bool announce() const;
-    // A dry run sends the same transactions, each with a condition that can't hold: a node checks
-    // rights and sizes first. Returns the exit status.
-    int write();
-    std::uint64_t index() const { return index_; }
-
- private:
-    // How many of the steps fit into one transaction; at least one.
-    std::size_t fitting(std::span<const SyncStep> steps) const;
-    Asked send(std::span<const SyncStep> steps);
-    bool is_read_only();
-    int fail_with(const Asked& asked, std::span<const SyncStep> sent) const;
-
-    Options options_;
-    Endpoints& endpoints_;
-    std::span<const SyncStep> left_;
-    const std::size_t total_;
-    // What nodes accept unless they have a smaller --max-value-bytes, which shows as status 413.
-    std::size_t body_bytes_max_ = std::size_t{6} << 20U;
-    std::uint64_t index_ = 0;
-};
-
-std::size_t SyncWriter::fitting(std::span<const SyncStep> steps) const {
-    std::size_t operations = 0;
-    std::size_t bytes = 0;
-    for (std::size_t i = 0; i < steps.size(); ++i) {
-        operations += steps[i].needs_check() ? 2U : 1U;
-        bytes += steps[i].json_bytes + 1;
-        if (i > 0 && (operations > sync_operations_max || bytes > body_bytes_max_)) {
-            return i;
-        }
-    }
-    return steps.size();
-}
-
-bool SyncWriter::announce() const {
-    std::size_t count = 0;
-    for (auto steps = left_; !steps.empty(); steps = steps.subspan(fitting(steps))) {
-        ++count;
-    }
-    if (count > 1) {
-        complain(fmt::format(
-            "{} changes are too many or too large for one transaction{}", left_.size(),
-            options_.atomic
-                ? ", which --atomic requires; nothing was changed"
-                : fmt::format("; they take {}, and readers can see the steps in between", count)));
-    }
-    return count <= 1 || !options_.atomic;
-}
-
-Asked SyncWriter::send(std::span<const SyncStep> steps) {
-    std::string body = R"({"operations":[)";
-    for (const SyncStep& step : steps) {
-        body += operations_of(step, options_, options_.dry_run && &step == &steps.front());
-        body += &step == &steps.back() ? "]}" : ",";
-    }
-    options_.idempotency_key = options_.dry_run ? "" : new_idempotency_key();
-    return endpoints_.ask(make_question(options_, std::move(body)),
-                          options_.dry_run ? Repeat::harmless : Repeat::keyed);
-}
-
-// Whether the token may write none of the names. A sample decides, because each refusal is a line
-// in the audit log.
-bool SyncWriter::is_read_only() {
-    constexpr std::size_t samples_max = 8;
-    const std::size_t samples = std::min(samples_max, left_.size());
-    for (std::size_t i = 0; i < samples; ++i) {
-        const std::size_t at = i * (left_.size() - 1) / std::max<std::size_t>(samples - 1, 1);
-        if (send(left_.subspan(at, 1)).reply.status != 403) {
-            return false;
-        }
-    }
-    return left_.size() == total_;
-}
-
-int SyncWriter::write() {
-    std::vector<std::vector<Growth>> rehearsed;
-    while (!left_.empty()) {
-        const std::span<const SyncStep> sent = left_.first(fitting(left_));
-        const Asked asked = send(sent);
-        if (options_.dry_run && asked.reply.status == 412) {
-            rehearsed.emplace_back();
-            for (const SyncStep& step : sent) {
-                rehearsed.back().push_back(growth_of(step, options_.name));
-            }
-            left_ = left_.subspan(sent.size());
-        } else if (options_.dry_run && asked.reply.status == 403 && is_read_only()) {
-            // Such tokens are meant for previews and for detecting drift.
-            complain("warning: this token may not write the values; the real run needs another");
-            return exit_done;
-        } else if (asked.verdict.exit_status == exit_done) {
-            index_ = number_of(parse_json(asked.reply.body), "index");
-            if (index_ == 0) {
-                return foreign_answer(asked);
-            }
-            left_ = left_.subspan(sent.size());
-        } else if (asked.reply.status == 413 && !asked.verdict.unknown && sent.size() > 1 &&
-                   problem_reason(asked.reply) != Reason::value_too_large) {
-            body_bytes_max_ = 0;
-            for (const SyncStep& step : sent) {
-                body_bytes_max_ += (step.json_bytes + 1) / 2;
-            }
-            if (!announce()) {
-                return exit_refused;
-            }
-        } else {
-            return fail_with(asked, sent);
-        }
-    }
-    return forecast_quotas(options_, endpoints_, rehearsed);
-}
-
-int SyncWriter::fail_with(const Asked& asked, std::span<const SyncStep> sent) const {
-    const std::size_t applied = options_.dry_run ? 0 : total_ - left_.size();
-    const Json answer = parse_json(asked.reply.body);
-    int status = exit_done;
-    if (asked.reply.status == 412 && !asked.verdict.unknown) {
-        std::string names;
-        for (const Json& failure : member_of(answer, "failed")) {
-            names += (names.empty() ? "" : ", ") + server::in_quotes(name_of(failure));
-        }
-        status = fail(options_, asked, "somebody else has changed " + names + " meanwhile");
-    } else if (const FileChange& first = *sent.front().change;
-               asked.reply.status == 413 && !asked.verdict.unknown && first.after) {
-        status =
-            fail(options_, asked,
-                 fmt::format("{} has {}: {}", server::in_quotes(first.rest),
-                             server::byte_size_text(first.after->size()), asked.verdict.reason));
-    } else {
-        status = fail(options_, asked);
-    }
-    if (applied > 0) {
-        complain(fmt::format("{} of {} changes were applied; run the command again for the rest",
-                             applied, total_));
-    } else if (!asked.verdict.unknown) {
-        complain("nothing was changed");
-    }
-    // That status promises that nothing was changed.
-    return applied > 0 && status == exit_unavailable ? exit_refused : status;
 }
 
 // Such files often hold secrets that were never meant to leave the machine.
@@ -429,15 +183,20 @@ int sync_folder(const Options& options, Endpoints& endpoints) {
     }
     SyncPlan plan = SyncPlanner(options, files, values).plan();
     hide_ignored_by_git(options, files, plan);
-    SyncWriter writer(options, endpoints, plan.steps);
+    const auto operation_at = [&](std::size_t position) {
+        const auto& [change, stored, keeps_expiry] = plan.steps[position];
+        return planned_operation(options.name + change->rest, stored, change->after, keeps_expiry);
+    };
+    PlanWriter writer(options, endpoints, {plan.steps.size(), operation_at},
+                      "run the command again for the rest");
     if (!writer.announce() ||
         !print_changes(options, options.name, plan.changes, !options.keys_only)) {
         return exit_refused;
     }
-    const int status = writer.write();
+    const int status = options.dry_run ? writer.rehearse() : writer.write();
     return status != exit_done
                ? status
-               : print_summary(options, plan.changes, plan.untouched, writer.index());
+               : print_summary(options, counts_of(plan.changes), plan.untouched, writer.indexes());
 }
 
 }  // namespace cairn::client

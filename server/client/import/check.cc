@@ -37,7 +37,7 @@ Asked try_puts(std::span<const Use> uses, std::size_t value_bytes, Target& targe
         operations.append(value_bytes, 'x');
         operations += "\"}},";
     }
-    Asked asked = target.transact(operations, Repeat::harmless);
+    Asked asked = target.probe(operations);
     const unsigned status = asked.reply.status;
     const bool is_full = status == 507 && asked.verdict.exit_status == exit_refused;
     if (asked.verdict.exit_status != exit_done && status != 412 && !is_full &&

@@ -153,7 +153,7 @@ void Preview::look_up(std::span<const std::string> names) {
         server::append_bytes_member("name", name, operations);
         operations += "}},";
     }
-    Asked asked = target_.transact(operations, Repeat::harmless);
+    Asked asked = target_.probe(operations);
     // The values are too large for one response, or the names for one request.
     if ((asked.reply.status == 400 || asked.reply.status == 413) && names.size() > 1) {
         look_up(names.first(names.size() / 2));

@@ -10,7 +10,7 @@
 
 namespace cairn::client::importing {
 
-// Ends an import. what() is one printable line.
+// Ends the command. what() is one printable line.
 struct Failure : std::runtime_error {
     using std::runtime_error::runtime_error;
 };

@@ -110,14 +110,11 @@ std::uint64_t Target::count_tied(std::string_view lease, std::string_view prefix
     }
 }
 
-Asked Target::transact(std::string_view operations, Repeat repeat) {
-    Options options{.verb = Verb::transact};
-    if (repeat == Repeat::keyed) {
-        options.idempotency_key = new_idempotency_key();
-    }
+Asked Target::probe(std::string_view operations) {
     operations.remove_suffix(1);
     return endpoints_.ask(
-        make_question(options, fmt::format("{{\"operations\":[{}]}}", operations)), repeat);
+        make_question({.verb = Verb::transact}, fmt::format("{{\"operations\":[{}]}}", operations)),
+        Repeat::harmless);
 }
 
 }  // namespace cairn::client::importing

@@ -49,8 +49,11 @@ class Target {
     // `prefix`, or else none. Throws RequestFailure.
     std::uint64_t count_tied(std::string_view lease, std::string_view prefix);
 
-    // `operations` are JSON objects, each followed by a comma.
-    Asked transact(std::string_view operations, Repeat repeat);
+    // For transactions that change nothing. `operations` are JSON objects, each followed by a
+    // comma.
+    Asked probe(std::string_view operations);
+
+    Endpoints& endpoints() { return endpoints_; }
 
  private:
     Endpoints& endpoints_;

@@ -1,6 +1,5 @@
 #include "server/client/import/writer.h"
 
-#include <iterator>
 #include <map>
 #include <set>
 #include <vector>
@@ -9,8 +8,8 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/transaction.h"
-#include "server/base/json_text.h"
 #include "server/base/printable.h"
+#include "server/client/batch_writer.h"
 #include "server/client/text.h"
 
 namespace cairn::client::importing {
@@ -21,7 +20,12 @@ constexpr std::size_t batch_bytes_max = std::size_t{256} << 10U;
 class Writer {
  public:
     Writer(const Plan& plan, bool replaces, Target& target, Tally& tally, const Report& report)
-        : plan_(plan), replaces_(replaces), target_(target), tally_(tally), report_(report) {}
+        : plan_(plan),
+          replaces_(replaces),
+          target_(target),
+          writer_(target.endpoints()),
+          tally_(tally),
+          report_(report) {}
 
     void run();
 
@@ -30,14 +34,15 @@ class Writer {
 
     void send(Batch batch);
     // Drops the values that have expired.
-    std::string operations_of(Batch& batch);
+    std::vector<std::string> ttls_of(Batch& batch);
     // Drops the values that made a transaction fail. False: that wasn't the reason.
     bool drop_failed(const Asked& asked, Batch& batch);
-    std::string stop_text(const Batch& batch, bool is_unknown) const;
+    std::string stop_text(const Entry& first, std::size_t unknown_count) const;
 
     const Plan& plan_;
     bool replaces_;
     Target& target_;
+    BatchWriter writer_;
     Tally& tally_;
     const Report& report_;
     bool has_written_ = false;
@@ -71,52 +76,41 @@ void Writer::run() {
 
 // Ends, because each round makes the batch smaller.
 void Writer::send(Batch batch) {
-    for (std::string operations = operations_of(batch); !batch.empty();
-         operations = operations_of(batch)) {
-        Asked asked = target_.transact(operations, Repeat::keyed);
+    for (std::vector<std::string> ttls = ttls_of(batch); !batch.empty(); ttls = ttls_of(batch)) {
+        const auto operation_at = [&](std::size_t at) {
+            return BatchOperation{
+                .name = batch[at].name,
+                .value = batch[at].value,
+                .index = replaces_ ? std::nullopt : std::optional<std::uint64_t>(0),
+                .ttl = ttls[at],
+                .lease = batch[at].lease};
+        };
+        auto [count, asked] = writer_.send({batch.size(), operation_at}, 0);
         if (asked.verdict.exit_status == exit_done) {
-            tally_.imported += batch.size();
+            tally_.imported += count;
             has_written_ = true;
-            return;
-        }
-        // A small --max-value-bytes, or a proxy, limits the size of a request.
-        if (asked.reply.status == 413 && !asked.verdict.unknown && batch.size() > 1) {
-            const auto middle = batch.begin() + std::ssize(batch) / 2;
-            send({std::make_move_iterator(batch.begin()), std::make_move_iterator(middle)});
-            batch.erase(batch.begin(), middle);
+            batch.erase(batch.begin(), batch.begin() + static_cast<std::ptrdiff_t>(count));
         } else if (!drop_failed(asked, batch)) {
-            std::string where = stop_text(batch, asked.verdict.unknown);
+            std::string where = stop_text(batch.front(), asked.verdict.unknown ? count : 0);
             throw RequestFailure{std::move(asked), std::move(where)};
         }
     }
 }
 
-std::string Writer::operations_of(Batch& batch) {
-    std::string operations;
+std::vector<std::string> Writer::ttls_of(Batch& batch) {
+    std::vector<std::string> ttls;
     Batch alive;
     alive.reserve(batch.size());
     for (Entry& entry : batch) {
-        const std::optional<std::string> ttl = target_.ttl_of(entry);
-        if (!ttl) {
+        if (std::optional<std::string> ttl = target_.ttl_of(entry)) {
+            ttls.push_back(*std::move(ttl));
+            alive.push_back(std::move(entry));
+        } else {
             ++tally_.expired;
-            continue;
         }
-        operations += "{\"put\":{";
-        server::append_bytes_member("name", entry.name, operations);
-        operations += ',';
-        server::append_value_member(entry.value, operations);
-        if (!ttl->empty()) {
-            operations += R"(,"ttl":")" + *ttl + '"';
-        }
-        if (!entry.lease.empty()) {
-            operations += ',';
-            server::append_bytes_member("lease", entry.lease, operations);
-        }
-        operations += replaces_ ? "}}," : ",\"create\":true}},";
-        alive.push_back(std::move(entry));
     }
     batch = std::move(alive);
-    return operations;
+    return ttls;
 }
 
 bool Writer::drop_failed(const Asked& asked, Batch& batch) {
@@ -146,15 +140,14 @@ bool Writer::drop_failed(const Asked& asked, Batch& batch) {
     return !existing.empty() || !untied.empty();
 }
 
-std::string Writer::stop_text(const Batch& batch, bool is_unknown) const {
-    const Entry& first = batch.front();
+std::string Writer::stop_text(const Entry& first, std::size_t unknown_count) const {
     const char* const before = !has_written_                    ? "nothing was written before it"
                                : plan_.totals().tied_count == 0 ? "the values before it are written"
                                : first.lease.empty()
                                    ? "the values before it are written, except those with a lease"
                                    : "the values before it and all without a lease are written";
     const std::string others =
-        is_unknown && batch.size() > 1 ? fmt::format(" and {} more", batch.size() - 1) : "";
+        unknown_count > 1 ? fmt::format(" and {} more", unknown_count - 1) : "";
     return fmt::format("{}: stopped at {}{} ({})", report_.place_text(first.place),
                        server::in_quotes(first.name), others, before);
 }

@@ -1,4 +1,4 @@
-#include "server/client/files/sync_forecast.h"
+#include "server/client/quota_forecast.h"
 
 #include <algorithm>
 #include <optional>
@@ -14,17 +14,22 @@
 namespace cairn::client {
 namespace {
 
-using Transactions = std::span<const std::vector<Growth>>;
+struct Transactions {
+    const BatchSource& source;
+    std::span<const std::size_t> ends;
+};
 
 // The most by which the data under `prefix` has grown after a transaction that grows it. None: no
 // transaction does, so they pass even beyond the limit.
 std::optional<std::int64_t> peak_growth_bytes(Transactions transactions, std::string_view prefix) {
     std::optional<std::int64_t> peak;
     std::int64_t total = 0;
-    for (const std::vector<Growth>& transaction : transactions) {
+    std::size_t position = 0;
+    for (const std::size_t end : transactions.ends) {
         const std::int64_t before = total;
-        for (const Growth& growth : transaction) {
-            total += growth.name.starts_with(prefix) ? growth.bytes : 0;
+        for (; position < end; ++position) {
+            const BatchOperation operation = transactions.source.at(position);
+            total += operation.name.starts_with(prefix) ? operation.growth_bytes : 0;
         }
         if (total > before) {
             peak = std::max(peak.value_or(total), total);
@@ -51,11 +56,13 @@ bool fits_quota(Transactions transactions, const importing::Quota& quota) {
 
 }  // namespace
 
-int forecast_quotas(const Options& options, Endpoints& endpoints, Transactions transactions) {
-    const auto has_growth = [](const std::vector<Growth>& transaction) {
-        return std::ranges::any_of(transaction, [](const Growth& each) { return each.bytes > 0; });
-    };
-    if (std::ranges::none_of(transactions, has_growth)) {
+int forecast_quotas(const Options& options, Endpoints& endpoints, const BatchSource& source,
+                    std::span<const std::size_t> ends) {
+    bool has_growth = false;
+    for (std::size_t i = 0; i < source.count && !has_growth; ++i) {
+        has_growth = source.at(i).growth_bytes > 0;
+    }
+    if (!has_growth) {
         return exit_done;
     }
     try {
@@ -64,7 +71,7 @@ int forecast_quotas(const Options& options, Endpoints& endpoints, Transactions t
         if (const std::optional<importing::Quota>& store = target.store_quota()) {
             quotas.push_back(*store);
         }
-        const auto fits = [&](const auto& quota) { return fits_quota(transactions, quota); };
+        const auto fits = [&](const auto& quota) { return fits_quota({source, ends}, quota); };
         return std::ranges::all_of(quotas, fits) ? exit_done : exit_refused;
     } catch (const importing::RequestFailure& failure) {
         return fail(options, failure.asked);

@@ -1,0 +1,157 @@
+#include "server/client/history/reversal.h"
+
+#include <algorithm>
+#include <utility>
+
+#include <nlohmann/json.hpp>
+#include <spdlog/fmt/fmt.h>
+
+#include "fsm/name_range.h"
+#include "server/base/printable.h"
+#include "server/base/shell_word.h"
+#include "server/client/output.h"
+#include "server/client/plan_writer.h"
+
+namespace cairn::client {
+namespace {
+
+// Followed by name and value. Only this process reads it.
+struct PlannedHead {
+    std::uint64_t index;
+    std::size_t replaced_bytes;
+    std::int64_t growth_bytes;
+    std::size_t name_bytes;
+    std::size_t value_bytes;  // npos: the name is deleted
+};
+
+bool is_unchanged(const Difference& difference) {
+    const auto& [now, then] = difference;
+    return now && then ? now->bytes == then->bytes && now->expires == then->expires &&
+                             now->lease == then->lease
+                       : !now && !then;
+}
+
+std::optional<std::string_view> bytes_if_any(const std::optional<StoredValue>& value) {
+    return value ? std::optional<std::string_view>(value->bytes) : std::nullopt;
+}
+
+}  // namespace
+
+std::string_view left_out_reason(std::string_view name, const Difference& difference) {
+    const auto& [now, then] = difference;
+    if (fsm::is_reserved(name)) {
+        return "is a lease of the etcd API";
+    }
+    if (now && (now->expires || !now->lease.empty())) {
+        return now->expires ? "has an expiry" : "has a lease";
+    }
+    if (then && (then->expires || !then->lease.empty())) {
+        return then->expires ? "had an expiry" : "had a lease";
+    }
+    // Its values would be deleted with it.
+    return now && now->is_lease && !then ? "is the lease of other values" : "";
+}
+
+std::string revert_line(const Options& options, std::string_view first, std::string_view last,
+                        std::uint64_t index) {
+    const std::string_view common(first.begin(), std::ranges::mismatch(first, last).in1);
+    const std::string_view folder = common.substr(0, common.rfind('/') + 1);
+    const std::string words = fmt::format("--to {} --dry-run{}", index, options.connection_words);
+    return server::printable(
+        folder.starts_with('-')
+            ? fmt::format("cairn revert {} -- {}", words, server::shell_word(folder))
+            : fmt::format("cairn revert {} {}",
+                          folder.empty() ? "--all" : server::shell_word(folder), words));
+}
+
+bool Reversal::add(const std::string& name, const Difference& difference) {
+    if (is_unchanged(difference)) {
+        ++untouched_.equal;
+        return true;
+    }
+    if (const std::string_view reason = left_out_reason(name, difference); !reason.empty()) {
+        ++untouched_.left_out;
+        Json line{{"change", "left_out"}};
+        set_bytes(line, "name", name);
+        line["reason"] = reason;
+        return print(options_.json
+                         ? json_line(line.dump())
+                         : fmt::format("left out {} ({})\n", server::printable(name), reason));
+    }
+    const auto& [now, then] = difference;
+    const FileChange change{name.substr(options_.name.size()), bytes_if_any(now),
+                            bytes_if_any(then)};
+    counts_.add(change);
+    plan(planned_operation(name, now ? &*now : nullptr, change.after));
+    return print_changes(options_, options_.name, {&change, 1}, !options_.keys_only);
+}
+
+void Reversal::plan(const BatchOperation& operation) {
+    if (spool_.size_bytes() == 0) {
+        first_name_ = operation.name;
+    }
+    last_name_ = operation.name;
+    (operation.growth_bytes < 0 ? shrinking_ : growing_).push_back(spool_.size_bytes());
+    const PlannedHead head{operation.index.value_or(0), operation.replaced_bytes,
+                           operation.growth_bytes, operation.name.size(),
+                           operation.value ? operation.value->size() : std::string::npos};
+    spool_.append({reinterpret_cast<const char*>(&head), sizeof head});
+    spool_.append(operation.name);
+    spool_.append(operation.value.value_or(""));
+}
+
+BatchOperation Reversal::operation_at(std::size_t position) {
+    const std::uint64_t offset = position < shrinking_.size()
+                                     ? shrinking_[position]
+                                     : growing_[position - shrinking_.size()];
+    PlannedHead head{};
+    spool_.read(offset, reinterpret_cast<char*>(&head), sizeof head);
+    const bool has_value = head.value_bytes != std::string::npos;
+    record_.resize(head.name_bytes + (has_value ? head.value_bytes : 0));
+    spool_.read(offset + sizeof head, record_.data(), record_.size());
+    return {.name = record_.substr(0, head.name_bytes),
+            .value = has_value ? std::optional(std::string_view(record_).substr(head.name_bytes))
+                               : std::nullopt,
+            .index = head.index,
+            .replaced_bytes = head.replaced_bytes,
+            .growth_bytes = head.growth_bytes};
+}
+
+std::string Reversal::undo_line(const std::vector<std::uint64_t>& indexes) const {
+    constexpr std::size_t commands_max = 4;
+    if (indexes.size() > commands_max) {
+        return revert_line(options_, first_name_, last_name_, indexes.front() - 1);
+    }
+    std::string line;
+    for (auto index = indexes.rbegin(); index != indexes.rend(); ++index) {
+        line += fmt::format("{}cairn undo {}{}", line.empty() ? "" : " && ", *index,
+                            options_.connection_words);
+    }
+    return server::printable(line);
+}
+
+int Reversal::apply(std::string rest_advice) {
+    PlanWriter writer(options_, endpoints_,
+                      {shrinking_.size() + growing_.size(),
+                       [this](std::size_t position) { return operation_at(position); }},
+                      std::move(rest_advice));
+    if (!writer.announce()) {
+        return exit_refused;
+    }
+    // A missing right or a quota must not stop the steps halfway.
+    int status = options_.dry_run || writer.has_steps() ? writer.rehearse() : exit_done;
+    if (status == exit_done && !options_.dry_run) {
+        status = writer.write();
+    }
+    const std::vector<std::uint64_t>& indexes = writer.indexes();
+    if (writer.has_steps() && !indexes.empty()) {
+        complain("to take back what was applied: " + undo_line(indexes));
+    }
+    if (status == exit_done) {
+        return print_summary(options_, counts_, untouched_, indexes);
+    }
+    // That status promises that nothing was changed.
+    return status == exit_condition && !indexes.empty() ? exit_refused : status;
+}
+
+}  // namespace cairn::client

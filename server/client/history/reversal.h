@@ -1,0 +1,66 @@
+// What `cairn undo` and `cairn revert` share: it shows how values differ from earlier ones, and
+// writes those again. Locks and leases are left out.
+//
+// For the main thread; blocks. The values wait in a temporary file, so a change takes 8 bytes of
+// memory. Throws importing::Failure if that file fails.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/client/batch_writer.h"
+#include "server/client/files/change.h"
+#include "server/client/import/spool.h"
+#include "server/client/listing.h"
+
+namespace cairn::client {
+
+// A name with its present and its earlier value. None: it doesn't or didn't exist.
+struct Difference {
+    std::optional<StoredValue> now;
+    std::optional<StoredValue> then;
+};
+
+// Why the name must stay as it is, such as "has an expiry". Empty if it can be written.
+std::string_view left_out_reason(std::string_view name, const Difference& difference);
+
+// The dry run of a revert of the innermost folder that has both names, as a printable command.
+std::string revert_line(const Options& options, std::string_view first, std::string_view last,
+                        std::uint64_t index);
+
+class Reversal {
+ public:
+    Reversal(const Options& options, Endpoints& endpoints)
+        : options_(options), endpoints_(endpoints) {}
+
+    // Prints the difference, and plans its write. Names start with options.name, and come in
+    // order. False, after complain(), if printing has failed.
+    bool add(const std::string& name, const Difference& difference);
+
+    // Writes, unless it is a dry run, and prints the summary. `rest_advice` says what to do if only
+    // a part is applied. Returns the exit status.
+    int apply(std::string rest_advice);
+
+ private:
+    void plan(const BatchOperation& operation);
+    BatchOperation operation_at(std::size_t position);
+    std::string undo_line(const std::vector<std::uint64_t>& indexes) const;
+
+    const Options& options_;
+    Endpoints& endpoints_;
+    importing::Spool spool_;
+    // Offsets in `spool_`. What frees space is written first: if the result is within a quota, then
+    // so is every step.
+    std::vector<std::uint64_t> shrinking_;
+    std::vector<std::uint64_t> growing_;
+    std::string record_;      // name and value of the last operation_at()
+    std::string first_name_;  // of those that are written
+    std::string last_name_;
+    ChangeCounts counts_;
+    Untouched untouched_;
+};
+
+}  // namespace cairn::client
