@@ -1,9 +1,8 @@
 // The directory of a continuous backup. Its files never change, and their names say what they have:
 //
 //   CLUSTER-INDEX-TIME.backup          a base: an ordinary backup
-//   CLUSTER-AFTER-LAST-TIME.changes    a CRC32C, and then a HistoryPart with the records between
-//   two
-//                                      places. Without records, it only shows that time has passed
+//   CLUSTER-AFTER-LAST-TIME.changes    a CRC32C, and a HistoryPart with the records in between.
+//                                      Without records, it only shows that time has passed
 //
 // CLUSTER is the founding id, and TIME is in nanoseconds of UTC. Files may overlap. For one thread;
 // blocks. `cairn backup --follow` may add and delete files meanwhile.
