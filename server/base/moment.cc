@@ -63,7 +63,11 @@ std::optional<Moment> parse_local_moment(std::string_view text, std::int64_t now
     if (const std::optional<Moment> moment = parse_moment(text, now_utc_ns)) {
         return moment;
     }
-    const std::string terminated(text);
+    std::string terminated(text);
+    constexpr std::size_t zone_at = std::string_view("2026-12-26 14:05:00").size();
+    if (text.size() == zone_at + 6 && text[zone_at] == ' ') {  // as local_time_text() writes it
+        return parse_moment(terminated.insert(zone_at + 4, ":").erase(zone_at, 1), now_utc_ns);
+    }
     for (const std::string_view format :
          {"%H:%M", "%H:%M:%S", "%Y-%m-%d", "%Y-%m-%d %H:%M", "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M",
           "%Y-%m-%dT%H:%M:%S"}) {

@@ -23,7 +23,8 @@ struct Moment {
 std::optional<Moment> parse_moment(std::string_view text, std::int64_t now_utc_ns);
 
 // For the command line: also "14:05", "14:05:30", "2026-12-26" and "2026-12-26 14:05" in the local
-// time zone. A time without a date is the last one before `now_utc_ns`.
+// time zone. A time without a date is the last one before `now_utc_ns`. It also reads
+// what local_time_text() writes.
 std::optional<Moment> parse_local_moment(std::string_view text, std::int64_t now_utc_ns);
 
 // "2026-12-26 14:05:00 +0100"

@@ -252,10 +252,12 @@ void Archive::retain(const Retention& retention) {
     constexpr std::uint64_t plenty_bytes = INT64_MAX / 2;
     const bool had_room = spare_bytes_ > 0;
     spare_bytes_ =
-        retention.is_disk_full
-            ? INT64_MIN / 2
-            : static_cast<std::int64_t>(std::min(free_bytes.value_or(plenty_bytes), plenty_bytes)) -
-                  static_cast<std::int64_t>(retention.free_bytes_min);
+        static_cast<std::int64_t>(std::min(free_bytes.value_or(plenty_bytes), plenty_bytes)) -
+        static_cast<std::int64_t>(retention.free_bytes_min);
+    // A quota doesn't show in that number, so files go one by one until the log has room again.
+    if (retention.is_disk_full) {
+        spare_bytes_ = std::min<std::int64_t>(spare_bytes_, 0);
+    }
     if (spare_bytes_ <= 0) {
         give_way(options_.file.file_bytes + static_cast<std::uint64_t>(-spare_bytes_));
     }

@@ -253,6 +253,9 @@ Progress scan_changes(Archive& archive, fsm::ChangeScan& scan) {
     }
     const IoResult<void> read =
         archive.read(*span, [&](ChangeFile& file) { return scan_file(file, scan); });
+    if (read && scan.place <= oldest.place) {
+        scan.run_out(oldest);
+    }
     return progress_after(archive, *span, read, scan.is_done());
 }
 

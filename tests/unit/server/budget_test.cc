@@ -225,6 +225,24 @@ TEST_CASE("charge queue: the smallest account comes first, and each keeps its or
     CHECK(bench.ended == "b+a+c+");
 }
 
+TEST_CASE("charge queue: a write with a large body doesn't wait behind all smaller ones") {
+    WaitingBench bench;
+    bench.filler.set(0);
+    const Charge body = held_charge(bench.pool, 1, Use::request, 500);
+    Charge other = held_charge(bench.pool, 2, Use::write, 10);
+    Charge busy = held_charge(bench.pool, 2, Use::write, 200);
+    for (const User user : {User{2}, User{1}}) {
+        WaitingCharge& charge =
+            bench.charges.emplace_back(bench.queue, Use::write, bench.pool.account_of(user));
+        REQUIRE_FALSE(charge.take_or_wait(200, [&, user] { bench.ended += std::to_string(user); }));
+    }
+    busy.set(0);
+    CHECK_FALSE(WaitingCharge(bench.queue, Use::write, bench.pool.account_of(3)).try_take(1));
+    bench.queue.serve(budget_epoch);
+    CHECK(bench.ended == "1");
+    bench.queue.cancel_all();
+}
+
 TEST_CASE("charge queue: a wait ends once, after its time or when it is canceled") {
     WaitingBench bench({.wait_max = std::chrono::seconds(2)});
     bench.wait("a", 1, 50);
