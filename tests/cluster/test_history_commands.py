@@ -114,6 +114,8 @@ def test_command_lines():
         local = run("get", "a", "--at", "2026-12-26 14:05", "--curl", environment={"TZ": "CET-1"})
         assert local.stderr == b"cairn: --at 2026-12-26 14:05 means 2026-12-26 14:05:00 +0100\n", local
         assert "at=2026-12-26T13:05:00." in urllib.parse.unquote(local.stdout.decode()), local
+        printed = run("get", "a", "--at", "2026-12-26 14:05:00 +0100", "--curl")
+        assert "at=2026-12-26T13:05:00." in urllib.parse.unquote(printed.stdout.decode()), printed
         assert done(run("complete", "rev")).startswith(b"revert\t") and b"--to\t" in done(run("complete", "revert", "--t"))
         assert not node.asked
         for words in (("changes",), ("undo", "5"), ("forget", "--before", "5")):
