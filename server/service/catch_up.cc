@@ -44,12 +44,9 @@ bool CatchUp::starts_with_part_of_entry() const {
            unsent().front().cursor.index > last_whole_entry(*end_.seen);
 }
 
-std::size_t CatchUp::large_entry_bytes_max() const {
-    return owner_.hub_->pool_.limits().events_bytes_max / 2;
-}
-
+// Memory's history is smaller than that, so only an entry from the disk can be too large.
 bool CatchUp::has_too_large_entry() const {
-    return has_large_entry_ && bytes_ > large_entry_bytes_max();
+    return has_large_entry_ && bytes_ > owner_.hub_->pool_.limits().bytes_max / 4;
 }
 
 bool CatchUp::wants_part() const {
@@ -66,7 +63,7 @@ void CatchUp::ask() {
     }
     // A new stream has nothing to get.
     const StreamHub& hub = *owner_.hub_;
-    const std::size_t bytes = has_large_entry_           ? large_entry_bytes_max()
+    const std::size_t bytes = has_large_entry_           ? hub.pool_.limits().events_bytes_max / 2
                               : end_.seen || end_.listed ? hub.limits_.part_bytes_max
                                                          : 0;
     const auto on_done = [this, bytes] {

@@ -81,7 +81,6 @@ class CatchUp final : public Backlog {
     bool add_values(StreamOpen& part, std::size_t bytes_max);
     void add(Unsent unsent);
     bool starts_with_part_of_entry() const;
-    std::size_t large_entry_bytes_max() const;
 
     Subscription& owner_;
     WaitingCharge charge_;
