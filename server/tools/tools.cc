@@ -243,7 +243,7 @@ int run_restore(const RestoreOptions& options) {
         return print_refusal(in_quotes(options.data_dir, 1000) +
                              ": the directory already contains data; restore into a new one");
     }
-    const std::size_t token_count = backup->state.tokens()->size();
+    const std::ptrdiff_t token_count = count_access_tokens(backup->state);
     if (!options.keep_tokens) {
         backup->state.remove_tokens();
     }

@@ -176,7 +176,7 @@ void Verifier::check_snapshot(const std::string& path, const raft::SnapshotId& i
                           {"term", meta.last_included_term},
                           {"stamp_ns", meta.last_included_stamp_ns},
                           {"bytes", content.bytes},
-                          {"access_tokens", state.tokens()->size()},
+                          {"access_tokens", count_access_tokens(state)},
                           {"digest", hexadecimal(state.digest())}});
     describe_usage(state, snapshots_.back());
 }
@@ -354,7 +354,7 @@ Json Verifier::report() const {
     report["log_replaced"] = log_replaced_;
     if (fits_) {
         describe_usage(result_.state, report);
-        report["access_tokens"] = result_.state.tokens()->size();
+        report["access_tokens"] = count_access_tokens(result_.state);
         report["digest"] = hexadecimal(result_.state.digest());
     }
     report["segments"] = segments_;
@@ -477,6 +477,10 @@ void describe_usage(const fsm::StateMachine& state, Json& json) {
     if (state.limits().data_bytes_max != fsm::Limits::none) {
         json["limits"] = describe_limits(state.limits());
     }
+}
+
+std::ptrdiff_t count_access_tokens(const fsm::StateMachine& state) {
+    return std::ranges::count(state.tokens()->tokens(), fsm::Token::Kind::token, &fsm::Token::kind);
 }
 
 std::string refuse_directory(raft::FileSystem& files, const std::string& directory) {

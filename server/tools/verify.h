@@ -11,6 +11,7 @@
 // looks the same as one that a crash has cut short.
 #pragma once
 
+#include <cstddef>
 #include <functional>
 #include <optional>
 #include <string>
@@ -51,6 +52,8 @@ std::string verify_text(const nlohmann::ordered_json& report);
 nlohmann::ordered_json describe_limits(const fsm::Limits& limits);
 // Adds "values", "data_bytes" and, from cluster version 8 on, "limits".
 void describe_usage(const fsm::StateMachine& state, nlohmann::ordered_json& json);
+// As `cairn token list` shows them: without their sessions and sign-ins.
+std::ptrdiff_t count_access_tokens(const fsm::StateMachine& state);
 
 // Empty, or why this isn't a data directory, in one line.
 std::string refuse_directory(raft::FileSystem& files, const std::string& directory);

@@ -50,6 +50,7 @@ def test_the_token_of_the_file_stays_revoked(make_cluster, directory):
     lagging.start()
     check_revoked(cluster.nodes, revoked, session)
 
+    ok(cluster.leader().client().request("POST", "/v1/session"))
     take_backup(cluster.leader(), backup)
     for node in cluster.nodes:
         ok(node.client().request("POST", "/v1/cluster/snapshot"))
@@ -64,7 +65,8 @@ def test_the_token_of_the_file_stays_revoked(make_cluster, directory):
     survivor.start()
     kept, dropped = (make_cluster(1, options, start=False) for _ in range(2))
     for restored, flags in ((kept, ["--keep-tokens"]), (dropped, [])):
-        restore(backup, restored.nodes[0], "--initial-cluster", restored.initial_cluster, *flags)
+        result = restore(backup, restored.nodes[0], "--initial-cluster", restored.initial_cluster, *flags)
+        assert ("Access tokens kept: 1." in result.stdout) == bool(flags), result  # a session is no token
         restored.nodes[0].start("--insecure")
     check_revoked([survivor, kept.nodes[0]], revoked, session)
     assert status_with(successor, kept.nodes[0]) == 200
