@@ -124,13 +124,26 @@ def check_etcd_api(cluster, version):
     assert [token["name"] for token in tokens if token.get("certificate") == "kube-apiserver"] == ["kube"], tokens
 
 
-def test_data_directories(make_cluster):
-    for version in VERSIONS:
+def check_history_files(node):
+    """Only they have the times of the changes before the snapshot. Every value is what its last change wrote."""
+    page = node.client().request("GET", "/v1/changes?limit=1000").json
+    assert page["oldest"]["index"] == 0 and "next" not in page, page
+    newest = {(change.get("name"), change.get("name_base64")): change for change in reversed(page["changes"])}
+    for value in values_of(node):
+        change = newest[value.get("name"), value.get("name_base64")]
+        assert (change["index"], change.get("value")) == (value["index"], value.get("value"))
+    assert "history is shorter" not in node.log_tail(1000)
+
+
+def check_data_directories(make_cluster, versions):
+    for version in versions:
         cluster = open_recorded(make_cluster, version, serves_etcd=True)
         start(cluster, cluster.nodes)
         cluster.wait_ready()
         for node in cluster.nodes:
             assert values_of(node) == recorded_values(version)
+            if int(version) >= 13:
+                check_history_files(node)
         check_etcd_api(cluster, version)
         client = cluster.leader().client()
         again = client.put("once", "first", headers={"Idempotency-Key": "recorded"})
@@ -148,7 +161,16 @@ def test_data_directories(make_cluster):
         cluster.stop()
 
 
-test_data_directories.deadline_seconds = 180
+def test_data_directories(make_cluster):
+    check_data_directories(make_cluster, VERSIONS[:1] + VERSIONS[-4:])
+
+
+@harness.long
+def test_data_directories_of_the_versions_between(make_cluster):
+    check_data_directories(make_cluster, VERSIONS[1:-4])
+
+
+test_data_directories_of_the_versions_between.deadline_seconds = 180
 
 
 def check_is_refused(answer):

@@ -1,10 +1,13 @@
 """The history on disk: changes, earlier moments, copies between nodes, limits and damage."""
+import contextlib
 import datetime
 import glob
 import os
 import random
+import subprocess
 import urllib.parse
 
+import cluster as harness
 import etcd
 import metrics
 from client import Client, wait_until
@@ -125,6 +128,27 @@ def test_every_api_reads_the_past_after_a_restart(make_cluster):
         client.call("Compact", revision=last)
         assert "compacted" in str(etcd.error_of(client.values, "r/", revision=first))
     check_states(node, {first: states[first]})
+
+
+def test_a_waiter_of_etcdctl_lock_outlasts_many_writes_and_a_restart(make_cluster):
+    cluster = make_cluster(size=1, etcd=True)
+    node = cluster.nodes[0]
+    command = harness.dying_with_parent([etcd.program("etcdctl"), "--endpoints", node.etcd_address,
+                                         "lock", "--ttl=60", "job"])
+    with contextlib.ExitStack() as stack:
+        def contend(count):
+            process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL))
+            stack.callback(process.kill)
+            wait_until(lambda: len(node.values("job/")) == count, 15, "it has its key")
+            return process
+        holder, waiter = contend(1), contend(2)
+        wait_until(lambda: any(client["watches"] for client in node.client().request("GET", "/v1/clients").json["clients"]),
+                   15, "the waiter watches")
+        for _ in range(2):
+            displace(node)
+        restart(cluster, node)
+        holder.terminate()
+        assert waiter.stdout.readline().startswith(b"job/")
 
 
 def test_times_authors_and_rights(make_cluster):

@@ -383,7 +383,7 @@ def test_exactly_where_the_log_was_trimmed(make_cluster, name, transport):
         resumed.close()
 
 
-@harness.long_for("sse", "ndjson")
+@harness.long
 def test_over_an_installed_snapshot(make_cluster, name, transport):
     """The serving node gets a snapshot while it is far behind: no reader is left without being told."""
     cluster = make_cluster(options=("--snapshot-entries", "200"))
