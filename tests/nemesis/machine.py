@@ -87,9 +87,9 @@ class TormentedCluster(harness.Cluster):
         return next((n for n in self.nodes if n.id == node_id), None)
 
     def give_small_disks(self, count, choose):
-        """Returns why not, or None."""
+        """Returns why not, or None. The first node keeps the whole log, so it must not fall behind and get a snapshot."""
         try:
-            for node in choose.sample(self.nodes, count):
+            for node in choose.sample(self.nodes[1:], count):
                 node.disk = test_full_disk.SmallDisk(node.data_dir, "tmpfs", SMALL_DISK_MEBIBYTES)
         except PermissionError as error:
             return f"no file system can be mounted ({error})"
