@@ -48,7 +48,7 @@ struct StoredValue {
     bool is_lease = false;  // values are tied to it; only the details of the present say so
 };
 
-// Of a value in a response. None if it has no bytes.
+// Reads a value from a response. Returns none if the response lacks its bytes.
 std::optional<StoredValue> stored_value_of(const Json& value);
 
 // By the rest of the name after the prefix.

@@ -41,7 +41,7 @@ class PlanWriter {
     int rehearse();
     int write();
 
-    // Of the transactions that were applied.
+    // The log indexes of the transactions that were applied.
     const std::vector<std::uint64_t>& indexes() const { return indexes_; }
 
  private:

@@ -21,7 +21,7 @@
 
 namespace cairn::history {
 
-// What is known of a record without decoding its values. It has views.
+// A record whose values aren't decoded yet. Its views point into the bytes that it was read from.
 struct Record {
     // The first three are those of fsm::Event.
     enum class Kind : std::uint8_t { created, updated, deleted, side_effects };

@@ -86,7 +86,7 @@ class BackupDirectory {
     void reject(BackupFile file, std::string what);
     // After a damaged file was written anew, and before list().
     void accept(const BackupFile& file) { damage_.erase(file); }
-    // What is wrong with each file.
+    // The damaged files, each with a text that says what is wrong with it.
     const std::map<BackupFile, std::string>& damage() const { return damage_; }
 
  private:

@@ -182,7 +182,7 @@ int Undo::report_conflicts(const std::string& revert) const {
     return exit_condition;
 }
 
-// Of the values that would be deleted. The history doesn't say which have others tied to them.
+// Asks which of the values to delete have others tied to them, because the history doesn't say.
 int Undo::find_leases() {
     for (auto& [name, difference] : differences_) {
         if (!difference.now || difference.then || !left_out_reason(name, difference).empty()) {

@@ -1,4 +1,4 @@
-// Who causes the load, and the busiest names, of all nodes together. For administrators.
+// This view shows administrators the busiest users and names of all nodes together.
 import { useEffect, useState } from "preact/hooks";
 import { withToken } from "cairn-client/attempt";
 import { errorOf } from "cairn-client/error";
