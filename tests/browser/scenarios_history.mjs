@@ -1,6 +1,6 @@
 // The history: searching it, folders at an earlier moment, undo and revert, and the client's methods for it.
 import { connect, nameFromBytes } from "cairn-client";
-import { checkAccess, choose, equal, good, longScenario, open, panel, row, scenario, startCluster, until } from "./harness.mjs";
+import { checkAccess, choose, equal, good, longScenario, open, panel, row, scenario, startCluster, until, watchCopies } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 const odd_name = `shop/${nameFromBytes(Uint8Array.of(0xff))} &+\n`;
@@ -198,6 +198,13 @@ scenario("history: a deleted folder is viewed as it was, and reverted in steps",
   await dialog(page).getByText("Changed 151 values in 2 transactions. Left out 1.").waitFor();
   good((await cairn.delete("tied")) && (await cairn.delete("shop/holder")), "the lease and its value have stayed");
   equal(await contents(cairn, "shop/"), before, "the folder after the revert");
+  await page.keyboard.press("Escape");
+  await go(page, "#/values?at=1");
+  await page.getByText("This folder had no values then.").waitFor();
+  await button(page, "Revert to this…").click();
+  const copied = await watchCopies(page);
+  await button(page, "Copy as command").click();
+  equal(await until("the command", copied), `cairn revert --all --to 1 --endpoint ${cluster.base}`, "the command for all names");
   await page.keyboard.press("Escape");
 
   const { index } = await cairn.request(json("/v1/cluster/forget", { before: String((await cairn.set("shop/last", "1")).index) }));

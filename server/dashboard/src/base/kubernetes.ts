@@ -7,10 +7,10 @@ const head_bytes = 256;
 // apiVersion and field 2 the kind. Each has a tag and a length, which is one byte for these short texts.
 const envelope = /^k8s\0\n[^]\n([^])([\w./-]*)\p{Cc}([^])/u;
 const kind_tag = "\x12";
-// Such as "k8s:enc:aescbc:v1:key1:", from the encryption configuration of k8s.io/apiserver.
+// An object that k8s.io/apiserver has encrypted starts with a text such as "k8s:enc:aescbc:v1:key1:".
 const encrypted = /^k8s:enc:(\w+):v\d+:/;
 
-/** Such as "Deployment (apps/v1)"; null: it is something else. A small object can happen to be valid UTF-8. */
+/** A kind such as "Deployment (apps/v1)"; null: the value is something else. A small object can happen to be valid UTF-8. */
 export function kubernetesKind(value: Bytes): string | null {
   if (value[0] !== "k" && value[0] !== "k".charCodeAt(0)) return null;
   const head = typeof value === "string" ? value.slice(0, head_bytes) : String.fromCharCode(...value.subarray(0, head_bytes));

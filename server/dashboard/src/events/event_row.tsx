@@ -11,7 +11,7 @@ function holeText(hole: Hole | Gap): string {
   return hole.failure || (hole.after === 0 ? "Show earlier events" : "Show the events in between");
 }
 
-/** Empty for a hole. */
+/** The name that the row shows; a hole has none. */
 export function nameOfLine(line: Line): string {
   return line.type === "group" ? commonName(line.events) : line.type === "event" ? line.event.name : "";
 }

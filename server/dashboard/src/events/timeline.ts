@@ -17,7 +17,7 @@ export interface ValueEvent {
 export interface Write {
   type: "write";
   index: number;
-  /** In the order of the transaction. */
+  /** The events have the order of their transaction. */
   events: ValueEvent[];
   /** False: its events were too many to read. */
   is_whole: boolean;
@@ -60,7 +60,7 @@ export function kindOf({ type, expired }: PastChange): Kind {
   return expired ? "expired" : type;
 }
 
-/** What it was before and is now, where that is short. */
+/** The old and the new value if both are short, or else only the new one. */
 function changeText({ type, value, previous }: PastChange): string {
   const now = previewOf(value);
   if (!previous || type === "deleted") return now;

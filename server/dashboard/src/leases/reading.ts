@@ -22,7 +22,7 @@ export interface Listed extends JsonBytes, Expiry {
 
 export interface Page {
   values: Listed[];
-  /** With `delimiter`. */
+  /** Only a request with `delimiter` gets folders. */
   folders?: string[];
   next?: string;
   /** With `at`: the index that the moment stands for. */

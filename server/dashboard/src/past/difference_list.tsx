@@ -12,7 +12,7 @@ export interface NamedDifference {
   /** A word for what happens, and the class of its badge. */
   label: string;
   badge: "good" | "warn" | "bad" | "";
-  /** In place of the beginning of the value. */
+  /** The row shows this instead of the beginning of the value. */
   remark: string;
   old: Bytes | null;
   now: Bytes | null;

@@ -47,20 +47,20 @@ export function fixedMoment(moment: string, now_ms: number): string {
   return duration.test(moment) ? new Date(Math.max(0, now_ms - parseDuration(moment))).toISOString() : moment;
 }
 
-/** Such as "2026-12-26 14:05:00", in the browser's time zone. */
+/** A time such as "2026-12-26 14:05:00", in the browser's time zone. */
 export function timeText(time: string | number): string {
   const at = new Date(time);
   if (Number.isNaN(at.getTime())) return String(time);
   return new Date(at.getTime() - at.getTimezoneOffset() * 60_000).toISOString().slice(0, 19).replace("T", " ");
 }
 
-/** For a field: parseMoment() reads it back, to the second. */
+/** The moment as a field shows it. parseMoment() reads that back, to the second. */
 export function typedMoment(moment: string): string {
   if (duration.test(moment)) return `${moment} ago`;
   return moment === "" || isIndex(moment) ? moment : timeText(moment);
 }
 
-/** For a sentence. */
+/** The moment as a part of a sentence. */
 export function momentLabel(moment: string): string {
   return isIndex(moment) ? `index ${moment}` : typedMoment(moment);
 }

@@ -12,7 +12,7 @@ export const held_bytes_max = 32 << 20;
 
 const change_overhead_bytes = 100;
 
-/** About what it took on the wire. */
+/** Estimates the size of the response that had these changes. */
 export function bytesOfChanges(changes: readonly PastChange[]): number {
   return changes.reduce((sum, { name, value, previous }) => sum + change_overhead_bytes + name.length + value.length + (previous?.value.length ?? 0), 0);
 }
@@ -34,7 +34,7 @@ export function historyProblem(error: unknown): string {
 /** What one entry of the log has changed, in all folders that the token can read. */
 export interface LogEntry {
   index: number;
-  /** In the order of its transaction. */
+  /** The changes have the order of their transaction. */
   changes: PastChange[];
   /** The number of changes that the token can't read. */
   hidden: number;
@@ -57,7 +57,7 @@ export async function readEntry(index: number, signal: AbortSignal): Promise<Log
 }
 
 export interface Read<Result> {
-  /** Undefined while it is read, and after a failure. */
+  /** The result is undefined during the read, and after a failure. */
   result?: Result;
   error?: unknown;
   again(): void;

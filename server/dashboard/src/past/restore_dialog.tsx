@@ -14,7 +14,7 @@ import { useRead, type LogEntry } from "./reading";
 import { isWritten, transactionsOf, type Plan, type Step } from "./restore_plan";
 import { planRevert, planUndo, RestoreWriter } from "./restore_run";
 
-/** In the order of the list: what can do harm comes first. */
+/** The list has this order, with the actions that can do harm first. */
 const actions = {
   newer: { label: "newer", summary: "changed since", badge: "bad" },
   delete: { label: "delete", summary: "to delete", badge: "bad" },
@@ -175,7 +175,7 @@ export function RevertDialog({ prefix, index, label, onClose }: RevertProps) {
     <RestoreDialog
       title={`Revert ${visibleName(prefix) || "all names"}?`}
       verb="Revert"
-      command={commandLine("revert", prefix, ` --to ${index}`)}
+      command={prefix ? commandLine("revert", prefix, ` --to ${index}`) : commandLine("revert --all --to", String(index))}
       to_finish="To finish, compare again."
       plan={(signal) => planRevert(prefix, index, signal)}
       onClose={onClose}

@@ -33,7 +33,7 @@ export interface Plan {
   needs_command?: boolean;
 }
 
-/** 79 transactions of small values, and what one deletion of a folder can remove. */
+/** One deletion of a folder can remove this many values. Small ones take 79 transactions. */
 const steps_max = 10_000;
 
 export const too_large: Plan = { steps: [], refusal: "This is too much for the dashboard. Use the command line:", needs_command: true };

@@ -11,7 +11,7 @@ import { held_bytes_max, held_values_max, readChanges, type LogEntry } from "./r
 import { deletedNames, hiddenRefusal, omissionOfChange, planOf, revertSteps, too_large, undoSteps, type Plan, type Step, type Stored } from "./restore_plan";
 
 const names_at_once = 4 * operations_max;
-// More names are searched for together, by their folder.
+// With more names than this, one search of their folder covers them all.
 const single_searches_max = 16;
 const search_pages_max = 200;
 
@@ -119,7 +119,7 @@ function operationOf({ name, current, wanted }: Step): Operation {
 
 export class RestoreWriter {
   written = 0;
-  /** Of the transactions so far. */
+  /** The index of each transaction so far. */
   readonly indexes: number[] = [];
 
   /** `stop` lets the current request end, so that the count is right. */
