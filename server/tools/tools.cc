@@ -170,11 +170,12 @@ int run_verify(const VerifyOptions& options) {
     if (!lock) {
         return print_refusal(refusal);
     }
-    const std::optional<VerifyResult> result =
+    std::optional<VerifyResult> result =
         verify_data_directory(raft::posix_file_system(), directory, refusal);
     if (!result) {
         return print_refusal(refusal);
     }
+    verify_history(raft::posix_file_system(), directory, result->report);
     print(options.json ? json_text(result->report) + "\n" : verify_text(result->report));
     return finish(result->is_sound() ? 0 : 1);
 }

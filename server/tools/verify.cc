@@ -12,6 +12,7 @@
 #include "raft/disk/wal_reader.h"
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
+#include "server/history/change_file.h"
 #include "server/node/apply_entry.h"
 #include "server/node/snapshot_service.h"
 #include "server/node/value_group.h"
@@ -365,6 +366,15 @@ Json Verifier::report() const {
     return report;
 }
 
+raft::IoResult<void> check_history_file(raft::FileSystem& files, const std::string& path) {
+    const auto file = history::ChangeFile::open(files, path);
+    RAFT_RETURN_IF_FAILED(file);
+    for (int section = 0; section < (*file)->section_count(); ++section) {
+        RAFT_RETURN_IF_FAILED((*file)->read_section(section));
+    }
+    return (*file)->visit_names("", [](std::string_view, const auto&) { return true; });
+}
+
 // A number, or a string in which a terminal finds nothing to act on.
 std::string shown(const Json& json) {
     return json.is_string() ? printable(json.get_ref<const std::string&>()) : json.dump();
@@ -427,6 +437,31 @@ std::string summary_text(const Json& report) {
 
 }  // namespace
 
+void verify_history(raft::FileSystem& files, const std::string& directory, Json& report) {
+    const std::string folder = directory + "/history/";
+    Json warnings = Json::array();
+    const auto warn = [&](const std::string& file, const boost::system::error_code& error) {
+        const std::string cause =
+            error == history::damage_error() ? "corrupt" : "can't be read: " + error.message();
+        warnings.push_back({{"file", file},
+                            {"what", cause + "; this shortens the history, but no value is lost"}});
+    };
+    const raft::IoResult<std::vector<std::string>> names = files.list(folder);
+    if (!names && !raft::is_missing(names.error())) {
+        warn(folder, names.error());
+    }
+    // The next start writes the unfinished files again, from the log or from other nodes.
+    std::vector<std::string> sealed = names ? *names : std::vector<std::string>();
+    std::erase_if(sealed, [](const std::string& name) { return !name.ends_with(".changes"); });
+    for (const std::string& name : sealed) {
+        if (const raft::IoResult<void> read = check_history_file(files, folder + name); !read) {
+            warn(folder + name, read.error());
+        }
+    }
+    report["history_files"] = sealed.size();
+    report["warnings"] = std::move(warnings);
+}
+
 std::string verify_text(const Json& report) {
     std::string text;
     if (report.contains("cluster_id")) {
@@ -454,6 +489,13 @@ std::string verify_text(const Json& report) {
     }
     if (report["fits"] == true) {
         text += "data: " + usage_text(report) + "\n";
+    }
+    if (report.contains("history_files")) {
+        text += "history: " + counted(report["history_files"], "file") + "\n";
+        for (const Json& warning : report["warnings"]) {
+            text +=
+                fmt::format("warning: {}: {}\n", shown(warning["file"]), shown(warning["what"]));
+        }
     }
     for (const Json& note : report["notes"]) {
         text += "note: " + shown(note) + "\n";

@@ -46,6 +46,11 @@ std::optional<VerifyResult> verify_data_directory(raft::FileSystem& files,
                                                   const std::string& directory,
                                                   std::string& refusal);
 
+// Reads the files of the history, and adds "history_files" and "warnings" to the report. A damaged
+// file is only a warning, because the values don't depend on it.
+void verify_history(raft::FileSystem& files, const std::string& directory,
+                    nlohmann::ordered_json& report);
+
 // The report for people: a line for each part and each problem, and a summary.
 std::string verify_text(const nlohmann::ordered_json& report);
 

@@ -1,4 +1,5 @@
 """cairn verify and cairn dump on the directories that real nodes leave."""
+import glob
 import json
 import os
 import stat
@@ -74,6 +75,23 @@ def test_a_stopped_cluster_is_sound_and_its_nodes_agree(make_cluster, name):
     # And a node still starts from what was looked at.
     cluster.start()
     assert cluster.leader().client().get(f"{name}/29").json["value"] == "value 29"
+
+
+def test_a_damaged_history_is_only_a_warning(make_cluster, name):
+    node, _ = stopped_node(make_cluster, name, size=1)
+    files = sorted(glob.glob(f"{node.data_dir}/history/*.changes"))
+    _, text, report = verify(node.data_dir)
+    assert report["history_files"] == len(files) > 0 and report["warnings"] == [] and "\nhistory: " in text, report
+    file = max(files, key=os.path.getsize)
+    with open(file, "rb") as opened:
+        data = opened.read()
+    footer_at = len(data) - 16 - struct.unpack("<I", data[-16:-12])[0]
+    for offset in (40, footer_at - 1, footer_at):  # a record, the index of names, the footer
+        flip(file, offset)
+        status, text, report = verify(node.data_dir)
+        assert status == 0 and [each["file"] for each in report["warnings"]] == [file], report
+        assert f"warning: {file}: corrupt; this shortens the history" in text and "\nintact: " in text, text
+        flip(file, offset)
 
 
 def test_a_flipped_byte_is_found_and_named(make_cluster, name):
