@@ -94,6 +94,7 @@ def test_changes_are_blocks(cluster, name):
     listed = [json.loads(line) for line in done(cairn(ports, "changes", f"{name}/", "--json")).splitlines()]
     assert listed == client.request("GET", f"/v1/changes?prefix={name}/").json["changes"] and len(listed) == 5
     assert shown("--by", "nobody") == []
+    refused(cairn(ports, "changes", "--by", "nobody"), 'no changes by a token named "nobody"', status=0)
 
 
 def test_command_lines():
@@ -188,6 +189,16 @@ def test_undo_checks_all_names_first(cluster, name):
         refused(cairn(ports, "undo", index, *more), '/199" has changed since', "nothing was changed",
                 f"cairn revert {name}/ --to {int(index) - 1} --dry-run", status=4)
     assert list(stored(ports, name)) == ["busy"]
+
+
+def test_undo_never_suggests_reverting_everything(cluster, name):
+    client, ports = prepare(cluster)
+    for names in ([name], [f"{name}/a", f"{name}-other/a"]):
+        index = transact(client, *(put(each, "1") for each in names))
+        client.put(names[0], "2")
+        result = cairn(ports, "undo", str(index))
+        refused(result, f"cairn revert FOLDER --to {index - 1}", f"cairn get NAME --at {index - 1}", status=4)
+        assert b"--all" not in result.stderr, result
 
 
 def test_a_write_in_between_is_not_overwritten(cluster, name):
@@ -342,3 +353,12 @@ def test_rights_quotas_and_forget(make_cluster):
     result = cairn(ports, "changes", "--diff", environment=admin)
     assert (result.returncode, result.stdout) == (0, b"") and f"begins after index {index}".encode() in result.stderr, result
     refused(cairn(ports, "undo", index, environment=admin), "oldest")
+
+    later = client.put("a/later", "x").json["index"]
+    result = cairn(ports, "changes", "--since", "1h", environment=admin)
+    refused(result, f"begins after index {index}", status=0)
+    assert re.findall(r"^index (\d+)", result.stdout.decode(), re.MULTILINE) == [str(later)], result
+    for words in (("changes", "--since", str(then)), ("changes", "--since", "1h", "--json"),
+                  ("changes", "--since", "2h", "--until", "1h"), ("get", "a/later", "--at", "1h"),
+                  ("revert", "a", "--to", "1h")):
+        refused(cairn(ports, *words, environment={**admin, "TZ": "CET-1"}), f"oldest moment is index {index}", " +0100.")

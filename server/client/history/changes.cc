@@ -80,6 +80,8 @@ class ChangeLog {
         return !has_failed_;
     }
 
+    bool is_empty() const { return blocks_ == 0; }
+
  private:
     const Options& options_;
     std::uint64_t blocks_ = 0;  // with the current one
@@ -96,6 +98,11 @@ int for_each_change_page(Options options, Endpoints& endpoints,
     options.verb = Verb::changes;
     while (true) {
         const Asked asked = endpoints.ask(make_question(options, {}), Repeat::harmless);
+        const std::optional<server::Moment> since = server::parse_moment(options.since, 0);
+        if (asked.reply.status == 410 && since && since->utc_ns && !options.json) {
+            options.since.clear();
+            continue;
+        }
         if (asked.verdict.exit_status != exit_done) {
             return fail(options, asked);
         }
@@ -135,6 +142,9 @@ int show_changes(const Options& options, Endpoints& endpoints) {
     // After a failure, the last block may be incomplete.
     if (status != exit_done || !log.flush()) {
         return status != exit_done ? status : exit_refused;
+    }
+    if (log.is_empty() && !options.token_name.empty()) {
+        complain("found no changes by a token named " + server::in_quotes(options.token_name));
     }
     if (number_of(oldest, "index") != 0) {
         complain("the history begins after " + change_heading(oldest));

@@ -13,6 +13,9 @@ namespace cairn::client {
 // Passes on the pages of GET /v1/changes that `options` describe, until `sink` returns false. Their
 // "changes" is an array, newest first. options.limit is only the size of the first page. Returns
 // the exit status, after reporting a request that has failed.
+//
+// If options.since is a time before the history, the pages end where the history does, and the last
+// one has "oldest". With options.json that is an error, because a program would miss the note.
 int for_each_change_page(Options options, Endpoints& endpoints,
                          const std::function<bool(const Json& page)>& sink);
 

@@ -57,6 +57,12 @@ std::string revert_line(const Options& options, std::string_view first, std::str
     const std::string_view common(first.begin(), std::ranges::mismatch(first, last).in1);
     const std::string_view folder = common.substr(0, common.rfind('/') + 1);
     const std::string words = fmt::format("--to {} --dry-run{}", index, options.connection_words);
+    if (folder.empty() && !options.reverts_all) {
+        return server::printable(
+            fmt::format("cairn revert FOLDER {} for each folder, or cairn get NAME --at {}{} for "
+                        "the earlier value of a name",
+                        words, index, options.connection_words));
+    }
     return server::printable(
         folder.starts_with('-')
             ? fmt::format("cairn revert {} -- {}", words, server::shell_word(folder))

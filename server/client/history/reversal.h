@@ -28,6 +28,7 @@ struct Difference {
 std::string_view left_out_reason(std::string_view name, const Difference& difference);
 
 // The dry run of a revert of the innermost folder that has both names, as a printable command.
+// Without such a folder it is advice instead, because --all would take back everybody's changes.
 std::string revert_line(const Options& options, std::string_view first, std::string_view last,
                         std::uint64_t index);
 
