@@ -81,7 +81,8 @@ void add_backup(CLI::App& app, Options& options) {
                   "Keep saving all changes in the directory until stopped, so that\n"
                   "cairn restore can return to any moment")
         ->excludes("--from-etcd", "--consistency", "--min-index", "--curl");
-    add_option(backup, "--keep", "DURATION", options.keep_ns, parse_keep_ns,
+    // For a DURATION without a unit, the error would suggest seconds.
+    add_option(backup, "--keep", "AGE", options.keep_ns, parse_keep_ns,
                "Delete the files that only older moments need, such as 7d\n[default keep all]")
         .needs("--follow");
 }

@@ -136,8 +136,13 @@ nlohmann::ordered_json backup_moment_json(fsm::Index index, std::int64_t utc_ns)
     return {{"index", index}, {"time", rfc3339_text(utc_ns)}};
 }
 
-std::string backup_moment_text(const nlohmann::ordered_json& moment) {
-    return fmt::format("{} (index {})", moment["time"].get<std::string>(), moment["index"].dump());
+std::int64_t backup_moment_ns(const nlohmann::ordered_json& moment) {
+    return parse_rfc3339(moment["time"].get<std::string>()).value_or(0);
+}
+
+std::string backup_moment_text(const nlohmann::ordered_json& moment, std::int64_t later_ns = 0) {
+    return fmt::format("{} (index {})", local_time_text(backup_moment_ns(moment) + later_ns),
+                       moment["index"].dump());
 }
 
 // The ranges, the holes and the damage that is known so far.
@@ -169,8 +174,10 @@ nlohmann::ordered_json describe_backup_directory(const BackupDirectory& director
             {"damage", damage}};
 }
 
+// The text has whole seconds, so the first time is rounded up to one that --to accepts.
 std::string backup_range_text(const nlohmann::ordered_json& range) {
-    return "from " + backup_moment_text(range["first"]) + " to " +
+    const std::int64_t span_ns = backup_moment_ns(range["last"]) - backup_moment_ns(range["first"]);
+    return "from " + backup_moment_text(range["first"], std::min(span_ns, ns_per_s - 1)) + " to " +
            backup_moment_text(range["last"]);
 }
 

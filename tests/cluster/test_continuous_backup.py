@@ -5,10 +5,14 @@ import re
 import shutil
 import subprocess
 import tempfile
+import types
 
 import cluster as harness
 from client import bearer, wait_until
+from stand_in import StandIn
 from test_cli import content, refused, run
+from test_full_disk import BIG, small_disk
+from test_history_commands import proxy
 
 
 class Follower:
@@ -24,7 +28,7 @@ class Follower:
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
                 harness.dying_with_parent([harness.binary, *self.arguments]), stdin=subprocess.DEVNULL, stdout=log,
-                stderr=log, env=harness.clean_environment(CAIRN_TOKEN=self.token))
+                stderr=log, env=harness.clean_environment(CAIRN_TOKEN=self.token, TZ="CET-1"))
         self.wait_for(0)
         return self
 
@@ -132,7 +136,12 @@ def test_every_moment_is_restored_exactly(make_cluster, directory):
     time = client.get("before", "?details=true").json["time"]
     assert restored(directory, follower.path, "--to", time) == restored(directory, follower.path, "--to", str(timed))
     for outside in ("1h", "0", "2200-01-01", str(newest[0] + 1)):
-        not_restored(directory, follower.path, 2, f"from {whole['first']['time']}", "--to", outside)
+        not_restored(directory, follower.path, 2, f"(index {whole['first']['index']}) to ", "--to", outside)
+    printed = re.match(r"can restore from (.* \+0100) \(.* to (.* \+0100) ",
+                       run("verify", follower.path, environment={"TZ": "CET-1"}).stdout)
+    if printed[1] != printed[2]:  # or else the range may have no whole second
+        assert restored(directory, follower.path, "--to", printed[1])[0] <= restored(
+            directory, follower.path, "--to", printed[2])[0]
     not_restored(directory, f"{directory}/single-0", 2, "--to: needs the directory", "--to", "5")
 
     copy = make_cluster(1, start=False)
@@ -159,10 +168,13 @@ def test_the_backup_survives_a_failover_and_a_crash(make_cluster, directory):
         wait_until(lambda: others[0].client().put("b", "2").status in (200, 201), 20 * harness.slowness, "a new leader")
         follower.wait_for(write(others[0], "c", "3"))
     before = content(follower.path)
+    [saved] = verify(follower.path)["ranges"]
+    assert "resumes" not in follower.log.read_text()
     write(others[0], "d", "while it was down")
     with follower:
         last = write(others[1], "e", "5")
         follower.wait_for(last)
+    assert re.search(rf"resumes after .* \+0100 \(index {saved['last']['index']}\)", follower.log.read_text())
     after = content(follower.path)
     assert all(after[name] == before[name] for name in before.keys() & after.keys())
     assert len(verify(follower.path)["ranges"]) == 1 and len(list(follower.path.glob("*.backup"))) == 1
@@ -207,7 +219,7 @@ def test_holes_and_damage_are_reported(make_cluster, directory):
     ok(node.client().request("POST", "/v1/cluster/forget", {"before": str(last)}))
     with follower:
         follower.wait_for(last)
-    assert "the backup has a hole" in follower.log.read_text()
+    assert re.search(r"the backup has a hole after .* \+0100 .* continues at .* \+0100 ", follower.log.read_text())
     [hole] = verify(follower.path, 1)["holes"]
     assert hole["after"]["index"] == third and hole["before"]["index"] >= last, hole
     assert "problem: a hole after" in run("verify", follower.path).stdout
@@ -238,7 +250,115 @@ def test_small_files_are_merged_and_old_ones_deleted(make_cluster, directory):
     assert kept["first"]["index"] >= index and restored(directory, follower.path)[0] == last
 
 
+def check_whole(directory, follower, last):
+    [whole] = verify(follower.path)["ranges"]
+    assert whole["last"]["index"] >= last and restored(directory, follower.path, "--to", str(last))[0] == last
+    assert "has a hole" not in follower.log.read_text()
+
+
+def fail_and_resume(node, directory, run_failing, cause):
+    """`run_failing(arguments)` runs the command so that it can't write 1 MB: first a base, and then changes."""
+    follower = Follower(directory, [node])
+    for _ in range(2):
+        last = write(node, "large", BIG)
+        before = content(follower.path)
+        result = run_failing(follower.arguments)
+        assert result.returncode == 1 and re.search(f"{follower.path}/.*: {cause}", result.stderr), result
+        assert set(follower.path.iterdir()) == set(files_in(follower.path)), "a temporary file is left"
+        assert before.items() <= content(follower.path).items()
+        if before:
+            assert verify(follower.path)["ranges"][0]["last"]["index"] < last
+        else:
+            assert not files_in(follower.path)
+        with follower:
+            follower.wait_for(last)
+            follower.stop()
+        check_whole(directory, follower, last)
+
+
+def test_a_failed_write_is_an_error_and_leaves_no_hole(make_cluster, directory):
+    def run_limited(arguments):
+        return subprocess.run(["prlimit", "--fsize=100000", harness.binary, *arguments], capture_output=True, text=True,
+                              check=False, env=harness.clean_environment(), timeout=20 * harness.slowness)
+
+    fail_and_resume(make_cluster(1, etcd=True).nodes[0], directory, run_limited, "File too large")
+
+
+@harness.long
+def test_a_full_disk_is_an_error_and_leaves_no_hole(make_cluster, directory):
+    def run_on_full_disk(arguments):
+        disk.fill()
+        result = run(*arguments, timeout=20)
+        disk.empty()
+        return result
+
+    node = make_cluster(1, etcd=True).nodes[0]
+    with small_disk(types.SimpleNamespace(data_dir=f"{directory}/small", running=False), "tmpfs") as disk:
+        fail_and_resume(node, disk.path, run_on_full_disk, "No space left on device")
+
+
+@harness.long
+def test_large_changes_begin_a_new_base(make_cluster, directory):
+    node = make_cluster(1, etcd=True).nodes[0]
+    with Follower(directory, [node]) as follower:
+        # A change has both values, so these are just under 64 MiB.
+        indexes = [write(node, "large", BIG) for _ in range(31)]
+        follower.wait_for(indexes[-1])
+        [old_base] = follower.path.glob("*.backup")
+        indexes += [write(node, "large", BIG) for _ in range(2)]
+        wait_until(lambda: len(list(follower.path.glob("*.backup"))) == 2, 30 * harness.slowness, "a new base")
+        last = write(node, "after", "the base")
+        follower.stop()
+    check_whole(directory, follower, last)
+    assert restored(directory, follower.path, "--to", str(indexes[0]))[0] == indexes[0]
+    newest = restored(directory, follower.path)
+    [new_base] = set(follower.path.glob("*.backup")) - {old_base}
+    for each in (old_base, new_base):  # either one is enough
+        aside = each.rename(pathlib.Path(directory, "aside"))
+        assert restored(directory, follower.path)[:2] == newest[:2]
+        aside.rename(each)
+
+
+def resume_through(node, directory, stand_ins, *options):
+    """Resumes a backup of `node` with these as its endpoints."""
+    with Follower(directory, [node]) as follower:
+        follower.stop()
+    last = write(node, "a", "while it was down")
+    endpoints = [types.SimpleNamespace(host="127.0.0.1", http_port=each.port) for each in stand_ins]
+    with Follower(directory, endpoints, *options) as follower:
+        follower.wait_for(last)
+    check_whole(directory, follower, last)
+    assert len(list(follower.path.glob("*.backup"))) == 1
+
+
+def refusing(*statuses):
+    """For proxy(): gives these statuses to the first requests for changes."""
+    left = list(statuses)
+
+    def before(request):
+        is_refused = bool(left) and request.path.startswith("/v1/cluster/history")
+        if is_refused:
+            request.answer(left.pop(0), {"detail": "Refused."})
+        return is_refused
+    return before
+
+
+def test_a_node_that_has_the_history_is_used(make_cluster, directory):
+    node = make_cluster(1, etcd=True).nodes[0]
+    with proxy(node, refusing(*[410] * 1000)) as without, proxy(node, refusing(503)) as starting:
+        resume_through(node, directory, [without, starting], "--timeout", "5m")
+
+
+@harness.long
+def test_an_outage_of_all_nodes_starts_the_wait_for_the_history_again(make_cluster, directory):
+    node = make_cluster(1, etcd=True).nodes[0]
+    with proxy(node, refusing(410, 503, 503, 410)) as first, StandIn(lambda request: request.answer(503, {})) as down:
+        resume_through(node, directory, [first, down], "--timeout", "2s")
+
+
 def test_invalid_options(directory):
+    without_unit = run("backup", "--follow", directory, "--keep", "7")
+    assert without_unit.returncode == 2 and "7d" in without_unit.stderr and "7s" not in without_unit.stderr, without_unit
     refused(run("backup", directory, "--keep", "7d"), "--follow")
     refused(run("backup", "--follow", directory, "--keep", "long"), "not a duration")
     refused(run("backup", "--follow", directory, "--consistency", "local"), "--follow")

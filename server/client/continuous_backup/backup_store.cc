@@ -104,9 +104,12 @@ std::string BackupStore::write(const server::v1::HistoryPart& part) {
     }
     const raft::IoResult<void> written = raft::write_file_atomically(
         raft::posix_file_system(), directory_.path(), file.name(), server::encode_changes(part));
+    if (!written) {
+        ::unlink((directory_.path_of(file) + ".tmp").c_str());  // it would keep the disk full
+        return directory_.path_of(file) + ": " + written.error().message();
+    }
     directory_.accept(file);
-    return written ? directory_.list()
-                   : directory_.path_of(file) + ": " + written.error().message();
+    return directory_.list();
 }
 
 std::string BackupStore::remove(const std::vector<BackupFile>& files) {

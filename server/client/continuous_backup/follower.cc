@@ -13,8 +13,8 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/duration.h"
+#include "server/base/moment.h"
 #include "server/base/printable.h"
-#include "server/base/rfc3339.h"
 #include "server/client/backup.h"
 #include "server/client/continuous_backup/backup_store.h"
 #include "server/client/output.h"
@@ -89,6 +89,10 @@ class BackupFollower {
 std::string BackupFollower::run() {
     constexpr std::chrono::seconds poll_interval{1};
     error_ = store_.open();
+    if (const std::optional<server::BackupRange> range = store_.newest_range()) {
+        complain(fmt::format("the backup resumes after {} (index {})",
+                             server::local_time_text(range->last_ns), range->last_index()));
+    }
     while (error_.empty() && !endpoints_.stop().stop_requested()) {
         if (!step() && error_.empty()) {
             endpoints_.pause(poll_interval);
@@ -154,12 +158,11 @@ BackupAttempt BackupFollower::ask_each_node(const Ask& ask) {
         endpoints_.begin();
         endpoints_.next(ignored);
     }
-    if (is_gone) {
-        const Clock::time_point since = gone_since_.value_or(Clock::now());
-        gone_since_ = since;
-        if (all.kind == Kind::refused || Clock::now() - since >= options_.timeout) {
-            all.kind = Kind::gone;
-        }
+    // After an outage of all nodes, the one with the history gets its whole time again.
+    const Clock::time_point since = gone_since_.value_or(Clock::now());
+    gone_since_ = is_gone ? std::optional(since) : std::nullopt;
+    if (is_gone && (all.kind == Kind::refused || Clock::now() - since >= options_.timeout)) {
+        all.kind = Kind::gone;
     }
     return all;
 }
@@ -260,8 +263,8 @@ BackupAttempt BackupFollower::start_range(const std::optional<server::BackupRang
         complain(fmt::format(
             "warning: the backup has a hole after {} (index {}), because no node has those changes "
             "any more; it continues at {} (index {})",
-            server::rfc3339_text(before->last_ns), before->last_index(),
-            server::rfc3339_text(unsaved_base_->time_ns), unsaved_base_->last.index));
+            server::local_time_text(before->last_ns), before->last_index(),
+            server::local_time_text(unsaved_base_->time_ns), unsaved_base_->last.index));
     }
     save_base();
     return attempt;
@@ -333,6 +336,7 @@ int follow_backup(const Options& options, const Endpoints& endpoints) {
     ::sigaddset(&signals, SIGINT);
     ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);
     std::signal(SIGPIPE, SIG_IGN);  // the backup outlives the reader of its messages
+    std::signal(SIGXFSZ, SIG_IGN);  // a limit on the size of files then gets an error message
     std::stop_source stop;
     const std::jthread waiting([&](const std::stop_token& is_over) {
         const timespec interval{.tv_sec = 0, .tv_nsec = 200 * server::ns_per_ms};
