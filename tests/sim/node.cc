@@ -163,7 +163,7 @@ raft::CoreOptions SimNode::core_options() const {
 // Some founders begin with an older program and are upgraded with their first restart.
 fsm::Version SimNode::supported_version() const {
     Random random = random_of_program_;
-    if (starts_ > 1 || identity_.joined || !random.chance(3000)) {
+    if (starts_ > 1 || identity_.joined || world_.swarm.forgets || !random.chance(3000)) {
         return fsm::latest_version;
     }
     static const std::vector<fsm::Version> older{1,
@@ -385,6 +385,7 @@ void SimNode::build(server::StoredData data) {
     replica_ = std::make_unique<server::Replica>(
         raft::Core(core_options(), std::move(data.log.start)), std::move(data.state), *storage_,
         *transport_, *runner_, replica_options(), view_, *this, [this] { request_turn(); });
+    forget_check_.on_start();
     applied_index_ = replica_->state_machine().applied_index();
     replica_->add_channel(*this);
     if (!mischief_) {
@@ -445,6 +446,7 @@ void SimNode::stop() {
 void SimNode::end_process() {
     ++generation_;
     world_.observer.on_stop(id_);
+    forget_check_.on_stop();
     paused_ = false;
     dying_ = false;
     deferred_.clear();
@@ -483,7 +485,10 @@ bool SimNode::submit(server::AnyRequest request) {
     if (!is_running()) {
         return false;
     }
-    run([this, sent = std::move(request)] { replica_->submit(sent, *this); });
+    run([this, sent = std::move(request)] {
+        forget_check_.on_request(sent, replica_->state_machine().applied_index());
+        replica_->submit(sent, *this);
+    });
     return true;
 }
 
@@ -504,6 +509,7 @@ void SimNode::on_closed(ConnectionId connection) {
 }
 
 void SimNode::finished(std::shared_ptr<server::Request> request) {
+    forget_check_.on_answer(*request);
     answers_.emplace_back([answered = std::move(request)] {
         if (const auto done = std::exchange(answered->on_done, nullptr)) {
             done();

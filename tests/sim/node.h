@@ -18,6 +18,7 @@
 #include "server/node/replica.h"
 #include "server/node/stored_data.h"
 #include "tests/sim/disk.h"
+#include "tests/sim/forget_check.h"
 #include "tests/sim/network.h"
 #include "tests/sim/observer.h"
 #include "tests/sim/transport.h"
@@ -76,6 +77,7 @@ class SimNode final : public Host,
     std::uint64_t disk_id() const { return identity_.disk_id; }
     const server::Replica& replica() const { return *replica_; }
     const server::NodeView& view() const { return view_; }
+    const ForgetCheck& forget_check() const { return forget_check_; }
     // Whether this process has installed a snapshot instead of applying the entry after that one.
     bool has_skipped(fsm::Index index) const {
         return std::ranges::any_of(skipped_, [index](const auto& range) {
@@ -214,6 +216,7 @@ class SimNode final : public Host,
     std::deque<HistoryJob> history_jobs_;  // the first one is running
     fsm::Index applied_index_ = 0;
     std::vector<std::pair<fsm::Index, fsm::Index>> skipped_;
+    ForgetCheck forget_check_{world_.observer.reference(), world_.trace};
 
     server::NodeView view_;
     std::unique_ptr<SimStorage> storage_;

@@ -88,7 +88,7 @@ void Reference::append(const raft::Entry& entry, std::int64_t now_ns, raft::Term
     check_limits(limits_before, data_bytes_before);
     committed.time_ns = model_.time_ns;
     committed.data_bytes_max = model_.limits.data_bytes_max;
-    committed.forgot_versions = model_.forgotten_versions > 0;
+    committed.forgot_versions = has_model_of_versions() && model_.forgotten_versions > 0;
     if (version_before == fsm::limits_version - 1 && machine_.version() >= fsm::limits_version) {
         trace_.sometimes("upgraded to a version with limits");
     }
@@ -150,8 +150,9 @@ void Reference::check_against_model(const raft::Entry& entry, const fsm::Output&
     require(texts(events) == model_.events, "entry ", entry.index, " has other events");
     check_against_etcd_model(etcd, output, events);
     for (const fsm::Event& event : events) {
-        require(texts(machine_.versions(event.name)) == model_.versions(event.name), event.name,
-                " has another history at ", entry.index);
+        require(!has_model_of_versions() ||
+                    texts(machine_.versions(event.name)) == model_.versions(event.name),
+                event.name, " has another history at ", entry.index);
     }
     if (output.kind == fsm::Output::Kind::transaction && output.status == fsm::Status::ok) {
         trace_.sometimes(events.size() > 1 ? "several names changed at once" : "transaction");
@@ -222,11 +223,12 @@ void Reference::check_limits(const fsm::Limits& limits, std::uint64_t data_bytes
     }
     require(model_.usage("").bytes <= std::max(data_bytes, limits.data_bytes_max), "entry ", index,
             " grows the data beyond the limit");
-    require(machine_.history_bytes() == model_.past.bytes(), "the earlier versions at ", index,
-            " take ", machine_.history_bytes(), " bytes instead of ", model_.past.bytes());
+    require(!has_model_of_versions() || machine_.history_bytes() == model_.past.bytes(),
+            "the earlier versions at ", index, " take ", machine_.history_bytes(),
+            " bytes instead of ", model_.past.bytes());
     require(machine_.kept().outcomes().size() == model_.results.size(),
             "another number of idempotency results at ", index);
-    if (model_.forgotten_versions > 0) {
+    if (has_model_of_versions() && model_.forgotten_versions > 0) {
         trace_.sometimes("versions forgotten");
         for (const auto& [name, versions] : versions_) {
             require(fsm::test::texts(machine_.versions(name)) == model_.versions(name), name,
@@ -273,6 +275,9 @@ void Reference::take_command(const raft::Entry& entry, const fsm::Output& output
             "a command that can't be read was committed at ", entry.index);
     if (command.has_tokens() && output.status == fsm::Status::ok) {
         take_tokens(command.tokens(), entry);
+    }
+    if (command.has_forget() && output.status == fsm::Status::ok) {
+        forgotten_.emplace(entry.index, std::max(forgotten_at(entry.index), command.forget()));
     }
     if (command.has_value()) {
         check_access(command, entry, output);

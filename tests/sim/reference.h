@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <iterator>
 #include <map>
 #include <optional>
 #include <span>
@@ -75,6 +76,10 @@ class Reference {
     const fsm::Value* value_at(const std::string& name, raft::Index index) const;
     std::vector<std::string> names_at(const std::string& prefix, raft::Index index) const;
     fsm::Usage usage_at(const std::string& prefix, raft::Index index) const;
+    // The last entry that the commands up to `index` have forgotten; 0: none.
+    raft::Index forgotten_at(raft::Index index) const {
+        return std::prev(forgotten_.upper_bound(index))->second;
+    }
     // Status::ok, unauthorized or forbidden.
     fsm::Status access_at(const server::v1::Command& command, raft::Index index) const;
     const std::vector<fsm::Event>& events() const { return events_; }
@@ -125,6 +130,8 @@ class Reference {
                                   const fsm::Output& output, const std::vector<fsm::Event>& events);
     fsm::test::Circumstances circumstances_of(std::string_view command,
                                               const fsm::Output& output) const;
+    // The model has no command to forget, so its earlier versions are right only up to the first.
+    bool has_model_of_versions() const { return machine_.forgotten_index() == 0; }
     // The arguments are from before the entry.
     void check_limits(const fsm::Limits& limits, std::uint64_t data_bytes);
     void take_command(const raft::Entry& entry, const fsm::Output& output);
@@ -148,6 +155,7 @@ class Reference {
     std::map<fsm::TokenId, Right> rights_;
     raft::Index first_token_at_ = UINT64_MAX;
     std::map<raft::Index, std::uint64_t> digests_;
+    std::map<raft::Index, raft::Index> forgotten_ = {{0, 0}};  // by the entry of the command
     std::map<std::uint64_t, std::size_t> times_committed_;
     std::map<std::uint64_t, std::size_t> times_done_;
     std::map<std::uint64_t, std::int64_t> asked_ns_;

@@ -51,6 +51,7 @@ void lease_trouble(Swarm& swarm) {
     swarm.take_snapshot_every_ns = 0;
     swarm.ttl_of_10000 = 0;
     // Hardly anything is written, or the log of who was cut off is too old for a vote.
+    swarm.uses_history = swarm.forgets = false;
     swarm.clients = 2;
     swarm.think_ns = 50 * ms;
     for (int* weight :
@@ -78,6 +79,7 @@ void little_room(Swarm& swarm) {
     swarm.grant_bytes = 300;
     swarm.versions_bytes = 3000;
     swarm.outcomes = 10;
+    swarm.uses_history = swarm.forgets = false;
 }
 
 std::string first_violation(const Overrides& overrides, std::uint64_t seeds) {
@@ -140,12 +142,22 @@ TEST_CASE("sim: drawing in one stream doesn't shift another") {
     CHECK(random.stream("a").next() != random.stream("b").next());
 }
 
-TEST_CASE("sim: fixed seeds pass") {
+TEST_CASE("sim: fixed seeds pass, and use the history in every way") {
+    std::map<std::string, std::uint64_t> seen;
     for (std::uint64_t seed = 1; seed <= 50; ++seed) {
-        const Report report = run(seed);
+        Report report = run(seed);
         CAPTURE(seed);
         CHECK(report.violation == "");
         CHECK(report.operations > 0);
+        seen.merge(report.counters);
+    }
+    for (const std::string what :
+         {"changes listed from the disk", "changes listed over several pages", "changes gone",
+          "folder reverted", "revert left a value out", "restored across a failover",
+          "forgotten past refused", "read at the forgotten moment",
+          "forget checked on a node that was down"}) {
+        CAPTURE(what);
+        CHECK(seen.contains(what));
     }
 }
 

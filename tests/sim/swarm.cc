@@ -64,6 +64,8 @@ void draw_history(Swarm& swarm, Random random) {
     swarm.history_disk_bytes = random.chance(3000) ? 100U << 10 : 1U << 20;
     swarm.history_file_bytes = random.chance(5000) ? 4U << 10 : 64U << 10;
     swarm.history_backlog_bytes = random.chance(2000) ? 1000 : swarm.history_backlog_bytes;
+    swarm.uses_history = random.chance(6000);
+    swarm.forgets = swarm.uses_history && random.chance(5000);
 }
 
 void draw_network(Swarm& swarm, Random random) {

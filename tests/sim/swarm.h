@@ -108,6 +108,8 @@ struct Swarm {
     std::int64_t transfer_every_ns = 0;
     std::int64_t take_snapshot_every_ns = 0;
     std::int64_t tokens_every_ns = 0;  // changes of access tokens; 0: authentication is off
+    bool uses_history = false;         // see history_client.h
+    bool forgets = false;              // then no node begins with an older program
 
     // Each start of a node draws its limits between half of these and twice as much; 0: default.
     std::uint64_t data_bytes = 0;

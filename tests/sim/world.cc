@@ -37,6 +37,7 @@ World::World(std::uint64_t seed, const Overrides& overrides)
       administrator_(surroundings(), nodes_),
       clients_(surroundings(), nodes_, administrator_),
       watchers_(surroundings(), nodes_),
+      history_client_(surroundings(), nodes_),
       faults_(surroundings(), nodes_, *this) {
     observer_.reference().set_drift(swarm_.drift_per_mille);
 }
@@ -70,6 +71,7 @@ void World::run() {
     administrator_.start();
     clients_.start();
     watchers_.start();
+    history_client_.start();
     faults_.start();
     run_until(swarm_.faults_until_ns);
     trace_.note(0, "faults stop");
@@ -82,6 +84,7 @@ void World::run() {
     administrator_.finish();
     clients_.finish();
     watchers_.finish();
+    history_client_.finish();
     std::string unrest;
     do {
         require(queue_.now_ns() < deadline_ns, "it does not come to rest: ", unrest);

@@ -14,6 +14,7 @@
 #include "tests/sim/administrator.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/faults.h"
+#include "tests/sim/history_client.h"
 #include "tests/sim/judge.h"
 #include "tests/sim/watchers.h"
 
@@ -88,6 +89,7 @@ class World final : public BatchListener {
     Administrator administrator_;
     Clients clients_;
     Watchers watchers_;
+    HistoryClient history_client_;
     Faults faults_;
 };
 
