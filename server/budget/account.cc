@@ -88,8 +88,11 @@ bool Account::is_within(Use use, std::size_t held_bytes, std::size_t bytes) cons
             return fits_pool(use, held_bytes, bytes);
         case Use::request:
             return fits_own_cap(limits.request_bytes_max) && fits_pool(use, held_bytes, bytes);
-        case Use::write:  // its request has to finish, however full the pool is
-            return fits_own_cap(limits.write_bytes_max);
+        case Use::write:
+            // Its request has to finish, however full the pool is. One write can be larger than the
+            // cap and wait long at the leader, so one account alone never keeps another out.
+            return fits_own_cap(limits.write_bytes_max) ||
+                   (balance.of(use) == 0 && pool->writing_accounts <= 1);
         case Use::response:
             return (all.of(use) <= held_bytes ||
                     fits_cap(balance.buffered(), all.buffered(), limits.buffered_bytes_max)) &&

@@ -64,8 +64,9 @@ class Balance {
     std::size_t buffered() const { return of(Use::request) + of(Use::write) + of(Use::response); }
     std::size_t total() const { return lasting() + transient(); }
 
-    void change(Use use, std::size_t from_bytes, std::size_t to_bytes) {
-        bytes_[static_cast<std::size_t>(use)] += to_bytes - from_bytes;
+    // Returns what the use has now.
+    std::size_t change(Use use, std::size_t from_bytes, std::size_t to_bytes) {
+        return bytes_[static_cast<std::size_t>(use)] += to_bytes - from_bytes;
     }
 
  private:
@@ -83,6 +84,7 @@ struct PoolState {
     std::atomic<std::size_t> freed_bytes{0};
     // What light accounts wait for. The others leave it free.
     std::atomic<std::size_t> wanted_bytes{0};
+    std::atomic<int> writing_accounts{0};  // that have a charge for Use::write
     // These grow whenever a charge finds no room, and when a light account has waited for long.
     std::atomic<std::uint64_t> denials{0};
     std::atomic<std::uint64_t> urgent_denials{0};
@@ -110,6 +112,14 @@ class Account {
     bool allows(Use use, std::size_t held_bytes, std::size_t bytes) const;
     // Whether it has more than its share, so that it should take nothing more for this use.
     bool is_over(Use use) const;
+    // Counts the change of a charge here and in the pool.
+    void change(Use use, std::size_t from_bytes, std::size_t to_bytes) {
+        const std::size_t now_bytes = balance.change(use, from_bytes, to_bytes);
+        pool->balance.change(use, from_bytes, to_bytes);
+        if (use == Use::write) {
+            pool->writing_accounts += int{now_bytes != 0} - int{now_bytes + from_bytes != to_bytes};
+        }
+    }
     bool is_light() const { return balance.transient() <= pool->limits.bytes_max / 16; }
 
     const User user;

@@ -49,9 +49,7 @@ class Charge {
     // Has this much from now on in any case: for less, or for memory that exists already.
     void set(std::size_t bytes) {
         if (bytes != bytes_) {
-            account_->balance.change(use_, bytes_, bytes);
-            account_->pool->balance.change(use_, bytes_, bytes);
-            bytes_ = bytes;
+            account_->change(use_, std::exchange(bytes_, bytes), bytes);
         }
     }
 

@@ -101,6 +101,18 @@ TEST_CASE("budget: watches leave room for their user's connections, and both for
     CHECK(pool.account_of(1)->allows(Use::response, 0, 16'000));
 }
 
+TEST_CASE("budget: one account's write above the cap doesn't keep the others from writing") {
+    Pool pool({.bytes_max = 80'000});
+    Charge heavy = held_charge(pool, 1, Use::write, 30'000);
+    CHECK_FALSE(pool.account_of(1)->allows(Use::write, 0, 100));
+    Charge light(Use::write, pool.account_of(2));
+    CHECK(light.try_set(30'000));
+    CHECK_FALSE(pool.account_of(2)->allows(Use::write, 0, 100));
+    CHECK_FALSE(pool.account_of(3)->allows(Use::write, 0, 100));
+    light.set(0);
+    CHECK(pool.account_of(3)->allows(Use::write, 0, 100));
+}
+
 TEST_CASE("budget: an option caps its use, but the only charge may have any size") {
     const PoolLimits limits{.buffered_bytes_max = 24'000,
                             .request_bytes_max = 8000,
@@ -117,7 +129,7 @@ TEST_CASE("budget: an option caps its use, but the only charge may have any size
         Charge only(use, pool.account_of(1));
         CHECK(only.try_set(100'000));
         CHECK(only.try_set(200'000));
-        CHECK_FALSE(pool.account_of(2)->allows(use, 0, 100));
+        CHECK(pool.account_of(2)->allows(use, 0, 100) == (use == Use::write));
         CHECK(only.try_set(150'000));
     }
 }
@@ -230,6 +242,7 @@ TEST_CASE("charge queue: a write with a large body doesn't wait behind all small
     bench.filler.set(0);
     const Charge body = held_charge(bench.pool, 1, Use::request, 500);
     Charge other = held_charge(bench.pool, 2, Use::write, 10);
+    const Charge third = held_charge(bench.pool, 4, Use::write, 1);
     Charge busy = held_charge(bench.pool, 2, Use::write, 200);
     for (const User user : {User{2}, User{1}}) {
         WaitingCharge& charge =
