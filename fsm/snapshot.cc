@@ -212,13 +212,8 @@ void SnapshotLoader::on_tag() {
     if (may_have_extras && extras_.empty() && record_[0] == snapshot::extras_tag) {
         return expect(snapshot::extras_head_bytes - 1, &SnapshotLoader::on_extras_head);
     }
-    const bool is_between_events =
-        expected == snapshot::event_tag && extras_.empty() && fields_record_.empty();
-    if (is_between_events && record_[0] == snapshot::overdue_tag &&
-        header_.version >= history_version) {
-        return expect(snapshot::overdue_bytes - 1, &SnapshotLoader::on_overdue);
-    }
-    if (is_between_events && record_[0] == snapshot::oldest_tag) {
+    if (expected == snapshot::event_tag && extras_.empty() && fields_record_.empty() &&
+        record_[0] == snapshot::oldest_tag) {
         return expect(snapshot::oldest_bytes - 1, &SnapshotLoader::on_oldest);
     }
     if (record_[0] != expected) {
@@ -442,16 +437,6 @@ void SnapshotLoader::on_event() {
     if (!is_name(event.name) || !machine_.history_.restore(std::move(event), event_.overdue_ns)) {
         return fail("an event with an invalid name, out of order, or too many events");
     }
-    wait_for_tag();
-}
-
-void SnapshotLoader::on_overdue() {
-    const auto [index, time_ns] = snapshot::decode_overdue(record_);
-    if (index >= header_.applied_index || time_ns > header_.time_ns ||
-        !machine_.history_.restore_overdue(index, time_ns)) {
-        return fail("invalid entry with overdue values");
-    }
-    digest_.add(record_);
     wait_for_tag();
 }
 

@@ -65,7 +65,6 @@ class SnapshotLoader {
     void on_tokens();
     void on_event_head();
     void on_event();
-    void on_overdue();
     void on_oldest();
     void on_footer();
     void on_excess();

@@ -209,10 +209,6 @@ void append_event(const Event& event, std::int64_t overdue_ns, std::string& out)
     out += event.name;
 }
 
-void append_overdue(const Overdue& overdue, std::string& out) {
-    append<1, 8, 8>(out, overdue_tag, overdue.index, overdue.time_ns);
-}
-
 void append_oldest(const Cursor& place, std::string& out) {
     append<1, 8, 4>(out, oldest_tag, place.index, place.position);
 }
@@ -329,11 +325,6 @@ EventHead decode_event_head(std::string_view bytes) {
             .name_bytes = fields.next(2),
             .value = next_value(),
             .prev_value = next_value()};
-}
-
-Overdue decode_overdue(std::string_view bytes) {
-    Fields fields(bytes.substr(1));
-    return {.index = fields.next(8), .time_ns = fields.next_signed()};
 }
 
 Cursor decode_oldest(std::string_view bytes) {

@@ -21,8 +21,6 @@
 //   tokens   't' bytes:4 bytes[]
 //   event    'h' kind:1 at_index:8 at_position:4 overdue_ns:8 name_bytes:2 bytes:4 index:8
 //            deadline_ns:8 prev_bytes:4 prev_index:8 prev_deadline_ns:8 name[] bytes[] prev_bytes[]
-//   overdue  'd' index:8 overdue_ns:8   from version 13, in order among the events: an entry that
-//            left overdue values, and has no event here to say so
 //   oldest   'o' index:8 position:4   the place from which the events are complete
 //   footer   'e' values:8 outcomes:8 digest:8
 //
@@ -108,7 +106,6 @@ constexpr char value_tag = 'v';
 constexpr char outcome_tag = 'k';
 constexpr char tokens_tag = 't';
 constexpr char event_tag = 'h';
-constexpr char overdue_tag = 'd';
 constexpr char oldest_tag = 'o';
 constexpr char footer_tag = 'e';
 
@@ -124,14 +121,8 @@ constexpr std::size_t value_head_bytes = 23;
 constexpr std::size_t outcome_head_bytes = 57;
 constexpr std::size_t tokens_head_bytes = 5;
 constexpr std::size_t event_head_bytes = 64;
-constexpr std::size_t overdue_bytes = 17;
 constexpr std::size_t oldest_bytes = 13;
 constexpr std::size_t footer_bytes = 25;
-
-struct Overdue {
-    Index index = 0;
-    std::int64_t time_ns = 0;
-};
 
 struct Header {
     Index applied_index = 0;
@@ -241,7 +232,6 @@ void append_outcome_head(Index entry_index, const KeptOutcome& outcome, std::str
 void append_tokens_head(std::size_t bytes, std::string& out);
 // All of the record but the bytes of its values.
 void append_event(const Event& event, std::int64_t overdue_ns, std::string& out);
-void append_overdue(const Overdue& overdue, std::string& out);
 void append_oldest(const Cursor& place, std::string& out);
 void append_footer(const Footer& footer, std::string& out);
 
@@ -258,7 +248,6 @@ ValueHead decode_value_head(std::string_view bytes);
 OutcomeHead decode_outcome_head(std::string_view bytes);
 std::size_t decode_tokens_head(std::string_view bytes);
 EventHead decode_event_head(std::string_view bytes);
-Overdue decode_overdue(std::string_view bytes);
 Cursor decode_oldest(std::string_view bytes);
 Footer decode_footer(std::string_view bytes);
 
