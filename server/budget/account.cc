@@ -52,10 +52,12 @@ bool Account::allows(Use use, std::size_t held_bytes, std::size_t bytes) const {
            is_within(use, held_bytes, bytes);
 }
 
-// The limit for connections bounds what all such accounts have together.
+// The limit for connections bounds what all such accounts have together. Requests don't count: a
+// call is what gives their memory back.
 bool Account::is_nearly_idle(std::size_t more_bytes) const {
-    return is_light() && balance.of(Use::call) + more_bytes <=
-                             std::min(4 * call_charge_bytes, pool->limits.bytes_max / 2048);
+    const std::size_t bytes_max = pool->limits.bytes_max;
+    return balance.of(Use::response) + balance.of(Use::events) <= bytes_max / 16 &&
+           balance.of(Use::call) + more_bytes <= std::min(4 * call_charge_bytes, bytes_max / 2048);
 }
 
 bool Account::is_over(Use use) const {
@@ -111,8 +113,9 @@ bool Account::fits_pool(Use use, std::size_t held_bytes, std::size_t bytes) cons
     };
     const std::size_t own_bytes = balance.of(use) > held_bytes ? counted(balance) : 0;
     const std::size_t reserved_bytes = is_light() ? 0 : pool->wanted_bytes.load();
+    // Only an account's first charge can be larger than its share.
     return is_fair_share(own_bytes, counted(pool->balance) + reserved_bytes,
-                         std::min(bytes, bytes_max / 4), bytes_max,
+                         own_bytes == 0 ? std::min(bytes, bytes_max / 4) : bytes, bytes_max,
                          use == Use::call ? urgent_factor : patient_factor);
 }
 

@@ -134,6 +134,22 @@ TEST_CASE("budget: an option caps its use, but the only charge may have any size
     }
 }
 
+TEST_CASE("budget: a second huge response of an account leaves the others their room") {
+    Pool pool({.bytes_max = 64'000});
+    const Charge first = held_charge(pool, 1, Use::response, 30'000);
+    CHECK_FALSE(pool.account_of(1)->allows(Use::response, 0, 30'000));
+    CHECK(pool.account_of(1)->allows(Use::response, 0, 20'000));
+}
+
+TEST_CASE("budget: a large request that has arrived gets its call in an overdrawn pool") {
+    Pool pool({.bytes_max = 44 << 20});
+    const Charge request = held_charge(pool, 2, Use::request, 3 << 20);
+    const Charge heavy = held_charge(pool, 1, Use::response, 60 << 20);
+    CHECK(pool.account_of(2)->allows(Use::call, 0, call_charge_bytes));
+    CHECK_FALSE(pool.account_of(2)->is_over(Use::call));
+    CHECK_FALSE(pool.account_of(1)->allows(Use::call, 0, call_charge_bytes));
+}
+
 TEST_CASE("budget: light users go on with calls while another has overdrawn the pool") {
     Pool pool({.bytes_max = 64'000});
     const Charge heavy = held_charge(pool, 1, Use::response, 66'000);
