@@ -31,10 +31,13 @@ void LogRoom::start_turn(std::int64_t now_ns, std::size_t excess_bytes) {
             tightest_ = told.room;
         }
     }
-    const bool has_plenty = tightest_.free_bytes > tightest_.bytes_max / 5;
-    if (!is_pacing_ || (has_plenty && now_ns - period_began_ns_ >= period_ns)) {
+    has_plenty_ = tightest_.free_bytes > tightest_.bytes_max / 5;
+    if (!is_pacing_ || (has_plenty_ && now_ns - period_began_ns_ >= period_ns)) {
         period_began_ns_ = now_ns;
         taken_bytes_.clear();
+    }
+    if (!is_pacing_) {
+        paced_bytes_.clear();
     }
 }
 
@@ -72,13 +75,15 @@ bool LogRoom::has_part_for(const Writer& writer, std::string_view command) const
     const std::size_t reserved_bytes = stores ? tightest_.bytes_max / 32 : 0;
     const auto taken = taken_bytes_.find({writer, stores});
     return bytes + reserved_bytes <= tightest_.free_bytes &&
-           (taken == taken_bytes_.end() || taken->second + bytes <= tightest_.free_bytes / 4);
+           (taken == taken_bytes_.end() || taken->second + bytes <= tightest_.free_bytes / 4 ||
+            (!has_plenty_ && paced_bytes_.at(writer.owner) + bytes <= tightest_.free_bytes));
 }
 
 void LogRoom::take(const Writer& writer, std::string_view command) {
     if (is_pacing_) {
         const std::size_t bytes = command.size() + entry_memory_bytes;
         taken_bytes_[{writer, fsm::needs_room(command)}] += bytes;
+        paced_bytes_[writer.owner] += bytes;
         tightest_.free_bytes -= std::min(tightest_.free_bytes, bytes);
     }
 }

@@ -32,7 +32,8 @@ std::size_t log_memory_bytes(const raft::Log& log, raft::Index after = 0,
 
 class LogRoom {
  public:
-    // Users get a new part of the room this often, until only a fifth of the limit is left.
+    // Users get a new part of the room this often, until only a fifth of the limit is left. That is
+    // for those who have taken less than it since the log got tight.
     static constexpr std::int64_t period_ns = 1'000'000'000;
     // One member slows the writers of the others for at most this long at a time.
     static constexpr std::int64_t patience_ns = 30'000'000'000;
@@ -80,12 +81,14 @@ class LogRoom {
     std::int64_t told_ns_ = 0;
     std::map<raft::NodeId, Told> tight_members_;
     bool is_pacing_ = false;
+    bool has_plenty_ = true;  // more than a fifth
     bool may_apply_ = true;
     Room tightest_;
     std::int64_t period_began_ns_ = 0;
     // In this period. Commands that store nothing (second: false) count apart, so that deletes and
     // renewals go on.
     std::map<std::pair<Writer, bool>, std::size_t> taken_bytes_;
+    std::map<fsm::TokenId, std::size_t> paced_bytes_;  // by owner, since the log got tight
 };
 
 }  // namespace cairn::server

@@ -78,6 +78,29 @@ TEST_CASE("log room: a slow snapshot on any member slows the heavy writer, not a
     CHECK(group.leader()->core().commit_index() > 100);
 }
 
+TEST_CASE("log room: the last fifth is for the users who didn't fill the rest") {
+    Loaded group;
+    LogRoom room(group.leader()->core(), group.leader()->transport, bytes_max);
+    const std::string command = set_command("a", std::string(value_bytes, 'x'));
+    std::size_t used_bytes = bytes_max / 2;
+    std::int64_t now_ns = 0;
+    const auto writes_in_next_period = [&](fsm::TokenId owner) {
+        room.start_turn(now_ns += LogRoom::period_ns, used_bytes);
+        int count = 0;
+        for (; room.admits({owner, true}, command); ++count) {
+            room.take({owner, true}, command);
+            used_bytes += command.size() + entry_memory_bytes;
+        }
+        return count;
+    };
+    while (writes_in_next_period(1) > 0) {
+    }
+    CHECK(used_bytes < bytes_max * 85 / 100);
+    CHECK(writes_in_next_period(2) >= 3);
+    CHECK(writes_in_next_period(2) == 0);
+    CHECK(writes_in_next_period(3) >= 1);
+}
+
 TEST_CASE("log room: a member that was away catches up under load, with one snapshot") {
     Loaded group;
     Member& away = group.follower();
