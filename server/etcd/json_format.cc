@@ -157,6 +157,8 @@ Reply format_json_response(const Method& method, std::string_view message, Piece
     options.preserve_proto_field_names = true;
     Reply reply{.message = method.open != nullptr && place.number == 0 ? R"({"result":)" : ""};
     std::string& json = reply.message;
+    // Protobuf doubles the string and fills all of it. Large values need a third more as base64.
+    json.reserve(message.size() + message.size() * 3 / 8 + 256);
     {
         google::protobuf::io::ArrayInputStream input(message.data(),
                                                      static_cast<int>(message.size()));

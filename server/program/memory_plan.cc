@@ -14,7 +14,7 @@ MemoryPlan plan_memory(std::uint64_t memory_bytes) {
                     .transit_bytes = 2 * part_bytes,
                     .range_bytes = 2 * part_bytes,
                     .client_bytes = 12 * mib + memory_bytes / 8,
-                    .holes_bytes = part_bytes};
+                    .holes_bytes = part_bytes / 2};
     // The program and the parts that can't get smaller weigh more on a small machine: this is a
     // third of 256 MiB, and half of 1.5 GiB.
     const std::uint64_t data_bytes = (memory_bytes - std::min(memory_bytes, 96 * mib)) * 8 / 15;
