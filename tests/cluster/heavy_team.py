@@ -295,7 +295,7 @@ class WebSocketLoads:
         return self.team.repeat(self.connect, [commands(*[delete] * 128)], 32, responses=128)
 
     def unread_responses(self, step_bytes=0):
-        return self.team.hold(self.connect, [commands(*[self.READ] * 20)], 50, step_bytes=step_bytes)
+        return self.team.hold(self.connect, [commands(self.READ), commands(*[self.READ] * 20)], 50, step_bytes=step_bytes)
 
     def slow_readers(self):
         return self.unread_responses(STEP_BYTES)
@@ -389,7 +389,8 @@ class EtcdLoads(EtcdStreamLoads):
 
     def transactions(self):
         compare = [{**ALL, "target": "MOD", "result": "GREATER", "mod_revision": 0}]
-        reads = [{"request_range": ALL}, {"request_range": {**self.SORTED, "keys_only": True}}]
+        # A transaction can't return more than the memory for clients.
+        reads = [{"request_range": self.READ}] * 4 + [{"request_range": {**self.SORTED, "keys_only": True}}]
         return self.team.download(self.connect, self.call("Txn", compare=compare, success=reads))
 
     def _unread(self, request, step_bytes=0):

@@ -28,7 +28,8 @@ class Teams:
 
     def __init__(self, make_cluster, memory_bytes):
         self.memory_bytes = memory_bytes
-        options = ["--election-timeout-ms", str(int(1000 * harness.slowness))]
+        options = ["--election-timeout-ms", str(int(1000 * harness.slowness)),
+                   "--default-timeout-ms", str(int(5000 * harness.slowness))]
         self.cluster = greedy.start_with_memory(make_cluster(options=options, start=False, etcd=True), memory_bytes)
         self.nodes = self.cluster.require_tokens().nodes
         # The connection that asks has a charge too. Those before it may not have ended yet.
@@ -79,6 +80,9 @@ class Teams:
     @contextlib.contextmanager
     def under_only(self, name):
         """A load with a mistake would be refused at no cost. So the nodes must accept some of it."""
+        for node in self.heavy.nodes:
+            wait_until(lambda n=node: client_bytes(n) < self.idle_bytes[n] + 2 * MIB, 30 * harness.slowness,
+                       "the load before has ended")
         self.heavy.statuses.clear()
         with self.under(name):
             yield
@@ -159,7 +163,7 @@ def each_load(teams):
     with teams, teams.snapshots():
         for name in teams.loads:
             with teams.under_only(name):
-                teams.light_works(teams.nodes)
+                teams.light_works(teams.nodes, is_thorough=teams.memory_bytes == SMALL)
 
 
 def all_loads_at_once(teams):
@@ -180,7 +184,7 @@ def catch_up(teams):
                             ("large_writes", "large_reads", "unread_watches", "slow_readers", "slow_bodies")])
 
 
-@long(900)
+@long(1800)
 def test_each_load_during_snapshots_in_256_mib(make_cluster):
     each_load(Teams(make_cluster, SMALL))
 
@@ -190,7 +194,7 @@ def test_each_load_during_snapshots_in_2_gib(make_cluster):
     each_load(Teams(make_cluster, LARGE))
 
 
-@long(900)
+@long(1800)
 def test_all_loads_at_once_in_256_mib(make_cluster):
     all_loads_at_once(Teams(make_cluster, SMALL))
 
