@@ -1,4 +1,4 @@
-"""Load for the servers that don't speak HTTP/1.1: etcd's gRPC API and ZooKeeper.
+"""Load that wrk can't make: for etcd's gRPC API and ZooKeeper, and at a fixed rate.
 
 It sends the same names and values as requests.lua does with wrk, and checks every response. h2load can't do either: it
 repeats one body, and counts gRPC errors as successes. Requests are encoded in advance, so that a request costs this
@@ -8,6 +8,7 @@ import collections
 import functools
 import itertools
 import random
+import re
 import select
 import socket
 import struct
@@ -36,6 +37,34 @@ class Connection:
         if not received:
             raise ConnectionError("the server closed the connection")
         self.input += received
+
+
+class Http(Connection):
+    """Writes to Cairn's own API, one at a time."""
+
+    def __init__(self, port, _kind):
+        super().__init__(port)
+        self.began = None
+
+    @staticmethod
+    def encode(_kind, name, value):
+        body = b'{"value":"%s"}' % value
+        return (b"PUT /v1/values/%s HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\n"
+                b"Content-Length: %d\r\n\r\n%s" % (name, len(body), body))
+
+    def send(self, requests):
+        for request in requests:
+            self.began = time.monotonic()
+            self.socket.sendall(request)
+
+    def receive(self):
+        self.read()
+        head, is_whole, body = self.input.partition(b"\r\n\r\n")
+        if not is_whole or len(body) < int(re.search(rb"Content-Length: (\d+)", head)[1]):
+            return []
+        assert head.startswith(b"HTTP/1.1 20"), self.input
+        self.input = b""
+        return [self.began]
 
 
 def varint(number):
@@ -206,6 +235,34 @@ def run(protocol, kind, ports, connections, in_flight, seconds, keys, value_byte
                 unanswered += len(following) - len(ended)
                 by_descriptor[descriptor].send(following)
         duration_us = 1e6 * (time.monotonic() - began)
+    return result_of(opened, latencies, duration_us)
+
+
+def run_at_rate(protocol, ports, connections, per_second, seconds, keys, value_bytes):
+    """Writes at fixed times, each on a connection that is free. A latency counts from the time when the write was due."""
+    requests = itertools.cycle(requests_of(protocol, "put", keys, value_bytes))
+    opened = [protocol(ports[number % len(ports)], "put") for number in range(connections)]
+    free, busy, latencies = list(opened), {}, []
+    began = time.monotonic()
+    due_times = collections.deque(began + number / per_second for number in range(per_second * seconds))
+    while due_times or busy:
+        while due_times and free and due_times[0] <= time.monotonic():
+            connection = free.pop()
+            busy[connection.socket] = connection, due_times.popleft()
+            connection.send([next(requests)])
+        wait = max(due_times[0] - time.monotonic(), 0) if due_times and free else TIMEOUT_SECONDS
+        readable = select.select(list(busy), [], [], wait)[0]
+        assert readable or wait < TIMEOUT_SECONDS, f"no response for {TIMEOUT_SECONDS} s"
+        for connection, due in [busy[one] for one in readable]:
+            if connection.receive():
+                latencies.append(time.monotonic() - due)
+                del busy[connection.socket]
+                free.append(connection)
+            connection.send([])  # what HTTP/2 has to acknowledge
+    return result_of(opened, latencies, 1e6 * (time.monotonic() - began))
+
+
+def result_of(opened, latencies, duration_us):
     for connection in opened:
         connection.socket.close()
     latencies.sort()

@@ -6,14 +6,14 @@ import os
 import random
 import shutil
 import subprocess
+import sys
 import tempfile
 import time
 
-import common  # noqa: F401  makes the modules of tests/cluster available
+import common
 import cluster as harness
 import metrics
 from client import wait_until
-from relay import Relay
 
 
 def call(port, method, path, body=None):
@@ -27,13 +27,24 @@ def call(port, method, path, body=None):
         connection.close()
 
 
+def delayed(ports, delay_ms):
+    """Ports that lead to these with a delay, one way, until this program ends. Without a delay, the same ports."""
+    if not delay_ms:
+        return ports
+    near = [harness.free_port() for _ in ports]
+    command = [sys.executable, os.path.join(common.HERE, "delay.py"), str(delay_ms), *map("{}:{}".format, near, ports)]
+    process = subprocess.Popen(harness.dying_with_parent(command), stdout=subprocess.PIPE)  # pylint: disable=consider-using-with
+    assert process.stdout.readline() == b"ready\n", "the delay didn't start"
+    return near
+
+
 class Cairn:
     def __init__(self, program, options, delay_ms=None, etcd=False):
         self.cluster = harness.Cluster(3, options, etcd)
         for node in self.cluster.nodes:
             node.program = os.path.abspath(program)
-        if delay_ms:
-            Relay(self.cluster).delay_seconds = delay_ms / 1000  # ends with this program
+        ports = delayed([node.raft_port for node in self.cluster.nodes], delay_ms)
+        self.cluster.initial_cluster = ",".join(f"{number}=127.0.0.1:{port}" for number, port in enumerate(ports, 1))
 
     def start(self):
         self.cluster.start()
@@ -96,18 +107,20 @@ class Peer:
 
 
 class Etcd(Peer):
-    def __init__(self, program):
+    def __init__(self, program, delay_ms=None):
         super().__init__()
         self.program = program
+        self.delay_ms = delay_ms
 
     def start(self):
-        peers = [f"http://127.0.0.1:{harness.free_port()}" for _ in range(3)]
+        own_ports = [harness.free_port() for _ in range(3)]
+        peers = [f"http://127.0.0.1:{port}" for port in delayed(own_ports, self.delay_ms)]
         members = ",".join(f"n{i}={peer}" for i, peer in enumerate(peers))
         for i, (port, peer) in enumerate(zip(self.client_ports, peers)):
             client = f"http://127.0.0.1:{port}"
             self.spawn(self.program, "--name", f"n{i}", "--data-dir", os.path.join(self.directory, f"data-{i}"),
                        "--listen-client-urls", client, "--advertise-client-urls", client,
-                       "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+                       "--listen-peer-urls", f"http://127.0.0.1:{own_ports[i]}", "--initial-advertise-peer-urls", peer,
                        "--initial-cluster", members, "--initial-cluster-token", "bench",
                        "--logger", "zap", "--log-level", "error", "--quota-backend-bytes", str(8 << 30))
         for port in self.client_ports:
