@@ -196,8 +196,13 @@ std::string read_identity(FileSystem& files, const std::string& path,
     if (!file) {
         return identity_path + ": " + file.error().message();
     }
+    const IoResult<std::uint64_t> size = (*file)->size();
+    if (!size) {
+        return identity_path + ": " + size.error().message();
+    }
     std::string bytes;
-    if (const IoResult<void> read = (*file)->read_at(0, identity_bytes_max, bytes); !read) {
+    const std::size_t wanted_bytes = std::min<std::uint64_t>(*size, identity_bytes_max);
+    if (const IoResult<void> read = (*file)->read_at(0, wanted_bytes, bytes); !read) {
         return identity_path + ": " + read.error().message();
     }
     std::string error;

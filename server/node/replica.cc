@@ -95,6 +95,9 @@ void Replica::turn() {
     if (apply_began_ns_ != 0) {
         statistics_.apply.observe(clock_.steady_ns() - std::exchange(apply_began_ns_, 0));
     }
+    for (const fsm::Event& event : events_) {
+        statistics_.changed_bytes += event.memory_bytes();
+    }
     history_keeper_.append(reads_.publish(events_, steady_ns_));
     history_keeper_.turn(steady_ns_, node_.core().configuration().inherited_index,
                          storage_.is_full());

@@ -118,7 +118,8 @@ class Replica final : public raft::NodeHandler, public raft::TransportReceiver {
     struct Statistics {
         std::uint64_t leader_changes = 0;
         std::uint64_t applied_entries = 0;
-        raft::DurationHistogram apply;  // of all entries of a turn
+        std::uint64_t changed_bytes = 0;  // fsm::Event::memory_bytes() of all events
+        raft::DurationHistogram apply;    // of all entries of a turn
     };
     const Statistics& statistics() const { return statistics_; }
     ClusterStatus cluster_status() const;

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstddef>
-#include <utility>
 
 #include <spdlog/spdlog.h>
 
@@ -27,8 +26,10 @@ HeapCompactor::HeapCompactor(boost::asio::io_context& context, Replica& replica,
 }
 
 void HeapCompactor::check() {
-    const fsm::Index index = replica_.state_machine().applied_index();
-    if (std::exchange(checked_index_, index) != index) {
+    // jemalloc's statistics are expensive, and the holes grow only by what is replaced or deleted.
+    const std::uint64_t changed_bytes = replica_.statistics().changed_bytes;
+    if (changed_bytes - checked_bytes_ >= holes_bytes_max_ / 8) {
+        checked_bytes_ = changed_bytes;
         const std::uint64_t holes = heap_holes_bytes();
         lasting_holes_bytes_ = std::min(lasting_holes_bytes_, holes);
         if (holes - lasting_holes_bytes_ > holes_bytes_max_) {

@@ -34,7 +34,7 @@ class HeapCompactor {
     Replica& replica_;
     const std::uint64_t holes_bytes_max_;
     std::uint64_t lasting_holes_bytes_ = 0;  // the least since the last pass
-    fsm::Index checked_index_ = 0;
+    std::uint64_t checked_bytes_ = 0;        // Replica::Statistics::changed_bytes
     std::string relocated_up_to_;
 };
 
