@@ -88,12 +88,13 @@ void WriteQueue::on_forward_request(raft::NodeId from, v1::ForwardRequest& reque
     may_hold_peers_writes_ = true;
     write.origin = from;
     write.origin_id = request.id();
-    write.command = std::move(*request.mutable_command());
+    write.of_peer = std::make_unique<Write>();
+    write.of_peer->command = std::move(*request.mutable_command());
     write.held_since_ns = now_ns;
     write.deadline_ns = now_ns + request.timeout_ms() * ns_per_ms;
     if (on_peers_write) {
-        write.request_id = std::move(*request.mutable_request_id());
-        write.trace_id = std::move(*request.mutable_trace_id());
+        write.of_peer->request_id = std::move(*request.mutable_request_id());
+        write.of_peer->trace_id = std::move(*request.mutable_trace_id());
     }
     admit(std::move(write));
 }
@@ -234,7 +235,9 @@ void WriteQueue::propose_chosen() {
             continue;
         }
         write.bytes_held.reset();
-        write.command = {};
+        if (write.of_peer) {
+            std::string().swap(write.of_peer->command);
+        }
         write.started_ns = now_ns_;
         write.index = proposed.first_index + i;
         write.term = proposed.term;
@@ -458,7 +461,7 @@ void WriteQueue::finish(Pending& write, Failure failure, const fsm::Output* outp
         if (on_peers_write) {
             on_peers_write({write.origin, failure, index,
                             write.started_ns == 0 ? 0 : now_ns_ - write.started_ns,
-                            write.request_id, write.trace_id});
+                            write.of_peer->request_id, write.of_peer->trace_id});
         }
         reply_to_peer(write, failure, output, index);
         write.origin = 0;

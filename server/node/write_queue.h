@@ -103,9 +103,7 @@ class WriteQueue {
         AskedPointer<Write> asked;  // of this node's client; null once answered
         raft::NodeId origin = 0;    // or the peer that forwarded it; 0 once answered
         std::uint64_t origin_id = 0;
-        std::string command;  // of a peer, like the next two
-        std::string request_id;
-        std::string trace_id;
+        std::unique_ptr<Write> of_peer;  // instead of the query in `asked`
         std::int64_t deadline_ns = 0;
         std::int64_t held_since_ns = 0;
         std::int64_t started_ns = 0;  // when it was proposed or forwarded; 0: not yet
@@ -122,8 +120,7 @@ class WriteQueue {
         std::int64_t outlived_since_ns = 0;  // when another leader was seen; 0: not yet
 
         bool is_answered() const { return !asked && origin == 0; }
-        const std::string& bytes() const { return asked ? asked->query.command : command; }
-        std::string& bytes() { return asked ? asked->query.command : command; }
+        std::string& bytes() const { return (asked ? asked->query : *of_peer).command; }
     };
 
     // Writes that wait for the same thing. Those of a peer may wait for room for their replies.
