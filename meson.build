@@ -123,6 +123,8 @@ boost_asio = declare_dependency(
     # Plain `new` for operations: jemalloc's aligned_alloc is much slower.
     '-DBOOST_ASIO_DISABLE_STD_ALIGNED_ALLOC',
     '-DBOOST_ASIO_DISABLE_BOOST_ALIGN',
+    # Asio's cache has room for two frames. Searching it costs more than jemalloc's own cache.
+    '-DBOOST_ASIO_DISABLE_AWAITABLE_FRAME_RECYCLING',
   ],
 )
 

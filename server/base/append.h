@@ -30,7 +30,15 @@ inline char* write(std::unsigned_integral auto number, char* out) {
 
 }  // namespace append_detail
 
-// Each part is a text, or an unsigned number to write in decimal. None may point into `out`.
+// Each part is a text, or an unsigned number to write in decimal. `out` has room for them, with 20
+// bytes for a number. Returns the end of what was written.
+template <class... Parts>
+[[gnu::always_inline]] inline char* write_parts(char* out, const Parts&... parts) {
+    ((out = append_detail::write(parts, out)), ...);
+    return out;
+}
+
+// Like write_parts(). No part may point into `out`.
 template <class... Parts>
 [[gnu::always_inline]] inline void append_all(std::string& out, const Parts&... parts) {
     std::array<char, 256> buffer;
@@ -41,9 +49,7 @@ template <class... Parts>
         out.resize(before + bytes_max);
     }
     char* const begin = is_long ? out.data() + before : buffer.data();
-    char* end = begin;
-    ((end = append_detail::write(parts, end)), ...);
-    const auto bytes = static_cast<std::size_t>(end - begin);
+    const auto bytes = static_cast<std::size_t>(write_parts(begin, parts...) - begin);
     if (is_long) {
         out.resize(before + bytes);
     } else {

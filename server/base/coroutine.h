@@ -113,7 +113,8 @@ class Event {
             Stored moved(std::move(*stored));
             stored->~Stored();
             if (action == Action::post) {
-                net::post(executor, std::move(moved));
+                // Without the lambda, Asio would dispatch it again to the handler's own executor.
+                net::post(executor, [call = std::move(moved)]() mutable { std::move(call)(); });
             } else if (action == Action::call) {
                 std::move(moved)();
             }

@@ -53,6 +53,31 @@ bool RequestReader::refuse(HttpProblem problem) {
     return false;
 }
 
+auto RequestReader::receive(std::size_t capacity) {
+    set_deadline();
+    if (body_charge_.bytes() > 0) {
+        connection_.wait_for_client();
+    }
+    return connection_.socket().async_read_some(input_.prepare(capacity - input_.size()), as_value);
+}
+
+bool RequestReader::take_received(
+    const std::tuple<boost::system::error_code, std::size_t>& result) {
+    const auto& [error, bytes] = result;
+    connection_.stop_waiting_for_client();
+    if (has_expired_) {
+        const bool is_head = stage_ == Stage::head;
+        head_ = is_head ? RequestHead() : std::move(head_);
+        return refuse(server::refusal(
+            408, is_head ? "The headers took too long to arrive (--client-timeout-ms)."
+                         : "The body took too long to arrive (--client-timeout-ms)."));
+    }
+    input_.commit(bytes);
+    stage_bytes_ += bytes;
+    gateway_.statistics->received_bytes.add(bytes);
+    return !error;
+}
+
 Awaitable<bool> RequestReader::read_head() {
     stage_ = Stage::idle;
     bool is_open = true;
@@ -62,8 +87,8 @@ Awaitable<bool> RequestReader::read_head() {
             stage_began_ = gateway_.now;
         }
         const bool is_full = input_.size() == input_.capacity();
-        is_open = co_await receive(
-            std::max(small_buffer_bytes_max, is_full ? 2 * input_.size() : input_.capacity()));
+        is_open = take_received(co_await receive(
+            std::max(small_buffer_bytes_max, is_full ? 2 * input_.size() : input_.capacity())));
     }
     stage_ = Stage::none;
     connection_.clear_deadline();
@@ -88,12 +113,13 @@ bool RequestReader::take_head() {
     return used_bytes_ > 0 || refusal_;
 }
 
+bool RequestReader::take_arrived_body() {
+    return !head_.chunked && head_.content_length.value_or(0) <= body_bytes_max_ && take_body();
+}
+
 Awaitable<bool> RequestReader::read_body() {
     if (head_.content_length.value_or(0) > body_bytes_max_) {
         co_return refuse(body_too_large(head_.request, gateway_, body_bytes_max_));
-    }
-    if (!head_.chunked && take_body()) {
-        co_return true;
     }
     const std::string_view rest = received().substr(std::exchange(used_bytes_, 0));
     head_input_ = std::move(input_);
@@ -115,12 +141,13 @@ Awaitable<bool> RequestReader::read_body() {
             continue;
         }
         // The decoder of chunks keeps the body itself, and leaves at most a line in the buffer.
-        is_open = co_await receive(
+        const std::size_t capacity =
             chunks_
                 ? input_.size() + std::clamp(body_charge_.bytes() / 32, small_buffer_bytes_max / 2,
                                              4 * small_buffer_bytes_max)
                 : std::min<std::size_t>(*head_.content_length,
-                                        std::max(small_buffer_bytes_max, body_charge_.bytes())));
+                                        std::max(small_buffer_bytes_max, body_charge_.bytes()));
+        is_open = take_received(co_await receive(capacity));
     }
     stage_ = Stage::none;
     connection_.clear_deadline();
@@ -171,27 +198,6 @@ Awaitable<bool> RequestReader::wait_for_node() {
             no_room("This node has too many large requests (--max-buffered-bytes); retry later."));
     }
     co_return true;
-}
-
-Awaitable<bool> RequestReader::receive(std::size_t capacity) {
-    set_deadline();
-    if (body_charge_.bytes() > 0) {
-        connection_.wait_for_client();
-    }
-    const auto [error, bytes] = co_await connection_.socket().async_read_some(
-        input_.prepare(capacity - input_.size()), as_value);
-    connection_.stop_waiting_for_client();
-    if (has_expired_) {
-        const bool is_head = stage_ == Stage::head;
-        head_ = is_head ? RequestHead() : std::move(head_);
-        co_return refuse(server::refusal(
-            408, is_head ? "The headers took too long to arrive (--client-timeout-ms)."
-                         : "The body took too long to arrive (--client-timeout-ms)."));
-    }
-    input_.commit(bytes);
-    stage_bytes_ += bytes;
-    gateway_.statistics->received_bytes.add(bytes);
-    co_return !error;
 }
 
 Awaitable<bool> RequestReader::send_continue() {

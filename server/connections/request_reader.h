@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <optional>
 #include <string_view>
+#include <tuple>
 
 #include <boost/beast/core/flat_buffer.hpp>
 
@@ -24,7 +25,9 @@ class RequestReader {
     // By default, a body can have any value of the allowed size.
     void set_body_bytes_max(std::size_t bytes) { body_bytes_max_ = bytes; }
     Awaitable<bool> read_head();
-    // Sets the body of head().request. Sends 100 Continue if the client waits for it.
+    // These set the body of head().request. The first is true if there is none, or if all of it
+    // came with the head; otherwise the second reads it, after 100 Continue if the client asked.
+    bool take_arrived_body();
     Awaitable<bool> read_body();
     // Waits until the node can work on the body, which is complete and large. If that fails, the
     // connection can go on.
@@ -68,8 +71,10 @@ class RequestReader {
     // Parses what has arrived; false if it needs more.
     bool take_head();
     bool take_body();
-    // Receives at least one byte, and at most so many that the buffer has `capacity`.
-    Awaitable<bool> receive(std::size_t capacity);
+    // The operation that receives at least one byte, and at most so many that the buffer has
+    // `capacity`. Its result goes to take_received(), which is false if no more will come.
+    auto receive(std::size_t capacity);
+    bool take_received(const std::tuple<boost::system::error_code, std::size_t>& result);
     Awaitable<bool> send_continue();
     Awaitable<bool> wait_for(WaitingCharge& charge, std::size_t bytes);
     std::size_t memory_wanted() const;

@@ -139,10 +139,9 @@ void Http2Stream::submit_json_headers(const nghttp2_data_provider& provider) {
     const std::string status = std::to_string(response.status);
     std::vector fields{header_field(":status", status), header_field("date", http_date()),
                        header_field("content-type", response.content_type)};
-    for (const auto& field : response.head()) {
+    for (const auto& [name, value] : response.headers()) {
         // libnghttp2 copies the name, in lower case.
-        fields.emplace_back(header_field(field.name_string(), field.value())).flags =
-            NGHTTP2_NV_FLAG_NONE;
+        fields.emplace_back(header_field(name, value)).flags = NGHTTP2_NV_FLAG_NONE;
     }
     session_.check(nghttp2_submit_response(session_.http2_.get(), stream_id_, fields.data(),
                                            fields.size(), &provider));

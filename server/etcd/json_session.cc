@@ -187,7 +187,7 @@ Awaitable<JsonRequests> JsonSession::read_requests() {
                                    ? json_body_bytes_max(service.options())
                                    : strangers_request_bytes_max);
     bool is_ready = true;
-    if (head.has_body()) {
+    if (!reader_.take_arrived_body()) {
         is_ready = co_await reader_.read_body();
     }
     exchange_.response.close = !is_ready || !head.keep_alive;

@@ -36,6 +36,14 @@ ExcessConnections::Purpose purpose_of(const ApiRequest& request) {
     return is_administration && is_single ? Purpose::administration : Purpose::refused;
 }
 
+// Whether the caller's token may be newer than this node's state. A health check or a page must not
+// fail because its client happens to have a certificate.
+bool needs_confirmation(const ApiRequest& request) {
+    return request.context.caller.state() == Caller::State::unknown &&
+           (request.route == nullptr || !request.route->is_public || request.is_write ||
+            credentials_of(request.http));
+}
+
 }  // namespace
 
 void HttpSession::start(std::shared_ptr<GatewayState> gateway, ClientSocket socket) {
@@ -85,8 +93,12 @@ Task HttpSession::run(std::shared_ptr<HttpSession> self) {
 
         session.head_.clear();
         append_head(*response, session.head_);
-        bool is_sent =
-            co_await session.write(session.head_, has_body ? response->body : std::string_view());
+        std::string_view head = session.head_;
+        std::string_view body = has_body ? response->body : std::string_view();
+        bool is_sent = session.write_at_once(head, body);
+        if (!is_sent) {
+            is_sent = co_await session.write(head, body);
+        }
         if (is_sent && response->download) {
             is_sent = co_await session.write_download(response->download);
         }
@@ -104,72 +116,74 @@ Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
     const HttpRequest& http = reader_.head().request;
     identify(credentials_of(http));
     ApiRequest request(http, gateway_->options.api, service, context_, socket_.is_secure());
-    std::optional<Problem> surplus =
+    const std::optional<Problem> surplus =
         take_slot(context_, [&request] { return purpose_of(request); });
     bool is_whole = !surplus && may_send_body();
-    if (is_whole && reader_.head().has_body()) {
+    if (is_whole && !reader_.take_arrived_body()) {
         is_whole = co_await reader_.read_body();
         if (!is_whole && !reader_.refusal()) {
             co_return std::nullopt;
         }
     }
     const std::int64_t received_ns = system_clock().steady_ns();
-    HttpResponse response;
-    if (is_whole) {
-        response = co_await handle(request);
-    } else if (surplus) {
-        response = std::move(*surplus);
-    } else if (reader_.refusal()) {
-        response = *reader_.refusal();
-    } else {
-        request.is_write = true;
-        response = refuse_stranger(request);
+    std::optional<HttpResponse> response;
+    if (!is_whole) {
+        response = surplus ? HttpResponse(*surplus) : refuse_body(request);
+    } else if (http.body.size() > small_buffer_bytes_max || needs_confirmation(request)) {
+        response = co_await wait_for_node(request);
+    }
+    context_.waited_ms = static_cast<int>(reader_.waited().count());
+    if (!response) {
+        response = check_request(request);
+    }
+    if (!response) {
+        is_polling_ = request.parameters.known_index.has_value();
+        if (is_polling_) {
+            spawn(gateway_->executor, watch_client(shared_from_this()), "long poll");
+        }
+        response.emplace(co_await request.route->handle(request));
+        if (std::exchange(is_polling_, false)) {
+            socket_.cancel();
+        }
     }
     if (!context_.receipt.is_settled) {
         std::optional<Problem> unaudited =
-            co_await service.settle(context_, request.name, response.status, request.is_write);
+            co_await service.settle(context_, request.name, response->status, request.is_write);
         if (unaudited) {
-            response = std::move(*unaudited);
+            response.emplace(std::move(*unaudited));
         }
     }
-    if (response.status == 101 && reader_.has_more()) {
+    if (response->status == 101 && reader_.has_more()) {
         // Clients must wait for the end of the handshake (RFC 6455 §4.1).
         co_return refuse(refusal(400, "Send no data before the WebSocket handshake is complete."));
     }
-    response.close = !is_whole || !socket_.slot().is_taken() || response.status == 429;
-    complete(request, received_ns, response);
+    response->close = !is_whole || !socket_.slot().is_taken() || response->status == 429;
+    complete(request, received_ns, *response);
     co_return response;
 }
 
-Awaitable<HttpResponse> HttpSession::handle(ApiRequest& request) {
+HttpResponse HttpSession::refuse_body(ApiRequest& request) {
+    if (reader_.refusal()) {
+        return *reader_.refusal();
+    }
+    request.is_write = true;
+    return refuse_stranger(request);
+}
+
+Awaitable<std::optional<HttpResponse>> HttpSession::wait_for_node(const ApiRequest& request) {
     if (request.http.body.size() > small_buffer_bytes_max) {
         const bool has_room = co_await reader_.wait_for_node();
         if (!has_room) {
-            co_return *reader_.refusal();
+            co_return HttpResponse(*reader_.refusal());
         }
     }
-    context_.waited_ms = static_cast<int>(reader_.waited().count());
-    // A health check or a page must not fail because its client happens to have a certificate.
-    const bool is_public = request.route != nullptr && request.route->is_public &&
-                           !request.is_write && !credentials_of(request.http);
-    if (context_.caller.state() == Caller::State::unknown && !is_public) {
+    if (needs_confirmation(request)) {
         std::optional<Problem> problem = co_await request.service.confirm(context_);
         if (problem) {
-            co_return std::move(*problem);
+            co_return HttpResponse(std::move(*problem));
         }
     }
-    if (std::optional<HttpResponse> response = check_request(request)) {
-        co_return std::move(*response);
-    }
-    is_polling_ = request.parameters.known_index.has_value();
-    if (is_polling_) {
-        spawn(gateway_->executor, watch_client(shared_from_this()), "long poll");
-    }
-    HttpResponse response = co_await request.route->handle(request);
-    if (std::exchange(is_polling_, false)) {
-        socket_.cancel();
-    }
-    co_return response;
+    co_return std::nullopt;
 }
 
 // Strangers can't make this node read large bodies.

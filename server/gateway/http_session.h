@@ -28,11 +28,13 @@ class HttpSession : public HttpConnection, public std::enable_shared_from_this<H
     static Task run(std::shared_ptr<HttpSession> self);
     static Task watch_client(std::shared_ptr<HttpSession> self);
 
-    // To a request whose head has come. None if the client is gone before the rest.
+    // Answers a request whose head has come. None if the client is gone before the rest.
     Awaitable<std::optional<HttpResponse>> respond();
     bool may_send_body() const;
-    // Takes a complete request to its route.
-    Awaitable<HttpResponse> handle(ApiRequest& request);
+    HttpResponse refuse_body(ApiRequest& request);
+    // For room to work on a large body, and for the cluster's word on an unknown token. Returns the
+    // response if the request can't go on.
+    Awaitable<std::optional<HttpResponse>> wait_for_node(const ApiRequest& request);
     // Adds what every response has, counts it and logs it.
     void complete(const ApiRequest& request, std::int64_t received_ns, HttpResponse& response);
     // The last response, to a request whose head couldn't be read.

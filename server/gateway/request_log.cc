@@ -23,8 +23,8 @@ void log_request(Connection& connection, const ApiRequest& request, std::int64_t
     GatewayState& gateway = connection.gateway();
     const Context& context = request.context;
     const HttpRequest& http = request.http;
-    gateway.statistics->count_request(request.route_number, context.route,
-                                      method_number(http.method), response.status, duration_ns);
+    gateway.statistics->count_request(request.route_number, context.route, request.method,
+                                      response.status, duration_ns);
     count_problem(gateway, response);
     // Changes of the cluster are always logged.
     const bool is_administration = request.is_write && context.route.starts_with("/v1/cluster/") &&

@@ -1,7 +1,7 @@
 #include "server/gateway/standard_headers.h"
 
 #include <algorithm>
-#include <string>
+#include <array>
 #include <string_view>
 
 #include "server/base/append.h"
@@ -9,10 +9,10 @@
 namespace cairn::server {
 
 void add_node_headers(const NodeView& view, fsm::Index index, HttpResponse& response) {
-    response.add_header("Cairn-Index",
-                        index != 0 ? index : view.applied_index.load(std::memory_order_relaxed));
-    response.add_header("Cairn-Node", view.node);
-    response.add_header("Cairn-Leader", view.leader.load(std::memory_order_relaxed));
+    response.add_lines(
+        "Cairn-Index: ", index != 0 ? index : view.applied_index.load(std::memory_order_relaxed),
+        "\r\nCairn-Node: ", view.node,
+        "\r\nCairn-Leader: ", view.leader.load(std::memory_order_relaxed));
 }
 
 void add_standard_headers(const ApiRequest& request, HttpResponse& response) {
@@ -25,21 +25,23 @@ void add_standard_headers(const ApiRequest& request, HttpResponse& response) {
     if (request.is_read) {
         const Consistency consistency =
             receipt.served ? receipt.served->consistency : request.parameters.read.consistency;
-        response.add_header("Cairn-Consistency",
-                            Parameters::consistency_names[static_cast<std::size_t>(consistency)]);
         // A cached response wouldn't have this consistency.
-        response.add_header("Cache-Control", "no-cache");
+        response.add_lines("Cairn-Consistency: ",
+                           Parameters::consistency_names[static_cast<std::size_t>(consistency)],
+                           "\r\nCache-Control: no-cache");
     }
 }
 
 void add_server_timing(const WriteTiming& timing, std::int64_t received_ns, std::int64_t now_ns,
                        HttpResponse& response) {
-    std::string text;
-    const auto append = [&text](std::string_view name, std::int64_t ns) {
+    std::array<char, 160> text;  // for four metrics, each with up to 19 digits
+    char* end = text.data();
+    const auto append = [&](std::string_view name, std::int64_t ns) {
         // Hundredths of a millisecond, cut.
         const auto hundredths = static_cast<std::uint64_t>(std::max<std::int64_t>(ns, 0) / 10'000);
-        append_all(text, text.empty() ? "" : ", ", name, ";dur=", hundredths / 100, ".",
-                   hundredths / 10 % 10, hundredths % 10);
+        end = write_parts(end, ", ", name, ";dur=", hundredths / 100, ".");
+        *end++ = static_cast<char>('0' + hundredths / 10 % 10);
+        *end++ = static_cast<char>('0' + hundredths % 10);
     };
     if (timing.started_ns != 0) {
         append("queue", timing.started_ns - received_ns);
@@ -51,7 +53,7 @@ void add_server_timing(const WriteTiming& timing, std::int64_t received_ns, std:
         }
     }
     append("total", now_ns - received_ns);
-    response.add_header("Server-Timing", text);
+    response.add_lines("Server-Timing: ", std::string_view(text.data() + 2, end));
 }
 
 }  // namespace cairn::server

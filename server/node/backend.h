@@ -109,7 +109,8 @@ std::size_t copied_bytes_of(const fsm::Page& page);
 // command of a Write.
 template <class Query>
 struct Asked final : Request {
-    explicit Asked(Query asked) : query(std::move(asked)) {}
+    explicit Asked(const Query& asked) : query(asked) {}
+    explicit Asked(Query&& asked) : query(std::move(asked)) {}
 
     std::size_t answer_bytes() const override {
         if constexpr (requires { value_bytes(answer); }) {

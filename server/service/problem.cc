@@ -25,6 +25,7 @@ constexpr CauseNames cause_names[] = {
     {Code::already_exists, 412, Reason::value_exists},
     {Code::conflict, 409, Reason::wrong_state},
     {Code::too_large, 413, Reason::body_too_large},
+    {Code::unsupported_media_type, 415, Reason::unsupported_media_type},
     {Code::idempotency_mismatch, 422, Reason::idempotency_key_reused},
     {Code::overloaded, 503, Reason::overloaded},
     {Code::unavailable, 503, Reason::not_ready},

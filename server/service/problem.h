@@ -32,6 +32,7 @@ enum class Cause : std::uint8_t {
     already_exists,     // a value that was to be created
     conflict,           // the state doesn't allow it, whatever the conditions
     too_large,
+    unsupported_media_type,
     idempotency_mismatch,
     overloaded,
     unavailable,

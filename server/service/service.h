@@ -189,8 +189,11 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
     const auto make_query = [&] {
         return query_of(call, {context.caller, options_.max_value_bytes});
     };
-    Result<Query> query =
-        co_await worker_.run(bytes_of(call) > Worker::small_request_bytes_max, make_query);
+    const bool is_large = bytes_of(call) > Worker::small_request_bytes_max;
+    Result<Query> query = is_large ? Result<Query>(Problem()) : make_query();
+    if (is_large) {
+        query = co_await worker_.run(true, make_query);
+    }
     Claim claim = claim_of(call);
     std::optional<Problem> problem = query ? admit(context, claim) : query.error();
 

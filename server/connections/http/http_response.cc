@@ -1,64 +1,55 @@
 #include "server/connections/http/http_response.h"
 
 #include <algorithm>
-#include <array>
-#include <charconv>
 #include <ctime>
+
+#include <boost/beast/http/status.hpp>
 
 #include "server/base/append.h"
 #include "server/base/find_byte.h"
+#include "server/base/optional_whitespace.h"
 
 namespace cairn::server {
 namespace {
 
-void serialize_head(HttpResponse& response, std::string& out) {
-    response.head().insert(http::field::date, http_date());
+void begin_head(const HttpResponse& response, std::string& out) {
+    namespace http = boost::beast::http;
+    const auto status = static_cast<unsigned>(response.status);
+    const std::string_view reason =
+        response.problem ? reason_phrase(response.status)
+                         : std::string_view(http::obsolete_reason(http::int_to_status(status)));
+    append_all(out, "HTTP/1.1 ", status, " ", reason, "\r\n");
+    out += response.header_lines();
+}
+
+void end_head(const HttpResponse& response, std::string& out) {
     // HTTP/1.0 clients need keep-alive to be confirmed.
-    response.head().insert(http::field::connection, response.close ? "close" : "keep-alive");
-    if (response.is_chunked) {
-        response.head().insert(http::field::transfer_encoding, "chunked");
-    }
-    if (response.problem) {
-        response.head().reason(reason_phrase(response.status));
-    }
-    const http::fields::writer writer(response.head(), 11, static_cast<unsigned>(response.status));
-    for (const boost::asio::const_buffer part : writer.get()) {
-        out.append(static_cast<const char*>(part.data()), part.size());
-    }
+    append_all(
+        out, "Date: ", http_date(),
+        "\r\nConnection: ", std::string_view(response.close ? "close\r\n" : "keep-alive\r\n"),
+        std::string_view(response.is_chunked ? "Transfer-Encoding: chunked\r\n\r\n" : "\r\n"));
 }
 
 }  // namespace
 
-http::response_header<>& HttpResponse::head() {
-    if (!head_) {
-        head_ = std::make_unique<http::response_header<>>();
-    }
-    return *head_;
-}
-
-// field::unknown spares Beast looking the name up.
 void HttpResponse::add_header(std::string_view name, std::string_view value) {
-    if (find_byte(value, is_control_character) == value.size()) {
-        head().insert(http::field::unknown, name, value);
-        return;
+    add_lines(name, ": ", value);
+    if (find_byte(value, is_control_character) < value.size()) {
+        const auto end = header_lines_.end() - 2;
+        std::replace_if(
+            end - std::ssize(value), end, [](unsigned char c) { return is_control_character(c); },
+            ' ');
     }
-    std::string harmless(value);
-    std::ranges::replace_if(
-        harmless, [](char c) { return is_control_character(static_cast<unsigned char>(c)); }, ' ');
-    head().insert(http::field::unknown, name, harmless);
 }
 
-void HttpResponse::add_header(std::string_view name, std::uint64_t number) {
-    std::array<char, 20> digits;
-    head().insert(
-        http::field::unknown, name,
-        std::string_view(digits.data(), std::to_chars(digits.begin(), digits.end(), number).ptr));
-}
-
-void HttpResponse::set_entity_tag(std::uint64_t index) {
-    std::string tag;
-    append_all(tag, "\"", index, "\"");
-    head().insert(http::field::etag, tag);
+std::vector<std::pair<std::string_view, std::string_view>> HttpResponse::headers() const {
+    std::vector<std::pair<std::string_view, std::string_view>> all;
+    for (std::string_view rest = header_lines_; !rest.empty();) {
+        const std::string_view line = rest.substr(0, rest.find('\r'));
+        all.emplace_back(line.substr(0, line.find(':')), trim(line.substr(line.find(':') + 1)));
+        rest.remove_prefix(line.size() + 2);
+    }
+    return all;
 }
 
 void HttpResponse::render_problem() {
@@ -75,22 +66,24 @@ void HttpResponse::render_problem() {
     }
 }
 
-void append_head(HttpResponse& response, std::string& out) {
+void append_head(const HttpResponse& response, std::string& out) {
+    begin_head(response, out);
     const std::uint64_t bytes = response.download ? response.download->bytes : response.body.size();
     if (response.status != 204 && response.status != 304 && !response.is_chunked) {
-        response.add_header("Content-Length", bytes);
+        append_all(out, "Content-Length: ", bytes, "\r\n");
     }
     if (bytes > 0) {
-        response.head().insert(http::field::content_type, response.content_type);
+        append_all(out, "Content-Type: ", response.content_type, "\r\n");
     }
-    serialize_head(response, out);
+    end_head(response, out);
 }
 
 void append_endless_head(HttpResponse& response, bool is_chunked, std::string& out) {
     response.close = true;
-    response.head().insert(http::field::content_type, response.content_type);
     response.is_chunked = is_chunked;
-    serialize_head(response, out);
+    response.add_header("Content-Type", response.content_type);
+    begin_head(response, out);
+    end_head(response, out);
 }
 
 std::string last_response_bytes(HttpResponse response) {

@@ -8,15 +8,13 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
-#include <boost/beast/http/message.hpp>
-
+#include "server/base/append.h"
 #include "server/connections/http/http_problem.h"
 #include "server/service/subscription.h"
 
 namespace cairn::server {
-
-namespace http = boost::beast::http;
 
 // It is small, because several coroutines pass it on and keep room for it while they wait.
 class HttpResponse {
@@ -31,13 +29,25 @@ class HttpResponse {
 
     // Control characters become spaces, so that no value can end its line.
     void add_header(std::string_view name, std::string_view value);
-    void add_header(std::string_view name, std::uint64_t number);
+    void add_header(std::string_view name, std::uint64_t number) { add_lines(name, ": ", number); }
     // Adds the header ETag: "42", with the quotes.
-    void set_entity_tag(std::uint64_t index);
+    void set_entity_tag(std::uint64_t index) { add_lines("ETag: \"", index, "\""); }
+    // Adds whole headers that contain nothing from a client, without the last CRLF. The parts are
+    // those of append_all().
+    template <class... Parts>
+    [[gnu::always_inline]] void add_lines(const Parts&... parts) {
+        constexpr std::size_t usual_bytes = 223;
+        if (header_lines_.empty()) {
+            header_lines_.reserve(usual_bytes);
+        }
+        append_all(header_lines_, parts..., "\r\n");
+    }
     // Makes the body and the headers of `problem`.
     void render_problem();
-    // Its headers. The rest is set when it is sent.
-    http::response_header<>& head();
+    // The headers that were added, in their order; the rest is set when it is sent. The views are
+    // valid until the response changes.
+    std::string_view header_lines() const { return header_lines_; }
+    std::vector<std::pair<std::string_view, std::string_view>> headers() const;
 
     int status = 200;                                    // 101: the connection becomes a WebSocket
     std::string_view content_type = "application/json";  // static storage
@@ -51,12 +61,13 @@ class HttpResponse {
     bool is_chunked = false;  // the body has, or will have, the framing of chunks
 
  private:
-    std::unique_ptr<http::response_header<>> head_;  // once it is needed
+    // Nobody looks a header up, so they are kept as they will be sent.
+    std::string header_lines_;
 };
 
 // Appends the head of a response with a body or download. RFC 9110 §6.4.1: the body of some
 // statuses must be empty.
-void append_head(HttpResponse& response, std::string& out);
+void append_head(const HttpResponse& response, std::string& out);
 
 // Appends the head of a response whose body has no known length: in chunks, or until the connection
 // ends.

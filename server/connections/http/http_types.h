@@ -14,8 +14,9 @@ namespace cairn::server {
 
 // For ASCII. Inline, because a request compares dozens of names, and most differ in size.
 inline bool equal_ignoring_case(std::string_view a, std::string_view b) {
-    const auto lower = [](char c) { return c >= 'A' && c <= 'Z' ? c + ('a' - 'A') : c; };
-    return a.size() == b.size() && (a == b || std::ranges::equal(a, b, {}, lower, lower));
+    return std::ranges::equal(a, b, [](char x, char y) {
+        return x == y || ((x ^ y) == 0x20 && (x | 0x20) >= 'a' && (x | 0x20) <= 'z');
+    });
 }
 
 struct HttpRequest {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bitset>
+#include <cstring>
 #include <string>
 #include <utility>
 
@@ -9,6 +10,7 @@
 #include <boost/beast/http/rfc7230.hpp>
 
 #include "server/base/base64.h"
+#include "server/base/find_byte.h"
 #include "server/base/optional_whitespace.h"
 
 namespace cairn::server {
@@ -62,10 +64,11 @@ bool has_token(const HttpRequest& request, std::string_view name, std::string_vi
     });
 }
 
-bool is_host_character(char c) {
-    return is_digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '-' ||
-           c == '.' || c == '_';
-}
+// For find_byte().
+constexpr auto ends_host_name = [](auto c) {
+    return (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && c != '-' &&
+           c != '.' && c != '_';
+};
 
 bool is_valid_port(std::string_view port) {
     return !port.empty() && port.size() <= 5 && std::ranges::all_of(port, is_digit);
@@ -88,8 +91,7 @@ bool is_valid_host(std::string_view host) {
         }
         ++end;
     } else {
-        end = static_cast<std::size_t>(std::ranges::find_if_not(host, is_host_character) -
-                                       host.begin());
+        end = find_byte(host, ends_host_name);
         if (end == 0) {
             return false;
         }
@@ -127,7 +129,7 @@ MaybeRefusal check_target(HttpRequest& request) {
     if (request.method == "CONNECT") {
         return refuse("CONNECT is not supported: this node is not a proxy.", 501);
     }
-    if (std::ranges::any_of(target, [](unsigned char c) { return c >= 0x7f || c == '#'; })) {
+    if (find_byte(target, [](auto c) { return c >= 0x7f || c == '#'; }) < target.size()) {
         return refuse("The URL contains a character that must be percent-encoded.");
     }
     if (target.front() != '/' && !(target == "*" && request.method == "OPTIONS") &&
@@ -246,7 +248,8 @@ MaybeRefusal check_headers(RequestHead& head) {
 // Puts views of what Beast parses into a RequestHead.
 class HeadParser final : public http::basic_parser<true> {
  public:
-    HeadParser(const GateLimits& limits, RequestHead& head) : limits_(limits), head_(head) {
+    HeadParser(std::string_view bytes, const GateLimits& limits, RequestHead& head)
+        : bytes_(bytes), limits_(limits), head_(head) {
         header_limit(UINT32_MAX);  // the request line and the headers have limits of their own
         body_limit(boost::none);
         head.request.method = {};
@@ -268,10 +271,9 @@ class HeadParser final : public http::basic_parser<true> {
 
     void on_field_impl(http::field /*field*/, Text name, Text value, error_code& error) override {
         // Beast has seen the end of this line, and the first byte after it.
-        const char* line_end = name.end();
-        while (*line_end != '\r') {
-            ++line_end;
-        }
+        const char* const line_end = static_cast<const char*>(
+            std::memchr(name.end(), '\r',
+                        static_cast<std::size_t>(bytes_.data() + bytes_.size() - name.end())));
         if (line_end[2] == ' ' || line_end[2] == '\t') {
             refused = refuse("A header must not continue on a second line.");
         } else if (head_.request.headers.size() == limits_.fields_max) {
@@ -304,6 +306,7 @@ class HeadParser final : public http::basic_parser<true> {
         return 0;
     }
 
+    const std::string_view bytes_;
     const GateLimits& limits_;
     RequestHead& head_;
 };
@@ -374,7 +377,7 @@ bool is_header(std::string_view line) {
 
 HeadParse parse_head(std::span<char> buffered, const GateLimits& limits, RequestHead& head) {
     const std::string_view bytes(buffered.data(), buffered.size());
-    HeadParser parser(limits, head);
+    HeadParser parser(bytes, limits, head);
     boost::system::error_code error;
     const std::size_t used = parser.put(boost::asio::buffer(bytes), error);
     if (error == http::error::need_more) {

@@ -17,6 +17,7 @@
 namespace cairn::server {
 namespace {
 
+namespace http = boost::beast::http;
 namespace websocket = boost::beast::websocket;
 
 constexpr char close_frame_start = '\x88';
@@ -128,8 +129,8 @@ void WebSocketSession::start(std::string_view key, HttpResponse& response, bool 
     request.set(http::field::sec_websocket_key, key);
     stream_.set_option(
         websocket::stream_base::decorator([&response](websocket::response_type& head) {
-            for (const auto& field : response.head()) {
-                head.insert(field.name_string(), field.value());
+            for (const auto& [name, value] : response.headers()) {
+                head.insert(name, value);
             }
             head.set(http::field::date, http_date());
             head.set(http::field::server, "cairn");  // otherwise Beast would add its own name

@@ -262,7 +262,6 @@ std::optional<std::string> parse_parameter(const QueryParameter& given, std::uin
 
 std::optional<std::string> parse_parameters(std::string_view query, std::uint32_t inputs,
                                             Parameters& parameters) {
-    parameters = {};
     if (query.empty()) {
         return std::nullopt;
     }

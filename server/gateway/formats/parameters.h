@@ -92,7 +92,8 @@ struct Parameters {
 constexpr std::size_t list_limit_max = 1000;
 constexpr int timeout_ms_max = 60'000;
 
-// Parses the query of a route that supports `inputs`. Returns an error message, or none.
+// Adds the query of a route that supports `inputs` to new parameters. Returns an error message, or
+// none.
 std::optional<std::string> parse_parameters(std::string_view query, std::uint32_t inputs,
                                             Parameters& parameters);
 // The same for one parameter that is already decoded.

@@ -38,18 +38,16 @@ HttpResponse changes_response(const ApiRequest& request, const ListChanges::Answ
     return HttpResponse(std::move(body) + "}");
 }
 
-Awaitable<HttpResponse> list_changes(ApiRequest& request) {
+Result<FindChanges> parse_changes(const ApiRequest& request) {
     const Parameters& given = request.parameters;
-    FindChanges find{given.prefix,
-                     {.read = given.read,
-                      .since = given.since,
-                      .until = given.until,
-                      .after = given.cursor,
-                      .by = given.by,
-                      .limit = given.limit,
-                      .keys_only = given.keys_only}};
-    const Result<ListChanges::Answer> page = co_await request.call(std::move(find));
-    co_return co_await request.render(page, changes_response);
+    return FindChanges{given.prefix,
+                       {.read = given.read,
+                        .since = given.since,
+                        .until = given.until,
+                        .after = given.cursor,
+                        .by = given.by,
+                        .limit = given.limit,
+                        .keys_only = given.keys_only}};
 }
 
 Result<Moment> parse_forget(const ApiRequest& request) {
@@ -121,7 +119,7 @@ std::span<const Route> history_routes() {
         {"/v1/changes", "GET, HEAD",
          Input::read | Input::prefix_text | Input::changes | Input::limit | Input::after_cursor |
              Input::keys_only,
-         list_changes},
+         serve_call<parse_changes, changes_response>},
         {"/v1/cluster/forget", "POST", Input::timeout | Input::body, post_forget},
         {"/v1/cluster/history", "GET", Input::read | Input::after_cursor, get_history_part},
     };

@@ -232,6 +232,7 @@ std::string write_hint(const ApiRequest& request, const std::string& name, std::
         return curl_hint(request, "set the value", curl_options("PUT", "--json", *json),
                          with_query(name_target(values_path, name), has_members ? "" : query));
     }
+    parameters = {};
     if (resembles_command(body) ||
         parse_parameters(query, Input::write | Input::ttl | Input::keep_expiry, parameters)) {
         return {};

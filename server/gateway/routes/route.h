@@ -1,16 +1,8 @@
-// What a route is: one function from a request to its response, which parses, calls the service and
-// renders.
+// What a route is: one coroutine from a request to its response, which parses, calls the service
+// and renders. Most are serve_call() with two plain functions.
 //
-//     Awaitable<HttpResponse> put_value(ApiRequest& request) {
-//         Result<Put> put = co_await request.parse(parse_put);
-//         if (!put) {
-//             co_return put.error();
-//         }
-//         const Result<Written> written = co_await request.call(std::move(*put));
-//         co_return co_await request.render(written, written_response);
-//     }
-//
-// Routes run on the gateway thread. The functions for parse() and render() may run on the worker's.
+// Routes run on the gateway thread. The functions that parse and render may run on the worker's,
+// while nothing else uses the request.
 #pragma once
 
 #include <cstddef>
@@ -67,9 +59,8 @@ struct ApiRequest {
     // Returns `parse_body(*this)`.
     template <class Parse>
     auto parse(Parse parse_body) {
-        return service.worker().run(
-            http.body.size() > Worker::small_request_bytes_max,
-            [this, parse_body] { return parse_body(std::as_const(*this)); });
+        return service.worker().run(has_large_body(),
+                                    [this, parse_body] { return parse_body(*this); });
     }
 
     template <class Call>
@@ -77,16 +68,11 @@ struct ApiRequest {
         return service.call(context, std::move(made));
     }
 
-    // The problem of the last call, or `render_value(*this, value)`.
-    template <class Value, class Render>
-    Awaitable<HttpResponse> render(const Result<Value>& result, Render render_value) {
-        return service.worker().run(context.receipt.answer_bytes > Worker::small_result_bytes_max,
-                                    [this, &result, render_value]() -> HttpResponse {
-                                        return result ? render_value(std::as_const(*this), *result)
-                                                      : HttpResponse(result.error());
-                                    });
+    bool has_large_body() const { return http.body.size() > Worker::small_request_bytes_max; }
+    // Whether the result of the last call is for the worker to render.
+    bool has_large_answer() const {
+        return context.receipt.answer_bytes > Worker::small_result_bytes_max;
     }
-
     // Whether the body is declared as this media type.
     bool has_content_type(std::string_view type) const {
         return equal_ignoring_case(media_type(http.header("Content-Type")), type);
@@ -104,6 +90,7 @@ struct ApiRequest {
     std::string_view query;
     std::span<const Route> routes;  // of the path
     const Route* route = nullptr;   // of the path and the method
+    std::size_t method = 0;         // its method_number()
     std::size_t route_number = 0;   // the same for all routes of a path; 0: it is unknown
 
     std::string name;           // {name}, {id} or {file} of the path; name or prefix of the query
@@ -116,12 +103,35 @@ struct ApiRequest {
     std::optional<std::string> idempotency_key;
 };
 
+// The route that makes the call which `parse(request)` returns. It responds with the problem of
+// either, or with `render(request, value)`.
+template <auto parse, auto render>
+Awaitable<HttpResponse> serve_call(ApiRequest& request) {
+    using Parsed = decltype(parse(request));
+    Parsed parsed = request.has_large_body() ? Parsed(Problem()) : parse(request);
+    if (request.has_large_body()) {
+        parsed = co_await request.parse(parse);
+    }
+    if (!parsed) {
+        co_return parsed.error();
+    }
+    const auto result = co_await request.service.call(request.context, std::move(*parsed));
+    if (!result) {
+        co_return result.error();
+    }
+    const auto render_result = [&] { return render(request, *result); };
+    if (request.has_large_answer()) {
+        co_return co_await request.service.worker().run(true, render_result);
+    }
+    co_return render_result();
+}
+
 inline constexpr std::string_view json_type = "application/json";
 inline constexpr std::string_view protobuf_type = "application/x-protobuf";
 
-inline HttpProblem unsupported_media_type(
+inline Problem unsupported_media_type(
     std::string_view detail = "Send the body as JSON with Content-Type: application/json.") {
-    return {415, Code::unsupported_media_type, Reason::unsupported_media_type, detail};
+    return {Cause::unsupported_media_type, std::string(detail)};
 }
 
 }  // namespace cairn::server

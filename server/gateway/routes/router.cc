@@ -51,7 +51,7 @@ std::optional<HttpResponse> check_destination(const ApiRequest& request) {
     if (const auto refusal = host_refusal(http, request.options.allowed_hosts)) {
         return HttpProblem(421, Code::forbidden, Reason::host_not_allowed, *refusal);
     }
-    if (request.route == nullptr && method_number(http.method) == 0) {
+    if (request.route == nullptr && request.method == 0) {
         return wrong_method(501, "The method " + shown(http.method) + " is not supported.");
     }
     if (request.routes.empty()) {
@@ -193,7 +193,7 @@ ApiRequest::ApiRequest(const HttpRequest& http_request, const ApiOptions& api_op
     }
     const RequestTrace trace = trace_of(http);
     // A download needs the name of its method after the request is gone.
-    const std::size_t method = method_number(http.method);
+    method = method_number(http.method);
     context.method = method != 0 ? method_names[method] : http.method;
     context.route = routes.empty() ? no_route : routes.front().path;
     context.request_id = trace.request_id;

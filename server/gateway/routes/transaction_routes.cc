@@ -9,20 +9,23 @@
 namespace cairn::server {
 namespace {
 
-Result<Transact> parse_transaction(const ApiRequest& request) {
+Result<Transact> parse_transaction(ApiRequest& request) {
     Transact call{.guard = {request.idempotency_key}};
     const std::string_view body = request.http.body;
-    if (!request.has_content_type(protobuf_type)) {
+    if (request.has_content_type(json_type)) {
         if (const auto error = parse_transaction_json(body, call.transaction)) {
             return *error;
         }
-        return call;
-    }
-    if (!call.transaction.ParseFromArray(body.data(), static_cast<int>(body.size()))) {
+    } else if (!request.has_content_type(protobuf_type)) {
+        return unsupported_media_type();
+    } else if (call.transaction.ParseFromArray(body.data(), static_cast<int>(body.size()))) {
+        call.transaction.DiscardUnknownFields();
+        drop_excess_operations(call.transaction);
+    } else {
         return invalid("The body is not a valid Transaction.");
     }
-    call.transaction.DiscardUnknownFields();
-    drop_excess_operations(call.transaction);
+    // is_write stays set: clients rely on the outcome in the errors of every transaction.
+    request.is_read = fsm::only_reads(call.transaction);
     return call;
 }
 
@@ -37,25 +40,12 @@ HttpResponse transaction_response(const ApiRequest& request, const v1::Transacti
     return response;
 }
 
-Awaitable<HttpResponse> post_transaction(ApiRequest& request) {
-    if (!request.has_content_type(protobuf_type) && !request.has_content_type(json_type)) {
-        co_return unsupported_media_type();
-    }
-    Result<Transact> transaction = co_await request.parse(parse_transaction);
-    if (!transaction) {
-        co_return transaction.error();
-    }
-    // is_write stays set: clients rely on the outcome in the errors of every transaction.
-    request.is_read = fsm::only_reads(transaction->transaction);
-    const Result<v1::TransactionOutput> output = co_await request.call(std::move(*transaction));
-    co_return co_await request.render(output, transaction_response);
-}
-
 }  // namespace
 
 std::span<const Route> transaction_routes() {
     static constexpr Route routes[] = {
-        {"/v1/txn", "POST", Input::write | Input::body, post_transaction},
+        {"/v1/txn", "POST", Input::write | Input::body,
+         serve_call<parse_transaction, transaction_response>},
     };
     return routes;
 }

@@ -19,6 +19,9 @@ namespace {
 // A page of a list ends at about this size.
 constexpr std::size_t list_bytes_max = std::size_t{2} << 20;
 
+// The JSON of a value has about this much besides its name and its content.
+constexpr std::size_t usual_members_bytes = 48;
+
 Guard guard_of(const ApiRequest& request) {
     return {request.idempotency_key, request.if_match.kind != IfMatch::Kind::absent};
 }
@@ -65,6 +68,7 @@ HttpResponse value_response(const ApiRequest& request, const fsm::Value& value,
         add_now_header(request, response);
     }
     if (!request.path.starts_with("/v1/raw/")) {
+        response.body.reserve(request.name.size() + value.bytes.size() + usual_members_bytes);
         append_value_json(request.name, value, request.utc_offset_ns(), response.body, details,
                           tied_count);
         return response;
@@ -119,23 +123,22 @@ HttpResponse found_response(const ApiRequest& request, const Get::Answer& found)
                           found.tied_count);
 }
 
-Awaitable<HttpResponse> get_value(ApiRequest& request) {
+Result<Get> parse_get(const ApiRequest& request) {
     const Parameters& parameters = request.parameters;
-    Get get{request.name, parameters.read, parameters.details};
-    get.at = parameters.at;
+    Result<Get> get = Get{request.name, parameters.read, parameters.details};
+    get->at = parameters.at;
     if (parameters.known_index) {
-        get.known_index = *parameters.known_index;
-        get.wait_ms = parameters.wait_ms != 0 ? parameters.wait_ms
-                                              : request.service.timeout_ms(request.context);
+        get->known_index = *parameters.known_index;
+        get->wait_ms = parameters.wait_ms != 0 ? parameters.wait_ms
+                                               : request.service.timeout_ms(request.context);
     }
-    const Result<Get::Answer> found = co_await request.call(std::move(get));
-    co_return co_await request.render(found, found_response);
+    return get;
 }
 
 // ---- PUT and PATCH
 
 // Adds the name and the conditions in the headers.
-Result<Put> with_conditions(const ApiRequest& request, Put put) {
+std::optional<Problem> add_conditions(const ApiRequest& request, Put& put) {
     put.name = request.name;
     put.guard = guard_of(request);
     const bool must_be_new = request.if_none_match.kind != IfNoneMatch::Kind::absent;
@@ -152,73 +155,52 @@ Result<Put> with_conditions(const ApiRequest& request, Put put) {
         put.prev_index = request.if_match.index;
     }
     put.create = put.create || must_be_new;
-    return put;
+    return std::nullopt;
 }
 
 Result<Put> parse_put(const ApiRequest& request) {
-    Put put;
-    if (const auto error = parse_put_body(request.http.body, put)) {
-        return *error;
+    Result<Put> put;
+    if (!request.has_content_type(json_type) && request.http.count("Content-Type") > 0) {
+        put = unsupported_media_type(
+            "Send the body as JSON with Content-Type: application/json, or send plain bytes to "
+            "/v1/raw/NAME.");
+    } else if (const auto in_body = parse_put_body(request.http.body, *put)) {
+        put = *in_body;
+    } else if (const auto in_headers = add_conditions(request, *put)) {
+        put = *in_headers;
     }
-    return with_conditions(request, std::move(put));
+    return put;
 }
 
 Result<Put> parse_put_bytes(const ApiRequest& request) {
-    return with_conditions(request, {.value = std::string(request.http.body),
-                                     .ttl_ns = request.parameters.ttl_ns,
-                                     .keep_expiry = request.parameters.keep_expiry});
+    Put put{.value = std::string(request.http.body),
+            .ttl_ns = request.parameters.ttl_ns,
+            .keep_expiry = request.parameters.keep_expiry};
+    if (const auto error = add_conditions(request, put)) {
+        return *error;
+    }
+    return put;
 }
 
 HttpResponse written_response(const ApiRequest& request, const Written& written) {
     HttpResponse response;
     response.status = success_status(written);
     response.set_entity_tag(written.index);
+    response.body.reserve(request.name.size() + usual_members_bytes);
     append_written_json(request.name, written.index,
                         written.prev_value ? &*written.prev_value : nullptr, response.body);
     return response;
 }
 
-Awaitable<HttpResponse> put_value(ApiRequest& request) {
-    if (!request.has_content_type(json_type) && request.http.count("Content-Type") > 0) {
-        co_return unsupported_media_type(
-            "Send the body as JSON with Content-Type: application/json, or send plain bytes to "
-            "/v1/raw/NAME.");
-    }
-    Result<Put> put = co_await request.parse(parse_put);
-    if (!put) {
-        co_return put.error();
-    }
-    const Result<Written> written = co_await request.call(std::move(*put));
-    co_return co_await request.render(written, written_response);
-}
-
-Awaitable<HttpResponse> put_bytes(ApiRequest& request) {
-    Result<Put> put = co_await request.parse(parse_put_bytes);
-    if (!put) {
-        co_return put.error();
-    }
-    const Result<Written> written = co_await request.call(std::move(*put));
-    co_return co_await request.render(written, written_response);
-}
-
 Result<Touch> parse_touch(const ApiRequest& request) {
+    if (!request.has_content_type(json_type)) {
+        return unsupported_media_type();
+    }
     std::int64_t ttl_ns = 0;
     if (const auto error = parse_touch_body(request.http.body, ttl_ns)) {
         return invalid(*error);
     }
     return Touch{request.name, ttl_ns, request.if_match.index, guard_of(request)};
-}
-
-Awaitable<HttpResponse> touch_value(ApiRequest& request) {
-    if (!request.has_content_type(json_type)) {
-        co_return unsupported_media_type();
-    }
-    Result<Touch> touch = co_await request.parse(parse_touch);
-    if (!touch) {
-        co_return touch.error();
-    }
-    const Result<Written> written = co_await request.call(std::move(*touch));
-    co_return co_await request.render(written, written_response);
 }
 
 // ---- DELETE
@@ -227,26 +209,23 @@ HttpResponse deleted_response(const ApiRequest& request, const fsm::Value& value
     return value_response(request, {value.bytes, value.index, 0, value.lease}, nullptr);
 }
 
-Awaitable<HttpResponse> delete_value(ApiRequest& request) {
+Result<Delete> parse_delete(const ApiRequest& request) {
     if (request.http.count("If-None-Match") > 0) {
-        co_return invalid("DELETE does not support If-None-Match; use If-Match.");
+        return invalid("DELETE does not support If-None-Match; use If-Match.");
     }
-    Delete remove{request.name, request.if_match.index, guard_of(request)};
-    const Result<fsm::Value> deleted = co_await request.call(std::move(remove));
-    co_return co_await request.render(deleted, deleted_response);
+    return Delete{request.name, request.if_match.index, guard_of(request)};
 }
 
-Awaitable<HttpResponse> delete_prefix(ApiRequest& request) {
+Result<DeletePrefix> parse_delete_prefix(const ApiRequest& request) {
     if (request.parameters.prefix.empty()) {
-        co_return invalid("Name a prefix: DELETE /v1/values?prefix=app/.");
+        return invalid("Name a prefix: DELETE /v1/values?prefix=app/.");
     }
-    DeletePrefix remove{request.parameters.prefix, guard_of(request)};
-    const Result<Deleted> deleted = co_await request.call(std::move(remove));
-    if (!deleted) {
-        co_return deleted.error();
-    }
-    co_return HttpResponse("{\"deleted\":" + std::to_string(deleted->count) +
-                           ",\"index\":" + std::to_string(deleted->index) + "}");
+    return DeletePrefix{request.parameters.prefix, guard_of(request)};
+}
+
+HttpResponse deleted_prefix_response(const ApiRequest& /*request*/, const Deleted& deleted) {
+    return HttpResponse("{\"deleted\":" + std::to_string(deleted.count) +
+                        ",\"index\":" + std::to_string(deleted.index) + "}");
 }
 
 // ---- POST
@@ -286,7 +265,11 @@ Awaitable<HttpResponse> post_input(ApiRequest& request) {
     WriteInput command{request.name, std::move(*input), guard_of(request)};
     const Result<fsm::Output> output =
         co_await call_input(request.service, request.context, std::move(command));
-    co_return co_await request.render(output, output_response);
+    if (!output) {
+        co_return output.error();
+    }
+    const auto render = [&] { return output_response(request, *output); };
+    co_return co_await request.service.worker().run(request.has_large_answer(), render);
 }
 
 // ---- lists
@@ -307,12 +290,10 @@ HttpResponse page_response(const ApiRequest& request, const fsm::Page& found) {
     return response;
 }
 
-Awaitable<HttpResponse> list_values(ApiRequest& request) {
+Result<List> parse_list(const ApiRequest& request) {
     const Parameters& given = request.parameters;
-    List list{given.prefix, given.read, given.after,   given.limit, given.delimiter,
-              given.search, given.at,   given.details, given.only,  given.lease};
-    const Result<fsm::Page> page = co_await request.call(std::move(list));
-    co_return co_await request.render(page, page_response);
+    return List{given.prefix, given.read, given.after,   given.limit, given.delimiter,
+                given.search, given.at,   given.details, given.only,  given.lease};
 }
 
 HttpResponse versions_response(const ApiRequest& request, const ListVersions::Answer& versions) {
@@ -339,24 +320,21 @@ HttpResponse versions_response(const ApiRequest& request, const ListVersions::An
                         (last->notes.is_truncated ? "],\"truncated\":true}" : "]}"));
 }
 
-Awaitable<HttpResponse> list_versions(ApiRequest& request) {
-    ListVersions list{request.name, request.parameters.read};
-    const Result<ListVersions::Answer> versions = co_await request.call(std::move(list));
-    co_return co_await request.render(versions, versions_response);
+Result<ListVersions> parse_versions(const ApiRequest& request) {
+    return ListVersions{request.name, request.parameters.read};
 }
 
-Awaitable<HttpResponse> get_usage(ApiRequest& request) {
-    GetUsage usage{request.parameters.prefix, request.parameters.read};
-    const Result<GetUsage::Answer> counted = co_await request.call(std::move(usage));
-    if (!counted) {
-        co_return counted.error();
-    }
+Result<GetUsage> parse_usage(const ApiRequest& request) {
+    return GetUsage{request.parameters.prefix, request.parameters.read};
+}
+
+HttpResponse usage_response(const ApiRequest& request, const GetUsage::Answer& counted) {
     std::string body;
-    append_all(body, "{\"values\":", counted->usage.values, ",\"bytes\":", counted->usage.bytes);
-    if (counted->max_bytes && request.parameters.prefix.empty()) {
-        append_all(body, ",\"max_bytes\":", *counted->max_bytes);
+    append_all(body, "{\"values\":", counted.usage.values, ",\"bytes\":", counted.usage.bytes);
+    if (counted.max_bytes && request.parameters.prefix.empty()) {
+        append_all(body, ",\"max_bytes\":", *counted.max_bytes);
     }
-    co_return HttpResponse(std::move(body) + "}");
+    return HttpResponse(std::move(body) + "}");
 }
 
 }  // namespace
@@ -372,19 +350,26 @@ std::span<const Route> value_routes() {
     constexpr std::uint32_t write = Input::name | Input::write;
     constexpr std::uint32_t put = write | Input::if_match | Input::if_none_match | Input::body;
     static constexpr Route routes[] = {
-        {"/v1/values/{name}", "GET, HEAD", get, get_value},
-        {"/v1/values/{name}", "PUT", put, put_value},
-        {"/v1/values/{name}", "DELETE", write | Input::if_match, delete_value},
-        {"/v1/values/{name}", "PATCH", write | Input::if_match | Input::body, touch_value},
+        {"/v1/values/{name}", "GET, HEAD", get, serve_call<parse_get, found_response>},
+        {"/v1/values/{name}", "PUT", put, serve_call<parse_put, written_response>},
+        {"/v1/values/{name}", "DELETE", write | Input::if_match,
+         serve_call<parse_delete, deleted_response>},
+        {"/v1/values/{name}", "PATCH", write | Input::if_match | Input::body,
+         serve_call<parse_touch, written_response>},
         {"/v1/values/{name}", "POST", write | Input::body, post_input},
-        {"/v1/raw/{name}", "GET, HEAD", get, get_value},
-        {"/v1/raw/{name}", "PUT", put | Input::ttl | Input::keep_expiry, put_bytes},
-        {"/v1/raw/{name}", "DELETE", write | Input::if_match, delete_value},
-        {"/v1/values", "GET, HEAD", list, list_values},
-        {"/v1/values", "DELETE", Input::write | Input::prefix_text, delete_prefix},
+        {"/v1/raw/{name}", "GET, HEAD", get, serve_call<parse_get, found_response>},
+        {"/v1/raw/{name}", "PUT", put | Input::ttl | Input::keep_expiry,
+         serve_call<parse_put_bytes, written_response>},
+        {"/v1/raw/{name}", "DELETE", write | Input::if_match,
+         serve_call<parse_delete, deleted_response>},
+        {"/v1/values", "GET, HEAD", list, serve_call<parse_list, page_response>},
+        {"/v1/values", "DELETE", Input::write | Input::prefix_text,
+         serve_call<parse_delete_prefix, deleted_prefix_response>},
         {"/v1/history/{name}", "GET, HEAD",
-         Input::name | Input::read | Input::after_index | Input::limit, list_versions},
-        {"/v1/usage", "GET, HEAD", Input::read | Input::lease | Input::prefix_text, get_usage},
+         Input::name | Input::read | Input::after_index | Input::limit,
+         serve_call<parse_versions, versions_response>},
+        {"/v1/usage", "GET, HEAD", Input::read | Input::lease | Input::prefix_text,
+         serve_call<parse_usage, usage_response>},
     };
     return routes;
 }

@@ -70,11 +70,11 @@ void HttpStreamSession::add_framing(const Buffers& buffers) {
 void HttpStreamSession::add(std::string_view before, const SharedMessage& message,
                             std::string_view after) {
     const std::string_view json = message ? *message : std::string_view();
-    add_framing(http::chunk_header(before.size() + json.size() + after.size()));
+    add_framing(boost::beast::http::chunk_header(before.size() + json.size() + after.size()));
     output_.add(before);
     output_.add(json, message);
     output_.add(after);
-    add_framing(http::chunk_crlf());
+    add_framing(boost::beast::http::chunk_crlf());
 }
 
 bool HttpStreamSession::gather() {
@@ -94,7 +94,7 @@ bool HttpStreamSession::gather() {
         }
         subscription_ = nullptr;
         is_over_ = true;
-        add_framing(http::make_chunk_last());
+        add_framing(boost::beast::http::make_chunk_last());
     }
     return !is_over_;
 }

@@ -76,7 +76,8 @@ void make_retry_later(HttpResponse& refusal, bool is_chunked) {
     if (is_chunked) {  // like every stream
         refusal.is_chunked = true;
         refusal.body = boost::beast::buffers_to_string(boost::beast::buffers_cat(
-            http::make_chunk(boost::asio::buffer(refusal.body)), http::make_chunk_last()));
+            boost::beast::http::make_chunk(boost::asio::buffer(refusal.body)),
+            boost::beast::http::make_chunk_last()));
     }
     refusal.close = true;
     add_stream_headers(StreamTransport::event_stream, refusal);

@@ -62,8 +62,8 @@ TEST_CASE("CORS: what depends on an origin says so, and only an allowed one is n
         HttpResponse response;
         add_cors_headers(request, allowed, response);
         std::string text;
-        for (const auto& field : response.head()) {
-            text.append(field.name_string()).append(": ").append(field.value()).append("; ");
+        for (const auto& [name, value] : response.headers()) {
+            text.append(name).append(": ").append(value).append("; ");
         }
         return text;
     };

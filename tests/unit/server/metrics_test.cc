@@ -110,7 +110,8 @@ TEST_CASE("Server-Timing tells the parts of a write") {
     const auto text = [](const WriteTiming& timing, std::int64_t received_ns, std::int64_t now_ns) {
         HttpResponse response;
         add_server_timing(timing, received_ns, now_ns, response);
-        return std::string(response.head().at("Server-Timing"));
+        CHECK(response.headers().at(0).first == "Server-Timing");
+        return std::string(response.headers().at(0).second);
     };
     CHECK(text({.started_ns = ms + 120 * us, .commit_ns = 845 * us}, ms, 3 * ms) ==
           "queue;dur=0.12, commit;dur=0.84, total;dur=2.00");

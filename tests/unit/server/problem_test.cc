@@ -51,7 +51,7 @@ TEST_CASE("problem: what isn't known is left out") {
     HttpResponse response = Problem{Cause::missing_for_guard, "x"};
     response.render_problem();
     CHECK(response.status == 412);
-    CHECK(response.head().begin() == response.head().end());
+    CHECK(response.headers().empty());
     const auto body = Json::parse(response.body);
     CHECK(body["code"] == "NOT_FOUND");
     CHECK(body["status"] == 412);
@@ -74,6 +74,7 @@ TEST_CASE("problem: every cause has the status and the code of the table") {
         {Cause::already_exists, 412, "ALREADY_EXISTS"},
         {Cause::conflict, 409, "CONFLICT"},
         {Cause::too_large, 413, "TOO_LARGE"},
+        {Cause::unsupported_media_type, 415, "UNSUPPORTED_MEDIA_TYPE"},
         {Cause::idempotency_mismatch, 422, "IDEMPOTENCY_MISMATCH"},
         {Cause::overloaded, 503, "OVERLOADED"},
         {Cause::unavailable, 503, "UNAVAILABLE"},
