@@ -1,18 +1,11 @@
 #include "server/connections/http_connection.h"
 
-#include <algorithm>
 #include <array>
 #include <utility>
 
 #include <boost/asio/write.hpp>
 
 namespace cairn::server {
-namespace {
-
-// Other connections have their turn after this much of a response.
-constexpr std::size_t written_piece_bytes = std::size_t{256} << 10;
-
-}  // namespace
 
 HttpConnection::HttpConnection(std::shared_ptr<GatewayState> gateway, ClientSocket socket)
     : Connection(std::move(gateway), std::move(socket)),
@@ -60,17 +53,10 @@ bool HttpConnection::charge_response(std::size_t bytes) {
     return has_room;
 }
 
-bool HttpConnection::write_at_once(std::string_view& head, std::string_view& body) {
+std::string_view HttpConnection::write_at_once(std::string_view bytes) {
     // Between pipelined requests, only a write that waits lets other connections have their turn.
-    if (reader_.has_more()) {
-        return false;
-    }
     boost::system::error_code ignored;  // write() meets it again
-    const std::size_t bytes = socket_.write_some(
-        std::array{net::buffer(head), net::buffer(body, written_piece_bytes)}, ignored);
-    body.remove_prefix(bytes - std::min(bytes, head.size()));
-    head.remove_prefix(std::min(bytes, head.size()));
-    return head.empty() && body.empty();
+    return bytes.substr(reader_.has_more() ? 0 : socket_.write_some(net::buffer(bytes), ignored));
 }
 
 Awaitable<bool> HttpConnection::write(std::string_view head, std::string_view body) {
@@ -78,7 +64,7 @@ Awaitable<bool> HttpConnection::write(std::string_view head, std::string_view bo
     const std::array parts{net::buffer(head), net::buffer(body)};
     const auto piece_bytes = [this](const boost::system::error_code& error, std::size_t /*sent*/) {
         wait_for_client();
-        return error ? 0 : written_piece_bytes;
+        return error ? 0 : std::size_t{256} << 10;
     };
     const auto [error, bytes] = co_await net::async_write(socket_, parts, piece_bytes, as_value);
     stop_waiting_for_client();

@@ -17,6 +17,9 @@
 namespace cairn::server {
 namespace {
 
+// The kernel sends one buffer faster than two.
+constexpr std::size_t copied_body_bytes_max = 1024;
+
 ExcessConnections::Purpose purpose_of(const ApiRequest& request) {
     using Purpose = ExcessConnections::Purpose;
     const std::string_view path = request.context.route;
@@ -93,10 +96,14 @@ Task HttpSession::run(std::shared_ptr<HttpSession> self) {
 
         session.head_.clear();
         append_head(*response, session.head_);
-        std::string_view head = session.head_;
         std::string_view body = has_body ? response->body : std::string_view();
-        bool is_sent = session.write_at_once(head, body);
-        if (!is_sent) {
+        if (body.size() <= copied_body_bytes_max) {
+            session.head_ += std::exchange(body, {});
+        }
+        const std::string_view head =
+            body.empty() ? session.write_at_once(session.head_) : session.head_;
+        bool is_sent = true;
+        if (!head.empty()) {
             is_sent = co_await session.write(head, body);
         }
         if (is_sent && response->download) {

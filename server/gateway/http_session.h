@@ -43,7 +43,7 @@ class HttpSession : public HttpConnection, public std::enable_shared_from_this<H
     // False if the connection is lost.
     Awaitable<bool> write_download(std::shared_ptr<const Download> download);
 
-    std::string head_;  // of the response; keeps its memory
+    std::string head_;  // of the response, with a small body; keeps its memory
     bool is_polling_ = false;
 };
 
