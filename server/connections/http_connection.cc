@@ -54,9 +54,8 @@ bool HttpConnection::charge_response(std::size_t bytes) {
 }
 
 std::string_view HttpConnection::write_at_once(std::string_view bytes) {
-    // Between pipelined requests, only a write that waits lets other connections have their turn.
     boost::system::error_code ignored;  // write() meets it again
-    return bytes.substr(reader_.has_more() ? 0 : socket_.write_some(net::buffer(bytes), ignored));
+    return bytes.substr(socket_.write_some(net::buffer(bytes), ignored));
 }
 
 Awaitable<bool> HttpConnection::write(std::string_view head, std::string_view body) {

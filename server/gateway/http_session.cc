@@ -103,13 +103,17 @@ Task HttpSession::run(std::shared_ptr<HttpSession> self) {
         const std::string_view head =
             body.empty() ? session.write_at_once(session.head_) : session.head_;
         bool is_sent = true;
-        if (!head.empty()) {
+        if (head.empty()) {
+            // Other connections have their turn. The next request often arrives meanwhile, which
+            // saves a read that finds nothing.
+            co_await net::post(session.gateway_->executor, net::deferred);
+        } else {
             is_sent = co_await session.write(head, body);
         }
         if (is_sent && response->download) {
             is_sent = co_await session.write_download(response->download);
         }
-        if (!is_sent) {
+        if (!is_sent || session.is_closed()) {
             co_return;
         }
         session.response_charge_.set(0);
