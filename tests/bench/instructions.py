@@ -38,7 +38,8 @@ class CountedCluster:
     """Its first node runs in callgrind, and serves clients on its Raft thread, as on a small machine."""
 
     def __init__(self, size, is_secure, options):
-        self.cluster = harness.Cluster(size, ["--gateway-threads", "0", "--election-timeout-ms", "3000", *options], etcd=True)
+        options = ["--gateway-threads", "0", "--election-timeout-ms", "3000", *options]
+        self.cluster = harness.Cluster(size, options, etcd=True)
         self.node = self.cluster.nodes[0]
         self.is_secure = is_secure
         self.token = None
@@ -57,14 +58,16 @@ class CountedCluster:
         if self.is_secure:
             certs = self.path("certs")
             subprocess.run([harness.binary, "certs", certs, "127.0.0.1"], check=True, stdout=subprocess.DEVNULL)
+            own = f"{certs}/127.0.0.1"
             for side in ("tls", "peer"):
-                self.cluster.options += [f"--{side}-cert", f"{certs}/127.0.0.1.crt", f"--{side}-key", f"{certs}/127.0.0.1.key"]
+                self.cluster.options += [f"--{side}-cert", f"{own}.crt", f"--{side}-key", f"{own}.key"]
             self.cluster.options += ["--peer-ca", f"{certs}/ca.crt"]
         for node in self.cluster.nodes:
             node.start()
         wait_until(lambda: self.ask(self.node, "GET", "/health", port=self.node.etcd_port), 120, "the node serves")
         if self.is_secure:
-            self.token = self.ask(self.node, "POST", "/v1/tokens", {"name": "bench", "grants": [{"access": "admin"}]})["token"]
+            wanted = {"name": "bench", "grants": [{"access": "admin"}]}
+            self.token = self.ask(self.node, "POST", "/v1/tokens", wanted)["token"]
         self.ask(self.node, "PUT", f"/v1/values/{NAME}", {"value": VALUE})
 
     def ask(self, node, method, path, body=None, port=None):
@@ -76,7 +79,8 @@ class CountedCluster:
         else:
             connection = http.client.HTTPConnection(*address, timeout=30)
         try:
-            connection.request(method, path, body and json.dumps(body), {"Content-Type": "application/json", **bearer(self.token)})
+            headers = {"Content-Type": "application/json", **bearer(self.token)}
+            connection.request(method, path, body and json.dumps(body), headers)
             answer = connection.getresponse()
             return json.load(answer) if answer.status < 300 else None
         finally:
@@ -103,7 +107,7 @@ class CountedCluster:
             options += ["-d", self.path("body")]
         options += [f"-H{name}: {value}" for name, value in headers.items()]
         url = f"{'https' if self.is_secure else 'http'}://{self.node.host}:{port}{path}"
-        report = subprocess.run(["h2load", f"-n{requests}", *options, url], check=True, capture_output=True, text=True).stdout
+        report = subprocess.check_output(["h2load", f"-n{requests}", *options, url], text=True)
         # A failed gRPC call has the status 200 too, but no message. A message has at least 16 bytes.
         assert f" {requests} 2xx" in report and int(re.search(r"\((\d+)\) data", report)[1]) >= 16 * requests, report
 
@@ -158,7 +162,8 @@ def report(arguments):
             recorded[row] = round(instructions, -2)
         result = "skip" if row not in recorded else "ok" if instructions <= RISE_MAX * recorded[row] else "FAIL"
         results[result] += 1
-        print(f"{result:4} {row:36} {instructions:7,} instructions; recorded for {system_name()}: {recorded.get(row)}", flush=True)
+        print(f"{result:4} {row:36} {instructions:7,} instructions; recorded for {system_name()}: {recorded.get(row)}",
+              flush=True)
     if arguments.record:
         with open(RECORD, "w", encoding="utf-8") as file:
             print(json.dumps(record, indent=2), file=file)

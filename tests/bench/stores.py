@@ -33,7 +33,8 @@ def delayed(ports, delay_ms):
         return ports
     near = [harness.free_port() for _ in ports]
     command = [sys.executable, os.path.join(common.HERE, "delay.py"), str(delay_ms), *map("{}:{}".format, near, ports)]
-    process = subprocess.Popen(harness.dying_with_parent(command), stdout=subprocess.PIPE)  # pylint: disable=consider-using-with
+    # pylint: disable=consider-using-with
+    process = subprocess.Popen(harness.dying_with_parent(command), stdout=subprocess.PIPE)
     assert process.stdout.readline() == b"ready\n", "the delay didn't start"
     return near
 

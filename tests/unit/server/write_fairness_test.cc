@@ -359,9 +359,11 @@ TEST_CASE("write fairness: a follower's tight log slows the heavy writer, but no
         rig.log_room.on_told(3, room, rig.time_ns);
         rig.round();
     };
-    rig.ask(heavy, set_of("a", megabyte / 2));
-    rig.ask(heavy, set_of("a", megabyte / 2));
+    for (int i = 0; i < 3; ++i) {  // a user gets an eighth of the limit
+        rig.ask(heavy, set_of("a", megabyte / 2));
+    }
     const auto renewal = rig.ask(light, update_of("lock"));
+    round();
     round();
     round();
     CHECK(rig.is_applied(renewal));
