@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import json
 import threading
+import time
 
 import websocket
 
@@ -47,13 +48,16 @@ class LightTeam(contextlib.ExitStack):
         self.rounds = 0
         self.watches = {}  # by node: a stream of events, and watches of the etcd API
         self.exits = {}
+        self.began = time.monotonic()
+        self.first_results = {}  # by idempotency key
         self.exchanges = (self._raw, self._escaped, self._grpc, self._etcd_json, self._websocket)
         self.next_exchange = itertools.cycle(self.exchanges).__next__
         with self.client(node) as client, etcd.client(node, token=token) as gateway:
             expect(client.put("light/lock", "held", ttl="10m"), 201)
             for version in range(11):
                 client.put("light/config", str(version))
-            self.first = expect(self.first_write(client), 201)
+            expect(client.put("light/counter", "first"), 201)
+            self._retry_write(client)
             self.lease = gateway.grant(3600)
 
     def join(self, node):
@@ -74,9 +78,11 @@ class LightTeam(contextlib.ExitStack):
     def stream(self, node, path):
         return contextlib.closing(open_stream(node.http_port, path, timeout=self.patience, headers=bearer(self.token)))
 
-    @staticmethod
-    def first_write(client):
-        return client.put("light/counter", "first", headers={"Idempotency-Key": "first"})
+    def _retry_write(self, client):
+        """A key lasts ten minutes, so a long test takes a new one every five."""
+        key = f"first-{(time.monotonic() - self.began) // 300:.0f}"
+        result = expect(client.put(f"light/{key}", "x", headers={"Idempotency-Key": key}), 201).json
+        assert result == self.first_results.setdefault(key, result), "the retry was applied again"
 
     def works(self, node, is_thorough):
         """With new connections. It sends and reads the largest value in one way, or if it is thorough in all."""
@@ -100,8 +106,7 @@ class LightTeam(contextlib.ExitStack):
         with self.client(node) as client, self.stream(node, "/v1/watch/light/counter") as watch:
             watch.next(self.patience)
             expect(client.request("PATCH", "/v1/values/light/lock", {"ttl": "10m"}), 200)
-            retry = expect(self.first_write(client), 201)
-            assert retry.json == self.first.json, "the retry was applied again"
+            self._retry_write(client)
             index = expect(client.get("light/counter"), 200).json["index"]
             index = expect(client.put("light/counter", value, prev_index=index), 200).json["index"]
             read = expect(client.request("POST", "/v1/txn", {"operations": [{"get": {"name": "light/counter"}}]}), 200)
