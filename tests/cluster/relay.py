@@ -7,10 +7,8 @@ connection from `a` to `b` is the one-way link from `a` to `b`.
 A link that is cut is silent, as on a network that loses packets: connections stay open and nothing passes, new ones get no
 answer. What was under way is late when the link is healed, not lost, as TCP would repeat it.
 
-Where `bytes_per_second` is set, each link carries about so many. `delay_seconds`, set before the nodes start, is the
-time that bytes need from one node to another.
+Where `bytes_per_second` is set, each link carries about so many.
 """
-import collections
 import select
 import socket
 import threading
@@ -72,19 +70,6 @@ def _receive_hello(dialler):
     return prefix + _receive_exactly(dialler, size)
 
 
-def _received(source, delay_seconds):
-    """Yields what arrives, each piece after the delay; empty pieces at the end."""
-    while not delay_seconds:
-        yield source.recv(1 << 16)
-    under_way = collections.deque()
-    while True:
-        wait = under_way[0][0] - time.monotonic() if under_way else None
-        if wait is not None and wait <= 0:
-            yield under_way.popleft()[1]
-        elif select.select([source], [], [], wait)[0]:
-            under_way.append((time.monotonic() + delay_seconds, source.recv(1 << 16)))
-
-
 def _close(*sockets):
     for one in sockets:
         try:
@@ -102,7 +87,6 @@ class Relay:
         self._cut = set()
         self._closed = False
         self.bytes_per_second = None
-        self.delay_seconds = 0
         self._sockets = {}  # to their link, or None before the Hello
         self._ids = [node.id for node in cluster.nodes]
         self._targets = {node.id: node.raft_port for node in cluster.nodes}
@@ -195,7 +179,8 @@ class Relay:
 
     def _pump(self, link, source, destination):
         try:
-            for data in _received(source, self.delay_seconds):
+            while True:
+                data = source.recv(1 << 16)
                 # Also the end of a connection isn't heard of over a link that is cut.
                 if not self._wait_for(link) or not data:
                     break
