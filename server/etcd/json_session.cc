@@ -209,8 +209,16 @@ Task JsonSession::call_method(std::string_view request) {
     Service& service = *gateway_->service;
     const Method& method = *exchange_.method;
     Call call{service, context_, exchange_.needs_leader, &waiting_};
+    const std::uint64_t unwatched_number = stream_number_;
+    waiting_.watch_client = [this] {
+        spawn(gateway_->executor, watch_client(shared_from_this(), ++stream_number_), "etcd call");
+    };
     Reply reply =
         co_await (method.waits ? call_waiting_method(call, request) : method.call(call, request));
+    if (stream_number_ != unwatched_number) {
+        ++stream_number_;
+        socket_.cancel();
+    }
     if (reply.status.code != GrpcCode::ok) {
         fail(co_await settle_failure(service, context_, method, std::move(reply.status)));
         co_return;
@@ -238,11 +246,8 @@ Awaitable<Reply> JsonSession::call_waiting_method(Call& call, std::string_view r
     if (!charge.try_set(call_charge_bytes + 2 * request.size())) {
         co_return Reply{overloaded_status()};
     }
-    spawn(gateway_->executor, watch_client(shared_from_this(), ++stream_number_), "etcd call");
-    Reply reply = co_await exchange_.method->call(call, request);
-    ++stream_number_;
-    socket_.cancel();
-    co_return reply;
+    waiting_.watch_client();
+    co_return co_await exchange_.method->call(call, request);
 }
 
 // The head waits for the first message, so that a stream that fails at once gets an error status.

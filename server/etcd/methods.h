@@ -56,7 +56,7 @@ Status status_for(const Problem& problem);
 // The largest request that a method takes; a larger one gets etcd's error.
 std::size_t request_bytes_max(const ServiceOptions& options);
 
-// What a transport tells a method that waits for other clients, such as Lock.
+// What a transport tells a method that can take long, such as Lock or a large Range.
 struct Waiting {
     void notify() const {
         if (on_change) {
@@ -69,6 +69,9 @@ struct Waiting {
     bool is_client_gone = false;
     // Set by the method. Called when the client is gone or the service drains, and at other times.
     std::function<void()> on_change = nullptr;
+    // Set by a transport that doesn't notice a disconnect unless it is asked to. A method without
+    // Method::waits calls it once, and only if it then responds with a stream or an error.
+    std::function<void()> watch_client = nullptr;
 };
 
 // One call. The transport owns it and its context, and keeps them and the request until the method
@@ -78,7 +81,7 @@ struct Call {
     Service& service;
     Context& context;
     bool needs_leader = false;   // the metadata "hasleader: true"
-    Waiting* waiting = nullptr;  // not null if Method::waits
+    Waiting* waiting = nullptr;  // not null in Method::call
 };
 
 class Stream;

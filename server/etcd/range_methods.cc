@@ -212,7 +212,24 @@ Awaitable<Reply> range_in_pieces(Call& call, std::unique_ptr<RangeReader> reader
     Charge kept_charge(Use::response, charge.account());
     bool keeps = true;
     std::size_t keys_bytes = 0;
+
+    Waiting& waiting = *call.waiting;
+    // The read in progress may still wait for room, so the pages are freed before it ends.
+    waiting.on_change = [&] {
+        if (waiting.is_client_gone) {
+            kept = std::vector<fsm::RangeItem>();
+            kept_charge.set(0);
+        }
+    };
+    const auto stop_listening = [](Waiting* ended) { ended->on_change = nullptr; };
+    const std::unique_ptr<Waiting, decltype(stop_listening)> listener(&waiting, stop_listening);
+    if (waiting.watch_client) {
+        waiting.watch_client();
+    }
     while (true) {
+        if (waiting.is_client_gone) {
+            co_return Reply{{GrpcCode::cancelled, "context canceled"}};
+        }
         keys_bytes += append_items(reader->page, nullptr);
         const std::size_t bytes = memory_bytes_of(reader->page);
         charge.set(0);

@@ -4,8 +4,12 @@ import itertools
 
 import cluster as harness
 import etcd
+import greedy
+import metrics
+from client import wait_until
 from etcd import error_of, prefix
 from etcd_grpc import Grpc
+from heavy_team import GrpcLoads, JsonLoads
 from test_etcd_access import DENIED, create_token, secure_node
 from test_etcd_api import MIB, put_many
 
@@ -66,6 +70,35 @@ def test_many_range_streams_share_little_memory(make_cluster):
                    for _ in range(60)]
         begun = [itertools.chain([next(stream)], stream) for stream in streams]
         assert [len(merged(chunks)["kvs"]) for chunks in begun] == [600] * 60
+
+
+def test_a_large_range_ends_with_its_client(make_cluster):
+    node = secure_node(make_cluster)
+    team = greedy.Greedy([node], create_token(node, "heavy", ("write", "heavy/")))
+    with team.new_small_values():
+        team.wait_for_answers(150_000 // 128, 200)  # 30 pages
+    clients = 50
+
+    def pages_read():
+        return metrics.of(node)["cairn_reads_total"].total()
+
+    def account():
+        with contextlib.closing(node.client()) as client:
+            return next(each for each in client.request("GET", "/v1/clients").json["clients"] if each["token"] == "heavy")
+
+    pages_for_nobody = {}
+    for transport in (GrpcLoads(team), JsonLoads(team)):
+        at_start = pages_read()
+        with contextlib.ExitStack() as stack:
+            channels = [stack.enter_context(contextlib.closing(transport.connect(node, False))) for _ in range(clients)]
+            for channel in channels:
+                channel.send(transport.call("Range", **prefix("heavy/")))
+            wait_until(lambda n=at_start: pages_read() >= n + 2 * clients, 30 * harness.slowness, "the ranges have begun")
+        at_disconnect = pages_read()
+        wait_until(lambda: account()["memory_bytes"] == 0, 30 * harness.slowness, "the ranges hold no memory")
+        pages_for_nobody[transport.name] = pages_read() - at_disconnect
+    # A range finishes the page that it has begun, and may begin another before the node sees the disconnect.
+    assert max(pages_for_nobody.values()) <= 3 * clients, pages_for_nobody
 
 
 def test_range_streams_that_are_refused(etcd_cluster):
