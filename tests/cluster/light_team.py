@@ -46,6 +46,8 @@ class LightTeam(contextlib.ExitStack):
         self.token = token
         self.patience = 30 * harness.slowness
         self.rounds = 0
+        self.seconds_between_largest = 0  # it makes only small requests meanwhile
+        self.next_largest_at = 0
         self.watches = {}  # by node: a stream of events, and watches of the etcd API
         self.exits = {}
         self.began = time.monotonic()
@@ -86,13 +88,20 @@ class LightTeam(contextlib.ExitStack):
 
     def works(self, node, is_thorough):
         """With new connections. It sends and reads the largest value in one way, or if it is thorough in all."""
+        self._use_small_values(node)
+        for exchange in self.exchanges if is_thorough else [self.next_exchange()]:
+            while (left_seconds := self.next_largest_at - time.monotonic()) > 0:
+                time.sleep(min(left_seconds, 0.5))
+                self._use_small_values(node)
+            self.next_largest_at = time.monotonic() + self.seconds_between_largest
+            self.rounds += 1
+            exchange(node, b"%08d" % self.rounds)
+
+    def _use_small_values(self, node):
         self.rounds += 1
         self._use_http(node)
         for kind in (Grpc, etcd.Json):
             self._use_etcd(node, kind)
-        for exchange in self.exchanges if is_thorough else [self.next_exchange()]:
-            self.rounds += 1
-            exchange(node, b"%08d" % self.rounds)
 
     def _check_watches(self, index):
         for events, watches in self.watches.values():

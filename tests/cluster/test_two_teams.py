@@ -17,6 +17,7 @@ from test_etcd_access import create_token
 SMALL, LARGE = 256 * MIB, 2048 * MIB
 REFUSALS = {None, 408, 410, 429, 503, 504, 507}  # None: it was cut
 UNANSWERED = ("long_polls", "slow_bodies")
+CONNECTION_HOGS = ("http: long_polls", "json: many_streams", "json on websocket: many_streams")
 
 
 def client_bytes(node):
@@ -130,7 +131,7 @@ class Teams:
             deadline = time.monotonic() + 180 * harness.slowness
             while absent.log_tail(100_000).count("installed the leader's snapshot") == installed:
                 assert absent.running and time.monotonic() < deadline, "the follower got no snapshot"
-                self.light_works(others)
+                self.light_works(others, is_thorough=self.memory_bytes == SMALL)
             self.light_works(others)
         self.cluster.wait_caught_up(120)
         self.cluster.wait_ready([absent], 120)
@@ -168,9 +169,11 @@ def each_load(teams):
 
 def all_loads_at_once(teams):
     with teams, teams.snapshots(), contextlib.ExitStack() as stack:
-        # Those that keep thousands of connections would leave none for the others.
-        for name, node in zip(sorted(teams.loads, key=lambda name: name.endswith(("long_polls", "many_streams"))),
-                              itertools.cycle(teams.nodes)):
+        # Loads that keep thousands of streams or connections come last, or they would leave none for the others.
+        # For the same reason, each node gets only one of those that take all connections.
+        names = sorted((name for name in teams.loads if name not in CONNECTION_HOGS),
+                       key=lambda name: name.endswith("many_streams"))
+        for name, node in (*zip(names, itertools.cycle(teams.nodes)), *zip(CONNECTION_HOGS, teams.nodes, strict=True)):
             teams.heavy.nodes = [node]
             stack.enter_context(teams.under(name))
             teams.light_works([node], is_thorough=False)
@@ -206,4 +209,7 @@ def test_loads_during_catch_up_in_256_mib(make_cluster):
 
 @long(1200)
 def test_loads_during_catch_up_in_2_gib(make_cluster):
-    catch_up(Teams(make_cluster, LARGE))
+    teams = Teams(make_cluster, LARGE)
+    # Without a pause it would write several MB/s for as long as the snapshot takes, which isn't light.
+    teams.light.seconds_between_largest = 4
+    catch_up(teams)
