@@ -258,8 +258,9 @@ def test_refusals_are_ordinary_answers(cluster, name, transport):
 
 
 @harness.long
-def test_scenario_26_a_resume_after_more_than_history_keeps(cluster, name, transport):
+def test_scenario_26_a_resume_after_more_than_history_keeps(make_cluster, name, transport):
     """Of a value that nobody touched there is nothing to tell, so there is no gap; otherwise the gap is told."""
+    cluster = make_cluster(options=("--history", "0"))  # the disk would keep everything
     client = cluster.leader().client()
     for other in ("unchanged", "changed", "deleted"):
         client.put(f"{name}/{other}", "x")
