@@ -61,6 +61,20 @@ def test_a_slow_event_reader_is_bounded(make_cluster, name):
     assert [slow.next(10.0 * harness.slowness)["index"] for _ in indexes] == indexes
 
 
+def fresh_metrics(node, name):
+    """The node updates its gauges of memory on a timer. One more stream changes one of them, which shows that the
+    timer has fired."""
+    def client_bytes():
+        return metrics.of(node)["cairn_queue_depth"].value(queue="client_bytes")
+
+    before = client_bytes()
+    stream = node.stream(f"/v1/events/{name}-idle")
+    wait_until(lambda: client_bytes() != before, 10, "the gauges are updated")
+    families = metrics.of(node)
+    stream.close()
+    return families
+
+
 def test_slow_readers_together_are_bounded(make_cluster, name):
     """Thirty that read nothing, each within its own bounds: those for whom the most waits fall back to the
     history. Who reads gets all, and so do they once they read."""
@@ -84,6 +98,8 @@ def test_slow_readers_together_are_bounded(make_cluster, name):
         assert event["index"] == index, event
         if i % 10 == 0:
             families = metrics.of(node)
+            if families["cairn_stream_overflows_total"].value() == 0:  # the queue still grows
+                families = fresh_metrics(node, name)
             most = max(most, families["cairn_queue_depth"].value(queue="stream_bytes"))
             assert families["cairn_queue_limit"].value(queue="stream_bytes") == limit
     # Beside it there may be what each socket is being sent: 64 KiB and a message.
