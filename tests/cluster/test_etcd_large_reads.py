@@ -137,6 +137,7 @@ def test_a_client_that_resumes_after_a_header_skips_no_old_event(etcd_cluster, n
         put_many(client, [f"{name}/{number % 128}" for number in range(count)])
         newest = client.put(name, "")
         messages = old_messages(client, count, **prefix(f"{name}/"), start_revision=start)
-    assert len(messages) > 1 and messages[-1][1] == newest
+    # After a part that is exactly full, the node doesn't know yet that no more events follow.
+    assert len(messages) > 1 and messages[-1][1] in (messages[-1][0][-1], newest)
     for (revisions, header, _), (following, *_) in itertools.pairwise(messages):
         assert revisions[-1] <= header < following[0]
