@@ -279,6 +279,16 @@ void append_sender(TokenId sender, std::string& command) {
     last.AppendToString(&command);
 }
 
+void append_administrator(std::string_view token_name, std::string& command) {
+    append_string(server::v1::Command::kAdministratorFieldNumber, token_name, command);
+}
+
+void append_cluster_full(std::string& command) {
+    server::v1::Command last;
+    last.set_is_cluster_full(true);
+    last.AppendToString(&command);
+}
+
 bool is_etcd_command(std::string_view command) {
     return command.starts_with(static_cast<char>(server::v1::Command::kEtcdFieldNumber << 3 | 2));
 }
@@ -311,6 +321,9 @@ bool needs_room(std::string_view command) {
                                return token.kind() ==
                                       static_cast<std::uint32_t>(Token::Kind::token);
                            });
+    }
+    if (parsed.has_store()) {
+        return parsed.store().has_create();
     }
     if (parsed.has_etcd()) {
         return parsed.etcd().has_grant_lease() || has_put(parsed.etcd().txn());

@@ -93,6 +93,10 @@ std::optional<PlainSet> read_plain_set(std::string_view command);
 
 // Adds to a complete command which token sent it. The state machine decides whether it may.
 void append_sender(TokenId sender, std::string& command);
+// Instead of a sender, for a cluster administrator's command in another store than the default one.
+void append_administrator(std::string_view token_name, std::string& command);
+// Adds that the command may not grow the data, whatever the store's own limit allows.
+void append_cluster_full(std::string& command);
 
 // None when the duration is malformed, not positive or longer than ttl_ns_max.
 std::optional<std::int64_t> ttl_ns_of(const google::protobuf::Duration& ttl);

@@ -183,6 +183,19 @@ bool History::restore_oldest(const Cursor& place) {
     return true;
 }
 
+bool History::restore_overdue(Index index, std::int64_t overdue_ns) {
+    if (index == 0 || overdue_ns <= 0 || (!overdue_.empty() && index >= overdue_.front().first)) {
+        return false;
+    }
+    overdue_.emplace_front(index, overdue_ns);
+    return true;
+}
+
+Index History::overdue_before(Index index) const {
+    const auto found = std::ranges::lower_bound(overdue_, std::pair(index, std::int64_t{0}));
+    return found == overdue_.begin() ? 0 : std::prev(found)->first;
+}
+
 std::int64_t History::overdue_time_ns(Index index) const {
     const auto found = std::ranges::lower_bound(overdue_, std::pair(index, std::int64_t{0}));
     return found == overdue_.end() || found->first != index ? 0 : found->second;

@@ -90,6 +90,8 @@ class History {
     // The first entry that left a value with this deadline overdue; 0: none.
     Index overdue_index(std::int64_t deadline_ns) const;
     bool knows_overdue() const { return !overdue_.empty(); }
+    // The last entry before this one that is known to have left overdue values; 0: none.
+    Index overdue_before(Index index) const;
 
     // Snapshots have the events from the newest to the oldest, so that those that are dropped
     // meanwhile are missing at the end. The event with `age` newer ones, or null:
@@ -99,6 +101,8 @@ class History {
     // and nothing changes, if that can't be or exceeds a limit.
     bool restore(Event event, std::int64_t overdue_ns);
     bool restore_oldest(const Cursor& place);
+    // Likewise for an entry that left overdue values, and of which the snapshot has no event.
+    bool restore_overdue(Index index, std::int64_t overdue_ns);
 
     // Valid until the next change.
     struct Events {

@@ -88,7 +88,7 @@ Output StateMachine::Interpreter::run(std::string_view bytes) {
     const std::optional<PlainSet> set = read_plain_set(bytes);
     if (set && is_storable_name(set->name, machine_.version_) &&
         set->value.size() <= value_bytes_max) {
-        set_sender(set->sender);
+        set_sender(set->sender, {});
         return run(
             single_write(Output::Kind::set,
                          {.action = Write::Action::put, .name = set->name, .value = set->value}));
@@ -99,7 +99,8 @@ Output StateMachine::Interpreter::run(std::string_view bytes) {
         !command.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
         return invalid;
     }
-    set_sender(command.sender());
+    set_sender(command.sender(), command.administrator());
+    machine_.is_cluster_full_ = command.is_cluster_full();
     switch (command.command_case()) {
         case server::v1::Command::kValue: {
             const auto write =
@@ -121,11 +122,9 @@ Output StateMachine::Interpreter::run(std::string_view bytes) {
             return write ? run(*write) : invalid;
         }
         case server::v1::Command::kEtcd:
-            invalid.kind = Output::Kind::etcd;
-            return machine_.version_ < etcd_version
-                       ? invalid
-                       : EtcdCommands(machine_, sender_token_, stamp_ns_, events_)
-                             .run(command.etcd());
+            return run(command.etcd());
+        case server::v1::Command::kStore:
+            return run(command.store());
         case server::v1::Command::kForget:
             return {.status = forget(command.forget())};
         case server::v1::Command::COMMAND_NOT_SET:
@@ -203,12 +202,43 @@ Output StateMachine::Interpreter::run(const server::v1::TokenCommand& command) {
     return output;
 }
 
-Status StateMachine::Interpreter::forget(Index index) {
-    if (!machine_.tokens_->empty() && sender_token_ == nullptr) {
-        return Status::unauthorized;
+Output StateMachine::Interpreter::run(const server::v1::EtcdCommand& command) {
+    if (machine_.version_ < etcd_version) {
+        return {.status = Status::invalid, .kind = Output::Kind::etcd};
     }
-    if (sender_token_ != nullptr && !sender_token_->allows(Access::admin, {})) {
-        return Status::forbidden;
+    if (sender_token_ == nullptr && !machine_.tokens_->trusts(sender_)) {
+        return {.status = Status::unauthorized, .kind = Output::Kind::etcd};
+    }
+    return EtcdCommands(machine_, sender_token_, stamp_ns_, events_).run(command);
+}
+
+Output StateMachine::Interpreter::run(const server::v1::StoreCommand& command) {
+    if (machine_.version_ < stores_version || machine_.tokens_->is_of_store()) {
+        return {.status = Status::invalid};
+    }
+    const bool is_of_client = command.has_create() || command.has_update() || command.has_remove();
+    if (const Status rights = check_administrator(); is_of_client && rights != Status::ok) {
+        return {.status = rights};
+    }
+    auto next = std::make_shared<Catalog>(*machine_.catalog_);
+    Output output = next->run(command, machine_.applied_index_);
+    if (output.status == Status::ok) {
+        machine_.side_effects_ = SideEffects::command;
+        machine_.catalog_ = std::move(next);
+    }
+    return output;
+}
+
+Status StateMachine::Interpreter::check_administrator() const {
+    if (sender_token_ == nullptr) {
+        return machine_.tokens_->trusts(sender_) ? Status::ok : Status::unauthorized;
+    }
+    return sender_token_->allows(Access::admin, {}) ? Status::ok : Status::forbidden;
+}
+
+Status StateMachine::Interpreter::forget(Index index) {
+    if (const Status rights = check_administrator(); rights != Status::ok) {
+        return rights;
     }
     if (machine_.version_ < history_version || index >= machine_.applied_index_) {
         return Status::invalid;
@@ -218,14 +248,18 @@ Status StateMachine::Interpreter::forget(Index index) {
     return Status::ok;
 }
 
-void StateMachine::Interpreter::set_sender(TokenId id) {
+void StateMachine::Interpreter::set_sender(TokenId id, std::string_view administrator) {
     sender_ = id;
-    const Token* const token = machine_.tokens_->find(id);
-    sender_token_ = token;
-    if (token != nullptr && machine_.last_author_.or_empty() != token->name) {
-        machine_.last_author_ = Bytes(token->name);
+    sender_token_ = machine_.tokens_->find(id);
+    const bool is_valid = !administrator.empty() && administrator.size() <= token_name_bytes_max &&
+                          valid_name(administrator);
+    const std::string_view name = sender_token_ != nullptr ? sender_token_->name
+                                  : is_valid               ? administrator
+                                                           : std::string_view();
+    if (!name.empty() && machine_.last_author_.or_empty() != name) {
+        machine_.last_author_ = Bytes(name);
     }
-    machine_.author_ = token == nullptr ? nullptr : machine_.last_author_;
+    machine_.author_ = name.empty() ? nullptr : machine_.last_author_;
 }
 
 Output StateMachine::Interpreter::run(const Write& write) {

@@ -14,10 +14,13 @@ class StateMachine::Interpreter {
     Output run(std::string_view bytes);
 
  private:
-    void set_sender(TokenId id);
+    void set_sender(TokenId id, std::string_view administrator);
+    Status check_administrator() const;
     void set_clock(const server::v1::ClockCommand& command);
     void raise_version(const server::v1::VersionCommand& command);
     Output run(const server::v1::TokenCommand& command);
+    Output run(const server::v1::EtcdCommand& command);
+    Output run(const server::v1::StoreCommand& command);
     Status forget(Index index);
     // Every write takes these steps: rights, idempotency key, WriteEngine, output.
     Output run(const Write& write);

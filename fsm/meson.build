@@ -1,5 +1,6 @@
 # The state machine: pure, deterministic; knows the seed's messages and nothing of Raft.
 fsm_sources = files(
+  'catalog.cc',
   'change_scan.cc',
   'command.cc',
   'command_cost.cc',
@@ -22,6 +23,7 @@ fsm_sources = files(
   'quota.cc',
   'redo.cc',
   'snapshot.cc',
+  'snapshot_events.cc',
   'snapshot_format.cc',
   'state_machine.cc',
   'stored.cc',

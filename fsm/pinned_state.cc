@@ -23,6 +23,7 @@ StateMachine::PinnedState::PinnedState(const StateMachine& machine)
               machine.kept_.outcomes().size(), machine.version_},
       limits_{machine.limits_, machine.versions_grace_bytes_},
       fields_(snapshot::fields_of(machine)),
+      catalog_(machine.catalog_),
       tokens_(machine.tokens_),
       event_{machine.applied_index_} {
     outcomes_.last = machine.applied_index_;
@@ -98,6 +99,13 @@ void StateMachine::PinnedState::read_header(const StateMachine& machine, Part& p
         part.out += fields_;
         digest_.add(fields_);
         part.spend(fields_.size());
+    }
+    if (header_.version >= stores_version) {
+        const std::string catalog = catalog_->encode();
+        snapshot::append_catalog_head(catalog.size(), part.out);
+        part.out += catalog;
+        digest_.add(catalog);
+        part.spend(snapshot::catalog_head_bytes + catalog.size());
     }
     phase_ = Phase::values;
 }
@@ -207,11 +215,16 @@ void StateMachine::PinnedState::read_events(const StateMachine& machine, Part& p
             write_bytes(part);
             continue;
         }
-        const Event* const next = history.from_newest(age++);
+        const Event* const next = history.from_newest(age);
         const bool has_values = next != nullptr && next->value.bytes;
         const bool has_room =
-            event_bytes_ < event_bytes_max && event_count_++ < HistoryOptions().events_max;
+            event_bytes_ < event_bytes_max && event_count_ < HistoryOptions().events_max;
         const Event* const event = has_values && has_room ? next : nullptr;
+        if (write_overdue(history, event == nullptr ? 0 : event->at_index, part)) {
+            continue;
+        }
+        ++age;
+        ++event_count_;
         if (event != nullptr && header_.version >= attributes_version) {
             write_extras(*event, part);
         }
@@ -237,6 +250,19 @@ void StateMachine::PinnedState::read_events(const StateMachine& machine, Part& p
         event_bytes_ +=
             part.out.size() - before + bytes_.size() + (next_bytes_ ? next_bytes_.size() : 0);
     }
+}
+
+bool StateMachine::PinnedState::write_overdue(const History& history, Index index, Part& part) {
+    const Index found = history.overdue_before(std::min(overdue_index_, event_.index));
+    if (found <= index || header_.version < stores_version) {
+        return false;
+    }
+    overdue_index_ = found;
+    const std::size_t before = part.out.size();
+    snapshot::append_overdue({found, history.overdue_time_ns(found)}, part.out);
+    digest_.add(std::string_view(part.out).substr(before));
+    part.spend(part.out.size() - before);
+    return true;
 }
 
 void StateMachine::PinnedState::write_extras(const Event& event, Part& part) {

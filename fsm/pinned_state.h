@@ -75,6 +75,8 @@ class StateMachine::PinnedState {
     bool write_record(Part& part);
     // The records that come before its own.
     void write_extras(const Event& event, Part& part);
+    // Writes the next entry after `index` that left overdue values. False if there is none.
+    bool write_overdue(const History& history, Index index, Part& part);
     void write_outcome(Index index, const KeptOutcome& outcome, Part& part);
     // The next bytes of the value whose head is written.
     void write_bytes(Part& part);
@@ -82,6 +84,7 @@ class StateMachine::PinnedState {
     snapshot::Header header_;
     snapshot::LimitsRecord limits_;
     std::string fields_;  // of the state
+    SharedCatalog catalog_;
     Digest digest_;
     Phase phase_ = Phase::header;
     std::string read_name_;                        // all names up to this one are read
@@ -95,8 +98,9 @@ class StateMachine::PinnedState {
     Cursor event_;                 // the place before the last event written
     std::size_t event_bytes_ = 0;  // of those written
     std::size_t event_count_ = 0;
-    Bytes bytes_;       // of the value or the tokens being written, or null
-    Bytes next_bytes_;  // what follows them, or null
+    Index overdue_index_ = UINT64_MAX;  // the last that write_overdue() wrote
+    Bytes bytes_;                       // of the value or the tokens being written, or null
+    Bytes next_bytes_;                  // what follows them, or null
     std::size_t bytes_written_ = 0;
 };
 

@@ -13,7 +13,8 @@ Status StateMachine::Quota::check(const Token* sender) const {
             }
         }
     }
-    return fits({}, machine_.limits_.data_bytes_max) ? Status::ok : Status::store_full;
+    const std::uint64_t bytes_max = machine_.is_cluster_full_ ? 0 : machine_.limits_.data_bytes_max;
+    return fits({}, bytes_max) ? Status::ok : Status::store_full;
 }
 
 // From the cheapest question to the most expensive.

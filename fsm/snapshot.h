@@ -35,6 +35,8 @@ class SnapshotLoader {
 
     // After the last part, once. None, and why, when the snapshot isn't whole or isn't one.
     std::optional<StateMachine> finish(LoadFailure& failure);
+    // Usage::bytes of the values so far.
+    std::uint64_t data_bytes() const { return machine_.bytes() + values_ * value_overhead_bytes; }
 
  private:
     // What to do when the bytes it waits for are there.
@@ -50,6 +52,8 @@ class SnapshotLoader {
     void on_tag();
     void on_fields_head();
     void on_fields();
+    void on_catalog_head();
+    void on_catalog();
     // Gives these values the fields that came before their record. False if they don't fit.
     bool take_fields(Value& value, Value* prev_value);
     void on_extras_head();
@@ -65,6 +69,7 @@ class SnapshotLoader {
     void on_tokens();
     void on_event_head();
     void on_event();
+    void on_overdue();
     void on_oldest();
     void on_footer();
     void on_excess();

@@ -193,6 +193,10 @@ void append_outcome_head(Index entry_index, const KeptOutcome& outcome, std::str
     out += outcome.key;
 }
 
+void append_catalog_head(std::size_t bytes, std::string& out) {
+    append<1, 4>(out, catalog_tag, bytes);
+}
+
 void append_tokens_head(std::size_t bytes, std::string& out) {
     append<1, 4>(out, tokens_tag, bytes);
 }
@@ -207,6 +211,10 @@ void append_event(const Event& event, std::int64_t overdue_ns, std::string& out)
         append<4, 8, 8>(out, value.bytes, value.index, value.deadline_ns);
     }
     out += event.name;
+}
+
+void append_overdue(const Overdue& overdue, std::string& out) {
+    append<1, 8, 8>(out, overdue_tag, overdue.index, overdue.time_ns);
 }
 
 void append_oldest(const Cursor& place, std::string& out) {
@@ -306,6 +314,10 @@ OutcomeHead decode_outcome_head(std::string_view bytes) {
             .value_deadline_ns = fields.next_signed()};
 }
 
+std::size_t decode_catalog_head(std::string_view bytes) {
+    return Fields(bytes.substr(1)).next(4);
+}
+
 std::size_t decode_tokens_head(std::string_view bytes) {
     return Fields(bytes.substr(1)).next(4);
 }
@@ -325,6 +337,11 @@ EventHead decode_event_head(std::string_view bytes) {
             .name_bytes = fields.next(2),
             .value = next_value(),
             .prev_value = next_value()};
+}
+
+Overdue decode_overdue(std::string_view bytes) {
+    Fields fields(bytes.substr(1));
+    return {.index = fields.next(8), .time_ns = fields.next_signed()};
 }
 
 Cursor decode_oldest(std::string_view bytes) {

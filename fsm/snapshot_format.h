@@ -12,6 +12,7 @@
 //   limits   'l' data_bytes:8 versions_bytes:8 outcomes:8 outcome_bytes:8 versions_grace_bytes:8
 //   fields   'f' bytes:2 bytes[]   from version 10, after the limits and before each value or event
 //            that has any. A SnapshotFields message of command.proto: new fields go there.
+//   catalog  'c' bytes:4 bytes[]   from version 14, after the fields of the state
 //   notes    'n' flags:1 time_ns:8 by_bytes:1 lease_bytes:2 by[] lease[]   before each value
 //   value    'v' name_bytes:2 bytes:4 index:8 deadline_ns:8 name[] bytes[]
 //   extras   'x' owner:8 lease_bytes:2 prev_lease_bytes:2 lease[] prev_lease[]   from version 7,
@@ -21,6 +22,8 @@
 //   tokens   't' bytes:4 bytes[]
 //   event    'h' kind:1 at_index:8 at_position:4 overdue_ns:8 name_bytes:2 bytes:4 index:8
 //            deadline_ns:8 prev_bytes:4 prev_index:8 prev_deadline_ns:8 name[] bytes[] prev_bytes[]
+//   overdue  'd' index:8 overdue_ns:8   from version 14, in order among the events: an entry that
+//            left overdue values, and has no event here to say so
 //   oldest   'o' index:8 position:4   the place from which the events are complete
 //   footer   'e' values:8 outcomes:8 digest:8
 //
@@ -100,12 +103,14 @@ constexpr std::string_view magic = "CairnFSM";
 constexpr char periods_tag = 'p';
 constexpr char limits_tag = 'l';
 constexpr char fields_tag = 'f';
+constexpr char catalog_tag = 'c';
 constexpr char extras_tag = 'x';
 constexpr char notes_tag = 'n';
 constexpr char value_tag = 'v';
 constexpr char outcome_tag = 'k';
 constexpr char tokens_tag = 't';
 constexpr char event_tag = 'h';
+constexpr char overdue_tag = 'd';
 constexpr char oldest_tag = 'o';
 constexpr char footer_tag = 'e';
 
@@ -115,14 +120,21 @@ constexpr std::size_t periods_head_bytes = 5;
 constexpr std::size_t period_bytes = 16;
 constexpr std::size_t limits_bytes = 41;
 constexpr std::size_t fields_head_bytes = 3;
+constexpr std::size_t catalog_head_bytes = 5;
 constexpr std::size_t extras_head_bytes = 13;
 constexpr std::size_t notes_head_bytes = 13;
 constexpr std::size_t value_head_bytes = 23;
 constexpr std::size_t outcome_head_bytes = 57;
 constexpr std::size_t tokens_head_bytes = 5;
 constexpr std::size_t event_head_bytes = 64;
+constexpr std::size_t overdue_bytes = 17;
 constexpr std::size_t oldest_bytes = 13;
 constexpr std::size_t footer_bytes = 25;
+
+struct Overdue {
+    Index index = 0;
+    std::int64_t time_ns = 0;
+};
 
 struct Header {
     Index applied_index = 0;
@@ -230,8 +242,10 @@ void append_record(std::string_view name, const Record& record, std::string& out
 // With its extras.
 void append_outcome_head(Index entry_index, const KeptOutcome& outcome, std::string& out);
 void append_tokens_head(std::size_t bytes, std::string& out);
+void append_catalog_head(std::size_t bytes, std::string& out);
 // All of the record but the bytes of its values.
 void append_event(const Event& event, std::int64_t overdue_ns, std::string& out);
+void append_overdue(const Overdue& overdue, std::string& out);
 void append_oldest(const Cursor& place, std::string& out);
 void append_footer(const Footer& footer, std::string& out);
 
@@ -247,7 +261,9 @@ std::optional<NotesHead> decode_notes_head(std::string_view bytes);
 ValueHead decode_value_head(std::string_view bytes);
 OutcomeHead decode_outcome_head(std::string_view bytes);
 std::size_t decode_tokens_head(std::string_view bytes);
+std::size_t decode_catalog_head(std::string_view bytes);
 EventHead decode_event_head(std::string_view bytes);
+Overdue decode_overdue(std::string_view bytes);
 Cursor decode_oldest(std::string_view bytes);
 Footer decode_footer(std::string_view bytes);
 

@@ -51,6 +51,7 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
 
     const std::size_t first_event = events.size();
     author_ = nullptr;
+    is_cluster_full_ = false;
     if (expires) {
         expire_overdue(has_backlog ? backlog_values_per_entry : expiry_limits(version_).values,
                        events);
@@ -150,6 +151,21 @@ void StateMachine::remove_tokens() {
     tokens_ = std::move(remaining);
 }
 
+void StateMachine::set_tokens(TokenTable tokens) {
+    tokens_ = std::make_shared<const TokenTable>(std::move(tokens));
+}
+
+void StateMachine::remove_stores(const std::function<bool(const StoreEntry&)>& is_lost) {
+    auto remaining = std::make_shared<Catalog>(*catalog_);
+    remaining->end_changes();
+    for (const auto& [id, store] : catalog_->stores()) {
+        if (store.is_published() && is_lost(store)) {
+            remaining->remove(id);
+        }
+    }
+    catalog_ = std::move(remaining);
+}
+
 void StateMachine::forget_history() {
     history_.reset(applied_index_);
     note_change({});
@@ -170,6 +186,7 @@ StateMachine StateMachine::drop() {
     dropped_usage_ = old.usage();
     bytes_ = old.bytes_;
     tokens_ = old.tokens_;
+    catalog_ = old.catalog_;
     early_revocations_ = old.early_revocations_;
     limits_ = old.limits_;
     version_ = old.version_;
@@ -184,11 +201,12 @@ StateMachine StateMachine::drop() {
 
 std::uint64_t StateMachine::free_bytes() const {
     const std::uint64_t held = usage().bytes + (pinned_ ? pinned_->bytes() : 0);
-    return limits_.data_bytes_max - std::min(limits_.data_bytes_max, held);
+    return std::max(memory_bytes_max_.value_or(limits_.data_bytes_max), held) - held;
 }
 
 std::uint64_t StateMachine::excess_bytes() const {
-    const std::uint64_t allowed = std::max(limits_.data_bytes_max, usage().bytes) - usage().bytes;
+    const std::uint64_t allowed =
+        std::max(memory_bytes_max_.value_or(limits_.data_bytes_max), usage().bytes) - usage().bytes;
     return pinned_ ? std::max(pinned_->bytes(), allowed) - allowed : 0;
 }
 
@@ -486,6 +504,9 @@ std::uint64_t StateMachine::digest() const {
     }
     if (version_ >= etcd_version) {
         digest.add(snapshot::fields_of(*this));
+    }
+    if (version_ >= stores_version) {
+        digest.add(catalog_->encode());
     }
     std::vector<snapshot::Record> records;
     const auto add_all = [&](std::string_view name) {

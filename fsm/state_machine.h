@@ -43,6 +43,7 @@
 #include <utility>
 #include <vector>
 
+#include "fsm/catalog.h"
 #include "fsm/deleted_values.h"
 #include "fsm/history.h"
 #include "fsm/idempotency.h"
@@ -175,6 +176,8 @@ class StateMachine {
     // the data, and how far the snapshot takes them beyond it.
     std::uint64_t free_bytes() const;
     std::uint64_t excess_bytes() const;
+    // Replaces that limit in these two, for a store that shares the memory. It isn't replicated.
+    void limit_memory(std::optional<std::uint64_t> bytes) { memory_bytes_max_ = bytes; }
     // The size of their names and values.
     std::uint64_t bytes() const { return bytes_; }
     const Limits& limits() const { return limits_; }
@@ -186,6 +189,8 @@ class StateMachine {
     // Never null. Another pointer after each change; any thread may keep it.
     const SharedTokens& tokens() const { return tokens_; }
 
+    // Never null. Another pointer after each change.
+    const SharedCatalog& catalog() const { return catalog_; }
     const WriteTimes& write_times() const { return write_times_; }
     // Administrators' tokens that were revoked before version 7, as far as this node has seen it.
     // Not replicated until the leader raises the version.
@@ -193,6 +198,9 @@ class StateMachine {
 
     // For a restored cluster, before its first entry: all nodes must do the same.
     void remove_tokens();
+    void set_tokens(TokenTable tokens);
+    // Ends the changes of the catalog that were under way, and removes the stores that `is_lost`.
+    void remove_stores(const std::function<bool(const StoreEntry&)>& is_lost);
     void forget_history();
     // Right before apply() of an entry that skips indexes, which other clusters may have used.
     void leap_to(Index index);
@@ -200,8 +208,9 @@ class StateMachine {
     // and storable, the index has been applied, and the lease exists and has none itself.
     void inherit(std::string_view name, Value value);
 
-    // Moves the state out, to make room for a newer one. Only the tokens, the limits, the version,
-    // the indexes, the times and the total sizes stay. Nothing may be applied or read afterwards.
+    // Moves the state out, to make room for a newer one. Only the tokens, the catalog, the limits,
+    // the version, the indexes, the times and the total sizes stay. Nothing may be applied or read
+    // afterwards.
     StateMachine drop();
     bool is_dropped() const { return dropped_usage_.has_value(); }
 
@@ -331,13 +340,16 @@ class StateMachine {
     std::uint64_t versions_grace_bytes_ = 0;
     VersionShares version_shares_;
     Limits limits_;
-    Bytes author_;       // name of the token that sent the current command
-    Bytes last_author_;  // shared by the values that one token writes
+    std::optional<std::uint64_t> memory_bytes_max_;
+    Bytes author_;                  // name of the token that sent the current command
+    Bytes last_author_;             // shared by the values that one token writes
+    bool is_cluster_full_ = false;  // according to the current command
     WriteTimes write_times_;
     RevokedTokens early_revocations_;
     History history_;
     IdempotencyTable kept_;
     SharedTokens tokens_ = std::make_shared<const TokenTable>();
+    SharedCatalog catalog_ = std::make_shared<const Catalog>();
     std::uint64_t bytes_ = 0;
     Index applied_index_ = 0;
     Index revision_ = 0;

@@ -92,7 +92,8 @@ Output add(Token token, const TokenCommandEntry& entry, const Token* sender, boo
 Output create(const server::v1::TokenCommand& command, const TokenCommandEntry& entry,
               SharedTokens& tokens) {
     const Token* const sender = tokens->find(entry.sender);
-    const bool may_create = tokens->empty() || command.by_operator() || is_admin(sender);
+    const bool may_create =
+        tokens->trusts(entry.sender) || command.by_operator() || is_admin(sender);
     auto next = std::make_shared<TokenTable>(*tokens);
     if (command.by_operator()) {
         next->remove(command.create(0).id());  // one without all rights
@@ -157,7 +158,7 @@ bool may_revoke(const Token* sender, const Token* target, const TokenTable& tabl
 Output revoke(TokenId id, const TokenCommandEntry& entry, SharedTokens& tokens) {
     const Token* const sender = tokens->find(entry.sender);
     const Token* const target = tokens->find(id);
-    if (!tokens->empty() && !may_revoke(sender, target, *tokens)) {
+    if (!tokens->trusts(entry.sender) && !may_revoke(sender, target, *tokens)) {
         return {.status = refusal(sender), .kind = kind};
     }
     if (target == nullptr) {

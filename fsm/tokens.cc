@@ -71,6 +71,22 @@ void TokenTable::remove_all() {
     *this = std::move(remaining);
 }
 
+TokenTable TokenTable::for_store(Index index, std::int64_t time_ns, std::int64_t from_ns) const {
+    TokenTable table = *this;
+    table.remove_all();
+    table.is_of_store_ = true;
+    for (const Token* const each : tokens()) {
+        if (each->kind == Token::Kind::token) {
+            Token token = *each;
+            token.index = std::min(token.index, index);
+            token.is_from_file = false;
+            token.deadline_ns += token.deadline_ns == 0 ? 0 : time_ns - from_ns;
+            table.insert(std::move(token));
+        }
+    }
+    return table;
+}
+
 const Token* TokenTable::find(TokenId id) const {
     const Entry* const found = tokens_.lower_bound(id);
     return found == nullptr || found->first != id ? nullptr : found->second.get();
@@ -188,7 +204,8 @@ void TokenTable::expire(std::int64_t time_ns) {
 
 bool TokenTable::can_spare(TokenId id) const {
     const Token* const token = find(id);
-    return permanent_admins_ > (token != nullptr && keeps_the_way_in(*token) ? 1U : 0U);
+    return is_of_store_ ||
+           permanent_admins_ > (token != nullptr && keeps_the_way_in(*token) ? 1U : 0U);
 }
 
 bool TokenTable::has_valid_parent(const Token& token) const {
@@ -212,6 +229,7 @@ std::string TokenTable::encode() const {
                                               revoked_from_files_.ids().end());
     message.mutable_revoked_others()->Add(revoked_others_.ids().begin(),
                                           revoked_others_.ids().end());
+    message.set_is_of_store(is_of_store_);
     return message.SerializeAsString();
 }
 
@@ -222,6 +240,7 @@ std::optional<TokenTable> TokenTable::decode(std::string_view bytes) {
         return std::nullopt;
     }
     TokenTable table;
+    table.is_of_store_ = message.is_of_store();
     const auto ids_in = [](const auto& field) {
         return std::make_shared<const RevokedTokens::Ids>(field.begin(), field.end());
     };

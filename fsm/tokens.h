@@ -6,6 +6,9 @@
 //
 // Authentication is on as soon as the table has a token. Then it always has a permanent one for an
 // administrator, so that it can't lock everybody out by itself.
+//
+// Other stores than the default one are administered by the cluster's administrators, whom their
+// tables don't know. The gateway checks those, and their commands have no sender.
 #pragma once
 
 #include <cstddef>
@@ -114,6 +117,10 @@ class TokenTable {
     std::vector<const Token*> tokens() const;
     std::size_t size() const { return tokens_.size(); }
     bool empty() const { return size() == 0; }
+    // Whether it is of another store than the default one.
+    bool is_of_store() const { return is_of_store_; }
+    // Whether this sender (0: none) may do everything without a token of the table.
+    bool trusts(TokenId sender) const { return is_of_store_ ? sender == 0 : empty(); }
     // The next deadline, or 0 if nothing expires.
     std::int64_t next_deadline_ns() const;
 
@@ -132,8 +139,12 @@ class TokenTable {
     void remember_revoked(TokenId id, bool is_from_file);
     // `id` is in the table.
     void mark_from_file(TokenId id);
-    // What was revoked stays revoked.
+    // What was revoked stays revoked. Afterwards it is a table of the default store.
     void remove_all();
+    // The table of a new store that has these tokens, without their sessions. `index` and
+    // `time_ns` are those of its first state; `from_ns` is the time of the state that has this
+    // table.
+    TokenTable for_store(Index index, std::int64_t time_ns, std::int64_t from_ns) const;
     // Ends the oldest sessions and sign-ins until `count` more tokens fit, if that is possible.
     void make_room(std::size_t count);
     void expire(std::int64_t time_ns);
@@ -166,6 +177,7 @@ class TokenTable {
     SharedSet<std::pair<Index, TokenId>> children_by_age_;
     SharedSet<std::pair<std::int64_t, TokenId>> deadlines_;
     std::size_t permanent_admins_ = 0;
+    bool is_of_store_ = false;
     RevokedTokens revoked_from_files_;
     RevokedTokens revoked_others_;
 };

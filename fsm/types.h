@@ -39,8 +39,9 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //      keys in one command of the etcd API (etcd/leases.h)
 //  12  a large delete forgets earlier versions as it goes (state_machine.h)
 //  13  the command to forget the past; members copy history from each other
+//  14  stores (catalog.h); snapshots say which entries left overdue values
 using Version = std::uint32_t;
-constexpr Version latest_version = 13;
+constexpr Version latest_version = 14;
 constexpr Version tokens_version = 4;
 constexpr Version transactions_version = 5;
 constexpr Version short_turns_version = 6;
@@ -52,6 +53,7 @@ constexpr Version etcd_version = 10;
 constexpr Version etcd_leases_version = 11;
 constexpr Version large_deletes_version = 12;
 constexpr Version history_version = 13;
+constexpr Version stores_version = 14;
 
 using Index = std::uint64_t;
 

@@ -115,3 +115,31 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has streams that clients read too slowly"}
+
+      # Only an administrator's token gets the metrics of stores. The alerts above cover the default store.
+      - alert: CairnStoreNoLeader
+        # A node that is cut off would otherwise alert once for each store.
+        expr: cairn_store_has_leader{store!="default"} == 0 unless on (job, instance) cairn_raft_has_leader == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} has no leader for the store {{ $labels.store }}"}
+      - alert: CairnStoreNearQuota
+        expr: max by (job, store) (cairn_store_data_bytes{store!="default"} / cairn_store_data_limit_bytes) >= 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "The store {{ $labels.store }} of {{ $labels.job }} takes {{ $value | humanizePercentage }} of its quota"}
+      - alert: CairnAllStoresAlmostFull
+        expr: max by (job) (cairn_stores_data_bytes / cairn_data_limit_bytes) >= 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "The stores of {{ $labels.job }} together take {{ $value | humanizePercentage }} of the limit"}
+      - alert: CairnStoreBackupOld
+        # Like CairnBackupOld. The last line leaves out stores that were deleted.
+        expr: |
+          (min by (job, store) (cairn_store_backup_age_seconds) > 300
+          or (min by (job, store) (last_over_time(cairn_store_backup_age_seconds[1d]))
+            unless min by (job, store) (last_over_time(cairn_store_backup_age_seconds[5m]))))
+          and on (job, store) cairn_store_has_leader{store!="default"}
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "The newest backup of the store {{ $labels.store }} of {{ $labels.job }} is more than 5 minutes old"}

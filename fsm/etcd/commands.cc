@@ -33,9 +33,7 @@ Refusal refusal_for(Write::Failure::Reason reason) {
 
 Output StateMachine::EtcdCommands::run(const server::v1::EtcdCommand& command) {
     Status status = Status::invalid;
-    if (sender_ == nullptr && !machine_.tokens_->empty()) {
-        status = Status::unauthorized;
-    } else if (command.has_txn()) {
+    if (command.has_txn()) {
         status = run_txn(command.txn());
     } else if (command.has_grant_lease() && command.grant_lease().id() != 0) {
         status = grant_lease(command.grant_lease().id(), command.grant_lease().ttl_s());

@@ -180,12 +180,24 @@ class Core {
     // Part of something large from `peer` has arrived. `entries`: it is a Raft message, and only a
     // leader's are large. Returns whether there is something to send.
     bool peer_is_sending(NodeId peer, bool entries);
+    // `from` says that it leads in `term` with this commit index. Returns whether this node follows
+    // it and knows as much; the driver then tells the leader. Neither message changes a term, a log
+    // or a promise, so they only keep elections from starting.
+    bool on_shared_heartbeat(NodeId from, Term term, Index commit_index);
+    void on_shared_heartbeat_reply(NodeId from, Term term);
+    // Starts an election at the next tick, unless a leader is known. For the founder of a group.
+    void campaign_now();
 
     // Fills `ready` with the work of this turn. With `may_persist` false the disk is busy, and what
     // must be written waits for a later turn.
     void take_ready(bool may_persist, Ready& ready);
     // The committed entries after `index` were not used; the next take_ready() has them again.
     void hand_out_again_after(Index index) { handed_out_commit_ = index; }
+    // Whether a tick has left something for take_ready().
+    bool has_output() const {
+        return !next_.messages.empty() || !next_.reads.empty() || !next_.snapshots_wanted.empty() ||
+               log_.has_unsaved() || persisting_hard_state_ != hard_state_;
+    }
     // Whether committed entries were left for a later turn.
     bool has_more_committed() const { return handed_out_commit_ < commit_index_; }
 
@@ -289,6 +301,7 @@ class Core {
     bool must_not_vote() const;
     void tick_election();
     void tick_leader();
+    bool needs_heartbeat(const Progress& progress) const;
     void request_votes(Term term, bool pre_vote, bool leadership_transfer);
     bool wins_with(std::set<NodeId>& votes, NodeId voter) const;
     void count_own_vote();

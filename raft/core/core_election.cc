@@ -155,10 +155,42 @@ void Core::tick_leader() {
             leading.lease_rounds.began(leading.round, steady_ns_);
         }
         for (Progress& progress : leading.progress) {
-            if (progress.id != options_.id) {
+            if (needs_heartbeat(progress)) {
                 send_append(leading, progress, true);
             }
         }
+    }
+}
+
+// A member that doesn't accept the shared heartbeat falls silent, and gets the group's own in time.
+bool Core::needs_heartbeat(const Progress& progress) const {
+    const int silent_ticks_max =
+        std::min(2 * options_.heartbeat_ticks, options_.election_timeout_ticks / 2);
+    const bool is_covered =
+        options_.shares_heartbeat && progress.state == Progress::State::replicate &&
+        progress.match_index == log_.last_index() && progress.silent_ticks <= silent_ticks_max &&
+        leader()->reads.empty() && leader()->transfer_target == 0;
+    return progress.id != options_.id && !is_covered;
+}
+
+bool Core::on_shared_heartbeat(NodeId from, Term term, Index commit_index) {
+    const bool follows =
+        std::holds_alternative<Follower>(role_) && leader_id_ == from && hard_state_.term == term;
+    if (follows) {
+        election_elapsed_ = 0;
+    }
+    return follows && commit_index_ >= commit_index;
+}
+
+void Core::on_shared_heartbeat_reply(NodeId from, Term term) {
+    if (Progress* progress = member(from); progress != nullptr && hard_state_.term == term) {
+        progress->silent_ticks = 0;
+    }
+}
+
+void Core::campaign_now() {
+    if (leader_id_ == 0 && !std::holds_alternative<Candidate>(role_)) {
+        election_elapsed_ = randomized_timeout_;
     }
 }
 

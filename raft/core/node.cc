@@ -40,6 +40,23 @@ bool Node::on_receiving(NodeId peer, bool entries, std::int64_t steady_ns) {
     return core_.peer_is_sending(peer, entries);
 }
 
+bool Node::on_shared_heartbeat(NodeId from, Term term, Index commit_index, std::int64_t clock_ns,
+                               std::int64_t steady_ns) {
+    if (!core_.on_shared_heartbeat(from, term, commit_index)) {
+        return false;
+    }
+    note_heard(from, steady_ns);
+    if (clock_ns > 0 && clock_ns <= stamp_ns_max) {
+        clock_.observe(clock_ns, steady_ns);
+    }
+    return true;
+}
+
+void Node::on_shared_heartbeat_reply(NodeId from, Term term, std::int64_t steady_ns) {
+    note_heard(from, steady_ns);
+    core_.on_shared_heartbeat_reply(from, term);
+}
+
 void Node::on_tick(std::int64_t steady_ns) {
     core_.set_clock(clock_.now_ns(steady_ns));
     core_.set_steady_time(steady_ns);

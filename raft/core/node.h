@@ -82,6 +82,10 @@ class Node {
     void on_message(Message message, std::int64_t steady_ns);
     // See TransportReceiver. Returns whether there is something to send now.
     bool on_receiving(NodeId peer, bool entries, std::int64_t steady_ns);
+    // See Core's functions of these names. `clock_ns` is the leader's log time.
+    bool on_shared_heartbeat(NodeId from, Term term, Index commit_index, std::int64_t clock_ns,
+                             std::int64_t steady_ns);
+    void on_shared_heartbeat_reply(NodeId from, Term term, std::int64_t steady_ns);
     void on_tick(std::int64_t steady_ns);
     void on_persisted(Sequence sequence);
     void on_peer_connected(NodeId peer);
@@ -96,6 +100,7 @@ class Node {
     // See Core's functions of these names.
     void set_may_campaign(bool may_campaign) { core_.set_may_campaign(may_campaign); }
     void resign() { core_.resign(); }
+    void campaign_now() { core_.campaign_now(); }
     void set_leap_index(Index index) { core_.set_leap_index(index); }
     Index compact(Index index) { return core_.compact(index); }
     bool installed(const LogPosition& last_included, const Configuration& configuration,

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <vector>
 
@@ -17,6 +18,24 @@ struct PersistBatch {
     std::optional<HardState> hard_state;
     std::vector<Entry> entries;
 };
+
+// All that the log must have of one group.
+struct GroupLog {
+    GroupId group = 0;
+    HardState hard_state;
+    Index log_start = 0;  // the index of the first entry, also if there is none
+    std::vector<Entry> entries;
+};
+
+// These entries keep the oldest segments of the log from being recycled.
+struct OldEntries {
+    std::uint64_t log_bytes = 0;  // of all segments
+    // Each group's last entry that is needed in the older half of the segments.
+    std::map<GroupId, Index> last_index;
+};
+
+// As `first_needed`: the group is gone for good, with its term and vote.
+inline constexpr Index release_all = ~Index{0};
 
 enum class LogState : std::uint8_t {
     intact,
@@ -36,9 +55,13 @@ class Storage {
     // Reads a part of the log back. Damage shows in log_state() later.
     virtual void check_log() {}
     virtual LogState log_state() const { return LogState::intact; }
-    // Replaces the log with `content`, whose entries begin at `log_start`. It must include the
-    // effect of all submitted batches, which then count as durable. Its sequence is ignored.
-    virtual void rewrite_log(const PersistBatch& /*content*/, Index /*log_start*/) {}
+    // Replaces the log with `content`, which has every group. It must include the effect of all
+    // submitted batches, which then count as durable.
+    // NOLINTNEXTLINE(performance-unnecessary-value-param)
+    virtual void rewrite_log(std::vector<GroupLog> /*content*/) {}
+    // As it was at the last check_log().
+    virtual OldEntries old_entries() const { return {}; }
+
     // Little space is left: reject writes that store anything, so that deletes can still be logged.
     virtual bool is_full() const { return false; }
     // Moving average of the time for a write with its sync; 0: unknown.

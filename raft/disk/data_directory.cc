@@ -241,6 +241,10 @@ std::string snapshot_directory_of(const std::string& path) {
     return path + "/snapshot";
 }
 
+std::string stores_directory_of(const std::string& path) {
+    return path + "/stores";
+}
+
 DataDirectory::DataDirectory(FileSystem& files, std::string path, std::vector<std::string> made)
     : files_(files), path_(std::move(path)), made_(std::move(made)) {}
 
@@ -404,7 +408,8 @@ std::string DataDirectory::start_afresh(std::uint64_t disk_id) {
     if (const IoResult<void> made = files_.create_directories(aside); !made) {
         return aside + ": " + made.error().message();
     }
-    for (const std::string& name : {std::string("wal"), std::string("snapshot")}) {
+    for (const std::string& name :
+         {std::string("stores"), std::string("wal"), std::string("snapshot")}) {
         const std::string from = path_ + "/" + name;
         const IoResult<bool> exists = files_.exists(from);
         if (!exists) {

@@ -58,6 +58,8 @@ std::string write_identity(FileSystem& files, const std::string& path, const Ide
 
 std::string wal_directory_of(const std::string& path);
 std::string snapshot_directory_of(const std::string& path);
+// It has the snapshots of all groups but the first.
+std::string stores_directory_of(const std::string& path);
 
 struct DirectoryCheck {
     std::string damage = {};  // one line; empty: there was none

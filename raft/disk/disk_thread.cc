@@ -59,9 +59,14 @@ void DiskThread::check_log() {
     }
 }
 
-void DiskThread::rewrite_log(const PersistBatch& content, Index log_start) {
+void DiskThread::rewrite_log(std::vector<GroupLog> content) {
     log_state_ = LogState::rewriting;
-    push(RewriteLog{.content = content, .log_start = log_start});
+    push(RewriteLog{std::move(content)});
+}
+
+OldEntries DiskThread::old_entries() const {
+    const std::lock_guard lock(mutex_);
+    return old_entries_;
 }
 
 // The queue is bounded by how much the core lets wait for the disk.
@@ -174,6 +179,9 @@ void DiskThread::do_some() {
         is_check_queued_ = false;
         wal_->check(check_step_bytes);
         note_log();
+        OldEntries old = wal_->old_entries();
+        const std::lock_guard lock(mutex_);
+        std::swap(old_entries_, old);
         return;
     }
     if (const auto* release = std::get_if<Release>(&taken_.front())) {
@@ -252,12 +260,11 @@ bool DiskThread::append() {
 // A rewrite includes all jobs before it, which may be waiting for it.
 void DiskThread::rewrite() {
     const auto job = std::ranges::find_if(taken_, is_rewrite);
-    const auto& [content, log_start] = std::get<RewriteLog>(*job);
-    const WalAppend part{.group = content.group,
-                         .hard_state = content.hard_state,
-                         .log_start = log_start,
-                         .entries = content.entries};
-    const IoResult<void> rewritten = wal_->rewrite({&part, 1});
+    std::vector<WalAppend> parts;
+    for (const GroupLog& log : std::get<RewriteLog>(*job).content) {
+        parts.push_back({log.group, log.hard_state, log.log_start, log.entries});
+    }
+    const IoResult<void> rewritten = wal_->rewrite(parts);
     if (wal_->failed()) {
         fail("can't rewrite the Raft log: " + rewritten.error().message());
         return;
@@ -307,7 +314,9 @@ bool DiskThread::release_early() {
         if (std::holds_alternative<ResetLog>(job)) {
             break;
         }
-        if (auto* release = std::get_if<Release>(&job)) {
+        // The group's last batches may be among those that wait.
+        if (auto* release = std::get_if<Release>(&job);
+            release != nullptr && release->first_needed != release_all) {
             if (!release_now(*release, SIZE_MAX)) {
                 return false;
             }

@@ -63,7 +63,8 @@ class DiskThread final : public Storage {
     void reset_log(GroupId group, Index log_start) override;
     void check_log() override;
     LogState log_state() const override { return log_state_.load(); }
-    void rewrite_log(const PersistBatch& content, Index log_start) override;
+    void rewrite_log(std::vector<GroupLog> content) override;
+    OldEntries old_entries() const override;
     bool is_full() const override { return disk_full_.load(std::memory_order_relaxed); }
     std::int64_t recent_append_ns() const override {
         return static_cast<std::int64_t>(recent_append_ns_.value());
@@ -85,8 +86,7 @@ class DiskThread final : public Storage {
     };
     struct CheckLog {};
     struct RewriteLog {
-        PersistBatch content;
-        Index log_start = 0;
+        std::vector<GroupLog> content;
     };
     using Job = std::variant<PersistBatch, ResetLog, Release, CheckLog, RewriteLog>;
 
@@ -112,10 +112,11 @@ class DiskThread final : public Storage {
     const Report report_;
     const OnFailure on_failure_;
 
-    std::mutex mutex_;
+    mutable std::mutex mutex_;
     std::condition_variable wake_;
-    std::deque<Job> queue_;  // guarded by mutex_
-    bool stopping_ = false;  // guarded by mutex_
+    std::deque<Job> queue_;   // guarded by mutex_
+    bool stopping_ = false;   // guarded by mutex_
+    OldEntries old_entries_;  // guarded by mutex_
 
     // Used by the disk thread only.
     bool failed_ = false;

@@ -335,6 +335,13 @@ class PosixFileSystem final : public FileSystem {
         return {};
     }
 
+    IoResult<void> remove_tree(const std::string& path) override {
+        std::error_code error;
+        std::filesystem::remove_all(path, error);
+        return error ? IoResult<void>(error_code(error.value(), boost::system::system_category()))
+                     : IoResult<void>();
+    }
+
     IoResult<bool> exists(const std::string& path) override {
         struct stat status{};
         if (::lstat(path.c_str(), &status) == 0) {

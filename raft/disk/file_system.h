@@ -77,6 +77,8 @@ class FileSystem {
     virtual IoResult<void> rename(const std::string& from, const std::string& to) = 0;
     // The space of a large file may become free a little later, unless the disk is nearly full.
     virtual IoResult<void> remove(const std::string& path) = 0;
+    // Removes a directory with all that it contains, not durably; it may be missing.
+    virtual IoResult<void> remove_tree(const std::string& path) = 0;
     virtual IoResult<bool> exists(const std::string& path) = 0;
     // Names (not paths) of the entries of a directory, sorted; without "." and "..".
     virtual IoResult<std::vector<std::string>> list(const std::string& directory) = 0;

@@ -97,6 +97,8 @@ class WalImpl final : public Wal {
                 .written_bytes = written_bytes_};
     }
 
+    OldEntries old_entries() const override { return log_.old_entries(released_); }
+
     IoResult<void> append(std::span<const WalAppend> parts) override {
         if (failed_ || !damage_.empty()) {
             return errc::make_error_code(errc::io_error);
@@ -122,8 +124,12 @@ class WalImpl final : public Wal {
         if (failed_) {
             return {boost::system::in_place_error, errc::make_error_code(errc::io_error)};
         }
-        Index& released = released_[group];
-        released = std::max(released, first_needed);
+        if (first_needed == release_all) {
+            released_.erase(group);
+            log_.forget(group);
+        } else {
+            released_[group] = std::max(released_[group], first_needed);
+        }
         return damage_.empty() ? judged(recycle(segments_max)) : true;
     }
 
@@ -278,6 +284,10 @@ class WalImpl final : public Wal {
         if (!log_.has_append) {
             for (const auto& [group, state] : log_.hard_states) {
                 head.push_back({hard_state_record(group, state), {}});
+                if (const auto next = log_.next_index.find(group);
+                    next != log_.next_index.end() && log_.hard_states.size() > 1) {
+                    head.back().header.stamp_ns = static_cast<std::int64_t>(next->second);
+                }
             }
         }
         const std::uint64_t bytes = bytes_of(head) + bytes_of(records);

@@ -32,6 +32,7 @@
 #include <string>
 #include <vector>
 
+#include "raft/core/storage.h"
 #include "raft/core/types.h"
 #include "raft/disk/file_system.h"
 
@@ -104,7 +105,8 @@ class Wal {
 
     // Entries of `group` below `first_needed` are no longer needed. Recycles the oldest segments
     // without needed entries, at most `segments_max`. Returns whether that was all of them.
-    // What a full disk prevents is done when the next reserve is due.
+    // What a full disk prevents is done when the next reserve is due. After `release_all`, the
+    // group must not be used again; it may reappear in open() until its segments are recycled.
     virtual IoResult<bool> release(GroupId group, Index first_needed,
                                    std::size_t segments_max = SIZE_MAX) = 0;
 
@@ -125,6 +127,7 @@ class Wal {
     // Whether the log refuses everything.
     virtual bool failed() const = 0;
     virtual WalFigures figures() const = 0;
+    virtual OldEntries old_entries() const = 0;
 };
 
 }  // namespace cairn::raft

@@ -87,6 +87,9 @@ std::string WalReplay::apply(const WalRecord& record) {
     switch (header.type) {
         case WalRecordType::hard_state:
             groups[header.group].hard_state = {.term = header.term, .voted_for = header.index};
+            if (Index& next = groups[header.group].next_index; next == 0 && header.stamp_ns > 0) {
+                next = static_cast<Index>(header.stamp_ns);
+            }
             return {};
         case WalRecordType::log_start:
             groups[header.group].entries.clear();

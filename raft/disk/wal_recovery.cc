@@ -201,6 +201,9 @@ void WalState::note(const WalRecordHeader& record) {
     switch (record.type) {
         case WalRecordType::hard_state:
             hard_states[record.group] = {.term = record.term, .voted_for = record.index};
+            if (record.stamp_ns > 0) {
+                next_index.try_emplace(record.group, record.stamp_ns);
+            }
             break;
         case WalRecordType::log_start:
             for (WalSegmentContent& segment : segments) {
@@ -209,15 +212,49 @@ void WalState::note(const WalRecordHeader& record) {
             next_index[record.group] = record.index;
             break;
         case WalRecordType::entry: {
-            Index& last = segments.back().last_index[record.group];
-            last = std::max(last, record.index);
-            next_index[record.group] = record.index + 1;
+            Index& next = next_index[record.group];
+            if (record.index < next) {
+                // An idle group may never reach the indexes that it has replaced, nor release them.
+                for (WalSegmentContent& segment : segments) {
+                    if (const auto last = segment.last_index.find(record.group);
+                        last != segment.last_index.end()) {
+                        last->second = std::min(last->second, record.index - 1);
+                    }
+                }
+            }
+            segments.back().last_index[record.group] = record.index;
+            next = record.index + 1;
             break;
         }
         case WalRecordType::end_of_segment:
             ended = true;
             break;
     }
+}
+
+void WalState::forget(GroupId group) {
+    for (WalSegmentContent& segment : segments) {
+        segment.last_index.erase(group);
+    }
+    hard_states.erase(group);
+    next_index.erase(group);
+}
+
+OldEntries WalState::old_entries(const std::map<GroupId, Index>& released) const {
+    OldEntries old;
+    for (std::size_t i = 0; i < segments.size(); ++i) {
+        old.log_bytes += segments[i].segment_bytes;
+        if (i >= segments.size() / 2) {
+            continue;
+        }
+        for (const auto& [group, last] : segments[i].last_index) {
+            const auto first_needed = released.find(group);
+            if (first_needed == released.end() || last >= first_needed->second) {
+                old.last_index[group] = last;
+            }
+        }
+    }
+    return old;
 }
 
 bool recover_wal(FileSystem& files, const std::string& directory, const WalOptions& options,

@@ -45,6 +45,10 @@ struct WalState {
 
     // A record was added to the last segment.
     void note(const WalRecordHeader& record);
+    // No segment is needed for this group any more, and later ones don't get its term and vote.
+    void forget(GroupId group);
+    // `released`: the first index of each group that is still needed.
+    OldEntries old_entries(const std::map<GroupId, Index>& released) const;
 };
 
 // Reads and repairs the log in `directory`. Returns whether it succeeded, else fills `failure`.

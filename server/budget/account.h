@@ -17,7 +17,7 @@
 #include <utility>
 
 #include "server/budget/activity.h"
-#include "server/node/queries.h"
+#include "server/store/queries.h"
 
 namespace cairn::server {
 
@@ -127,6 +127,7 @@ class Account {
     Balance balance;
     std::atomic<std::size_t> connections{0};
     std::atomic<std::size_t> watches{0};
+    std::atomic<fsm::StoreId> store{fsm::default_store_id};
     Activity activity;
 
  private:

@@ -23,12 +23,12 @@ std::string_view without_cut_character(std::string_view start) {
 
 }  // namespace
 
-void BusyNames::count(std::string_view name, bool is_write, Period now) {
+void BusyNames::count(std::string_view name, bool is_write, Period now, fsm::StoreId store) {
     const std::unique_lock lock(mutex_, std::try_to_lock);
     if (!lock) {
         return;
     }
-    const std::size_t hash = std::hash<std::string_view>()(name);
+    const std::size_t hash = std::hash<std::string_view>()(name) + store - fsm::default_store_id;
     const std::size_t set_number = hash % sets_.size();
     Set& set = sets_[set_number];
     if (set.period != now) {
@@ -43,6 +43,7 @@ void BusyNames::count(std::string_view name, bool is_write, Period now) {
     if (way < ways) {
         ++set.weights[way];
         Entry& entry = entries_[set_number][way];
+        entry.store = store;
         (is_write ? entry.writes : entry.reads).add(1, now);
     }
 }
@@ -84,6 +85,7 @@ void BusyNames::add_to(std::map<std::size_t, NameFigures>& names, Period now) co
                                         std::min(entry.name_bytes, entry.name.size()));
             figures.is_truncated = kept.size() < entry.name_bytes;
             figures.name = figures.is_truncated ? without_cut_character(kept) : kept;
+            figures.store = entry.store;
             figures.reads += reads;
             figures.writes += writes;
         }

@@ -15,6 +15,7 @@
 #include <string_view>
 #include <vector>
 
+#include "fsm/catalog.h"
 #include "server/budget/minute_counter.h"
 
 namespace cairn::server {
@@ -24,13 +25,15 @@ struct NameFigures {
     bool is_truncated = false;  // `name` is only its start
     std::uint64_t reads = 0;    // in the last minute
     std::uint64_t writes = 0;
+    fsm::StoreId store = fsm::default_store_id;
 };
 
 class BusyNames {
  public:
     // For its gateway thread. It neither waits nor allocates: while add_to() runs, it counts
     // nothing.
-    void count(std::string_view name, bool is_write, Period now);
+    void count(std::string_view name, bool is_write, Period now,
+               fsm::StoreId store = fsm::default_store_id);
 
     // For any thread. The key is the hash of the whole name.
     void add_to(std::map<std::size_t, NameFigures>& names, Period now) const;
@@ -42,6 +45,7 @@ class BusyNames {
         MinuteCounter reads;
         MinuteCounter writes;
         std::size_t name_bytes = 0;  // of the whole name
+        fsm::StoreId store = 0;
         std::array<char, 256> name{};
     };
 

@@ -13,11 +13,13 @@
 #include <linux/magic.h>
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
 #include "raft/base/crc32c.h"
+#include "raft/disk/snapshot_format.h"
 #include "server/base/digest_field.h"
 #include "server/base/file_access.h"
 #include "server/base/printable.h"
@@ -27,9 +29,11 @@
 #include "server/client/etcd_source.h"
 #include "server/client/failure.h"
 #include "server/client/output.h"
+#include "server/client/reason.h"
 #include "server/client/request.h"
 #include "server/client/text.h"
-#include "server/node/new_cluster.h"
+#include "server/store/new_cluster.h"
+#include "server/tools/stores.h"
 
 namespace cairn::client {
 namespace {
@@ -156,7 +160,10 @@ std::string way_out(const Options& options, const Asked& asked) {
 }
 
 int report_backup(const Options& options, std::uint64_t bytes, bool is_stream) {
-    const Json summary{{"file", options.output}, {"bytes", bytes}};
+    Json summary{{"file", options.output}, {"bytes", bytes}};
+    if (!options.store.empty() && !options.from_etcd) {
+        summary["store"] = options.store;
+    }
     const std::string text =
         options.json ? json_line(summary.dump(-1, ' ', false, Json::error_handler_t::replace))
                      : fmt::format("wrote {} bytes to {}\n", bytes,
@@ -170,46 +177,24 @@ int report_backup(const Options& options, std::uint64_t bytes, bool is_stream) {
 }
 
 // Returns an empty string, or what failed.
-std::string copy_only_file(const std::string& directory, BackupTarget& target,
-                           std::uint64_t& bytes) {
-    std::error_code error;
-    const std::filesystem::directory_iterator entry(directory, error);
-    const Descriptor file(entry == end(entry) ? -1 : ::open(entry->path().c_str(), O_RDONLY));
-    std::string piece(std::size_t{1} << 20U, '\0');
-    for (ssize_t count = 1; count > 0; bytes += static_cast<std::uint64_t>(count)) {
-        count = ::read(file.get(), piece.data(), piece.size());
-        if (count < 0) {
-            return system_error(directory);
+std::string write_backup(EtcdState& state, BackupTarget& target, std::uint64_t& bytes) {
+    const auto file =
+        make_backup(state.machine, state.cluster_id, target.is_stream() ? "" : target.path());
+    if (!file) {
+        return file.error().text;
+    }
+    constexpr std::size_t piece_bytes = std::size_t{1} << 20U;
+    std::string piece;
+    do {
+        if (const raft::IoResult<void> read = (*file)->read_at(bytes, piece_bytes, piece); !read) {
+            return "can't read the temporary file: " + read.error().message();
         }
-        if (!write_whole(target.descriptor(), {piece.data(), static_cast<std::size_t>(count)})) {
+        if (!write_whole(target.descriptor(), piece)) {
             return system_error(target.path());
         }
-    }
+        bytes += piece.size();
+    } while (!piece.empty());
     return target.finish() ? "" : system_error(target.path());
-}
-
-// A backup is a snapshot, and those are written into a directory.
-std::string write_backup(EtcdState& state, BackupTarget& target, std::uint64_t& bytes) {
-    std::error_code ignored;
-    std::string directory =
-        (target.is_stream() ? (std::filesystem::temp_directory_path(ignored) / "cairn").string()
-                            : target.path()) +
-        ".XXXXXX";
-    if (::mkdtemp(directory.data()) == nullptr) {
-        return system_error(directory);
-    }
-    server::ClusterBeginning beginning{
-        .cluster_id = state.cluster_id,
-        .last = {state.machine.applied_index(), 1, state.machine.time_ns()},
-        .snapshot_salt = server::random_number()};
-    beginning.configuration.voters = {1};
-    std::string error = server::write_first_snapshot(raft::posix_file_system(), directory,
-                                                     beginning, state.machine);
-    if (error.empty()) {
-        error = copy_only_file(directory, target, bytes);
-    }
-    std::filesystem::remove_all(directory, ignored);
-    return error;
 }
 
 int save_etcd_backup(const Options& options, BackupTarget& target) {
@@ -223,67 +208,11 @@ int save_etcd_backup(const Options& options, BackupTarget& target) {
         complain(server::printable(error));
         return exit_refused;
     }
-    const fsm::Index revision = state->machine.applied_index();
-    std::fputs(fmt::format("read {} keys and {} leases at revision {}\n", state->keys,
-                           state->leases, revision)
-                   .c_str(),
-               stderr);
-    if (state->later_revision != revision) {
-        complain(
-            fmt::format("warning: etcd has gone on to revision {}; the backup lacks those "
-                        "changes. Stop its clients first if they matter",
-                        state->later_revision));
-    }
     return report_backup(options, bytes, target.is_stream());
 }
 
-}  // namespace
-
-Downloaded download_backup(const Options& options, int file, Endpoints& endpoints) {
-    constexpr std::chrono::milliseconds silence{30'000};
-    // A node responds when it has written and checked the whole file.
-    constexpr std::chrono::milliseconds preparation_max{300'000};
-    const bool shows_progress = ::isatty(STDERR_FILENO) != 0;
-    Downloaded got{.asked = {.endpoint = endpoints.current()}};
-    // So a node that hangs has to be found out first.
-    got.asked.reply =
-        endpoints.client().ask(endpoints.current(), {.target = "/livez"},
-                               {.timeout = endpoints.attempt(), .stop = endpoints.stop()});
-    if (got.asked.reply.status == 0) {
-        got.asked.verdict = judge(got.asked.reply, Repeat::harmless, false);
-        return got;
-    }
-    server::HttpQuestion question = make_question(options, {});
-    add_deadline(server_deadline(endpoints.attempt()), question);
-    std::uint64_t shown_mib = 0;
-    std::uint32_t crc = 0;
-    got.asked.reply = endpoints.client().ask(
-        endpoints.current(), question,
-        {.timeout = options.has_timeout ? options.timeout : preparation_max,
-         .silence = silence,
-         .stop = endpoints.stop()},
-        [&](std::string_view piece) {
-            crc = raft::crc32c(piece, crc);
-            got.write_error = write_whole(file, piece) ? 0 : errno;
-            got.bytes += piece.size();
-            if (shows_progress && got.bytes >> 20U != shown_mib) {
-                shown_mib = got.bytes >> 20U;
-                std::fputs(fmt::format("\r{} MiB", shown_mib).c_str(), stderr);
-            }
-            return got.write_error == 0;
-        });
-    if (shown_mib > 0) {
-        std::fputs("\n", stderr);
-    }
-    check_content(crc, got.asked.reply);
-    got.asked.verdict = judge(got.asked.reply, Repeat::harmless, false);
-    return got;
-}
-
-int save_backup(const Options& options, Endpoints& endpoints) {
-    if (options.follows) {
-        return follow_backup(options, endpoints);
-    }
+// Returns the exit status. `got` is the last attempt.
+int save_one_store(const Options& options, Endpoints& endpoints, Downloaded& got) {
     BackupTarget target(options.output);
     const auto refuse = [](const std::string& path) {
         complain(system_error(path == "-" ? "can't write to standard output" : path));
@@ -301,7 +230,7 @@ int save_backup(const Options& options, Endpoints& endpoints) {
     }
     endpoints.begin();
     while (true) {
-        Downloaded got = download_backup(options, target.descriptor(), endpoints);
+        got = download_backup(options, target.descriptor(), endpoints);
         const Verdict& verdict = got.asked.verdict;
         errno = got.write_error;
         if (got.write_error != 0 || (verdict.exit_status == exit_done && !target.finish())) {
@@ -326,6 +255,150 @@ int save_backup(const Options& options, Endpoints& endpoints) {
             return refuse(target.path());
         }
     }
+}
+
+int report_left_out(const std::vector<std::string>& names, int status) {
+    complain(fmt::format(
+        "the backup leaves out these stores: {}; back up each with --store NAME or with a token of "
+        "that store, and add --store default to back up only the default store",
+        fmt::join(names, ", ")));
+    return status;
+}
+
+int save_other_stores(Options options, Endpoints& endpoints,
+                      const std::vector<std::string>& names) {
+    const std::string directory = options.output + ".stores";
+    const bool is_new = ::mkdir(directory.c_str(), 0700) == 0;
+    if (!is_new && errno != EEXIST) {
+        complain(server::printable(system_error(directory)));
+        return report_left_out(names, exit_refused);
+    }
+    options.min_index.clear();  // it is an index of the default store
+    std::vector<std::string> left_out;
+    int status = exit_done;
+    Downloaded got;
+    for (const std::string& name : names) {
+        options.store = name;
+        options.output = fmt::format("{}/{}.backup", directory, name);
+        endpoints.client().choose_store(name);
+        // A token that may not read one store may read none.
+        const int own = got.asked.reply.status == 403
+                            ? exit_refused
+                            : save_one_store(options, endpoints, got = {});
+        // A store that was deleted meanwhile needs no backup.
+        if (own != exit_done && problem_reason(got.asked.reply) != Reason::no_such_store) {
+            left_out.push_back(name);
+            status = own;
+        }
+    }
+    if (is_new && left_out == names) {
+        ::rmdir(directory.c_str());
+    }
+    return left_out.empty() ? exit_done : report_left_out(left_out, status);
+}
+
+}  // namespace
+
+Downloaded download_backup(const Options& options, int file, Endpoints& endpoints) {
+    constexpr std::chrono::milliseconds silence{30'000};
+    // A node responds when it has written and checked the whole file.
+    constexpr std::chrono::milliseconds preparation_max{300'000};
+    const bool shows_progress = ::isatty(STDERR_FILENO) != 0;
+    Downloaded got{.asked = {.endpoint = endpoints.current()}};
+    // So a node that hangs has to be found out first.
+    got.asked.reply =
+        endpoints.client().ask(endpoints.current(), {.target = "/livez"},
+                               {.timeout = endpoints.attempt(), .stop = endpoints.stop()});
+    if (got.asked.reply.status == 0) {
+        got.asked.verdict = judge(got.asked.reply, Repeat::harmless, false);
+        return got;
+    }
+    server::HttpQuestion question = make_question(options, {});
+    add_deadline(server_deadline(endpoints.attempt()), question);
+    std::uint64_t shown_mib = 0;
+    std::uint32_t crc = 0;
+    std::string head;
+    got.asked.reply = endpoints.client().ask(
+        endpoints.current(), question,
+        {.timeout = options.has_timeout ? options.timeout : preparation_max,
+         .silence = silence,
+         .stop = endpoints.stop()},
+        [&](std::string_view piece) {
+            head += piece.substr(0, server::backup_head_bytes - head.size());
+            if (file < 0) {
+                return head.size() < server::backup_head_bytes;
+            }
+            crc = raft::crc32c(piece, crc);
+            got.write_error = write_whole(file, piece) ? 0 : errno;
+            got.bytes += piece.size();
+            if (shows_progress && got.bytes >> 20U != shown_mib) {
+                shown_mib = got.bytes >> 20U;
+                std::fputs(fmt::format("\r{} MiB", shown_mib).c_str(), stderr);
+            }
+            return got.write_error == 0;
+        });
+    if (shown_mib > 0) {
+        std::fputs("\n", stderr);
+    }
+    if (const std::optional<fsm::Catalog> catalog = server::catalog_in_head(head)) {
+        got.stores = server::store_names(*catalog);
+    }
+    if (file >= 0) {
+        check_content(crc, got.asked.reply);
+    }
+    got.asked.verdict = judge(got.asked.reply, Repeat::harmless, false);
+    return got;
+}
+
+// A backup is a snapshot, and those are written into a directory.
+server::ParseResult<std::unique_ptr<raft::File>> make_backup(fsm::StateMachine& state,
+                                                             std::uint64_t cluster_id,
+                                                             const std::string& beside) {
+    std::error_code ignored;
+    std::string directory =
+        (beside.empty() ? (std::filesystem::temp_directory_path(ignored) / "cairn").string()
+                        : beside) +
+        ".XXXXXX";
+    if (::mkdtemp(directory.data()) == nullptr) {
+        return server::parse_error(system_error(directory));
+    }
+    server::ClusterBeginning beginning{.cluster_id = cluster_id,
+                                       .last = {state.applied_index(), 1, state.time_ns()},
+                                       .snapshot_salt = server::random_number()};
+    beginning.configuration.voters = {1};
+    raft::FileSystem& files = raft::posix_file_system();
+    const std::string error = server::write_first_snapshot(files, directory, beginning, state);
+    const raft::CommittedEntry last = server::inherited_entry(beginning.last);
+    auto file = files.open(directory + "/" + raft::snapshot_name({last.index, last.term}),
+                           raft::FileSystem::OpenMode::read);
+    std::filesystem::remove_all(directory, ignored);
+    if (!error.empty() || !file) {
+        return server::parse_error(error.empty() ? directory + ": " + file.error().message()
+                                                 : error);
+    }
+    return *std::move(file);
+}
+
+int save_backup(const Options& options, Endpoints& endpoints) {
+    if (options.follows) {
+        return follow_backup(options, endpoints);
+    }
+    Downloaded got;
+    const int status = save_one_store(options, endpoints, got);
+    if (status != exit_done || options.from_etcd || !options.store.empty()) {
+        return status;
+    }
+    if (!got.stores) {
+        complain(
+            "this version of Cairn can't tell which stores the backup leaves out; upgrade it, or "
+            "choose a store with --store");
+        return exit_refused;
+    }
+    if (got.stores->empty()) {
+        return exit_done;
+    }
+    return replaceable_file(options.output) ? save_other_stores(options, endpoints, *got.stores)
+                                            : report_left_out(*got.stores, exit_refused);
 }
 
 }  // namespace cairn::client

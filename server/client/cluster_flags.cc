@@ -72,6 +72,9 @@ void add_backup(CLI::App& app, Options& options) {
                "File for cairn restore; replaced if it exists. The backup is streamed\nto a pipe, "
                "a device, or - for standard output. With --follow, a directory")
         .required();
+    backup.footer(
+        "Without --store, each store but the default one goes to FILE.stores/NAME.backup.\n\n" +
+        std::string(exit_statuses));
     add_read(backup, options);
     add_option(backup, "--from-etcd", "URL", options.from_etcd, server::parse_endpoint,
                "Make the backup from the keys and leases of this etcd, to move to\n"
@@ -146,12 +149,66 @@ void add_tokens(CLI::App& app, Options& options) {
         .required();
 }
 
+ParseResult<std::uint64_t> parse_store_quota(const std::string& text) {
+    return text == "none" ? ParseResult<std::uint64_t>(0) : server::parse_byte_size(text);
+}
+
+void add_store_restore(CLI::App& restore, Options& options) {
+    CLI::Option& file = add_option(restore, "FILE", "", options.backup_file, server::parse_path,
+                                   "Backup file of any store or cluster, or directory of cairn "
+                                   "backup\n--follow; - is standard input");
+    CLI::Option& to = add_moment(restore, "--to", options.at, options,
+                                 "For a directory: an index, a time such as 14:05, or a duration "
+                                 "ago\nsuch as 10m\n[default the newest]");
+    restore.add_flag("--replace", options.replace,
+                     "Replace the store if it exists. It keeps its tokens and its quota");
+    CLI::Option* const keep = restore.add_flag("--keep-tokens", options.keep_tokens,
+                                               "Give the store the access tokens of the backup");
+    add_option(restore, "--from-etcd", "URL", options.from_etcd, server::parse_endpoint,
+               "Copy the keys and leases of this etcd instead. Uses --ca,\n"
+               "--client-cert, --client-key and ETCDCTL_USER=NAME:PASSWORD")
+        .excludes(&file)
+        ->excludes(&to)
+        ->excludes(keep);
+}
+
+void add_stores(CLI::App& app, Options& options) {
+    CLI::App& stores =
+        *app.add_subcommand("store", "Create, list, change, delete or restore stores")
+             ->group("Cluster");
+    stores.require_subcommand(1);
+    CLI::App& create = add(Verb::create_store, stores, "create", "Create an empty store", options);
+    add(Verb::list_stores, stores, "list", "List the stores with their leaders and sizes", options);
+    CLI::App& update =
+        add(Verb::update_store, stores, "update", "Change the quota of a store", options);
+    CLI::App& remove = add(Verb::delete_store, stores, "delete",
+                           "Delete a store with its values and tokens", options);
+    CLI::App& restore = add(Verb::restore_store, stores, "restore",
+                            "Create or replace a store from a backup", options);
+    for (CLI::App* command : {&create, &update, &remove, &restore}) {
+        add_option(*command, "STORE-NAME", "", options.managed_store, parse_store_name,
+                   "Name of the store")
+            .required();
+    }
+    for (CLI::App* command : {&create, &restore}) {
+        add_option(*command, "--max-bytes", "SIZE", options.max_bytes, server::parse_byte_size,
+                   "Quota for the data of the store, such as 50MB\n[default only the limit of the "
+                   "cluster]");
+    }
+    add_option(update, "--max-bytes", "SIZE", options.max_bytes, parse_store_quota,
+               "Quota for the data of the store, such as 50MB, or none")
+        .required();
+    remove.add_flag("--force", options.force, "Delete it even if it has values");
+    add_store_restore(restore, options);
+}
+
 }  // namespace
 
 void add_cluster_commands(CLI::App& app, Options& options) {
     add_backup(app, options);
     add_cluster(app, options);
     add_tokens(app, options);
+    add_stores(app, options);
 }
 
 }  // namespace cairn::client

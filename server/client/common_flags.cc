@@ -6,6 +6,7 @@
 
 #include <CLI/CLI.hpp>
 
+#include "fsm/catalog.h"
 #include "fsm/text.h"
 #include "server/base/base64.h"
 #include "server/base/duration.h"
@@ -47,7 +48,7 @@ void check_curl(const Options& options) {
         verb == Verb::import_values || verb == Verb::usage || options.in_batches ||
         verb == Verb::undo || verb == Verb::revert || verb == Verb::run || verb == Verb::top ||
         !options.directory.empty() || !options.on_update.empty() || options.restored_index != 0 ||
-        options.from_etcd) {
+        options.from_etcd || verb == Verb::restore_store) {
         throw CLI::ValidationError("--curl", "can't show a command that sends several requests");
     }
     if ((verb == Verb::watch || verb == Verb::events) && options.limit != 0) {
@@ -153,6 +154,9 @@ void finish(const CLI::App& command, Options& options) {
     if ((verb == Verb::lock || verb == Verb::elect) && options.ttl.empty()) {
         options.ttl = "15s";
     }
+    if (verb == Verb::restore_store && options.backup_file.empty() && !options.from_etcd) {
+        throw CLI::ValidationError("FILE", "is missing; name a backup, or use --from-etcd");
+    }
     if (options.curl) {
         check_curl(options);
     }
@@ -195,6 +199,15 @@ ParseResult<std::string> parse_ttl(const std::string& text) {
     return ParseResult<std::string>(text);
 }
 
+ParseResult<std::string> parse_store_name(const std::string& text) {
+    if (!fsm::is_store_name(text)) {
+        return parse_error(in_quotes(text) +
+                           " is not the name of a store; use 1 to 63 lower-case letters, digits "
+                           "and hyphens, with no hyphen at either end");
+    }
+    return ParseResult<std::string>(text);
+}
+
 ParseResult<std::string> any_text(const std::string& text) {
     return ParseResult<std::string>(text);
 }
@@ -222,8 +235,14 @@ CLI::App& add(Verb verb, CLI::App& parent, const std::string& name, const std::s
     add_option(command, "--token-file", "FILE", options.token_file, parse_credentials_path,
                "File with the access token. The environment variable CAIRN_TOKEN\n"
                "can contain the token itself");
+    if (!manages_stores(verb)) {
+        add_option(command, "--store", "STORE-NAME", options.store, parse_store_name,
+                   "Store to use\n[CAIRN_STORE, default that of the token, or the default store]");
+    }
     add_option(command, "--timeout", "DURATION", options.timeout, duration_up_to(timeout_max),
                is_stream ? "How long to look for a working node after a disconnect\n[default 60s]"
+               : verb == Verb::restore_store
+                   ? "Time for each part of the upload, including retries\n[default 10s]"
                : verb == Verb::backup
                    ? "Time until the download begins, including retries\n[default 10s to find a "
                      "node, and 5m for it to write the file]"

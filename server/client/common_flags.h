@@ -34,6 +34,7 @@ FlagParser<std::chrono::milliseconds> duration_up_to(std::chrono::milliseconds l
 // An index, which requests carry as text.
 FlagParser<std::string> index_from(std::uint64_t lowest);
 server::ParseResult<std::string> parse_ttl(const std::string& text);
+server::ParseResult<std::string> parse_store_name(const std::string& text);
 server::ParseResult<std::string> any_text(const std::string& text);
 
 // Adds a command with --endpoint and the other common options.
@@ -56,7 +57,7 @@ CLI::Option& add_moment(CLI::App& command, const std::string& option, std::strin
 void add_history_commands(CLI::App& app, Options& options);
 // Commands between values and files or programs: watch, events, export, import, sync and run.
 void add_file_commands(CLI::App& app, Options& options);
-// backup, status, members and token.
+// backup, status, members, token and store.
 void add_cluster_commands(CLI::App& app, Options& options);
 
 }  // namespace cairn::client

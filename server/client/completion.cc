@@ -158,6 +158,8 @@ class Walk {
             found_.key = value;
         } else if (option.check_name("--token-file")) {
             found_.token_file = value;
+        } else if (option.check_name("--store")) {
+            found_.store = value;
         }
     }
 
@@ -176,6 +178,10 @@ class Walk {
             option.get_name() == "DIR") {
             found_.lines.emplace_back(":files");
             return;
+        }
+        if (before.empty() && (kind == "STORE-NAME" || option.get_name() == "STORE-NAME")) {
+            found_.name_prefix = begun;
+            found_.is_store_name = true;
         }
         if (kind.find('|') == std::string::npos) {
             return;
@@ -232,6 +238,8 @@ void set_names_question(const Completions& completions, Options& options) {
     options.certificate = completions.certificate;
     options.key = completions.key;
     options.token_file = completions.token_file;
+    options.completes_store = completions.is_store_name;
+    options.store = completions.is_store_name ? "" : completions.store.value_or("");
     std::vector<server::Endpoint> told;
     for (const std::string& text : completions.endpoints) {
         for (const std::string& part : CLI::detail::split(text, ',')) {

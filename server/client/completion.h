@@ -22,12 +22,14 @@ struct Completions {
     std::vector<std::string> lines;
     // Also names of values that start with this.
     std::optional<std::string> name_prefix;
+    bool is_store_name = false;  // names of stores instead
     // Options that were given.
     std::vector<std::string> endpoints;
     std::string ca;
     std::string certificate;
     std::string key;
     std::string token_file;
+    std::optional<std::string> store;
 };
 
 // `words` follow the name of the program; the last one is incomplete and can be empty.

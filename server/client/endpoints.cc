@@ -90,18 +90,22 @@ Verdict judge(const server::HttpReply& reply, Repeat repeat, bool unknown_before
     // A server error that doesn't say whether a write was applied leaves that open.
     const bool is_open = is_whole ? may_succeed && reply.status != 429 && outcome != "not_applied"
                                   : reply.may_have_arrived;
+    // These say nothing about a value, although their status is 404.
+    const bool is_misdirected =
+        is_from_etcd(reply, problem) || problem_reason(reply) == Reason::no_such_store;
     // These come from the state machine, so they hold for earlier attempts with the same key too.
-    const bool is_decided = is_whole && (reply.status == 404 || reply.status == 412);
+    const bool is_decided =
+        is_whole && !is_misdirected && (reply.status == 404 || reply.status == 412);
     Verdict verdict;
     verdict.reason = reason_of(reply, problem);
     verdict.unknown = repeat != Repeat::harmless &&
                       (is_open || outcome == "unknown" || (unknown_before && !is_decided));
     verdict.again = may_succeed && (repeat != Repeat::unsafe || !verdict.unknown);
-    verdict.exit_status = verdict.unknown                ? exit_unknown
-                          : is_from_etcd(reply, problem) ? exit_refused
-                          : is_whole                     ? exit_status_of(reply.status, problem)
-                          : reply.is_final               ? exit_refused
-                                                         : exit_unavailable;
+    verdict.exit_status = verdict.unknown  ? exit_unknown
+                          : is_misdirected ? exit_refused
+                          : is_whole       ? exit_status_of(reply.status, problem)
+                          : reply.is_final ? exit_refused
+                                           : exit_unavailable;
     return verdict;
 }
 
@@ -133,6 +137,13 @@ Endpoints Endpoints::copy(milliseconds timeout, std::stop_token stop) const {
     other.attempt_ = attempt_time(timeout, size());
     other.stop_ = std::move(stop);
     return other;
+}
+
+Endpoints Endpoints::only_current() const {
+    Endpoints other = *this;
+    other.endpoints_ = {current()};
+    other.current_ = 0;
+    return other.copy(timeout_, stop_);
 }
 
 bool Endpoints::pause(std::chrono::nanoseconds time) const {

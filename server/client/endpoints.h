@@ -60,6 +60,9 @@ class Endpoints {
     // For another thread, starting with the current node. `stop` ends its requests and pauses.
     Endpoints copy(std::chrono::milliseconds timeout, std::stop_token stop) const;
 
+    // The same, but with no other node than the current one.
+    Endpoints only_current() const;
+
     const server::Endpoint& current() const { return endpoints_[current_]; }
     server::HttpClient& client() { return client_; }
     std::chrono::milliseconds attempt() const { return attempt_; }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdio>
 #include <cstdlib>
 #include <string_view>
 #include <utility>
@@ -19,6 +20,7 @@
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/client/http_client.h"
+#include "server/client/output.h"
 #include "server/client/text.h"
 
 namespace cairn::client {
@@ -259,6 +261,17 @@ server::ParseResult<EtcdState> read_etcd(const Options& options) {
     EtcdState state;
     if (!source.read(state)) {
         return server::parse_error(source.error());
+    }
+    const fsm::Index revision = state.machine.applied_index();
+    std::fputs(fmt::format("read {} keys and {} leases at revision {}\n", state.keys, state.leases,
+                           revision)
+                   .c_str(),
+               stderr);
+    if (state.later_revision != revision) {
+        complain(
+            fmt::format("warning: etcd has gone on to revision {}; the backup lacks those "
+                        "changes. Stop its clients first if they matter",
+                        state.later_revision));
     }
     return state;
 }

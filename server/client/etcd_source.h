@@ -24,7 +24,7 @@ struct EtcdState {
 };
 
 // From options.from_etcd, with the options for TLS and the user in ETCDCTL_USER. The error is one
-// printable line.
+// printable line. Says on standard error what it has read.
 server::ParseResult<EtcdState> read_etcd(const Options& options);
 
 }  // namespace cairn::client

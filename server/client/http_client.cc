@@ -13,6 +13,7 @@
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
+#include "fsm/catalog.h"
 #include "raft/peers/dialer.h"
 #include "server/base/coroutine.h"
 
@@ -45,7 +46,8 @@ void limit_wait(TcpStream& socket, std::chrono::milliseconds wait, const HttpPat
 }
 
 http::request<http::string_body> make_request(const Asking& asking) {
-    const HttpQuestion& question = asking.question;
+    HttpQuestion question = asking.question;
+    add_store(asking.access.store, question);
     http::request<http::string_body> request;
     request.version(11);
     request.method_string(question.method);
@@ -58,7 +60,7 @@ http::request<http::string_body> make_request(const Asking& asking) {
     if (!asking.access.token.empty()) {
         request.set(http::field::authorization, "Bearer " + asking.access.token);
     }
-    request.body() = question.body;
+    request.body() = std::move(question.body);
     request.prepare_payload();
     return request;
 }
@@ -148,6 +150,10 @@ Task exchange(Stream& stream, Asking& asking) {
     reply.date = std::string(parser.get()[http::field::date]);
     reply.content_type = std::string(parser.get()[http::field::content_type]);
     reply.digest = std::string(parser.get()["Repr-Digest"]);
+    for (auto [vary, end] = parser.get().equal_range(http::field::vary); vary != end; ++vary) {
+        reply.has_stores =
+            reply.has_stores || http::token_list(vary->value()).exists("Cairn-Store");
+    }
     co_await read_body(stream, buffer, parser, asking);
     asking.is_complete = true;
 }
@@ -284,6 +290,15 @@ std::string load_certificate(const HttpAccess& access, ssl::context& context) {
 }
 
 }  // namespace
+
+void add_store(const std::string& store, HttpQuestion& question) {
+    if (store == fsm::default_store_name) {
+        question.headers.emplace_back("Cairn-Store", store);
+    } else if (!store.empty()) {
+        question.target +=
+            (question.target.find('?') == std::string::npos ? "?store=" : "&store=") + store;
+    }
+}
 
 std::string HttpClient::load_trust() {
     ssl::context trust(ssl::context::tls_client);

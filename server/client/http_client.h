@@ -34,6 +34,10 @@ struct HttpQuestion {
     std::string body;
 };
 
+// Chooses a store, unless `store` is empty. A node from before stores refuses ?store=, but ignores
+// the header Cairn-Store and uses its only store. So only "default" is sent as a header.
+void add_store(const std::string& store, HttpQuestion& question);
+
 struct HttpReply {
     std::string failure;            // why the response isn't complete; empty: it is
     bool is_final = false;          // the failure stays until somebody changes a setting
@@ -43,6 +47,7 @@ struct HttpReply {
     std::string content_type;
     std::string digest;  // the header Repr-Digest
     std::string body;
+    bool has_stores = false;  // the header Vary says that the cluster has several
 };
 
 struct HttpPatience {
@@ -67,13 +72,16 @@ struct HttpAccess {
     bool trusts_system = false;      // also with `ca`
     // PEM files of a client certificate, for servers that ask for one; empty: none.
     std::string certificate = {};
-    std::string key = {};  // empty: it is in `certificate`
+    std::string key = {};    // empty: it is in `certificate`
+    std::string store = {};  // chosen in every request; empty: none
 };
 
 // Copies can be used on other threads.
 class HttpClient {
  public:
     explicit HttpClient(HttpAccess access = {}) : access_(std::move(access)) {}
+
+    void choose_store(std::string name) { access_.store = std::move(name); }
 
     // With a sink, the body of a 200 goes there, however long it is. The token goes to `endpoint`,
     // so that must be an address that the user or the cluster named. Redirects aren't followed.

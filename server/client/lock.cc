@@ -19,6 +19,7 @@
 #include "server/client/endpoints.h"
 #include "server/client/failure.h"
 #include "server/client/output.h"
+#include "server/client/reason.h"
 #include "server/client/request.h"
 #include "server/client/stream.h"
 #include "server/client/text.h"
@@ -93,6 +94,10 @@ bool wait_for_change(Options options, std::uint64_t index, milliseconds limit, E
         return !has_changed;
     };
     const Asked asked = read_stream(options, endpoints, take, Endpoints::Clock::now() + limit);
+    if (holder && problem_reason(asked.reply) == Reason::no_such_store) {
+        complain(asked.verdict.reason);
+        return true;
+    }
     if (asked.verdict.exit_status != exit_done) {  // the caller's next write finds out why
         endpoints.pause(std::min(pause_after_failure, limit));
     }

@@ -55,6 +55,7 @@ client_sources = continuous_backup_sources + files(
   'run.cc',
   'signal_round.cc',
   'signal_witness.cc',
+  'stores.cc',
   'stream.cc',
   'text.cc',
   'top.cc',

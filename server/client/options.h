@@ -44,12 +44,22 @@ enum class Verb : std::uint8_t {
     create_token,
     list_tokens,
     revoke_token,
+    create_store,
+    list_stores,
+    update_store,
+    delete_store,
+    restore_store,
     lock,
     elect,
     renew,       // what those two do meanwhile
     completion,  // the script for a shell
     complete,    // what that script asks
 };
+
+// `cairn store …`
+constexpr bool manages_stores(Verb verb) {
+    return verb >= Verb::create_store && verb <= Verb::restore_store;
+}
 
 enum class ValueSource : std::uint8_t { text, standard_input, file };
 
@@ -63,6 +73,7 @@ struct Options {
     std::string key;          // PEM file with its key; empty: it is in `certificate`
     std::string token_file;   // if not empty, instead of `token`
     std::string token;        // empty: none
+    std::string store = {};   // empty: that of the token, or the default one
     std::chrono::milliseconds timeout{10'000};  // for all attempts together
     bool has_timeout = false;                   // it isn't the default
     // The options above as the command line had them, each after a space: for commands in hints.
@@ -103,7 +114,7 @@ struct Options {
     std::vector<std::string> command;  // lock, elect, run
     std::string on_update;             // watch: a shell command for each message
     bool retry = false;                // watch: repeat that command if it fails
-    bool replace = false;              // import: also values that exist
+    bool replace = false;              // import, store restore: also what exists
     bool in_batches = false;           // remove, with is_prefix: --batches or --dry-run
 
     std::string output;  // a file; empty or "-": standard output
@@ -138,17 +149,23 @@ struct Options {
     std::string common_name;  // of the client certificates that get its rights; empty: none
     std::vector<std::string> readable;  // prefixes
     std::vector<std::string> writable;
-    std::uint64_t max_bytes = 0;  // under each writable prefix; 0: no limit
+    std::uint64_t max_bytes = 0;  // under each writable prefix, or of a store; 0: no limit
     bool backup = false;
     bool admin = false;
     std::string token_id;
 
-    std::optional<server::Endpoint> from_etcd;  // backup
+    std::string managed_store = {};  // the operand of `cairn store …`
+    std::string backup_file = {};    // store restore; also a directory, with `at`
+    bool keep_tokens = false;        // store restore
+    bool force = false;              // store delete
+
+    std::optional<server::Endpoint> from_etcd;  // backup, store restore
     bool follows = false;                       // backup: `output` is a directory
     std::optional<std::int64_t> keep_ns;        // with `follows`
 
     std::string shell;
     std::vector<std::string> words;  // complete: after the program's name, the last unfinished
+    bool completes_store = false;    // `name` begins the name of a store
 };
 
 // For scripts: these don't change. In the order of server/docs/command-line.md.

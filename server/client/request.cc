@@ -195,6 +195,72 @@ void make_token_request(const Options& options, server::HttpQuestion& question) 
     make_post("/v1/tokens", body, question);
 }
 
+void make_store_request(const Options& options, const std::string& upload,
+                        server::HttpQuestion& question) {
+    const std::string target = "/v1/stores/" + options.managed_store;
+    if (options.verb == Verb::delete_store) {
+        question.method = "DELETE";
+        question.target = target + (options.force ? "?force=true" : "");
+        return;
+    }
+    if (options.verb == Verb::update_store) {
+        make_post(target,
+                  {{"max_bytes", options.max_bytes == 0 ? Json() : Json(options.max_bytes)}},
+                  question);
+        question.method = "PATCH";
+        return;
+    }
+    Json body{{"name", options.managed_store}};
+    if (options.max_bytes != 0) {
+        body["max_bytes"] = options.max_bytes;
+    }
+    if (options.verb == Verb::restore_store) {
+        body["upload"] = upload;
+        body["replace"] = options.replace;
+        body["keep_tokens"] = options.keep_tokens;
+    }
+    make_post("/v1/stores", body, question);
+}
+
+void make_cluster_request(const Options& options, const std::string& upload,
+                          server::HttpQuestion& question) {
+    switch (options.verb) {
+        case Verb::add_member:
+            make_member(options, question);
+            break;
+        case Verb::remove_member:
+            question.method = "DELETE";
+            question.target = "/v1/cluster/members/" + options.member_id;
+            break;
+        case Verb::lead:
+            make_post("/v1/cluster/leader", {{"id", std::stoull(options.member_id)}}, question);
+            break;
+        case Verb::create_token:
+            make_token_request(options, question);
+            break;
+        case Verb::list_tokens:
+            question.target = "/v1/tokens";
+            break;
+        case Verb::revoke_token:
+            question.method = "DELETE";
+            question.target = "/v1/tokens/" + options.token_id;
+            break;
+        case Verb::list_stores:
+            question.target = "/v1/stores";
+            add_consistency(options, question.target);
+            break;
+        case Verb::create_store:
+        case Verb::update_store:
+        case Verb::delete_store:
+        case Verb::restore_store:
+            make_store_request(options, upload, question);
+            break;
+        default:
+            question.target = "/v1/cluster";
+            break;
+    }
+}
+
 // For printf, with bytes that aren't plain as \ooo.
 std::string printf_format(std::string_view bytes) {
     std::string format;
@@ -266,32 +332,8 @@ server::HttpQuestion make_question(const Options& options, std::string value) {
         case Verb::events:
             make_stream(options, question);
             break;
-        case Verb::add_member:
-            make_member(options, question);
-            break;
-        case Verb::remove_member:
-            question.method = "DELETE";
-            question.target = "/v1/cluster/members/" + options.member_id;
-            break;
-        case Verb::lead:
-            make_post("/v1/cluster/leader", {{"id", std::stoull(options.member_id)}}, question);
-            break;
-        case Verb::create_token:
-            make_token_request(options, question);
-            break;
-        case Verb::list_tokens:
-            question.target = "/v1/tokens";
-            break;
-        case Verb::revoke_token:
-            question.method = "DELETE";
-            question.target = "/v1/tokens/" + options.token_id;
-            break;
-        case Verb::status:
-        case Verb::top:
-        case Verb::members:
-        case Verb::completion:
-        case Verb::complete:
-            question.target = "/v1/cluster";
+        default:
+            make_cluster_request(options, value, question);
             break;
     }
     return question;

@@ -17,7 +17,8 @@ bool takes_value(Verb verb);
 
 std::string new_idempotency_key();
 
-// `value` is the body of set and update. Not for commands that send nothing.
+// `value` is the body of set and update, or the id of the upload to restore. Not for commands that
+// send nothing.
 server::HttpQuestion make_question(const Options& options, std::string value);
 
 // Adds the time limit for the server. Not for streams, which have none.

@@ -31,6 +31,7 @@
 #include "server/client/programs/run_program.h"
 #include "server/client/reason.h"
 #include "server/client/request.h"
+#include "server/client/stores.h"
 #include "server/client/text.h"
 #include "server/client/top.h"
 #include "server/client/usage.h"
@@ -99,14 +100,6 @@ int run_get(const Options& options, Endpoints& endpoints) {
         complain("the value ends with its lease " + server::in_quotes(lease));
     }
     return bytes ? deliver(options, *bytes) : foreign_answer(asked);
-}
-
-std::string json_lines(const Json& list) {
-    std::string text;
-    for (const Json& entry : list) {
-        text += json_line(entry.dump(-1, ' ', false, Json::error_handler_t::replace));
-    }
-    return text;
 }
 
 // Adds the way out where the node can't know it.
@@ -320,31 +313,38 @@ int run_status(const Options& options, Endpoints& endpoints) {
         return foreign_answer(asked);
     }
     const int status = number_of(cluster, "leader") == 0 ? exit_unavailable : exit_done;
+    const Json stores = options.verb == Verb::status ? stores_for_status(asked, endpoints) : Json();
     if (options.json) {
-        return printed(json_line(asked.reply.body), status);
+        Json all = cluster;
+        all["stores"] = stores;
+        return printed(json_line(stores.is_null() ? asked.reply.body : all.dump()), status);
     }
     Json seen = leaders_view(cluster, endpoints);
     if (options.verb == Verb::members) {
         return printed(members_text(seen), status);
     }
     add_versions(seen, endpoints);
+    seen["stores"] = stores;
     return printed(status_text(seen), status);
 }
 
 // Prints names for a shell that completes words, or nothing. The shell shows them as they are.
 int run_complete(Options options, Endpoints& endpoints) {
-    options.verb = Verb::list;
+    options.verb = options.completes_store ? Verb::list_stores : Verb::list;
     const Asked asked = endpoints.ask(make_question(options, {}), Repeat::harmless);
     const Json page = parse_json(asked.reply.body);
     std::string text;
-    for (const Json& value : member_of(page, "values")) {
+    for (const Json& value : member_of(page, options.completes_store ? "stores" : "values")) {
         const std::string name = name_of(value);
-        text += is_plain_text(name, "") ? name + "\n" : "";
+        text += is_plain_text(name, "") && name.starts_with(options.name) ? name + "\n" : "";
     }
     return asked.verdict.exit_status == exit_done ? printed(text) : exit_unavailable;
 }
 
 int run_verb(const Options& options, std::string value, Endpoints& endpoints) {
+    if (manages_stores(options.verb)) {
+        return manage_stores(options, endpoints);
+    }
     switch (options.verb) {
         case Verb::get:
             return run_get(options, endpoints);
@@ -409,7 +409,9 @@ int run(const Options& options) {
     }
     std::ranges::for_each(options.notes, complain);
     if (options.curl) {
-        return printed(curl_line(options, options.endpoints.front(), make_question(options, {})));
+        server::HttpQuestion question = make_question(options, {});
+        server::add_store(options.store, question);
+        return printed(curl_line(options, options.endpoints.front(), question));
     }
     if (options.certificate.empty() && !options.key.empty()) {
         complain("--client-key: needs --client-cert, the certificate that it belongs to");
@@ -418,7 +420,8 @@ int run(const Options& options) {
     server::HttpAccess access{.token = options.token,
                               .ca = options.ca,
                               .certificate = options.certificate,
-                              .key = options.key};
+                              .key = options.key,
+                              .store = options.store};
     if (!options.token_file.empty()) {
         server::ParseResult<std::string> read = server::read_token_file(options.token_file);
         if (!read) {

@@ -193,23 +193,23 @@ std::string comma_list(const Json& list) {
 }
 
 Rows client_rows(const Json& clients) {
-    std::map<std::string, std::size_t> name_counts;
+    std::map<std::pair<std::string, std::string>, std::size_t> name_counts;  // by store and name
     for (const Json& client : clients) {
-        ++name_counts[shown(client, "token")];
+        ++name_counts[{shown(client, "store"), shown(client, "token")}];
     }
     Rows rows{{"TOKEN", "READS", "WRITES", "REFUSED", "IN", "OUT", "CONNS", "WATCHES", "MEMORY",
                "ADDRESSES"}};
     for (const Json& client : clients) {
         const std::string name = shown(client, "token");
-        rows.push_back({name.empty()            ? "(none)"
-                        : name_counts[name] > 1 ? name + " " + shown(client, "id")
-                                                : name,
-                        shown(client, "reads"), shown(client, "writes"), shown(client, "refused"),
-                        byte_size_text(number_of(client, "bytes_in")),
-                        byte_size_text(number_of(client, "bytes_out")),
-                        shown(client, "connections"), shown(client, "watches"),
-                        byte_size_text(number_of(client, "memory_bytes")),
-                        or_dash(comma_list(member_of(client, "addresses")))});
+        rows.push_back(
+            {name.empty()                                      ? "(none)"
+             : name_counts[{shown(client, "store"), name}] > 1 ? name + " " + shown(client, "id")
+                                                               : name,
+             shown(client, "reads"), shown(client, "writes"), shown(client, "refused"),
+             byte_size_text(number_of(client, "bytes_in")),
+             byte_size_text(number_of(client, "bytes_out")), shown(client, "connections"),
+             shown(client, "watches"), byte_size_text(number_of(client, "memory_bytes")),
+             or_dash(comma_list(member_of(client, "addresses")))});
     }
     return rows;
 }
@@ -223,6 +223,22 @@ Rows busy_name_rows(const Json& names) {
                                      : name + (member_of(entry, "truncated") == true ? "…" : "")});
     }
     return rows;
+}
+
+// `rows` are a header and one row for each of the `entries`.
+void add_store_column(const Json& entries, Rows& rows) {
+    auto row = rows.begin();
+    row->insert(row->begin(), "STORE");
+    for (const Json& entry : entries) {
+        const std::string store = shown(entry, "store");
+        ++row;
+        row->insert(row->begin(), store.empty() ? "default" : store);
+    }
+}
+
+bool has_any_store(const Json& entries) {
+    return std::any_of(entries.begin(), entries.end(),
+                       [](const Json& entry) { return entry.contains("store"); });
 }
 
 }  // namespace
@@ -321,6 +337,14 @@ std::string json_line(std::string_view json) {
     return line + "\n";
 }
 
+std::string json_lines(const Json& list) {
+    std::string text;
+    for (const Json& entry : list) {
+        text += json_line(entry.dump(-1, ' ', false, Json::error_handler_t::replace));
+    }
+    return text;
+}
+
 std::string list_text(const Json& page, bool with_header) {
     Rows rows;
     if (with_header) {
@@ -376,6 +400,16 @@ std::string members_text(const Json& cluster) {
     return table(rows);
 }
 
+std::string stores_text(const Json& stores) {
+    Rows rows{{"NAME", "LEADER", "VALUES", "SIZE"}};
+    for (const Json& store : stores) {
+        rows.push_back({shown(store, "name"),
+                        number_of(store, "leader") == 0 ? "none" : shown(store, "leader"),
+                        shown(store, "values"), use_text(store)});
+    }
+    return table(rows);
+}
+
 std::string top_text(const Json& report, std::size_t lines_max) {
     const Json& nodes = member_of(report, "nodes");
     const Json& missing = member_of(report, "missing");
@@ -387,6 +421,10 @@ std::string top_text(const Json& report, std::size_t lines_max) {
     }
     Rows clients = client_rows(member_of(report, "clients"));
     Rows names = busy_name_rows(member_of(report, "names"));
+    if (has_any_store(member_of(report, "clients")) || has_any_store(member_of(report, "names"))) {
+        add_store_column(member_of(report, "clients"), clients);
+        add_store_column(member_of(report, "names"), names);
+    }
     // Each table gets half of the lines, and what the other doesn't need.
     const std::size_t left = lines_max - std::min(lines_max, missing.size() + 3);
     clients.resize(std::min(clients.size(), left - std::min(names.size(), left / 2)));
@@ -430,9 +468,11 @@ std::string problems_text(const Json& cluster) {
 
 std::string status_text(const Json& cluster) {
     const std::uint64_t leader = number_of(cluster, "leader");
+    const std::string store = shown(cluster, "store");
+    const Json& stores = member_of(cluster, "stores");
     const std::string founding_id = string_of(cluster, "founding_id");
     return fmt::format(
-               "cluster  {}{}\n"
+               "cluster  {}{}\n{}"
                "leader   {}, term {}\n"
                "seen by  node {} ({}, {})\n{}"
                "log      last index {}, committed {}, applied {}\n{}"
@@ -440,13 +480,14 @@ std::string status_text(const Json& cluster) {
                "restart  {}\n\n",
                shown(cluster, "cluster_id"),
                founding_id.empty() ? "" : ", founding " + shown(cluster, "founding_id"),
+               store.empty() ? "" : "store    " + store + "\n",
                leader == 0 ? "none" : fmt::format("node {}", leader), shown(cluster, "term"),
                shown(cluster, "node"), shown(cluster, "state"),
                member_of(cluster, "ready") == true ? "ready" : "not ready", problems_text(cluster),
                shown(cluster, "last_index"), shown(cluster, "commit_index"),
                shown(cluster, "applied_index"), data_text(cluster),
                versions_text(member_of(cluster, "members")), restart_text(cluster)) +
-           members_text(cluster);
+           members_text(cluster) + (stores.is_array() ? "\n" + stores_text(stores) : "");
 }
 
 std::string written_text(Verb verb, unsigned status, const Json& answer) {
@@ -471,6 +512,16 @@ std::string written_text(Verb verb, unsigned status, const Json& answer) {
                                shown(answer, "raft"));
         case Verb::create_token:
             return string_of(answer, "token") + "\n";
+        case Verb::create_store:
+            return fmt::format("created store {}\n", name);
+        case Verb::update_store:
+            return fmt::format("updated store {}\n", name);
+        case Verb::delete_store:
+            return fmt::format("deleted store {}\n", name);
+        case Verb::restore_store:
+            return fmt::format(
+                "{} store {} with {} value{}\n", status == 201 ? "restored" : "replaced", name,
+                shown(answer, "values"), number_of(answer, "values") == 1 ? "" : "s");
         case Verb::revoke_token:
             return fmt::format("revoked token {}\n", id);
         case Verb::remove_member:

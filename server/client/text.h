@@ -48,6 +48,9 @@ std::string terminal_value(std::string_view bytes, bool& is_escaped);
 // JSON in one line, with a line end. What a terminal acts on becomes \uXXXX.
 std::string json_line(std::string_view json);
 
+// The same for each entry of a list.
+std::string json_lines(const Json& list);
+
 // "values" of a page of a list.
 std::string list_text(const Json& page, bool with_header);
 
@@ -58,9 +61,12 @@ std::string usage_text(const Json& report);
 std::string history_text(const Json& history);
 
 // The response to GET /v1/cluster. For the status, each member also has its own "version" and
-// "ready".
+// "ready", and there can be "stores".
 std::string status_text(const Json& cluster);
 std::string members_text(const Json& cluster);
+
+// "stores" of GET /v1/stores.
+std::string stores_text(const Json& stores);
 
 // What `cairn top --json` prints. The tables get fewer rows if the text would exceed `lines_max`.
 std::string top_text(const Json& report, std::size_t lines_max);

@@ -5,6 +5,7 @@
 #include <future>
 #include <initializer_list>
 #include <map>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -139,16 +140,18 @@ Json heaviest_first(const std::map<Key, Json>& entries, Weight weight_of) {
 // What --json prints.
 Json combined_report(const Survey& survey) {
     Json all = {{"nodes", Json::array()}, {"missing", Json::array()}};
-    std::map<std::string, Json> clients;
-    std::map<std::pair<std::string, bool>, Json> names;
+    std::map<std::pair<std::string, std::string>, Json> clients;
+    std::map<std::tuple<std::string, std::string, bool>, Json> names;
     for (const auto& [node, report] : survey.reports) {
         all["nodes"].push_back(node);
         for (const Json& client : member_of(report, "clients")) {
-            add_client(client, node, clients[string_of(client, "id")]);
+            add_client(client, node,
+                       clients[{string_of(client, "store"), string_of(client, "id")}]);
         }
         for (const Json& name : member_of(report, "names")) {
             add_figures(name, {"reads", "writes"},
-                        names[{name_of(name), member_of(name, "truncated") == true}]);
+                        names[{string_of(name, "store"), name_of(name),
+                               member_of(name, "truncated") == true}]);
         }
     }
     for (const auto& [node, failure] : survey.failures) {

@@ -77,15 +77,15 @@ std::optional<std::string_view> take_slot_for(const Context& context, const Gate
     return socket.slot().take(context.account, owner, context.address_key, options.tls != nullptr);
 }
 
-void write_access_line(Connection& connection, AccessLine line, int status,
-                       const fsm::Token* token) {
+void write_access_line(Connection& connection, AccessLine line, int status, const Caller& caller) {
     const GatewayState& gateway = connection.gateway();
     const NodeView& view = gateway.service->view();
     const std::string remote = connection.remote_text();
     line.time = std::chrono::system_clock::now();
     line.remote = remote;
     line.status = status;
-    if (token != nullptr) {
+    line.store = caller.store_name();
+    if (const fsm::Token* const token = caller.owner()) {
         line.token = token->id;
         line.token_name = token->name;
     }

@@ -161,8 +161,8 @@ class Connection {
 std::optional<std::string_view> take_slot_for(const Context& context, const GatewayOptions& options,
                                               ClientSocket& socket);
 
-// If there is an access log. `line` has what only the request knows; `token` is Caller::owner().
+// If there is an access log. `line` has what only the request knows.
 void write_access_line(Connection& connection, AccessLine line, int status,
-                       const fsm::Token* token = nullptr);
+                       const Caller& caller = {});
 
 }  // namespace cairn::server

@@ -38,6 +38,7 @@ void HttpConnection::drain() {
 
 void HttpConnection::identify(std::optional<std::string_view> credentials) {
     certificate_.apply(reader_.head().request, context_.caller);
+    context_.caller.choose_store(store_of(reader_.head().request));
     context_.caller.identify(credentials, gateway_->service->view().tokens);
 }
 

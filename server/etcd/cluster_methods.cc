@@ -78,7 +78,8 @@ Awaitable<Reply> alarm(Call& call, std::string_view bytes) {
     if (request.action() == etcdserverpb::AlarmRequest::ACTIVATE) {
         co_return Reply{unimplemented("alarm")};
     }
-    co_return success(call, call.service.view().revision, etcdserverpb::AlarmResponse());
+    co_return success(call, call.service.view(call.context).revision,
+                      etcdserverpb::AlarmResponse());
 }
 
 // Cairn has nothing to defragment. It succeeds so that the maintenance jobs of etcd go on.

@@ -183,7 +183,7 @@ Contender::Step Contender::enqueue() {
     own.set_key(result_.key);
     own.set_keys_only(true);
 
-    const Doubt attempt{service_->view().revision, system_clock().steady_ns()};
+    const Doubt attempt{service_->view(context_).revision, system_clock().steady_ns()};
     const Result<EtcdWritten> written =
         co_await service_->call(context_, write_of(std::move(transaction)));
     if (!written) {
@@ -373,7 +373,7 @@ Contender::Step Contender::resolve_doubt() {
 }  // namespace
 
 Awaitable<Acquired> acquire(Call& call, Candidacy candidacy) {
-    if (call.context.caller.state() == Caller::State::unknown) {
+    if (call.context.caller.needs_confirmation()) {
         if (const auto problem = co_await confirm_caller(call.service, call.context)) {
             co_return Acquired{lock_status_for(*problem, call.context.caller)};
         }

@@ -9,6 +9,7 @@
 
 #include "server/base/clock.h"
 #include "server/connections/http/allowed_origins.h"
+#include "server/connections/http/credentials.h"
 #include "server/connections/http/gzip.h"
 #include "server/etcd/grpc_session.h"
 #include "server/etcd/json_routes.h"
@@ -76,6 +77,7 @@ void GrpcCall::begin_json() {
     json_ = std::make_unique<JsonExchange>();
     const HttpRequest& http = json_->request = head_.json_request();
     head_.method = route_json(http, context_);
+    head_.store = store_of(http);
     head_.timeout = json_timeout_of(http);
     head_.needs_leader = json_needs_leader(http);
     add_cors_headers(http, gateway_.options.api.origins, json_->response);

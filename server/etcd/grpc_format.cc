@@ -36,6 +36,8 @@ void GrpcHead::take(std::string_view name, std::string_view value) {
         is_grpc_ = is_grpc_type(value);
     } else if (name == "token" || (name == "authorization" && token.empty())) {
         token = token_in(value).value_or("");
+    } else if (name == "cairn-store") {
+        store = store ? "," : value;  // twice it names no store
     } else if (name == "grpc-timeout") {
         timeout = parse_timeout(value);
         is_malformed_ = is_malformed_ || (!timeout && method != nullptr);

@@ -45,6 +45,7 @@ class GrpcHead {
 
     const Method* method = nullptr;
     std::string token;  // empty: none
+    std::optional<std::string> store;
     std::optional<std::chrono::nanoseconds> timeout;
     bool needs_leader = false;
     std::string request_id;

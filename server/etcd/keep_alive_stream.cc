@@ -16,7 +16,7 @@ class KeepAliveStream final : public Stream,
     KeepAliveStream(const Call& call, std::shared_ptr<Service> service)
         : service_(std::move(service)), context_(stream_context(call)) {
         if (call.needs_leader) {
-            service_->require_leader(*this);
+            service_->require_leader(context_, *this);
         }
     }
 
@@ -85,7 +85,8 @@ Task KeepAliveStream::renew(std::shared_ptr<KeepAliveStream> self, fsm::LeaseId 
         response.set_ttl(written->output.ttl_s());
         renewal = success(call, written->revision, response);
     } else if (written.error().refusal == fsm::Refusal::lease_not_found) {
-        renewal = success(call, call.service.view().revision, response);  // TTL 0 says so
+        renewal =
+            success(call, call.service.view(call.context).revision, response);  // TTL 0 says so
     } else {
         renewal = failure(call, written.error());
     }

@@ -135,7 +135,7 @@ Consistency consistency_of(const Call& call, const TxnRequest& request) {
         has_range = true;
         is_serializable = is_serializable && operation.request_range().serializable();
     });
-    const bool lacks_leader = call.needs_leader && call.service.view().leader == 0;
+    const bool lacks_leader = call.needs_leader && call.service.view(call.context).leader == 0;
     return has_range && is_serializable && !lacks_leader ? Consistency::local
                                                          : Consistency::linearizable;
 }

@@ -113,7 +113,7 @@ std::optional<KeyChanges::Change> KeyChanges::next() {
 
 Awaitable<Result<QueueReading>> read_queue(Call call, etcdserverpb::TxnRequest ranges) {
     // The history may not reach back to the revision of a store that hasn't changed for long.
-    const fsm::Index applied_before = call.service.view().applied_index;
+    const fsm::Index applied_before = call.service.view(call.context).applied_index;
     const auto request = std::make_shared<const etcdserverpb::TxnRequest>(std::move(ranges));
     Result<fsm::TxnReading> found = co_await call.service.call(call.context, ReadEtcd{request});
     if (!found) {

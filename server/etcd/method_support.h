@@ -20,7 +20,7 @@ Status status_for(const Problem& problem, const Caller& caller);
 
 // For any thread. Unknown fields are kept.
 Status parse(std::string_view bytes, std::size_t bytes_max, google::protobuf::MessageLite& request);
-void set_header(const NodeView& view, fsm::Index revision, etcdserverpb::ResponseHeader& header);
+void set_header(const StoreView& view, fsm::Index revision, etcdserverpb::ResponseHeader& header);
 
 // parse(), on the worker if the request is large.
 inline Awaitable<Status> parse(Call& call, std::string_view bytes,
@@ -50,9 +50,8 @@ Awaitable<ResultOf<ServiceCall>> confirm_and_call(Service& service, Context& con
 // Service::call(), for a caller in any state.
 template <class ServiceCall>
 Awaitable<ResultOf<ServiceCall>> ask(Service& service, Context& context, ServiceCall call) {
-    return context.caller.state() == Caller::State::unknown
-               ? confirm_and_call(service, context, std::move(call))
-               : service.call(context, std::move(call));
+    return context.caller.needs_confirmation() ? confirm_and_call(service, context, std::move(call))
+                                               : service.call(context, std::move(call));
 }
 
 inline Reply failure(const Call& call, const Problem& problem) {
@@ -61,7 +60,7 @@ inline Reply failure(const Call& call, const Problem& problem) {
 
 template <class Response>
 Reply success(const Call& call, fsm::Index revision, Response&& response) {
-    set_header(call.service.view(), revision, *response.mutable_header());
+    set_header(call.service.view(call.context), revision, *response.mutable_header());
     return {.message = response.SerializeAsString()};
 }
 

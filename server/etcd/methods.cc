@@ -93,7 +93,7 @@ Status parse(std::string_view bytes, std::size_t bytes_max,
     return {};
 }
 
-void set_header(const NodeView& view, fsm::Index revision, etcdserverpb::ResponseHeader& header) {
+void set_header(const StoreView& view, fsm::Index revision, etcdserverpb::ResponseHeader& header) {
     header.set_cluster_id(view.cluster_id);
     header.set_member_id(view.node);
     // Kubernetes takes 0 for an error.

@@ -46,7 +46,7 @@ Awaitable<std::optional<Problem>> RangeReader::read(Call call, std::size_t bytes
     }
     fsm::RangeResult& result = reading->ranges.front();
     if (!head.has_header()) {
-        set_header(call.service.view(), reading->revision, *head.mutable_header());
+        set_header(call.service.view(call.context), reading->revision, *head.mutable_header());
         head.set_count(static_cast<std::int64_t>(result.count));
         head.set_more(!rest_.count_only() && limit_ > 0 && head.count() > limit_);
         rest_.set_revision(rest_.revision() > 0 ? rest_.revision() : head.header().revision());

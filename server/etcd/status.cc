@@ -84,7 +84,9 @@ Error error_for(const Problem& problem) {
         case Cause::invalid:
             return {GrpcCode::invalid_argument, ""};
         default:
-            return {GrpcCode::internal, ""};
+            return {problem.reason == Reason::no_such_store ? GrpcCode::failed_precondition
+                                                            : GrpcCode::internal,
+                    ""};
     }
 }
 

@@ -128,7 +128,7 @@ bool apply_deadline(TimePoint deadline, const Service& service, Context& context
 
 Awaitable<Status> require_token(Service& service, Context& context) {
     std::optional<Problem> problem;
-    if (context.caller.state() == Caller::State::unknown) {
+    if (context.caller.needs_confirmation()) {
         problem = co_await confirm_caller(service, context);
     }
     if (!problem && !context.caller.is_admitted()) {
@@ -206,7 +206,7 @@ void log_call(Connection& connection, const Context& context, const CallRecord& 
                            .index = context.receipt.served ? context.receipt.served->index : 0,
                            .request_id = id,
                            .trace_id = context.trace_id},
-                          record.status, context.caller.owner());
+                          record.status, context.caller);
     }
 }
 

@@ -27,7 +27,7 @@ class WatchStream final : public Stream,
           needs_leader_(call.needs_leader),
           room_(service_->charges(), Use::response, service_->open_account(context_)) {
         if (needs_leader_) {
-            service_->require_leader(*this);
+            service_->require_leader(context_, *this);
         }
     }
 
@@ -342,7 +342,7 @@ bool WatchStream::serve_watch(WatchId id, std::string& out) {
     if (next == Watch::Next::nothing || next == Watch::Next::later || next == Watch::Next::failed) {
         return false;
     }
-    const fsm::Index revision = service_->view().revision;
+    const fsm::Index revision = service_->view(context_).revision;
     if (next == Watch::Next::events) {
         rest_ = watch.choose_events(revision);
         sending_ = &watch;
@@ -372,7 +372,7 @@ bool WatchStream::report_progress(std::string& out) {
         progress_wanted_ = 0;
         return false;
     }
-    fsm::Index complete = service_->view().revision;
+    fsm::Index complete = service_->view(context_).revision;
     fsm::Index needed = progress_wanted_;
     for (const auto& [id, entry] : watches_) {
         complete = std::min(complete, entry.watch->complete_index());
@@ -390,7 +390,7 @@ bool WatchStream::report_progress(std::string& out) {
 
 WatchResponse WatchStream::response_for(WatchId id, fsm::Index revision) const {
     WatchResponse response;
-    const NodeView& view = service_->view();
+    const StoreView& view = service_->view(context_);
     set_header(view, revision != 0 ? revision : view.revision.load(), *response.mutable_header());
     response.set_watch_id(id);
     return response;

@@ -32,7 +32,7 @@ ExcessConnections::Purpose purpose_of(const ApiRequest& request) {
                                        ? path.starts_with("/v1/cluster") ||
                                              path.starts_with("/v1/tokens") ||
                                              path == "/v1/usage" || path == "/v1/clients"
-                                       : caller.allows(fsm::Access::admin, {});
+                                       : caller.is_cluster_administrator();
     // A stream would stay.
     const bool is_single =
         request.route != nullptr && (request.route->inputs & Input::websocket) == 0;
@@ -42,9 +42,9 @@ ExcessConnections::Purpose purpose_of(const ApiRequest& request) {
 // Whether the caller's token may be newer than this node's state. A health check or a page must not
 // fail because its client happens to have a certificate.
 bool needs_confirmation(const ApiRequest& request) {
-    return request.context.caller.state() == Caller::State::unknown &&
-           (request.route == nullptr || !request.route->is_public || request.is_write ||
-            credentials_of(request.http));
+    return request.context.caller.needs_confirmation() &&
+           (request.route == nullptr || request.context.caller.has_wrong_store() ||
+            !request.route->is_public || request.is_write || credentials_of(request.http));
 }
 
 }  // namespace
@@ -200,7 +200,7 @@ Awaitable<std::optional<HttpResponse>> HttpSession::wait_for_node(const ApiReque
 // Strangers can't make this node read large bodies.
 bool HttpSession::may_send_body() const {
     const RequestHead& head = reader_.head();
-    const bool may_be_new = context_.caller.state() == Caller::State::unknown && !head.chunked &&
+    const bool may_be_new = context_.caller.needs_confirmation() && !head.chunked &&
                             head.content_length.value_or(0) <= Worker::small_request_bytes_max;
     return !head.has_body() || context_.caller.is_admitted() || may_be_new;
 }

@@ -52,7 +52,7 @@ void log_request(Connection& connection, const ApiRequest& request, std::int64_t
                            .index = context.receipt.served ? context.receipt.served->index : 0,
                            .request_id = id,
                            .trace_id = context.trace_id},
-                          response.status, context.caller.owner());
+                          response.status, context.caller);
     }
 }
 

@@ -8,7 +8,7 @@
 
 namespace cairn::server {
 
-void add_node_headers(const NodeView& view, fsm::Index index, HttpResponse& response) {
+void add_node_headers(const StoreView& view, fsm::Index index, HttpResponse& response) {
     response.add_lines(
         "Cairn-Index: ", index != 0 ? index : view.applied_index.load(std::memory_order_relaxed),
         "\r\nCairn-Node: ", view.node,
@@ -17,8 +17,13 @@ void add_node_headers(const NodeView& view, fsm::Index index, HttpResponse& resp
 
 void add_standard_headers(const ApiRequest& request, HttpResponse& response) {
     const Receipt& receipt = request.context.receipt;
-    add_node_headers(request.service.view(), receipt.served ? receipt.served->index : 0, response);
+    add_node_headers(request.service.view(request.context),
+                     receipt.served ? receipt.served->index : 0, response);
     add_cors_headers(request.http, request.options.origins, response);
+    if (!request.context.caller.access().stores.empty()) {
+        // Two stores can have the same ETag for a name.
+        response.add_header("Vary", "Authorization, Cairn-Store");
+    }
     if (receipt.is_replayed) {
         response.add_header("Idempotency-Replayed", "true");
     }

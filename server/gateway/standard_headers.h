@@ -10,7 +10,7 @@
 namespace cairn::server {
 
 // Cairn-Index, Cairn-Node and Cairn-Leader. An index of 0 stands for the node's applied index.
-void add_node_headers(const NodeView& view, fsm::Index index, HttpResponse& response);
+void add_node_headers(const StoreView& view, fsm::Index index, HttpResponse& response);
 
 // Those, CORS, Idempotency-Replayed and, for reads, Cairn-Consistency.
 void add_standard_headers(const ApiRequest& request, HttpResponse& response);

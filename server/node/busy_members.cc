@@ -16,8 +16,8 @@ void BusyMembers::on_progress(std::int64_t turn_began_ns, std::int64_t now_ns) {
     v1::PeerNote note;
     note.mutable_busy();
     const std::string bytes = note.SerializeAsString();
-    for (const raft::NodeId member : node_.core().configuration().members()) {
-        if (member != node_.core().id()) {
+    for (const raft::NodeId member : core_.configuration().members()) {
+        if (member != core_.id()) {
             transport_.send_application(member, bytes);
         }
     }
@@ -25,15 +25,15 @@ void BusyMembers::on_progress(std::int64_t turn_began_ns, std::int64_t now_ns) {
 }
 
 void BusyMembers::on_report(raft::NodeId from, std::int64_t now_ns) {
-    if (node_.core().configuration().contains(from)) {
+    if (core_.configuration().contains(from)) {
         busy_until_ns_[from] = now_ns + report_lifetime_ns;
     }
 }
 
-void BusyMembers::tick(std::int64_t now_ns) {
+void BusyMembers::tick(std::int64_t now_ns, const std::function<void(raft::NodeId)>& on_busy) {
     std::erase_if(busy_until_ns_, [now_ns](const auto& busy) { return busy.second <= now_ns; });
     for (const auto& [member, until_ns] : busy_until_ns_) {
-        node_.on_receiving(member, true, now_ns);
+        on_busy(member);
     }
 }
 

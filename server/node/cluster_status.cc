@@ -1,10 +1,10 @@
-// Replica: the status of the cluster as this node sees it. The leader knows most; a node leaves out
-// what it can't know.
+// NodeHost: the status of the cluster as this node sees it. The leader knows most; a node leaves
+// out what it can't know.
 #include <algorithm>
 #include <iterator>
 #include <span>
 
-#include "server/node/replica.h"
+#include "server/node/node_host.h"
 
 namespace cairn::server {
 
@@ -29,58 +29,57 @@ std::vector<raft::NodeId> members_of(const raft::Core& core) {
 
 }  // namespace
 
-std::string_view role_text(raft::RoleName role) {
-    switch (role) {
-        case raft::RoleName::follower:
-            return "follower";
-        case raft::RoleName::pre_candidate:
-            return "pre_candidate";
-        case raft::RoleName::candidate:
-            return "candidate";
-        case raft::RoleName::leader:
-            break;
-    }
-    return "leader";
-}
-
-ClusterStatus Replica::cluster_status() const {
-    const raft::Core& core = node_.core();
+ClusterStatus NodeHost::cluster_status(const Replica& store) const {
+    const raft::Core& core = store.core();
+    const raft::Core& cluster = default_store().core();
     ClusterStatus status;
     status.cluster_id = options_.cluster_id;
-    status.founding_id = lineage_.founding_id();
+    if (const fsm::StoreEntry* const entry = stores_.catalog().find(store.id())) {
+        status.store = entry->name;
+    }
+    status.founding_id = store.lineage().founding_id();
     status.node = core.id();
     status.state = role_text(core.role());
     status.leader = core.leader_id();
     status.term = core.term();
     status.commit_index = core.commit_index();
-    status.applied_index = state_machine_.applied_index();
+    status.applied_index = store.state_machine().applied_index();
     status.last_index = core.log().last_index();
     status.ready = core.leader_id() != 0 && status.applied_index == status.commit_index;
-    status.leader_since_utc_ns = leader_since_utc_ns_;
+    status.leader_since_utc_ns = store.leader_since_utc_ns();
     status.started_utc_ns = started_utc_ns_;
-    status.snapshot_index = snapshots_.last_index();
-    status.disk_ns = storage_.recent_append_ns();
-    status.data = usage_of(state_machine_, {});
-    status.removed = core.configuration().removed;
+    status.snapshot_index = store.snapshots().last_index();
+    status.disk_ns = node_.storage.recent_append_ns();
+    status.data = usage_of(store.state_machine(), {});
+    status.removed = cluster.configuration().removed;
     raft::Index last_index = status.last_index;
-    if (const LinkProbe::Link* leader = links_.link(status.leader)) {
+    if (const LinkProbe::Link* leader = links_.link(status.leader);
+        leader != nullptr && &core == &cluster) {
         last_index = std::max(last_index, leader->stable_index.value_or(0));
     }
-    const std::vector<raft::PeerStatus> peers = transport_.peers();
-    for (const raft::NodeId id : members_of(core)) {
-        status.members.push_back(member_status(id, peers, last_index));
+    const std::vector<raft::PeerStatus> peers = node_.transport.peers();
+    for (const raft::NodeId id : members_of(cluster)) {
+        status.members.push_back(member_status(store, id, peers, last_index));
     }
     return status;
 }
 
-MemberStatus Replica::member_status(raft::NodeId id, const std::vector<raft::PeerStatus>& peers,
-                                    raft::Index last_index) const {
-    const raft::Core& core = node_.core();
+MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
+                                     const std::vector<raft::PeerStatus>& peers,
+                                     raft::Index last_index) const {
+    const raft::Core& core = store.core();
+    const raft::Core& cluster = default_store().core();
     MemberStatus member;
     member.id = id;
-    member.voter = is_committed_voter(core.committed_configuration(), id);
+    // A change of members is finished when all stores have made it.
+    const auto is_voter_of = [id](const HostedStore* each) {
+        const raft::Configuration& committed = each->replica()->core().committed_configuration();
+        return !each->visible || committed.voters.empty() || is_committed_voter(committed, id);
+    };
+    member.voter = is_committed_voter(cluster.committed_configuration(), id) &&
+                   std::ranges::all_of(stores_.others(), is_voter_of);
     member.state = "unknown";
-    std::int64_t heard_ns = node_.last_heard_ns(id);
+    std::int64_t heard_ns = store.node().last_heard_ns(id);
     if (id == core.id()) {
         member.raft_address = options_.raft_address;
         member.http_address = options_.http_address;
@@ -98,7 +97,7 @@ MemberStatus Replica::member_status(raft::NodeId id, const std::vector<raft::Pee
                        : id == core.leader_id()         ? "leader"
                                                         : "follower";
     }
-    if (const raft::Member* detail = core.configuration().detail(id)) {
+    if (const raft::Member* detail = cluster.configuration().detail(id)) {
         member.raft_address = detail->address.empty() ? member.raft_address : detail->address;
         member.disk_id = detail->disk_id;
     }
@@ -106,7 +105,7 @@ MemberStatus Replica::member_status(raft::NodeId id, const std::vector<raft::Pee
         member.rtt_ns = link->rtt_ns;
         member.hears = LinkProbe::hears(*link, steady_ns_);
         member.reaches = LinkProbe::reaches(*link, steady_ns_);
-        member.match_index = link->stable_index;
+        member.match_index = &core == &cluster ? link->stable_index : std::nullopt;
         heard_ns = std::max(heard_ns, link->heard_ns);
     }
     const std::span<const raft::Progress> progress = core.progress();
@@ -129,16 +128,83 @@ MemberStatus Replica::member_status(raft::NodeId id, const std::vector<raft::Pee
     return member;
 }
 
+void NodeHost::answer_status(const Replica& store, AskedPointer<GetStatus> asked, Failure failure) {
+    asked->served.index = store.state_machine().applied_index();
+    asked->served.revision = store.state_machine().revision();
+    ClusterStatus& status = asked->answer = cluster_status(store);
+    // A confirmed read proves that the cluster works; otherwise it's what this node believes.
+    const bool linearizable = asked->served.consistency != Consistency::local;
+    status.not_ready_reason = why_not_ready(store, failure);
+    status.ready = failure == Failure::none && (linearizable || status.ready) &&
+                   status.not_ready_reason.empty();
+    if (status.ready && &store == &default_store() &&
+        (is_about_to_begin() || !have_stores_caught_up())) {
+        status.ready = false;
+        status.not_ready_reason = is_about_to_begin() ? "The new cluster is setting its limits."
+                                                      : "This node is still catching up.";
+    }
+    // "Not ready" is a valid answer to this question.
+    const bool answered = failure == Failure::timeout || failure == Failure::no_leader;
+    answer(asked, answered ? Failure::none : failure);
+}
+
+std::string NodeHost::why_not_ready(const Replica& store, Failure failure) const {
+    if (std::string refusal = store.lineage().refusal(); !refusal.empty()) {
+        return refusal;
+    }
+    if (store.state_machine().is_dropped()) {
+        return "This node is loading a snapshot.";
+    }
+    if (failure == Failure::timeout || failure == Failure::no_leader) {
+        return failure == Failure::timeout ? "The leader didn't respond in time."
+                                           : "There is no leader, or it can't be reached.";
+    }
+    if (disk_.is_stalled() || node_.storage.is_full()) {
+        return disk_.is_stalled() ? "The disk is stalled." : "The disk is full.";
+    }
+    if (store.visible_tokens()) {
+        return {};
+    }
+    return store.is_operator_token_revoked()
+               ? "The token in --admin-token-file was revoked, and this node knows no other. Write "
+                 "a new token into the file and restart this node."
+               : "This node doesn't know the cluster's access tokens yet.";
+}
+
+// Whether this is a new cluster that gets its limits in a moment.
+bool NodeHost::is_about_to_begin() const {
+    const fsm::StateMachine& state = default_store().state_machine();
+    return state.version() == 1 && state.size() == 0 &&
+           options_.supported_version >= fsm::limits_version &&
+           std::ranges::all_of(default_store().core().configuration().members(),
+                               [&](raft::NodeId member) { return limits_.of(member) != nullptr; });
+}
+
+// A rolling upgrade waits for this. Later, one store's trouble must not take the node from the
+// others.
+bool NodeHost::have_stores_caught_up() {
+    const auto has_caught_up = [](const Replica* replica) {
+        return replica != nullptr && replica->has_caught_up();
+    };
+    const auto is_settled = [&](const auto& entry) {
+        return !entry.second.is_published() || has_caught_up(stores_.replica_of(entry.first));
+    };
+    have_stores_caught_up_ =
+        have_stores_caught_up_ || (has_caught_up(&default_store()) &&
+                                   std::ranges::all_of(stores_.catalog().stores(), is_settled));
+    return have_stores_caught_up_ || stores_.catalog().stores().empty();
+}
+
 // The gateways accept browser requests from pages that other members serve.
-void Replica::note_addresses() {
-    const std::vector<raft::NodeId> members = node_.core().configuration().members();
+void NodeHost::note_addresses() {
+    const std::vector<raft::NodeId> members = default_store().core().configuration().members();
     std::vector<std::string> addresses = {options_.http_address};
-    for (raft::PeerStatus& peer : transport_.peers()) {
+    for (raft::PeerStatus& peer : node_.transport.peers()) {
         if (std::ranges::binary_search(members, peer.id)) {
             addresses.push_back(std::move(peer.http_address));
         }
     }
-    view_.http_addresses.set(std::move(addresses));
+    node_.view.http_addresses.set(std::move(addresses));
 }
 
 }  // namespace cairn::server

@@ -7,14 +7,14 @@
 #include <spdlog/spdlog.h>
 
 #include "server/base/duration.h"
+#include "server/node/store_set.h"
 
 namespace cairn::server {
 
-DiskMonitor::DiskMonitor(const raft::Node& node, raft::Storage& storage, SnapshotService& snapshots,
-                         SnapshotRunner& runner, DiskOptions options, std::int64_t now_ns)
-    : node_(node),
+DiskMonitor::DiskMonitor(StoreSet& stores, raft::Storage& storage, SnapshotRunner& runner,
+                         DiskOptions options, std::int64_t now_ns)
+    : stores_(stores),
       storage_(storage),
-      snapshots_(snapshots),
       runner_(runner),
       options_(std::move(options)),
       log_writes_(options_.stall_ns),
@@ -36,7 +36,14 @@ void DiskMonitor::tick(std::int64_t now_ns) {
 }
 
 void DiskMonitor::watch_stalls(std::int64_t now_ns) {
-    const StallDetector::Change change = log_writes_.observe(node_.persisting(), now_ns);
+    bool is_writing = stores_.default_store().node().persisting() != 0;
+    has_failing_store_ = false;
+    for (const HostedStore* const store : stores_.others()) {
+        is_writing = is_writing || store->replica()->node().persisting() != 0;
+        has_failing_store_ = has_failing_store_ || store->replica()->snapshots().is_failing();
+    }
+    const StallDetector::Change change =
+        log_writes_.observe(is_writing ? persisted_count_ + 1 : 0, now_ns);
     if (change == StallDetector::Change::began) {
         spdlog::warn(
             "the disk is stalled: a write has been running for {} ms; this node can't lead until "
@@ -62,6 +69,24 @@ void DiskMonitor::begin_check() {
             findings->snapshot_damage = store.check_latest(bytes);
         },
         [this, findings] { on_checked(*findings); });
+    check_next_store();
+}
+
+void DiskMonitor::check_next_store() {
+    if (stores_.others().empty()) {
+        return;
+    }
+    HostedStore& store = *stores_.others()[check_count_ % stores_.others().size()];
+    const auto damage = std::make_shared<std::string>();
+    store.runner().run(
+        [damage, bytes = options_.checked_snapshot_bytes](raft::SnapshotStore& snapshots) {
+            *damage = snapshots.check_latest(bytes);
+        },
+        [damage, &store] {
+            if (!damage->empty()) {
+                store.replica()->snapshots().on_damaged(*damage);
+            }
+        });
 }
 
 void DiskMonitor::on_checked(const Findings& findings) {
@@ -87,27 +112,22 @@ void DiskMonitor::on_checked(const Findings& findings) {
         spdlog::warn("repaired the data directory's lock and identity");
     }
     if (!findings.snapshot_damage.empty()) {
-        snapshots_.on_damaged(findings.snapshot_damage);
+        stores_.default_store().snapshots().on_damaged(findings.snapshot_damage);
     }
     is_rewrite_due_ = is_log_damaged_;
 }
 
-// The log in memory has everything after the newest snapshot. Entries that the storage hasn't been
-// given yet follow as usual.
 void DiskMonitor::turn() {
-    if (!std::exchange(is_rewrite_due_, false) || storage_.log_state() != raft::LogState::damaged) {
-        return;
+    if (std::exchange(is_rewrite_due_, false) && storage_.log_state() == raft::LogState::damaged) {
+        storage_.rewrite_log(stores_.logs());
     }
-    const raft::Core& core = node_.core();
-    const raft::Log& log = core.log();
-    const raft::Index after =
-        std::max(log.base().index, std::min(snapshots_.last_index(), log.stable_index()));
-    raft::PersistBatch content{
-        .group = core.options().group, .hard_state = core.hard_state(), .entries = {}};
-    for (raft::Index index = after + 1; index <= log.handed_out_index(); ++index) {
-        content.entries.push_back(log.at(index));
-    }
-    storage_.rewrite_log(content, after + 1);
+}
+
+std::uint64_t DiskMonitor::damage_count() const {
+    std::uint64_t count = damage_count_;
+    stores_.for_each(
+        [&count](const Replica& replica) { count += replica.snapshots().statistics().damaged; });
+    return count;
 }
 
 DiskState DiskMonitor::state() const {
@@ -118,8 +138,8 @@ DiskState DiskMonitor::state() const {
 }
 
 bool DiskMonitor::is_failing() const {
-    return snapshots_.is_failing() || checks_.is_stalled() || is_log_damaged_ ||
-           !directory_error_.empty();
+    return stores_.default_store().snapshots().is_failing() || has_failing_store_ ||
+           checks_.is_stalled() || is_log_damaged_ || !directory_error_.empty();
 }
 
 }  // namespace cairn::server

@@ -1,7 +1,7 @@
 // Watches this node's own disk, and repairs its files from memory: the identity, the log and the
 // newest snapshot. Every second it has their names and a part of their content checked.
 //
-// Owned by the replica, on the Raft thread; it is told the time. The disk thread and the snapshot
+// Owned by the node, on the Raft thread; it is told the time. The disk thread and the snapshot
 // thread do the reading and writing.
 #pragma once
 
@@ -13,8 +13,8 @@
 #include "raft/core/storage.h"
 #include "raft/disk/data_directory.h"
 #include "server/node/member_disks.h"
-#include "server/node/snapshot_service.h"
 #include "server/node/stall_detector.h"
+#include "server/store/snapshot_service.h"
 
 namespace cairn::server {
 
@@ -32,13 +32,17 @@ struct DiskOptions {
     std::function<void(const std::string&)> on_lost;
 };
 
+class StoreSet;
+
 class DiskMonitor {
  public:
-    DiskMonitor(const raft::Node& node, raft::Storage& storage, SnapshotService& snapshots,
-                SnapshotRunner& runner, DiskOptions options, std::int64_t now_ns);
+    DiskMonitor(StoreSet& stores, raft::Storage& storage, SnapshotRunner& runner,
+                DiskOptions options, std::int64_t now_ns);
 
     void tick(std::int64_t now_ns);
-    // After raft::Node::process(), when the core has handed all its changes to the storage.
+    // A write of the log has ended.
+    void on_persisted() { ++persisted_count_; }
+    // After the stores' turns.
     void turn();
 
     DiskState state() const;
@@ -46,7 +50,7 @@ class DiskMonitor {
     // Whether snapshots can't be written, or damage isn't repaired yet.
     bool is_failing() const;
     // How often files were found missing or corrupt, also at the start.
-    std::uint64_t damage_count() const { return damage_count_ + snapshots_.statistics().damaged; }
+    std::uint64_t damage_count() const;
     std::uint64_t check_count() const { return check_count_; }
 
  private:
@@ -57,11 +61,11 @@ class DiskMonitor {
 
     void watch_stalls(std::int64_t now_ns);
     void begin_check();
+    void check_next_store();
     void on_checked(const Findings& findings);
 
-    const raft::Node& node_;
+    StoreSet& stores_;
     raft::Storage& storage_;
-    SnapshotService& snapshots_;
     SnapshotRunner& runner_;
     const DiskOptions options_;
     StallDetector log_writes_;
@@ -69,7 +73,9 @@ class DiskMonitor {
     std::int64_t next_check_ns_;
     std::uint64_t check_count_ = 0;  // finished ones
     bool is_checking_ = false;
-    std::string directory_error_;  // of the last check
+    std::uint64_t persisted_count_ = 0;
+    bool has_failing_store_ = false;  // besides the default one
+    std::string directory_error_;     // of the last check
     bool is_log_damaged_ = false;
     bool is_rewrite_due_ = false;
     std::uint64_t damage_count_;

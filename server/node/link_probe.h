@@ -1,7 +1,7 @@
 // Monitors the connections to the other members: round-trip times, whether messages arrive in both
 // directions, and how much of the log each member has. Only for people; Raft doesn't use it.
 //
-// Owned by the replica, on the Raft thread; it is told the time. Every second each member gets a
+// Owned by the node, on the Raft thread; it is told the time. Every second each member gets a
 // ping, which also says whether this node receives the member's pings.
 #pragma once
 

@@ -4,9 +4,9 @@
 
 namespace cairn::server {
 
-void MemberDisks::update(DiskState own, std::int64_t now_ns) {
+void MemberDisks::update(DiskState own, bool leads_a_store, std::int64_t now_ns) {
     now_ns_ = now_ns;
-    followed_ns_ = node_.core().is_leader() ? followed_ns_ : now_ns;
+    followed_ns_ = node_.core().is_leader() || leads_a_store ? followed_ns_ : now_ns;
     const raft::NodeId self = node_.core().id();
     const bool has_changed = own != state_of(self);
     on_report(self, own, now_ns);
@@ -62,6 +62,15 @@ std::vector<raft::NodeId> MemberDisks::dispensable() const {
     return members;
 }
 
+std::vector<raft::NodeId> MemberDisks::unhealthy() const {
+    std::vector<raft::NodeId> members;
+    members.reserve(problems_.size());
+    for (const auto& [member, problem] : problems_) {
+        members.push_back(member);
+    }
+    return members;
+}
+
 DiskState MemberDisks::state_of(raft::NodeId member) const {
     const auto found = problems_.find(member);
     return found == problems_.end() ? v1::DiskReport::HEALTHY : found->second.state;
@@ -69,7 +78,8 @@ DiskState MemberDisks::state_of(raft::NodeId member) const {
 
 // A new leader hasn't heard all of its followers yet.
 bool MemberDisks::is_reachable(raft::NodeId member) const {
-    const std::int64_t heard_ns = node_.last_heard_ns(member);
+    const std::int64_t heard_ns = std::max(node_.last_heard_ns(member),
+                                           heard_ns_.contains(member) ? heard_ns_.at(member) : 0);
     return member == node_.core().id() || now_ns_ - followed_ns_ < report_interval_ns ||
            (heard_ns != 0 && now_ns_ - heard_ns <= silence_ns);
 }

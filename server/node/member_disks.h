@@ -1,7 +1,7 @@
 // What the members say about their disks, and what follows for a leader: whether it accepts writes,
 // who can take over, and whom it needn't wait for. Raft's safety doesn't depend on it.
 //
-// Owned by the replica, on the Raft thread; it is told the time. A member that reports nothing,
+// Owned by the node, on the Raft thread; it is told the time. A member that reports nothing,
 // such as one of an earlier release, counts as healthy.
 #pragma once
 
@@ -27,7 +27,10 @@ class MemberDisks {
         : node_(node), transport_(transport) {}
 
     // At every tick, and before a leader proposes writes.
-    void update(DiskState own, std::int64_t now_ns);
+    // `leads_a_store`: another one than the default store.
+    void update(DiskState own, bool leads_a_store, std::int64_t now_ns);
+    // A sign of life that the default store doesn't see.
+    void on_heard(raft::NodeId member, std::int64_t now_ns) { heard_ns_[member] = now_ns; }
     void on_report(raft::NodeId from, DiskState state, std::int64_t now_ns);
     void on_connected(raft::NodeId peer);
 
@@ -39,6 +42,7 @@ class MemberDisks {
     // Whether the member's disk has a problem, and the reachable healthy voters are a quorum.
     bool is_dispensable(raft::NodeId member) const;
     std::vector<raft::NodeId> dispensable() const;
+    std::vector<raft::NodeId> unhealthy() const;
 
  private:
     struct Problem {
@@ -52,6 +56,7 @@ class MemberDisks {
     const raft::Node& node_;
     raft::Transport& transport_;
     std::map<raft::NodeId, Problem> problems_;  // of members, including this node
+    std::map<raft::NodeId, std::int64_t> heard_ns_;
     std::int64_t now_ns_ = 0;
     std::int64_t reported_ns_ = 0;
     std::int64_t followed_ns_ = 0;  // when this node last wasn't the leader

@@ -154,7 +154,7 @@ void Membership::on_removed(raft::NodeId by) {
     removed_ = true;
 }
 
-void Membership::turn(std::int64_t now_ns) {
+void Membership::turn(std::int64_t now_ns, raft::NodeId leaving) {
     now_ns_ = now_ns;
     for (Change& change : std::exchange(changes_, {})) {
         changes_.push_back(std::move(change));  // the earlier ones count in lead()
@@ -162,6 +162,7 @@ void Membership::turn(std::int64_t now_ns) {
             changes_.pop_back();
         }
     }
+    finish_removal(leaving);
     readmit_members();
     note_members();
     if (configuration_changed_) {
@@ -251,6 +252,10 @@ bool Membership::lead(Change& change) {
             hand_over_();  // again if it fails; the next leader removes this node
             return false;
         }
+        if (heard && change.remove && !leaves_stores(id)) {
+            change.tried = true;
+            return false;
+        }
         error = heard ? node_.change_configuration(planned.next, now_ns_).error
                       : raft::ChangeError::no_quorum;
     }
@@ -331,6 +336,23 @@ void Membership::reply_to_peer(const Change& change, v1::MembershipReply::Outcom
     wire.set_outcome(outcome);
     wire.set_text(text);
     (void)transport_.send_application(change.peer, note.SerializeAsString());  // the peer retries
+}
+
+// The request may have timed out, or ended with its node.
+void Membership::finish_removal(raft::NodeId leaving) {
+    const raft::Core& core = node_.core();
+    if (leaving == 0 || !core.configuration().contains(leaving) ||
+        core.may_change_configuration() != raft::ChangeError::none) {
+        return;
+    }
+    if (leaving == core.id()) {
+        return hand_over_();
+    }
+    const raft::PlannedChange planned = raft::plan_removal(core.configuration(), leaving);
+    if (planned.error == raft::ChangeError::none && leaves_stores(leaving) &&
+        node_.change_configuration(planned.next, now_ns_).error == raft::ChangeError::none) {
+        spdlog::info("removing node {}", leaving);
+    }
 }
 
 // All nodes reject a member with a new data directory until the cluster has agreed that it is a

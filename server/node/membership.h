@@ -1,7 +1,7 @@
 // Adds and removes members. Also records the members' data directories and new addresses, readmits
 // members that lost their data, and keeps the transport's list of members up to date.
 //
-// Owned by the replica, on the Raft thread. The leader makes one change after the other. Any other
+// Owned by the node, on the Raft thread. The leader makes one change after the other. Any other
 // node forwards requests to it and retries when the leader changes. That is safe, because adding a
 // member or removing a former one again changes nothing. A request is done when its configuration
 // is committed. raft/core/configuration_change.h decides which changes are possible, and raft::Core
@@ -19,7 +19,7 @@
 #include "cairn/server/v1/command.pb.h"
 #include "raft/core/node.h"
 #include "raft/core/transport.h"
-#include "server/node/backend.h"
+#include "server/store/backend.h"
 
 namespace cairn::server {
 
@@ -56,7 +56,10 @@ class Membership {
     void on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id);
     // A member reports that this node was removed.
     void on_removed(raft::NodeId by);
-    void turn(std::int64_t now_ns);
+    // `leaving` is a member whose removal has begun in the stores; 0: none.
+    void turn(std::int64_t now_ns, raft::NodeId leaving = 0);
+    // On the leader: begins that, and returns whether all stores have removed the member.
+    std::function<bool(raft::NodeId)> leaves_stores = [](raft::NodeId) { return true; };
     // Answers everything that waits.
     void stop();
 
@@ -93,6 +96,7 @@ class Membership {
     void fail(Change& change, Failure failure, const std::string& text = {});
     void reply_to_peer(const Change& change, v1::MembershipReply::Outcome outcome,
                        const std::string& text);
+    void finish_removal(raft::NodeId leaving);
     void readmit_members();
     void note_members();
     void tell_members();

@@ -1,13 +1,16 @@
 #include "server/node/stored_data.h"
 
 #include <algorithm>
+#include <charconv>
 #include <map>
+#include <set>
 #include <utility>
 
 #include <spdlog/spdlog.h>
 
-#include "server/node/snapshot_service.h"
-#include "server/node/value_group.h"
+#include "fsm/catalog.h"
+#include "server/store/snapshot_service.h"
+#include "server/store/state_loader.h"
 
 namespace cairn::server {
 
@@ -23,12 +26,19 @@ OpenFailure open_failure(std::string reason, bool is_damage = false) {
             std::move(reason)};
 }
 
+std::string snapshots_of(const raft::DataDirectory& directory, fsm::StoreId store) {
+    return raft::snapshot_directory_of(store == fsm::default_store_id
+                                           ? directory.path()
+                                           : store_directory_of(directory.path(), store));
+}
+
 OpenResult open_snapshots(const raft::DataDirectory& directory, raft::SnapshotOptions options,
-                          StoredData& data) {
+                          fsm::StoreId store, StoreData& data) {
     options.cluster_id = directory.identity()->cluster_id;
-    options.group = value_group;
+    options.group = store;
+    options.salt += store - fsm::default_store_id;
     raft::SnapshotFailure failure;
-    data.snapshots = raft::SnapshotStore::open(directory.files(), directory.snapshot_directory(),
+    data.snapshots = raft::SnapshotStore::open(directory.files(), snapshots_of(directory, store),
                                                options, failure);
     if (!data.snapshots) {
         return failure.error == raft::SnapshotError::foreign
@@ -41,14 +51,15 @@ OpenResult open_snapshots(const raft::DataDirectory& directory, raft::SnapshotOp
     return std::nullopt;
 }
 
-OpenResult load_newest_snapshot(const raft::DataDirectory& directory, StoredData& data) {
+OpenResult load_newest_snapshot(const raft::DataDirectory& directory, fsm::StoreId store,
+                                StoreData& data) {
     if (data.snapshots->latest() == nullptr) {
         return std::nullopt;
     }
     fsm::LoadFailure failure;
     std::optional<fsm::StateMachine> state = load_state_machine(*data.snapshots, failure);
     if (!state) {
-        return open_failure("can't load the newest snapshot in " + directory.snapshot_directory() +
+        return open_failure("can't load the newest snapshot in " + snapshots_of(directory, store) +
                                 ": " + failure.text,
                             !failure.is_newer);
     }
@@ -69,59 +80,98 @@ raft::Configuration founding_configuration(const raft::Identity& identity) {
     return configuration;
 }
 
-OpenResult restore_log(const raft::DataDirectory& directory, raft::WalGroupState recovered,
-                       StoredData& data) {
+OpenResult restore_log(const raft::DataDirectory& directory, fsm::StoreId store,
+                       raft::WalGroupState recovered, StoreData& data) {
+    const bool is_default = store == fsm::default_store_id;
     raft::LogPosition base;
-    raft::Configuration configuration = founding_configuration(*directory.identity());
+    raft::Configuration configuration =
+        is_default ? founding_configuration(*directory.identity()) : raft::Configuration();
     if (const raft::SnapshotFile* latest = data.snapshots->latest()) {
         base = {latest->meta.last_included_index, latest->meta.last_included_term,
                 latest->meta.last_included_stamp_ns};
         configuration = latest->meta.configuration;
     }
     raft::RecoveryFailure failure;
-    std::optional<raft::RecoveredLog> log = raft::recover_log(
-        base, configuration, std::move(recovered), failure, directory.identity()->committed);
+    std::optional<raft::RecoveredLog> log =
+        raft::recover_log(base, configuration, std::move(recovered), failure,
+                          is_default ? directory.identity()->committed : raft::CommittedEntry());
     if (!log) {
-        return open_failure(directory.path() + ": " + failure.text, failure.is_damage);
+        const std::string path =
+            is_default ? directory.path() : store_directory_of(directory.path(), store);
+        return open_failure(path + ": " + failure.text, failure.is_damage);
     }
     data.log = std::move(*log);
     return std::nullopt;
 }
 
+// The stores besides the default one. Only that one's snapshot tells which of them were deleted,
+// so what is wrong with a store counts only once that is loaded.
+class OtherStores {
+ public:
+    OtherStores(const raft::DataDirectory& directory, StoredData& data)
+        : directory_(directory), data_(data) {}
+
+    // Also deletes the uploads of the last run.
+    OpenResult open(const raft::SnapshotOptions& options, raft::WalOptions& log_options) {
+        const std::string path = raft::stores_directory_of(directory_.path());
+        const raft::IoResult<std::vector<std::string>> names = directory_.files().list(path);
+        if (!names) {
+            return raft::is_missing(names.error())
+                       ? OpenResult()
+                       : open_failure(path + ": " + names.error().message());
+        }
+        for (const std::string& name : *names) {
+            fsm::StoreId id = 0;
+            std::from_chars(name.data(), name.data() + name.size(), id);
+            if (id > fsm::default_store_id && name == std::to_string(id)) {
+                StoreData& store = data_.stores[id];
+                failures_[id] = open_snapshots(directory_, options, id, store);
+                if (store.snapshots && store.snapshots->latest() != nullptr) {
+                    log_options.snapshot_index[id] =
+                        store.snapshots->latest()->meta.last_included_index;
+                }
+            } else if (name.starts_with("upload-") &&
+                       !directory_.files().remove(path + "/" + name)) {
+                spdlog::warn("can't delete {}/{}", path, name);
+            }
+        }
+        return std::nullopt;
+    }
+
+    OpenResult load(std::map<raft::GroupId, raft::WalGroupState>& recovered) {
+        for (const auto& [id, group] : recovered) {
+            if (id != fsm::default_store_id && !failures_.contains(id)) {
+                failures_[id] =
+                    open_failure(store_directory_of(directory_.path(), id) + ": missing", true);
+            }
+        }
+        for (auto& [id, failure] : failures_) {
+            if (id <= data_.state.applied_index() && data_.state.catalog()->find(id) == nullptr) {
+                data_.deleted_stores.push_back(id);
+                data_.stores.erase(id);
+                continue;
+            }
+            StoreData& store = data_.stores[id];
+            failure = failure ? failure : load_newest_snapshot(directory_, id, store);
+            failure =
+                failure ? failure : restore_log(directory_, id, std::move(recovered[id]), store);
+            if (failure) {
+                return failure;
+            }
+        }
+        return std::nullopt;
+    }
+
+ private:
+    const raft::DataDirectory& directory_;
+    StoredData& data_;
+    std::map<fsm::StoreId, OpenResult> failures_;
+};
+
 }  // namespace
 
-std::optional<fsm::StateMachine> load_state_machine(raft::SnapshotStore& store,
-                                                    fsm::LoadFailure& failure) {
-    raft::SnapshotFailure unreadable;
-    const std::unique_ptr<raft::SnapshotReader> reader = store.open_latest(unreadable);
-    if (!reader) {
-        failure = {unreadable.detail};
-        return std::nullopt;
-    }
-    return load_state_machine(*reader, failure);
-}
-
-std::optional<fsm::StateMachine> load_state_machine(raft::SnapshotReader& reader,
-                                                    fsm::LoadFailure& failure) {
-    constexpr std::size_t piece_bytes = 1U << 20;
-    fsm::SnapshotLoader loader;
-    std::string piece;
-    for (std::uint64_t offset = 0; offset < reader.content_bytes(); offset += piece.size()) {
-        if (const auto read = reader.read(offset, piece_bytes, piece); !read) {
-            failure = {reader.damage().empty() ? read.error().message() : reader.damage()};
-            return std::nullopt;
-        }
-        if (!loader.feed(piece)) {
-            break;
-        }
-    }
-    std::optional<fsm::StateMachine> state = loader.finish(failure);
-    if (state && state->applied_index() != reader.meta().last_included_index) {
-        failure = {"the content is from index " + std::to_string(state->applied_index()) +
-                   ", not from index " + std::to_string(reader.meta().last_included_index)};
-        return std::nullopt;
-    }
-    return state;
+std::string store_directory_of(const std::string& path, fsm::StoreId store) {
+    return raft::stores_directory_of(path) + "/" + std::to_string(store);
 }
 
 std::optional<OpenFailure> open_stored_data(raft::DataDirectory& directory,
@@ -131,14 +181,19 @@ std::optional<OpenFailure> open_stored_data(raft::DataDirectory& directory,
                                 (lost ? "the log is missing" : lost.error().message()),
                             lost.has_value());
     }
-    if (OpenResult failure = open_snapshots(directory, options.snapshots, data)) {
+    if (OpenResult failure =
+            open_snapshots(directory, options.snapshots, fsm::default_store_id, data)) {
         return failure;
     }
     raft::WalOptions log_options = options.wal;
     log_options.cluster_id = directory.identity()->cluster_id;
     log_options.node_id = directory.identity()->node_id;
     if (const raft::SnapshotFile* latest = data.snapshots->latest()) {
-        log_options.snapshot_index[value_group] = latest->meta.last_included_index;
+        log_options.snapshot_index[fsm::default_store_id] = latest->meta.last_included_index;
+    }
+    OtherStores others(directory, data);
+    if (OpenResult failure = others.open(options.snapshots, log_options)) {
+        return failure;
     }
     // Both take long. The state stays on this thread, whose memory pool later replaces its values.
     std::map<raft::GroupId, raft::WalGroupState> recovered;
@@ -147,7 +202,7 @@ std::optional<OpenFailure> open_stored_data(raft::DataDirectory& directory,
         return raft::Wal::open(directory.files(), directory.wal_directory(), log_options, recovered,
                                log_failure);
     });
-    if (OpenResult failure = load_newest_snapshot(directory, data)) {
+    if (OpenResult failure = load_newest_snapshot(directory, fsm::default_store_id, data)) {
         return failure;
     }
     data.wal = opened.get();
@@ -157,7 +212,11 @@ std::optional<OpenFailure> open_stored_data(raft::DataDirectory& directory,
                    : open_failure(log_failure.detail,
                                   log_failure.error == raft::WalOpenError::corruption);
     }
-    if (OpenResult failure = restore_log(directory, std::move(recovered[value_group]), data)) {
+    if (OpenResult failure = restore_log(directory, fsm::default_store_id,
+                                         std::move(recovered[fsm::default_store_id]), data)) {
+        return failure;
+    }
+    if (OpenResult failure = others.load(recovered)) {
         return failure;
     }
     const std::string error = directory.note_log();

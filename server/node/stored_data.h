@@ -7,9 +7,11 @@
 
 #include <cstdint>
 #include <future>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "fsm/state_machine.h"
 #include "raft/disk/data_directory.h"
@@ -19,11 +21,18 @@
 
 namespace cairn::server {
 
-struct StoredData {
-    std::unique_ptr<raft::Wal> wal;
+struct StoreData {
     std::unique_ptr<raft::SnapshotStore> snapshots;
     fsm::StateMachine state;
     raft::RecoveredLog log;
+};
+
+// The default store's data, and the rest.
+struct StoredData : StoreData {
+    std::unique_ptr<raft::Wal> wal;
+    std::map<fsm::StoreId, StoreData> stores;  // the others
+    // The default store's snapshot shows that these were deleted, but files or entries are left.
+    std::vector<fsm::StoreId> deleted_stores;
     bool was_damaged = false;  // the earlier data was moved aside
 };
 
@@ -45,6 +54,9 @@ struct OpenFailure {
     Kind kind = Kind::unusable;
     std::string reason;  // one line
 };
+
+// It has the store's snapshots and history. `path` is the data directory.
+std::string store_directory_of(const std::string& path, fsm::StoreId store);
 
 // Opens the data as it is. The directory must have an identity.
 std::optional<OpenFailure> open_stored_data(raft::DataDirectory& directory,

@@ -37,6 +37,9 @@ void append_access_line(LogFormat format, const AccessLine& line, std::string& o
             fmt::format_to(end, R"(,"token":"{:016x}","token_name":{})", line.token,
                            printable_json(line.token_name));
         }
+        if (!line.store.empty()) {
+            fmt::format_to(end, R"(,"store":"{}")", line.store);
+        }
         fmt::format_to(end,
                        R"(,"remote":{},"method":{},"route":{},"target":{},"status":{},"bytes":{},)"
                        R"("duration_ms":{},"node":{},"index":{}}})",
@@ -52,6 +55,9 @@ void append_access_line(LogFormat format, const AccessLine& line, std::string& o
         if (line.token != 0) {
             fmt::format_to(end, " token={:016x} token_name={}", line.token,
                            in_quotes(line.token_name));
+        }
+        if (!line.store.empty()) {
+            fmt::format_to(end, " store={}", line.store);
         }
     }
     out += '\n';

@@ -30,6 +30,7 @@ struct AccessLine {
     std::string_view trace_id;  // empty: none
     std::uint64_t token = 0;    // its id; 0: none
     std::string_view token_name = {};
+    std::string_view store = {};  // empty: the default one
 };
 
 // With its newline. What the client sent is escaped as in the log (printable.h).

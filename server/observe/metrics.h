@@ -7,7 +7,7 @@
 
 #include "raft/core/transport.h"
 #include "raft/disk/disk_thread.h"
-#include "server/node/replica.h"
+#include "server/node/node_host.h"
 #include "server/observe/gateway_statistics.h"
 #include "server/observe/metrics_builder.h"
 
@@ -16,8 +16,12 @@ namespace cairn::server {
 using GatewayStatisticsList = std::vector<std::shared_ptr<const GatewayStatistics>>;
 
 // On the Raft thread.
-void add_node_metrics(const Replica& replica, const raft::DiskStatistics& disk,
+void add_node_metrics(const NodeHost& node, const raft::DiskStatistics& disk,
                       const std::vector<raft::PeerStatus>& peers, MetricsBuilder& out);
+
+// On the Raft thread, too. Without `only`, for all stores, if there are others than the default
+// one.
+void add_store_metrics(const NodeHost& node, std::optional<fsm::StoreId> only, MetricsBuilder& out);
 
 // On any thread.
 void add_gateway_metrics(const GatewayStatisticsList& gateways, MetricsBuilder& out);

@@ -15,9 +15,9 @@ static_assert(failure_names.size() == failure_count);
 constexpr auto consistency_names =
     std::to_array<std::string_view>({"linearizable", "lease", "local"});
 
-void add_raft_metrics(const Replica& replica, MetricsBuilder& out) {
+void add_raft_metrics(const Replica& replica, const ClusterStatus& status, MetricsBuilder& out) {
     const raft::Core& core = replica.node().core();
-    const ClusterStatus status = replica.cluster_status();
+
     const std::uint64_t voters = core.configuration().voters.size();
     out.gauge("cairn_node_id", "Id of this node.", status.node);
     out.gauge("cairn_raft_role", "1 for the current Raft role of this node, 0 for the others.");
@@ -191,12 +191,12 @@ void add_disk_metrics(const raft::DiskStatistics& disk, const DiskMonitor& monit
                 monitor.damage_count());
 }
 
-void add_peer_metrics(const Replica& replica, const std::vector<raft::PeerStatus>& peers,
+void add_peer_metrics(const ClusterStatus& status, const std::vector<raft::PeerStatus>& peers,
                       MetricsBuilder& out) {
     const auto labels = [](raft::NodeId id) {
         return MetricsBuilder::Labels{{"peer", std::to_string(id)}};
     };
-    const ClusterStatus status = replica.cluster_status();
+
     const auto member = [&](const char* name, const char* help, auto read) {
         out.gauge(name, help);
         for (const MemberStatus& each : status.members) {
@@ -241,14 +241,16 @@ void add_peer_metrics(const Replica& replica, const std::vector<raft::PeerStatus
 
 }  // namespace
 
-void add_node_metrics(const Replica& replica, const raft::DiskStatistics& disk,
+void add_node_metrics(const NodeHost& node, const raft::DiskStatistics& disk,
                       const std::vector<raft::PeerStatus>& peers, MetricsBuilder& out) {
-    add_raft_metrics(replica, out);
+    const Replica& replica = node.default_store();
+    const ClusterStatus status = node.cluster_status(replica);
+    add_raft_metrics(replica, status, out);
     add_request_metrics(replica, out);
     add_queue_metrics(replica, out);
     add_state_metrics(replica, out);
-    add_disk_metrics(disk, replica.disk(), out);
-    add_peer_metrics(replica, peers, out);
+    add_disk_metrics(disk, node.disk(), out);
+    add_peer_metrics(status, peers, out);
 }
 
 }  // namespace cairn::server

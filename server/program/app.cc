@@ -157,7 +157,7 @@ RaftThreadOptions App::raft_options() {
     RaftThreadOptions raft;
     raft.tick_ms = std::clamp(options_.heartbeat_ms / 5, 1, 10);
     raft.core.id = options_.id;
-    raft.core.group = value_group;
+    raft.core.group = fsm::default_store_id;
     raft.core.disk_id = identity.disk_id;
     raft.core.joined = identity.joined;
     raft.core.heartbeat_ticks = std::max(1, options_.heartbeat_ms / raft.tick_ms);
@@ -207,6 +207,7 @@ RaftThreadOptions App::raft_options() {
     raft.replica.needs_tokens =
         !options_.insecure && (options_.is_exposed() || security_.operator_token());
     raft.replica.random_seed = random_number();
+    raft.replica.snapshot_files.sync = !options_.unsafe_no_fsync;
     raft.replica.disk.stall_ns =
         std::max(raft.replica.disk.stall_ns, 2 * options_.election_timeout_ms * ns_per_ms);
     set_client_limits(limits_, raft.replica.reads);
@@ -256,9 +257,9 @@ void App::build_gateways() {
         contexts.push_back(&raft_->context());
     }
     for (net::io_context* context : contexts) {
-        ports_.push_back(std::make_unique<GatewayPort>(*context, raft_->context(), raft_->replica(),
+        ports_.push_back(std::make_unique<GatewayPort>(*context, raft_->context(), raft_->node(),
                                                        view_, service.pool));
-        raft_->replica().add_channel(*ports_.back());
+        raft_->node().add_channel(*ports_.back());
         gateways_.push_back(std::make_unique<Gateway>(
             Service::start(context->get_executor(), *ports_.back(), service), options));
         raft_->metrics().add(gateways_.back()->statistics());
@@ -363,7 +364,7 @@ void App::run() {
         watchdog_ = std::make_unique<net::steady_timer>(raft_->context());
         feed_watchdog();
     }
-    HeapCompactor compactor(raft_->context(), raft_->replica(), plan_.holes_bytes);
+    HeapCompactor compactor(raft_->context(), raft_->node(), plan_.holes_bytes);
     raft_->context().run();
     watchdog_.reset();
     signals_.reset();

@@ -7,9 +7,9 @@
 #include "server/budget/connection_slot.h"
 #include "server/connections/excess_connections.h"
 #include "server/connections/gateway_options.h"
-#include "server/node/read_queue.h"
 #include "server/program/deprecated_options.h"
 #include "server/service/service.h"
+#include "server/store/read_queue.h"
 
 namespace cairn::server {
 namespace {

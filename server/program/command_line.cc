@@ -8,6 +8,7 @@
 
 #include <CLI/CLI.hpp>
 
+#include "fsm/catalog.h"
 #include "server/base/clock.h"
 #include "server/base/nearest_word.h"
 #include "server/base/printable.h"
@@ -81,7 +82,8 @@ void add_verify_and_dump(CLI::App& app, CommandLineResult& result) {
     CLI::Option& to = add_option(dump, "--to", "INDEX", options.to, number,
                                  "Show only log entries, up to this index");
     add_option(dump, "--limit", "N", options.limit, number, "Maximum number of records or values");
-    dump.add_flag("--snapshot", options.snapshot, "Show the newest snapshot instead of the log")
+    dump.add_flag("--snapshot", options.snapshot,
+                  "Show the newest snapshot of each store instead of the log")
         ->excludes(&from)
         ->excludes(&to);
     dump.add_flag("--values", options.values,
@@ -276,7 +278,7 @@ void read_token(const Environment& environment, client::Options& options) {
 std::string connection_words(const CLI::App& command) {
     std::string words;
     for (const char* name :
-         {"--endpoint", "--ca", "--client-cert", "--client-key", "--token-file"}) {
+         {"--endpoint", "--ca", "--client-cert", "--client-key", "--token-file", "--store"}) {
         const CLI::Option* const option = command.get_option_no_throw(name);
         if (option != nullptr && option->count() > 0) {
             words += std::string(" ") + name + " " +
@@ -293,7 +295,9 @@ void complete(const CLI::App& app, const std::vector<std::string>& words,
     for (const std::string& line : completions.lines) {
         result.out += line + "\n";
     }
-    if (!completions.name_prefix) {
+    const std::string store = completions.store.value_or(variable_text(environment, "CAIRN_STORE"));
+    completions.store = store;
+    if (!completions.name_prefix || (!store.empty() && !fsm::is_store_name(store))) {
         result.action = Action::exit;
         return;
     }
@@ -473,7 +477,7 @@ CommandLineResult parse_command_line(const std::vector<std::string>& arguments,
     } catch (const CLI::CallForVersion& version) {
         return {.out = std::string(version.what()) + "\n"};
     } catch (const CLI::ParseError& error) {
-        if (arguments == std::vector<std::string>{"token"}) {
+        if (arguments.size() == 1 && (arguments[0] == "token" || arguments[0] == "store")) {
             return {.exit_status = 2, .err = help_text(app)};
         }
         const std::string reason =

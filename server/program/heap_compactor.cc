@@ -17,9 +17,9 @@ constexpr std::size_t relocated_per_turn = 250;  // about a millisecond
 
 }  // namespace
 
-HeapCompactor::HeapCompactor(boost::asio::io_context& context, Replica& replica,
+HeapCompactor::HeapCompactor(boost::asio::io_context& context, const NodeHost& node,
                              std::uint64_t holes_bytes_max)
-    : timer_(context), replica_(replica), holes_bytes_max_(holes_bytes_max) {
+    : timer_(context), stores_(node.stores()), holes_bytes_max_(holes_bytes_max) {
     if (has_jemalloc()) {
         continue_with(&HeapCompactor::check, holes_check_interval);
     }
@@ -27,7 +27,9 @@ HeapCompactor::HeapCompactor(boost::asio::io_context& context, Replica& replica,
 
 void HeapCompactor::check() {
     // jemalloc's statistics are expensive, and the holes grow only by what is replaced or deleted.
-    const std::uint64_t changed_bytes = replica_.statistics().changed_bytes;
+    std::uint64_t changed_bytes = 0;  // it shrinks with a deleted store, which also leaves holes
+    stores_.for_each(
+        [&](const Replica& replica) { changed_bytes += replica.statistics().changed_bytes; });
     if (changed_bytes - checked_bytes_ >= holes_bytes_max_ / 8) {
         checked_bytes_ = changed_bytes;
         const std::uint64_t holes = heap_holes_bytes();
@@ -44,9 +46,16 @@ void HeapCompactor::check() {
 void HeapCompactor::relocate_some() {
     // The cache would put each value into the hole that the one before it has left.
     const bool had_cache = use_thread_cache(false);
-    relocated_up_to_ = replica_.relocate_values(relocated_up_to_, relocated_per_turn);
+    Replica* const replica = stores_.replica_of(relocated_store_);
+    relocated_up_to_ =
+        replica != nullptr ? replica->relocate_values(relocated_up_to_, relocated_per_turn) : "";
     use_thread_cache(had_cache);
-    if (!relocated_up_to_.empty()) {
+    if (relocated_up_to_.empty()) {
+        const auto next = stores_.catalog().stores().upper_bound(relocated_store_);
+        relocated_store_ =
+            next == stores_.catalog().stores().end() ? fsm::default_store_id : next->first;
+    }
+    if (!relocated_up_to_.empty() || relocated_store_ != fsm::default_store_id) {
         continue_with(&HeapCompactor::relocate_some, relocation_pause);
         return;
     }

@@ -15,14 +15,14 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/steady_timer.hpp>
 
-#include "server/node/replica.h"
+#include "server/node/node_host.h"
 
 namespace cairn::server {
 
 class HeapCompactor {
  public:
     // Works until it is destroyed. Begins whenever the holes have grown by `holes_bytes_max`.
-    HeapCompactor(boost::asio::io_context& context, Replica& replica,
+    HeapCompactor(boost::asio::io_context& context, const NodeHost& node,
                   std::uint64_t holes_bytes_max);
 
  private:
@@ -31,10 +31,11 @@ class HeapCompactor {
     void continue_with(void (HeapCompactor::*step)(), std::chrono::milliseconds pause);
 
     boost::asio::steady_timer timer_;
-    Replica& replica_;
+    const StoreSet& stores_;
     const std::uint64_t holes_bytes_max_;
     std::uint64_t lasting_holes_bytes_ = 0;  // the least since the last pass
     std::uint64_t checked_bytes_ = 0;        // Replica::Statistics::changed_bytes
+    fsm::StoreId relocated_store_ = fsm::default_store_id;
     std::string relocated_up_to_;
 };
 

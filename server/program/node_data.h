@@ -8,8 +8,8 @@
 #include <set>
 #include <string>
 
+#include "fsm/catalog.h"
 #include "raft/disk/data_directory.h"
-#include "server/node/value_group.h"
 #include "server/program/raft_thread.h"
 #include "server/settings/options.h"
 

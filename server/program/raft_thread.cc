@@ -38,23 +38,23 @@ void log_peers_write(AccessLog& log, raft::NodeId node, const WriteQueue::Answer
 // The replica needs the transport, and the transport needs a receiver before there is a replica.
 class RaftThread::Relay final : public raft::TransportReceiver {
  public:
-    Replica* replica = nullptr;
+    NodeHost* node = nullptr;
 
-    void on_message(raft::Message message) override { replica->on_message(std::move(message)); }
+    void on_message(raft::Message message) override { node->on_message(std::move(message)); }
     void on_application(raft::NodeId from, std::string_view bytes) override {
-        replica->on_application(from, bytes);
+        node->on_application(from, bytes);
     }
     void on_receiving(raft::NodeId peer, bool entries) override {
-        replica->on_receiving(peer, entries);
+        node->on_receiving(peer, entries);
     }
-    void on_peer_connected(raft::NodeId peer) override { replica->on_peer_connected(peer); }
-    void on_peer_disconnected(raft::NodeId peer) override { replica->on_peer_disconnected(peer); }
-    void on_removed(raft::NodeId by) override { replica->on_removed(by); }
+    void on_peer_connected(raft::NodeId peer) override { node->on_peer_connected(peer); }
+    void on_peer_disconnected(raft::NodeId peer) override { node->on_peer_disconnected(peer); }
+    void on_removed(raft::NodeId by) override { node->on_removed(by); }
     void on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id) override {
-        replica->on_disk_replaced(peer, disk_id);
+        node->on_disk_replaced(peer, disk_id);
     }
-    void on_claimed(raft::NodeId by) override { replica->on_claimed(by); }
-    void on_delivered() override { replica->on_delivered(); }
+    void on_claimed(raft::NodeId by) override { node->on_claimed(by); }
+    void on_delivered() override { node->on_delivered(); }
 };
 
 // Runs jobs on the snapshot thread and reports their end on this one.
@@ -88,8 +88,10 @@ RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
     transport_ = std::make_unique<raft::TcpTransport>(context_, options_.transport, *relay_);
     disk_ = std::make_unique<raft::DiskThread>(
         std::move(data.wal), [this](const std::vector<raft::Persisted>& persisted) {
-            boost::asio::post(context_, [this, sequence = persisted.back().sequence] {
-                replica_->on_persisted(sequence);
+            boost::asio::post(context_, [this, persisted] {
+                for (const auto& [group, sequence] : persisted) {
+                    node_->on_persisted(group, sequence);
+                }
             });
         });
     runner_ = std::make_unique<Runner>(std::move(data.snapshots), context_);
@@ -125,10 +127,12 @@ RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
     if (data.log.log_replaced) {
         disk_->reset_log(options_.core.group, data.log.start.base.index + 1);
     }
-    replica_ = std::make_unique<Replica>(
-        raft::Core(options_.core, std::move(data.log.start)), std::move(data.state), *disk_,
-        *transport_, *runner_, options_.replica, view, system_clock(), [this] { request_turn(); });
-    relay_->replica = replica_.get();
+    raft::Core core(options_.core, std::move(data.log.start));
+    node_ =
+        std::make_unique<NodeHost>(std::move(core), std::move(data), options_.replica,
+                                   NodeSurroundings{*disk_, *transport_, *runner_, view,
+                                                    system_clock(), [this] { request_turn(); }});
+    relay_->node = node_.get();
 }
 
 RaftThread::~RaftThread() {
@@ -138,7 +142,7 @@ RaftThread::~RaftThread() {
     history_thread_.join();
     runner_->stop();
     disk_->stop();
-    save_committed(replica_->lineage().committed());
+    save_committed(node_->default_store().lineage().committed());
 }
 
 void RaftThread::start_history(DiskHistoryOptions& history) {
@@ -167,8 +171,8 @@ void RaftThread::save_committed(const raft::CommittedEntry& committed) {
 std::string RaftThread::start(const std::string& http_address, const std::string& etcd_url) {
     transport_->set_http_address(http_address);
     transport_->set_etcd_url(etcd_url);
-    replica_->set_http_address(http_address);
-    replica_->set_etcd_url(etcd_url);
+    node_->set_http_address(http_address);
+    node_->set_etcd_url(etcd_url);
     std::string error = transport_->start();
     if (error.empty()) {
         schedule_tick();
@@ -179,7 +183,15 @@ std::string RaftThread::start(const std::string& http_address, const std::string
 
 void RaftThread::make_metrics(AskedPointer<GetMetrics> asked) {
     MetricsBuilder metrics;
-    add_node_metrics(*replica_, disk_->statistics(), transport_->peers(), metrics);
+    if (asked->query.scope == GetMetrics::Scope::store) {
+        add_store_metrics(*node_, asked->store, metrics);
+        asked->answer = metrics.text();
+        return answer(asked);
+    }
+    add_node_metrics(*node_, disk_->statistics(), transport_->peers(), metrics);
+    if (asked->query.scope == GetMetrics::Scope::all) {
+        add_store_metrics(*node_, std::nullopt, metrics);
+    }
     metrics.histogram("cairn_raft_thread_delay_seconds",
                       "How late the Raft thread reacts because it is busy, sampled every 10 ms.",
                       delays_.figures());
@@ -228,7 +240,7 @@ void RaftThread::request_turn() {
     boost::asio::post(context_, [this] {
         turn_requested_ = false;
         if (!stopped_) {
-            replica_->turn();
+            node_->turn();
         }
     });
 }
@@ -248,7 +260,7 @@ void RaftThread::schedule_tick() {
             return;
         }
         observe_delay();
-        replica_->tick();
+        node_->tick();
         check_hand_over();
         schedule_tick();
     });
@@ -268,7 +280,7 @@ void RaftThread::observe_delay() {
 void RaftThread::hand_over(std::function<void()> done) {
     handed_over_ = std::move(done);
     hand_over_ticks_ = 0;
-    replica_->hand_over_leadership();
+    node_->hand_over_leadership();
     check_hand_over();
 }
 
@@ -276,7 +288,7 @@ void RaftThread::check_hand_over() {
     if (!handed_over_) {
         return;
     }
-    const bool settled = !replica_->leads() || !replica_->node().core().is_transferring();
+    const bool settled = !node_->is_handing_over();
     if (settled || ++hand_over_ticks_ > options_.core.election_timeout_ticks) {
         std::exchange(handed_over_, nullptr)();
     }
@@ -286,7 +298,7 @@ void RaftThread::stop() {
     if (stopped_) {
         return;
     }
-    replica_->stop();
+    node_->stop();
     stopped_ = true;
     tick_timer_.cancel();
     turn_timer_.cancel();

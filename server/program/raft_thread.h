@@ -1,7 +1,7 @@
 // The Raft thread's io_context with everything that it runs: the replica, the connections to other
 // nodes, the disk thread, the snapshot thread and the tick.
 //
-// Everything belongs to the thread that constructs and runs it. Decisions are in Replica.
+// Everything belongs to the thread that constructs and runs it. Decisions are in NodeHost.
 #pragma once
 
 #include <atomic>
@@ -18,18 +18,18 @@
 #include "raft/disk/disk_thread.h"
 #include "raft/disk/snapshot_thread.h"
 #include "raft/peers/tcp_transport.h"
-#include "server/node/backend.h"
-#include "server/node/replica.h"
+#include "server/node/node_host.h"
 #include "server/node/stored_data.h"
 #include "server/observe/access_log.h"
 #include "server/observe/metrics_thread.h"
+#include "server/store/backend.h"
 
 namespace cairn::server {
 
 struct RaftThreadOptions {
     raft::CoreOptions core;
     raft::TcpTransportOptions transport;
-    ReplicaOptions replica;
+    NodeOptions replica;
     int tick_ms = 10;
     std::shared_ptr<AccessLog> access_log;  // null: none
 };
@@ -51,7 +51,7 @@ class RaftThread {
     void stop();
 
     boost::asio::io_context& context() { return context_; }
-    Replica& replica() { return *replica_; }
+    NodeHost& node() { return *node_; }
     MetricsThread& metrics() { return metrics_; }
 
  private:
@@ -79,7 +79,7 @@ class RaftThread {
     std::unique_ptr<Runner> runner_;
     boost::asio::thread_pool history_thread_{1};
     MetricsThread metrics_;
-    std::unique_ptr<Replica> replica_;
+    std::unique_ptr<NodeHost> node_;
     // How late the ticks were because the thread was busy.
     raft::DurationHistogram delays_;
     std::int64_t cpu_ns_ = 0;  // that the thread had used at the last tick

@@ -60,6 +60,7 @@ void set_replication_limits(const ServeOptions& options, const MemoryPlan& plan,
     raft.replica.limits->data_bytes_max =
         options.max_data_bytes.value_or(plan.limits.data_bytes_max);
     raft.replica.history = plan.history;
+    lower(raft.replica.stores_max, plan.memory_bytes >> 22U);  // one for each 4 MiB
     raft.replica.reads.range_bytes_max = plan.range_bytes;
     raft.replica.snapshots.entries_between = options.snapshot_entries;
     raft.replica.snapshots.entries_kept = options.snapshot_entries / 10;

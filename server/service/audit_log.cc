@@ -49,6 +49,9 @@ std::string audit_text(const AuditLine& line) {
     std::string text = "{\"time\":\"";
     append_rfc3339(line.utc_ns, text);
     text += '"';
+    if (!line.store.empty()) {
+        append_audit_member("store", line.store, text);
+    }
     if (line.token != 0) {
         append_audit_member("token", hexadecimal(line.token), text);
         append_audit_member("token_name", line.token_name, text);

@@ -43,6 +43,7 @@ struct AuditLine {
     int status = 0;
     std::uint64_t omitted = 0;  // the line only counts this many lines of strangers
     std::size_t name_bytes_max = fsm::any_name_bytes_max;  // longer names are cut
+    std::string_view store = {};                           // empty: the default one
 };
 
 // With its newline.

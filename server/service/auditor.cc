@@ -62,6 +62,7 @@ Awaitable<std::optional<Problem>> Auditor::write(const Context& context, const C
                    .branch = claim.branch,
                    .index = served && claim.is_change ? served->index : 0,
                    .status = status};
+    line.store = context.caller.store_name();
     if (is_stranger) {
         line.operations = {};
         line.name_bytes_max = strangers_name_bytes_max;

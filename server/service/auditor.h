@@ -30,8 +30,9 @@ class Auditor {
 
  private:
     static bool is_audited(const Claim& claim) {
-        const bool is_privileged =
-            claim.who == Claim::Who::administrator || claim.who == Claim::Who::backup;
+        const bool is_privileged = claim.who == Claim::Who::cluster ||
+                                   claim.who == Claim::Who::administrator ||
+                                   claim.who == Claim::Who::backup;
         return claim.is_change || (is_privileged && !claim.is_continuation);
     }
 

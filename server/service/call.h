@@ -24,10 +24,10 @@
 #include "fsm/tokens.h"
 #include "server/base/coroutine.h"
 #include "server/budget/charge_queue.h"
-#include "server/node/backend.h"
 #include "server/service/audit_log.h"
 #include "server/service/caller.h"
 #include "server/service/problem.h"
+#include "server/store/backend.h"
 
 namespace cairn::server {
 
@@ -85,7 +85,8 @@ struct Claim {
         anybody,        // also without a token
         token,          // any that has the rights in `uses`
         writer,         // any that can write some name
-        administrator,  // is audited
+        cluster,        // an administrator of the default store; is audited
+        administrator,  // of the store; is audited
         backup,         // also a token for backups; is audited
     };
     struct Use {
@@ -104,6 +105,7 @@ struct Claim {
     std::vector<AuditedOperation> operations = {};
     std::string_view branch = {};  // of an etcd transaction with comparisons, once it has run
     bool is_continuation = false;  // of a call that has its line
+    std::optional<fsm::StoreId> store = {};  // none: the caller's
 };
 
 // The defaults for the functions of a call.

@@ -11,31 +11,41 @@
 #include <utility>
 
 #include "fsm/tokens.h"
-#include "server/node/backend.h"
 #include "server/service/problem.h"
+#include "server/store/backend.h"
 
 namespace cairn::server {
 
 class Caller {
  public:
     enum class State : std::uint8_t {
-        anyone,   // authentication is off
-        known,    // has a valid token
-        missing,  // sent no token
-        unknown,  // sent one, or a certificate, that this node doesn't know
-        unready,  // this node doesn't know the tokens yet
+        anyone,       // authentication is off
+        known,        // has a valid token
+        missing,      // sent no token
+        unknown,      // sent one, or a certificate, that this node doesn't know
+        unready,      // this node doesn't know the tokens yet
+        no_store,     // has chosen a store that this node doesn't know
+        other_store,  // has chosen one that its token isn't for
+        replaced,     // its store has been replaced since identify()
     };
 
     // Takes the token that a request was sent with, which may be anything. Costs next to nothing if
     // it is the same as the last one.
     void identify(std::optional<std::string_view> credentials, const TokenView& tokens);
+    // The name of the store that the next identify() chooses, which may be anything.
+    void choose_store(std::optional<std::string_view> name) {
+        if (name != chosen_) {
+            chosen_ = name;
+            version_ = 0;
+        }
+    }
     // The common name of the verified certificate of its connection. It counts for requests that
     // are sent without a token. Before the first identify().
     void set_certificate(std::string common_name) {
         certificate_ = std::move(common_name);
         version_ = 0;
     }
-    // Looks its token up again if the tokens have changed.
+    // Looks its token up again if the tokens have changed. It never moves to another store.
     void refresh(const TokenView& tokens) {
         if (tokens.version() != version_) {
             look_up(tokens);
@@ -43,39 +53,70 @@ class Caller {
     }
 
     bool is_same_as(const Caller& other) const {
-        return credentials_ == other.credentials_ && certificate_ == other.certificate_;
+        return credentials_ == other.credentials_ && certificate_ == other.certificate_ &&
+               chosen_ == other.chosen_ && store_id() == other.store_id();
     }
     State state() const { return state_; }
     bool has_sent_token() const { return credentials_.has_value(); }
     bool is_admitted() const { return state_ <= State::known; }
+    // Its token or store may be newer than this node's state.
+    bool needs_confirmation() const {
+        return state_ == State::unknown || state_ == State::no_store;
+    }
+    bool has_wrong_store() const { return state_ >= State::no_store; }
+    bool is_cluster_administrator() const { return !is_tenant() && allows(fsm::Access::admin, {}); }
+    // Its token is of another store than the default one.
+    bool is_tenant() const { return home_ != fsm::default_store_id; }
+    // It administers the cluster, and has chosen another store than the default one.
+    bool is_visitor() const { return store_ && !is_tenant(); }
+
+    fsm::StoreId store_id() const { return store_ ? store_->view->id : fsm::default_store_id; }
+    const std::optional<std::string>& chosen_store() const { return chosen_; }
+    // Null: the default store.
+    const VisibleStore* store() const { return store_.get(); }
+    std::string_view store_name() const {
+        return store_ ? std::string_view(store_->name) : std::string_view();
+    }
+    // After identify() or refresh().
+    const AccessState& access() const { return *access_; }
+    // The store that has this token or login.
+    fsm::StoreId home_of(fsm::TokenId id) const;
     // Why it isn't admitted; none if it is.
     std::optional<Problem> refusal() const;
     bool allows(fsm::Access access, std::string_view name) const {
-        return state_ == State::anyone || (token_ != nullptr && token_->allows(access, name));
+        return state_ == State::anyone || (state_ == State::known && token_->allows(access, name));
     }
 
     // The tokens that these return are valid until the next identify() or refresh().
 
-    // Null unless `known`.
+    // Null unless its token is valid.
     const fsm::Token* token() const { return token_; }
     fsm::TokenId id() const { return token_ == nullptr ? 0 : token_->id; }
     // For a session of the dashboard, the token that signed in; otherwise token().
     const fsm::Token* owner() const;
     // For whom it takes the node's limited resources: owner(), or without tokens the client's
-    // address. All that lack a valid token are one user.
+    // address. All that lack a valid token are one user. A visitor adds the id of the store, so
+    // that its load there spares the others.
     User user(std::uint64_t address_key) const;
     // The login with this secret, or null: see SignIn.
     const fsm::Token* find_login(std::string_view secret) const;
-    // Null while `unready`.
-    const fsm::SharedTokens& tokens() const { return tokens_; }
+    // Its store's. Null while they aren't known.
+    const fsm::SharedTokens& tokens() const { return store_ ? store_->tokens : tokens_; }
 
  private:
     void look_up(const TokenView& tokens);
+    void authenticate();
+    void find_store();
     const fsm::Token* find(std::string_view secret) const;
 
     State state_ = State::unready;
     std::uint64_t version_ = 0;  // TokenView::version()
-    fsm::SharedTokens tokens_;
+    std::shared_ptr<const AccessState> access_;
+    std::optional<std::string> chosen_;
+    std::shared_ptr<const VisibleStore> store_;
+    bool has_store_ = false;  // store_ was found since identify(), and stays
+    fsm::StoreId home_ = fsm::default_store_id;
+    fsm::SharedTokens tokens_;                // of home_
     const fsm::Token* token_ = nullptr;       // in tokens_
     std::optional<std::string> credentials_;  // as sent
     std::string certificate_;                 // empty: none

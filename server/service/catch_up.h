@@ -15,9 +15,9 @@
 #include <vector>
 
 #include "server/budget/charge_queue.h"
-#include "server/node/backend.h"
 #include "server/service/backlog.h"
 #include "server/service/stream_request.h"
+#include "server/store/backend.h"
 
 namespace cairn::server {
 

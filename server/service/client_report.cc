@@ -14,17 +14,18 @@ bool counts_as_refused(int status) {
            status != 504;
 }
 
-void count_names(const Claim& claim, BusyNames& names, Period now) {
+void count_names(const Claim& claim, BusyNames& names, Period now, fsm::StoreId store) {
     for (const AuditedOperation& operation : claim.operations) {
         if (operation.type != "range_end") {
-            names.count(operation.name, operation.type != "get" && operation.type != "check", now);
+            names.count(operation.name, operation.type != "get" && operation.type != "check", now,
+                        store);
         }
     }
     if (!claim.operations.empty()) {
         return;
     }
     for (const Claim::Use& use : claim.uses) {
-        names.count(use.name, claim.is_change, now);
+        names.count(use.name, claim.is_change, now, store);
         if (claim.is_change) {
             break;  // a second name is the value's lease
         }
@@ -47,32 +48,58 @@ void count_request(Context& context, const Claim& claim, int status, BusyNames& 
     const auto is_read = [](const Claim::Use& use) { return use.access == fsm::Access::read; };
     const bool only_reads = !claim.uses.empty() && std::ranges::all_of(claim.uses, is_read);
     (claim.is_change && !only_reads ? activity.writes : activity.reads).add(1, now);
-    count_names(claim, names, now);
+    count_names(claim, names, now, context.caller.store_id());
 }
 
-ClientReport make_client_report(const Pool& pool, const AllBusyNames& names,
-                                const fsm::TokenTable& tokens) {
+ClientReport make_client_report(const Pool& pool, const AllBusyNames& names, const Caller& caller) {
     constexpr std::size_t clients_max = 1'000;
     constexpr std::size_t names_max = 50;
     ClientReport report;
     report.period = current_period();
-    report.names = names.busiest(names_max, report.period);
+    std::map<fsm::StoreId, fsm::SharedTokens> tokens;  // of the stores that the caller may see
+    if (!caller.is_tenant()) {
+        tokens[fsm::default_store_id] = caller.access().tokens;
+    }
+    for (const auto& store : caller.access().stores) {
+        if (store->tokens && (!caller.is_tenant() || store->view->id == caller.store_id())) {
+            tokens[store->view->id] = store->tokens;
+            report.store_names[store->view->id] = store->name;
+        }
+    }
+    const auto find_token = [&tokens](fsm::StoreId store, User id) {
+        return tokens.contains(store) ? tokens[store]->find(id) : nullptr;
+    };
+    report.names = names.busiest(SIZE_MAX, report.period);
+    std::erase_if(report.names,
+                  [&tokens](const NameFigures& each) { return !tokens.contains(each.store); });
+    report.names.resize(std::min(report.names.size(), names_max));
     const std::vector<SharedAccount> accounts = pool.accounts();
     report.last_used_s = pool.former_tokens();
     for (const SharedAccount& account : accounts) {
         const Activity& activity = account->activity;
-        const fsm::Token* const token = tokens.find(account->user);
+        const fsm::StoreId store = account->store;
+        const fsm::Token* token = find_token(store, account->user);
+        if (caller.is_tenant() && token == nullptr) {
+            continue;
+        }
+        const bool is_visitor =
+            token == nullptr && store != fsm::default_store_id;  // see Caller::user()
+        const User id = is_visitor ? account->user - store : account->user;
+        token = is_visitor ? find_token(fsm::default_store_id, id) : token;
         if (token != nullptr && activity.last_used_s() != 0) {
             report.last_used_s[token->id] =
                 account->watches > 0 ? std::time(nullptr) : activity.last_used_s();
         }
         if (const std::uint64_t load = activity.load(account->bytes(), report.period); load > 0) {
             report.clients.push_back(
-                {account, load, token != nullptr ? std::optional(token->name) : std::nullopt});
+                {account, load, token != nullptr ? std::optional(token->name) : std::nullopt, id});
         }
     }
-    std::erase_if(report.last_used_s,
-                  [&tokens](const auto& entry) { return tokens.find(entry.first) == nullptr; });
+    std::erase_if(report.last_used_s, [&tokens](const auto& entry) {
+        return std::ranges::none_of(tokens, [&](const auto& of_store) {
+            return of_store.second->find(entry.first) != nullptr;
+        });
+    });
     std::ranges::sort(report.clients, std::greater(), &ClientReport::Client::load);
     report.clients.resize(std::min(report.clients.size(), clients_max));
     return report;

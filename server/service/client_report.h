@@ -23,16 +23,17 @@ struct ClientReport {
         SharedAccount account;
         std::uint64_t load = 0;  // Activity::load()
         std::optional<std::string> token_name = {};
+        User id = 0;  // of its token or address
     };
 
     Period period = 0;            // in which it was made
     std::vector<Client> clients;  // the heaviest first
     std::vector<NameFigures> names;
+    std::map<fsm::StoreId, std::string> store_names;   // without the default store
     std::map<fsm::TokenId, std::int64_t> last_used_s;  // of valid tokens; seconds since 1970
 };
 
-// For any thread.
-ClientReport make_client_report(const Pool& pool, const AllBusyNames& names,
-                                const fsm::TokenTable& tokens);
+// For any thread. An administrator of one store gets only that store's tokens and names.
+ClientReport make_client_report(const Pool& pool, const AllBusyNames& names, const Caller& caller);
 
 }  // namespace cairn::server

@@ -9,6 +9,13 @@ Claim claim_of(const GetStatus& /*call*/) {
     return {};
 }
 
+Result<GetMetrics> query_of(GetMetrics& /*call*/, const Terms& terms) {
+    using Scope = GetMetrics::Scope;
+    return GetMetrics{terms.caller.is_cluster_administrator() ? Scope::all
+                      : terms.caller.is_tenant()              ? Scope::store
+                                                              : Scope::node};
+}
+
 Claim claim_of(const GetMetrics& /*call*/) {
     return {};
 }
@@ -22,13 +29,14 @@ Claim claim_of(const CheckHealth& /*call*/) {
 }
 
 Claim claim_of(const TransferLeadership& call) {
-    return {
-        .who = Claim::Who::administrator, .is_change = true, .name = std::to_string(call.member)};
+    return {.who = Claim::Who::cluster, .is_change = true, .name = std::to_string(call.member)};
 }
 
 Claim claim_of(const ChangeMember& call) {
-    return {
-        .who = Claim::Who::administrator, .is_change = true, .name = std::to_string(call.member)};
+    return {.who = Claim::Who::cluster,
+            .is_change = true,
+            .name = std::to_string(call.member),
+            .store = fsm::default_store_id};
 }
 
 Result<MemberChanged> result_of(const ChangeMember& call, ChangeMember::Answer& answer,

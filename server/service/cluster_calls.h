@@ -1,5 +1,5 @@
 // The calls about the cluster and this node; see call.h. Most are queries of
-// server/node/queries.h.
+// server/store/queries.h.
 #pragma once
 
 #include "server/service/call.h"
@@ -7,6 +7,7 @@
 namespace cairn::server {
 
 Claim claim_of(const GetStatus& call);
+Result<GetMetrics> query_of(GetMetrics& call, const Terms& terms);
 Claim claim_of(const GetMetrics& call);
 
 // The status for those who have no token: front ends show only whether the node is ready, and where

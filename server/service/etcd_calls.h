@@ -1,5 +1,5 @@
 // The calls of the etcd API; see call.h. GetLease and ListLeases are in
-// server/node/etcd_queries.h. A problem that etcd has a name for has a Problem::refusal.
+// server/store/etcd_queries.h. A problem that etcd has a name for has a Problem::refusal.
 #pragma once
 
 #include <cstddef>

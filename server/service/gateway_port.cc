@@ -79,18 +79,18 @@ std::size_t deliver(const Request& request) {
 }  // namespace
 
 GatewayPort::GatewayPort(boost::asio::io_context& gateway_context,
-                         boost::asio::io_context& raft_context, Replica& replica,
+                         boost::asio::io_context& raft_context, NodeHost& node,
                          const NodeView& view, std::shared_ptr<Pool> pool)
     : gateway_context_(gateway_context),
       raft_context_(raft_context),
-      replica_(replica),
+      node_(node),
       view_(view),
       same_thread_(&gateway_context == &raft_context),
       pool_(std::move(pool)) {}
 
 void GatewayPort::submit(AnyRequest request) {
     if (same_thread_) {
-        replica_.submit(std::move(request), *this);
+        node_.submit(std::move(request), *this);
     } else if (questions_.put(std::move(request))) {
         boost::asio::post(raft_context_, [this] { take_questions(); });
     }
@@ -99,7 +99,7 @@ void GatewayPort::submit(AnyRequest request) {
 void GatewayPort::take_questions() {
     questions_.take_all(taken_questions_);
     for (AnyRequest& question : taken_questions_) {
-        replica_.submit(std::move(question), *this);
+        node_.submit(std::move(question), *this);
     }
     taken_questions_.clear();
 }
@@ -117,31 +117,45 @@ void GatewayPort::finished(std::shared_ptr<Request> request) {
     outgoing_.emplace_back(std::move(request));
 }
 
-void GatewayPort::published(const std::shared_ptr<const EventBatch>& batch) {
-    if (!is_behind_ && untaken_bytes_ > untaken_bytes_max) {
-        is_behind_ = true;
-        behind_since_ns_ = batch->applied_ns;
+void GatewayPort::set_listener(fsm::StoreId store, EventListener* listener) {
+    if (listener != nullptr) {
+        listeners_[store] = listener;
+    } else if (listeners_.erase(store) > 0 && store != fsm::default_store_id) {
+        submit(EndStreams{store});
     }
-    if (!is_behind_) {
-        sent_ = {batch->applied_index};
+}
+
+void GatewayPort::published(const std::shared_ptr<const EventBatch>& batch) {
+    if (untaken_bytes_ > untaken_bytes_max) {
+        const fsm::Index sent =
+            batch->events.empty() ? batch->applied_index : batch->events.front().at_index - 1;
+        behind_.try_emplace(batch->store, Behind{{sent}, batch->applied_ns});
+    } else if (!behind_.contains(batch->store)) {
         send(batch);
     }
 }
 
-void GatewayPort::installed(fsm::Index last) {
-    if (!is_behind_) {
-        is_behind_ = true;
-        behind_since_ns_ = 0;
-        sent_ = {last};
-    }
+void GatewayPort::installed(fsm::StoreId store, fsm::Index last) {
+    behind_.try_emplace(store, Behind{{last}});
 }
 
 void GatewayPort::send_from_history() {
-    const std::shared_ptr<EventBatch> batch = replica_.events_after(sent_, batch_events_max);
-    batch->applied_ns = behind_since_ns_;
-    is_behind_ = batch->events.size() == batch_events_max;
-    sent_ =
-        is_behind_ ? fsm::Cursor::after(batch->events.back()) : fsm::Cursor{batch->applied_index};
+    auto next = behind_.upper_bound(last_resent_);
+    next = next == behind_.end() ? behind_.begin() : next;
+    last_resent_ = next->first;
+    const Replica* const replica = node_.stores().replica_of(next->first);
+    if (replica == nullptr) {
+        behind_.erase(next);
+        return;
+    }
+    const std::shared_ptr<EventBatch> batch =
+        replica->events_after(next->second.sent, batch_events_max);
+    batch->applied_ns = next->second.since_ns;
+    if (batch->events.size() == batch_events_max) {
+        next->second.sent = fsm::Cursor::after(batch->events.back());
+    } else {
+        behind_.erase(next);
+    }
     send(batch);
 }
 
@@ -151,7 +165,7 @@ void GatewayPort::send(std::shared_ptr<const EventBatch> batch) {
 }
 
 void GatewayPort::flush() {
-    while (is_behind_ && untaken_bytes_ <= untaken_bytes_max) {
+    while (!behind_.empty() && untaken_bytes_ <= untaken_bytes_max) {
         send_from_history();
     }
     if (outgoing_.empty()) {
@@ -211,8 +225,8 @@ std::size_t GatewayPort::deliver_from_bulk() {
     }
     const auto& batch = std::get<std::shared_ptr<const EventBatch>>(bulk_.front());
     const std::shared_ptr<const EventBatch> part = part_of(batch, delivered_events_);
-    if (listener_ != nullptr) {
-        listener_->on_events(part);
+    if (const auto listener = listeners_.find(batch->store); listener != listeners_.end()) {
+        listener->second->on_events(part);
     }
     delivered_events_ += part->events.size();
     if (delivered_events_ == batch->events.size()) {

@@ -13,6 +13,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <variant>
 #include <vector>
@@ -21,8 +22,8 @@
 
 #include "server/base/mailbox.h"
 #include "server/budget/pool.h"
-#include "server/node/backend.h"
-#include "server/node/replica.h"
+#include "server/node/node_host.h"
+#include "server/store/backend.h"
 
 namespace cairn::server {
 
@@ -33,22 +34,28 @@ class GatewayPort final : public Backend, public ReplyChannel {
 
     // Request::copied_bytes() counts in the pool until the answer is destroyed.
     GatewayPort(boost::asio::io_context& gateway_context, boost::asio::io_context& raft_context,
-                Replica& replica, const NodeView& view,
+                NodeHost& node, const NodeView& view,
                 std::shared_ptr<Pool> pool = std::make_shared<Pool>());
 
     // Backend, on the gateway's thread.
     void submit(AnyRequest request) override;
-    void set_listener(EventListener* listener) override { listener_ = listener; }
+    void set_listener(fsm::StoreId store, EventListener* listener) override;
     const NodeView& view() const override { return view_; }
 
     // ReplyChannel, on the Raft thread.
     void finished(std::shared_ptr<Request> request) override;
     void published(const std::shared_ptr<const EventBatch>& batch) override;
-    void installed(fsm::Index last) override;
+    void installed(fsm::StoreId store, fsm::Index last) override;
     void flush() override;
 
  private:
     using Answer = std::variant<std::shared_ptr<Request>, std::shared_ptr<const EventBatch>>;
+
+    // The next events of a store are in its history.
+    struct Behind {
+        fsm::Cursor sent;           // all events up to here
+        std::int64_t since_ns = 0;  // EventBatch::applied_ns
+    };
 
     void take_questions();
     void send_from_history();
@@ -62,17 +69,16 @@ class GatewayPort final : public Backend, public ReplyChannel {
 
     boost::asio::io_context& gateway_context_;
     boost::asio::io_context& raft_context_;
-    Replica& replica_;
+    NodeHost& node_;
     const NodeView& view_;
     const bool same_thread_;
     const std::shared_ptr<Pool> pool_;
-    EventListener* listener_ = nullptr;  // gateway thread
+    std::map<fsm::StoreId, EventListener*> listeners_;  // gateway thread
     Mailbox<AnyRequest> questions_;
     std::vector<AnyRequest> taken_questions_;  // raft thread
     std::vector<Answer> outgoing_;             // raft thread: this turn's answers
-    fsm::Cursor sent_;                         // raft thread: all events up to here
-    bool is_behind_ = false;                   // raft thread: the next events are in the history
-    std::int64_t behind_since_ns_ = 0;         // raft thread: EventBatch::applied_ns
+    std::map<fsm::StoreId, Behind> behind_;    // raft thread
+    fsm::StoreId last_resent_ = 0;             // raft thread: the stores take turns
     std::atomic<std::size_t> untaken_bytes_{0};
     Mailbox<Answer> answers_;
     std::vector<Answer> taken_answers_;  // gateway thread

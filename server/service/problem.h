@@ -16,7 +16,7 @@
 #include "fsm/types.h"
 #include "server/base/problem_code.h"
 #include "server/base/problem_reason.h"
-#include "server/node/backend.h"
+#include "server/store/backend.h"
 
 namespace cairn::server {
 

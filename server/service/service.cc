@@ -42,7 +42,7 @@ Service::Service(const Executor& executor, Backend& backend, const ServiceOption
       auditor_(executor, options.audit_log),
       charges_(options.charges, [this] { has_charges_.notify(); }),
       has_charges_(executor),
-      hub_(backend, options.streams, *options_.pool, charges_, statistics_->streams),
+      hubs_(backend, options.streams, *options_.pool, charges_, statistics_->streams),
       worker_(executor),
       sweep_timer_(executor) {}
 
@@ -54,9 +54,9 @@ Task Service::sweep(std::shared_ptr<Service> self) {
         const auto now = std::chrono::steady_clock::now();
         if (now >= sweep_at) {
             sweep_at = now + std::chrono::milliseconds(service.options_.sweep_interval_ms);
-            service.hub_.tick(now);
+            service.hubs_.tick(now);
         } else {
-            service.hub_.beat(now);
+            service.hubs_.beat(now);
         }
         if (const std::uint64_t tokens = service.view_.tokens.version();
             std::exchange(reviewed_tokens, tokens) != tokens) {
@@ -65,7 +65,7 @@ Task Service::sweep(std::shared_ptr<Service> self) {
                 return !caller.is_admitted();  // then conclude() refuses it
             });
         }
-        service.sweep_timer_.expires_at(std::min(sweep_at, now + service.hub_.beat_interval()));
+        service.sweep_timer_.expires_at(std::min(sweep_at, now + service.hubs_.beat_interval()));
         co_await service.sweep_timer_.async_wait(as_value);
     }
 }
@@ -90,7 +90,7 @@ void Service::count(Context& context, const Claim& claim, int status) const {
 std::optional<Problem> Service::authorize(Context& context, const Claim& claim) const {
     Caller& caller = context.caller;
     caller.refresh(view_.tokens);
-    if (claim.who == Claim::Who::anybody) {
+    if (claim.who == Claim::Who::anybody && !caller.has_wrong_store()) {
         return std::nullopt;
     }
     if (!caller.is_admitted()) {
@@ -98,6 +98,12 @@ std::optional<Problem> Service::authorize(Context& context, const Claim& claim) 
     }
     if (claim.who == Claim::Who::administrator && !caller.allows(fsm::Access::admin, {})) {
         return Problem{Cause::forbidden, "Only tokens of administrators allow this."};
+    }
+    if (claim.who == Claim::Who::cluster && !caller.is_cluster_administrator()) {
+        return Problem{Cause::forbidden,
+                       caller.is_tenant()
+                           ? "Only tokens of the cluster's administrators allow this."
+                           : "Only tokens of administrators allow this."};
     }
     if (claim.who == Claim::Who::backup && !caller.allows(fsm::Access::backup, {})) {
         return Problem{Cause::forbidden,
@@ -128,9 +134,13 @@ std::optional<Problem> Service::admit(Context& context, const Claim& claim) cons
     return auditor_.refusal(claim);
 }
 
-void Service::complete_write(Write& write, const Context& context, fsm::TokenId sender) const {
+void Service::complete_write(Write& write, const Context& context, const Claim& claim,
+                             fsm::TokenId sender) const {
     if (sender != 0) {
         fsm::append_sender(sender, write.command);
+    } else if (const fsm::Token* const token = context.caller.token();
+               token != nullptr && !claim.store) {
+        fsm::append_administrator(token->name, write.command);
     }
     write.request_id = context.request_id;
     write.trace_id = context.trace_id;
@@ -192,11 +202,14 @@ std::optional<Problem> Service::conclude(NodeWait& wait, const Claim& claim) con
     }
     receipt.served = request.served;
     // A token that was revoked while the node worked on a read must not see the result.
-    if (auto problem = claim.is_change ? std::nullopt : authorize(wait.context, claim)) {
+    if (auto problem = claim.is_change && request.failure != Failure::draining
+                           ? std::nullopt
+                           : authorize(wait.context, claim)) {
         return problem;
     }
     if (request.failure != Failure::none) {
-        return problem_of(request.failure, request.error, view_.leader.load(), claim.is_change);
+        return problem_of(request.failure, request.error, view(wait.context).leader.load(),
+                          claim.is_change);
     }
     if (request.is_dropped) {
         return no_room(claim.is_change);
@@ -223,14 +236,14 @@ Awaitable<Result<std::unique_ptr<Subscription>>> Service::subscribe(Context& con
         subscriber = std::make_shared<Caller>(context.caller);
     }
     std::unique_ptr<Subscription> subscription =
-        hub_.subscribe(std::move(request), subscriber, open_account(context));
+        hubs_.of(context.caller).subscribe(std::move(request), subscriber, open_account(context));
     count(context, {.uses = {{fsm::Access::read, claim.name}}}, subscription ? 200 : 503);
     if (!subscription) {
         Problem problem =
             passing(Cause::overloaded,
                     "This node has too many streams; close some of yours, or use another node.",
                     Reason::too_many_streams);
-        problem.leader = view_.leader.load();
+        problem.leader = view(context).leader.load();
         co_return problem;
     }
     co_return subscription;
@@ -245,32 +258,37 @@ Awaitable<Result<ClientReport>> Service::report_clients(Context& context) {
     }
     count(context, {}, 200);
     constexpr std::size_t few_accounts_max = 2'000;  // about a millisecond
-    const auto make = [this, tokens = context.caller.tokens()] {
-        return make_client_report(*options_.pool, *options_.busy_names, *tokens);
+    const auto make = [this, caller = context.caller] {
+        return make_client_report(*options_.pool, *options_.busy_names, caller);
     };
     co_return co_await worker_.run(pool().accounts().size() > few_accounts_max, make);
 }
 
 Awaitable<std::optional<Problem>> Service::confirm(Context& context) {
-    statistics_->wrong_tokens.add();
-    if (!options_.wrong_tokens->admits(context.address_key, std::chrono::steady_clock::now())) {
+    const bool has_wrong_token = context.caller.state() != Caller::State::no_store;
+    statistics_->wrong_tokens.add(has_wrong_token ? 1 : 0);
+    if (has_wrong_token &&
+        !options_.wrong_tokens->admits(context.address_key, std::chrono::steady_clock::now())) {
         Problem problem =
             passing(Cause::too_many_attempts,
                     "There were too many requests with an invalid token from your address.");
         problem.outcome = Outcome::not_applied;
         co_return problem;
     }
-    const Claim claim{.who = Claim::Who::anybody};
-    std::optional<Problem> problem = admit(context, claim);
-    if (!problem) {
-        const auto asked = std::make_shared<Asked<ConfirmTokens>>(ConfirmTokens{});
-        NodeWait wait(executor_, context, asked);
-        submit(asked, wait);
-        co_await wait.done.wait();
-        problem = conclude(wait, claim);
-        context.receipt = {};
+    if (is_stopped_) {
+        co_return problem_of(Failure::draining, {}, view_.leader.load(), false);
     }
-    co_return problem;
+    const auto asked = std::make_shared<Asked<ConfirmTokens>>(ConfirmTokens{has_wrong_token});
+    NodeWait wait(executor_, context, asked);
+    submit(asked, wait);
+    co_await wait.done.wait();
+    context.caller.refresh(view_.tokens);
+    const Failure failure = wait.is_answered ? asked->failure : Failure::draining;
+    // One store without a leader must not hold up a new token of another.
+    if (failure == Failure::none || !context.caller.needs_confirmation()) {
+        co_return std::nullopt;
+    }
+    co_return problem_of(failure, {}, view_.leader.load(), false);
 }
 
 Awaitable<std::optional<Problem>> Service::settle(Context& context, std::string_view name,
@@ -320,7 +338,7 @@ void Service::stop() {
         wait.request->on_done = nullptr;
         wait.done.notify();
     }
-    hub_.stop();
+    hubs_.stop();
     charges_.cancel_all();
     has_charges_.notify();
     worker_.stop();

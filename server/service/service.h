@@ -19,13 +19,14 @@
 #include "server/base/auto_unlink_hook.h"
 #include "server/base/coroutine.h"
 #include "server/base/worker.h"
-#include "server/node/backend.h"
 #include "server/observe/gateway_statistics.h"
 #include "server/service/auditor.h"
 #include "server/service/call.h"
 #include "server/service/client_report.h"
 #include "server/service/rate_limit.h"
 #include "server/service/stream_hub.h"
+#include "server/service/stream_hubs.h"
+#include "server/store/backend.h"
 
 namespace cairn::server {
 
@@ -99,6 +100,7 @@ class Service : public std::enable_shared_from_this<Service> {
     const SharedAccount& open_account(Context& context) const {
         if (const User user = context.user(); !context.account || context.account->user != user) {
             context.account = options_.pool->account_of(user);
+            context.account->store.store(context.caller.store_id(), std::memory_order_relaxed);
         }
         return context.account;
     }
@@ -128,12 +130,18 @@ class Service : public std::enable_shared_from_this<Service> {
     }
     const ServiceOptions& options() const { return options_; }
     const NodeView& view() const { return view_; }
+    // Returns the view of the caller's store, which is valid until the caller changes.
+    const StoreView& view(const Context& context) const {
+        return context.caller.store() != nullptr ? *context.caller.store()->view : view_;
+    }
     const Executor& executor() const { return executor_; }
     Worker& worker() { return worker_; }
     const std::shared_ptr<GatewayStatistics>& statistics() const { return statistics_; }
     // See StreamHub::require_leader().
-    void require_leader(NeedsLeader& stream) { hub_.require_leader(stream); }
-    std::size_t stream_count() const { return hub_.size(); }
+    void require_leader(const Context& context, NeedsLeader& stream) {
+        hubs_.of(context.caller).require_leader(stream);
+    }
+    std::size_t stream_count() const { return hubs_.size(); }
 
  private:
     static Task sweep(std::shared_ptr<Service> self);
@@ -145,7 +153,8 @@ class Service : public std::enable_shared_from_this<Service> {
     std::optional<Problem> admit(Context& context, const Claim& claim) const;
     template <class Query>
     void complete(Query& query, const Context& context, const Claim& claim) const;
-    void complete_write(Write& write, const Context& context, fsm::TokenId sender) const;
+    void complete_write(Write& write, const Context& context, const Claim& claim,
+                        fsm::TokenId sender) const;
     template <class Query>
     void submit(const AskedPointer<Query>& asked, NodeWait& wait);
     std::size_t needed_for_answer(const Context& context) const;
@@ -173,7 +182,7 @@ class Service : public std::enable_shared_from_this<Service> {
     Auditor auditor_;
     ChargeQueue charges_;
     Event has_charges_;  // that wait
-    StreamHub hub_;
+    StreamHubs hubs_;
     Worker worker_;
     Timer sweep_timer_;
     AutoUnlinkList<NodeWait> waits_;
@@ -201,6 +210,7 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
     if (!problem) {
         complete(*query, context, claim);
         asked = std::make_shared<Asked<Query>>(std::move(*query));
+        asked->store = claim.store.value_or(context.caller.store_id());
         NodeWait wait(executor_, context, asked);
         submit(asked, wait);
         co_await wait.done.wait();
@@ -263,6 +273,7 @@ Awaitable<std::optional<Problem>> Service::make_room(Context& context, const Cla
     const bool has_room = co_await room.take(needed_bytes);
     std::optional<Problem> problem = has_room ? admit(context, claim) : no_room(false);
     if (!problem) {
+        asked->store = claim.store.value_or(context.caller.store_id());
         NodeWait wait(executor_, context, asked);
         submit(asked, wait);
         co_await wait.done.wait();
@@ -278,9 +289,12 @@ Awaitable<std::optional<Problem>> Service::make_room(Context& context, const Cla
 template <class Query>
 void Service::complete(Query& query, const Context& context, const Claim& claim) const {
     // Calls that need no token name their sender themselves.
-    const fsm::TokenId sender = claim.who == Claim::Who::anybody ? 0 : context.caller.id();
+    // A store doesn't know the tokens of the cluster's administrators.
+    const bool is_visit = context.caller.is_visitor() && !claim.store;
+    const fsm::TokenId sender =
+        claim.who == Claim::Who::anybody || is_visit ? 0 : context.caller.id();
     if constexpr (std::is_same_v<Query, Write>) {
-        complete_write(query, context, sender);
+        complete_write(query, context, claim, sender);
     } else if constexpr (requires { query.sender; }) {
         query.sender = sender;
     } else if constexpr (requires { query.read; }) {

@@ -1,5 +1,5 @@
-// All watches and event streams of one gateway thread. It puts each event into the topics that it
-// concerns.
+// All watches and event streams of one store on one gateway thread. It puts each event into the
+// topics that it concerns.
 //
 // Used on the gateway thread. A topic (topic.h) exists for each name or prefix that somebody
 // follows. Finding the topics of an event takes the same time however many there are. The answers
@@ -24,9 +24,9 @@
 #include "fsm/name_hash.h"
 #include "server/base/clock.h"
 #include "server/budget/pool.h"
-#include "server/node/backend.h"
 #include "server/service/subscription.h"
 #include "server/service/topic.h"
+#include "server/store/backend.h"
 
 namespace cairn::server {
 
@@ -43,7 +43,8 @@ class StreamHub : public EventListener {
     // Registers itself as the backend's listener until it is stopped or destroyed. The pool and the
     // queue outlive it.
     StreamHub(Backend& backend, const StreamLimits& limits, Pool& pool, ChargeQueue& charges,
-              StreamStatistics& statistics, Clock& node_clock = system_clock());
+              StreamStatistics& statistics, Clock& node_clock = system_clock(),
+              std::shared_ptr<const StoreView> store = nullptr);
     // Subscriptions may outlive the hub, but not be used any more.
     ~StreamHub() override;
     StreamHub(const StreamHub&) = delete;
@@ -57,6 +58,7 @@ class StreamHub : public EventListener {
     void stop();
 
     std::size_t size() const { return size_; }
+    bool is_unused() const { return size_ == 0 && needing_leader_.empty() && discarded_.empty(); }
 
     void on_events(const std::shared_ptr<const EventBatch>& batch) override;
 
@@ -104,6 +106,8 @@ class StreamHub : public EventListener {
 
     Backend* backend_;  // null after stop()
     const NodeView& view_;
+    const std::shared_ptr<const StoreView> other_store_;  // null: the default one
+    const StoreView& store_;
     Clock& node_clock_;
     const StreamLimits limits_;
     Pool& pool_;

@@ -314,7 +314,7 @@ Problem Subscription::problem() const {
     if (failure_ == Failure::none) {
         return caller_->refusal().value_or(invalid_token());
     }
-    return problem_of(failure_, {}, hub_->view_.leader.load(), false);
+    return problem_of(failure_, {}, hub_->store_.leader.load(), false);
 }
 
 }  // namespace cairn::server

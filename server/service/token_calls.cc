@@ -46,6 +46,34 @@ std::string token_fault(const fsm::Token& token) {
     return {};
 }
 
+// What no single store can check. All share one CA, so a certificate must lead to one of them.
+std::optional<Problem> refusal_by_stores(const fsm::Token& token, const Caller& caller) {
+    if (caller.store() != nullptr && caller.state() == Caller::State::anyone) {
+        return Problem{Cause::conflict,
+                       "This cluster has no tokens, so everybody can use every store. Create a "
+                       "token for an administrator of the cluster first."};
+    }
+    if (token.certificate.empty() || !caller.allows(fsm::Access::admin, {})) {
+        return std::nullopt;
+    }
+    if (caller.is_tenant()) {
+        return Problem{Cause::forbidden,
+                       "Only the cluster's administrators can give a token a certificate."};
+    }
+    const auto has_it = [&](const fsm::SharedTokens& tokens) {
+        return tokens && tokens != caller.tokens() &&
+               tokens->find_by_certificate(token.certificate) != nullptr;
+    };
+    if (has_it(caller.access().tokens) ||
+        std::ranges::any_of(caller.access().stores, has_it, &VisibleStore::tokens)) {
+        return Problem{Cause::conflict,
+                       "A token of another store is for the certificate " +
+                           shown(token.certificate) + "; use another common name.",
+                       Reason::certificate_in_use};
+    }
+    return std::nullopt;
+}
+
 // `result`, unless the state machine refused the change.
 template <class Value>
 Result<Value> unless_refused(const fsm::Output& output, Value result) {
@@ -71,7 +99,10 @@ Result<Value> unless_refused(const fsm::Output& output, Value result) {
 
 }  // namespace
 
-Result<Write> query_of(CreateToken& call, const Terms& /*terms*/) {
+Result<Write> query_of(CreateToken& call, const Terms& terms) {
+    if (std::optional<Problem> refusal = refusal_by_stores(call.wanted.token, terms.caller)) {
+        return std::move(*refusal);
+    }
     if (const std::string fault = token_fault(call.wanted.token); !fault.empty()) {
         return invalid(fault);
     }
@@ -128,6 +159,9 @@ Claim claim_of(const ListTokens& /*call*/) {
 // The service has refreshed the caller after the answer.
 Result<fsm::SharedTokens> result_of(const ListTokens& /*call*/, ConfirmTokens::Answer& /*answer*/,
                                     const Context& context) {
+    if (!context.caller.tokens()) {
+        return passing(Cause::unavailable, "This node doesn't know the store's tokens yet; retry.");
+    }
     return context.caller.tokens();
 }
 
@@ -148,6 +182,14 @@ Result<Write> query_of(SignIn& call, const Terms& terms) {
                        .name = parent->name,
                        .grants = parent->grants,
                        .deadline_ns = session_ttl_ns};
+    call.store = caller.home_of(parent->id);
+    for (const auto& store : caller.access().stores) {
+        call.created.store = store->view->id == call.store ? store->name : call.created.store;
+    }
+    if (!call.created.store.empty() &&
+        caller.chosen_store().value_or(call.created.store) != call.created.store) {
+        return Problem{Cause::forbidden, "Your token is only for its own store."};
+    }
     std::vector<fsm::Token> tokens;
     if (parent->kind != fsm::Token::Kind::login) {
         fsm::Token login = session;
@@ -163,8 +205,8 @@ Result<Write> query_of(SignIn& call, const Terms& terms) {
     return write;
 }
 
-Claim claim_of(const SignIn& /*call*/) {
-    return {.who = Claim::Who::anybody, .is_change = true};
+Claim claim_of(const SignIn& call) {
+    return {.who = Claim::Who::anybody, .is_change = true, .store = call.store};
 }
 
 Result<SignedIn> result_of(const SignIn& call, Write::Answer& answer, const Context& /*context*/) {
@@ -180,13 +222,14 @@ Result<Write> query_of(SignOut& call, const Terms& terms) {
     if (login == nullptr) {
         return invalid_token();
     }
+    call.store = terms.caller.home_of(login->id);
     Write write = revocation_of(login->id);
     fsm::append_sender(login->id, write.command);
     return write;
 }
 
-Claim claim_of(const SignOut& /*call*/) {
-    return {.who = Claim::Who::anybody, .is_change = true};
+Claim claim_of(const SignOut& call) {
+    return {.who = Claim::Who::anybody, .is_change = true, .store = call.store};
 }
 
 // The state machine refuses it only if the login has ended already.

@@ -49,12 +49,14 @@ inline constexpr std::int64_t login_ttl_ns = 12 * 3600 * ns_per_s;
 struct SignedIn {
     NewToken session;               // has the rights of the token that signed in
     std::optional<NewToken> login;  // can only create sessions; none if the call had one
+    std::string store = {};         // of the token; empty: the default one
 };
 
 // Creates a session for the caller's token or, if it sent none, for a login.
 struct SignIn {
-    std::string login_secret;  // may be anything
-    SignedIn created = {};     // filled in by the service
+    std::string login_secret;                    // may be anything
+    SignedIn created = {};                       // filled in by the service
+    fsm::StoreId store = fsm::default_store_id;  // likewise
 };
 
 Result<Write> query_of(SignIn& call, const Terms& terms);
@@ -65,6 +67,7 @@ int success_status(const SignedIn& created);
 // Ends a login with its sessions.
 struct SignOut {
     std::string login_secret;
+    fsm::StoreId store = fsm::default_store_id;  // filled in by the service
 };
 
 struct SignedOut {};

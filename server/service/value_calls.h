@@ -1,5 +1,5 @@
 // The calls that read and write values; see call.h. Get, List, ListVersions and GetUsage are in
-// server/node/queries.h.
+// server/store/queries.h.
 //
 // Conditions of writes become part of the command: the state machine decides them, in log order.
 #pragma once

@@ -1,4 +1,4 @@
-// Shows the log or the newest snapshot in a data directory that no node uses.
+// Shows the log or the newest snapshots in a data directory that no node uses.
 //
 // On one thread, any. Changes nothing. Shows the log as it is on disk, with entries that were
 // replaced later, and the readable parts of a damaged log. It reads one segment at a time, but a
@@ -13,6 +13,8 @@
 
 #include <nlohmann/json_fwd.hpp>
 
+#include "fsm/tokens.h"
+#include "raft/core/configuration.h"
 #include "raft/core/types.h"
 #include "raft/disk/file_system.h"
 #include "raft/disk/wal_reader.h"
@@ -45,6 +47,12 @@ DumpOutcome dump_data_directory(raft::FileSystem& files, const DumpOptions& opti
 // A record of the log. The hashes of access tokens are never there. Names and idempotency keys are
 // always there, the first bytes of a value, which may be secret, only with `with_values`.
 nlohmann::ordered_json describe_record(const raft::WalRecord& record, bool with_values);
+
+// Adds `key`, or `key`_base64 if the text isn't UTF-8.
+void describe_text(const std::string& key, std::string_view text, nlohmann::ordered_json& json);
+// Without its hash.
+void describe_token(const fsm::Token& token, nlohmann::ordered_json& json);
+nlohmann::ordered_json describe_configuration(const raft::Configuration& configuration);
 
 // Adds "value_bytes" and, with `with_values`, "value" or "value_base64" (if it isn't UTF-8), and
 // "value_cut" if that is only the beginning.

@@ -34,6 +34,7 @@ class OneFileSystem : public raft::FileSystem {
         return read_only_error();
     }
     raft::IoResult<void> remove(const std::string&) override { return read_only_error(); }
+    raft::IoResult<void> remove_tree(const std::string&) override { return read_only_error(); }
     raft::IoResult<std::vector<std::string>> list(const std::string&) override {
         return make_error_code(boost::system::errc::not_a_directory);
     }

@@ -13,8 +13,8 @@
 
 #include "raft/disk/data_directory.h"
 #include "server/base/printable.h"
-#include "server/node/new_cluster.h"
 #include "server/settings/initial_cluster.h"
+#include "server/store/new_cluster.h"
 #include "server/tools/verify.h"
 
 namespace cairn::server {
@@ -75,8 +75,12 @@ class Recovery {
     bool is_interrupted();
     void read_data(std::string& text);
     void read_configuration();
+    bool has_data(const fsm::StoreEntry& store) const;
+    std::string stores_plan() const;
     std::string plan() const;
     void discard_leftovers();
+    ClusterBeginning beginning_of(fsm::StoreId id, const VerifiedStore& store) const;
+    std::vector<ClusterBeginning> prepare_stores();
     void prepare();
     void finish();
     void replace(const std::string& name, const std::string& next_name);
@@ -163,9 +167,12 @@ void Recovery::read_data(std::string& text) {
     if (old_.report["segments"].empty() || old_.report["fits"] != true) {
         throw RecoverRefusal(path_ + ": nothing to recover, because there is no log yet");
     }
-    if (old_.last.index > raft::index_max) {
-        throw RecoverRefusal(
-            fmt::format("{}: index {} is too large to be valid", path_, old_.last.index));
+    raft::Index highest = old_.last.index;
+    for (const auto& [id, store] : old_.stores) {
+        highest = std::max(highest, store.last.index);
+    }
+    if (highest > raft::index_max) {
+        throw RecoverRefusal(fmt::format("{}: index {} is too large to be valid", path_, highest));
     }
 }
 
@@ -202,6 +209,34 @@ void Recovery::read_configuration() {
     }
 }
 
+// A store that this node has opened is empty until its first snapshot arrives.
+bool Recovery::has_data(const fsm::StoreEntry& store) const {
+    const auto found = old_.stores.find(store.id);
+    return found != old_.stores.end() && found->second.state.tokens()->is_of_store();
+}
+
+std::string Recovery::stores_plan() const {
+    const fsm::Catalog& catalog = *old_.state.catalog();
+    std::string text;
+    for (const auto& [id, store] : catalog.stores()) {
+        if (!store.is_published()) {
+            text +=
+                fmt::format("Lost: the unfinished creation or restore of store {}.\n", store.name);
+        } else if (!has_data(store)) {
+            text += fmt::format(
+                "Lost: store {}, because this node has none of its data. Restore it from a "
+                "backup.\n",
+                store.name);
+        } else {
+            const VerifiedStore& data = old_.stores.at(id);
+            text += fmt::format("Store {} has {} value{}. Its log ends at index {}, term {}.\n",
+                                store.name, data.state.size(), data.state.size() == 1 ? "" : "s",
+                                data.last.index, data.last.term);
+        }
+    }
+    return text;
+}
+
 std::string Recovery::plan() const {
     std::string text = fmt::format(
         "Node {} of cluster {:016x} has {} value{}. Its log ends at index {}, term {}.\n"
@@ -224,7 +259,7 @@ std::string Recovery::plan() const {
                !old_.configuration.is_voter(identity_.node_id)) {
         text += "Warning: this node was a learner, not a voter, and may lack writes.\n";
     }
-    return text + "The old data is kept in " + printable(aside_) + ".\n";
+    return text + stores_plan() + "The old data is kept in " + printable(aside_) + ".\n";
 }
 
 // Removes the files of an attempt that stopped early, the marker first. Its empty directories are
@@ -241,26 +276,57 @@ void Recovery::discard_leftovers() {
             }
         }
     }
+    if (const std::string stores = aside_ + "/new-stores"; exists(stores)) {
+        check(stores, files_.remove_tree(stores));
+        sync(aside_);
+    }
+}
+
+ClusterBeginning Recovery::beginning_of(fsm::StoreId id, const VerifiedStore& store) const {
+    raft::Configuration configuration = raft::configuration_of({identity_.node_id});
+    // Only the default store has addresses.
+    configuration.details = {
+        {identity_.node_id, id == fsm::default_store_id ? address_ : "", numbers_.disk_id, false}};
+    const std::size_t removed = std::min(others_.size(), raft::removed_max);
+    configuration.removed.assign(others_.end() - static_cast<std::ptrdiff_t>(removed),
+                                 others_.end());
+    return {.cluster_id = numbers_.cluster_id,
+            .node_id = identity_.node_id,
+            .last = store.last,
+            .term = store.hard_state.term + 1,
+            .configuration = std::move(configuration),
+            .snapshot_salt = numbers_.snapshot_salt + id - fsm::default_store_id,
+            .log_salt = numbers_.log_salt,
+            .store = id};
+}
+
+// Writes the first snapshot of each store that remains.
+std::vector<ClusterBeginning> Recovery::prepare_stores() {
+    old_.state.remove_stores([this](const fsm::StoreEntry& store) { return !has_data(store); });
+    const std::string directory = aside_ + "/new-stores";
+    if (exists(raft::stores_directory_of(path_))) {
+        check(directory, files_.create_directories(directory));
+    }
+    std::vector<ClusterBeginning> beginnings;
+    for (const auto& [id, entry] : old_.state.catalog()->stores()) {
+        VerifiedStore& store = old_.stores.at(id);
+        beginnings.push_back(beginning_of(id, store));
+        store.state.forget_history();
+        check(write_first_snapshot(files_,
+                                   raft::snapshot_directory_of(fmt::format("{}/{}", directory, id)),
+                                   beginnings.back(), store.state));
+    }
+    return beginnings;
 }
 
 // Writes the new data, then replaces the identity.
 void Recovery::prepare() {
     check(aside_, files_.create_directories(aside_));
     discard_leftovers();
-    raft::Configuration configuration = raft::configuration_of({identity_.node_id});
-    configuration.details = {{identity_.node_id, address_, numbers_.disk_id, false}};
-    const std::size_t removed = std::min(others_.size(), raft::removed_max);
-    configuration.removed.assign(others_.end() - static_cast<std::ptrdiff_t>(removed),
-                                 others_.end());
-    const ClusterBeginning beginning{.cluster_id = numbers_.cluster_id,
-                                     .node_id = identity_.node_id,
-                                     .last = old_.last,
-                                     .term = old_.hard_state.term + 1,
-                                     .configuration = std::move(configuration),
-                                     .snapshot_salt = numbers_.snapshot_salt,
-                                     .log_salt = numbers_.log_salt};
+    const ClusterBeginning beginning = beginning_of(fsm::default_store_id, old_);
+    const std::vector<ClusterBeginning> stores = prepare_stores();
     check(write_cluster_beginning(files_, aside_ + "/new-snapshot", aside_ + "/new-log", beginning,
-                                  std::move(old_.state), log_sizes_));
+                                  std::move(old_.state), log_sizes_, stores));
     raft::Identity next{.cluster_id = numbers_.cluster_id,
                         .node_id = identity_.node_id,
                         .disk_id = numbers_.disk_id,
@@ -278,6 +344,7 @@ void Recovery::prepare() {
 
 // Any of the steps may have been done before.
 void Recovery::finish() {
+    replace("stores", "new-stores");
     replace("snapshot", "new-snapshot");
     replace("wal", "new-log");  // last: no node starts without it
     remove_if_there(aside_ + "/new-identity");

@@ -4,17 +4,18 @@
 // Offline, on one thread; the caller holds the directory's lock. The survivor keeps everything in
 // its log, committed or not, because no other node can tell. Acknowledged writes that aren't in
 // this log are lost. The new cluster has another id, so that the old members and this node refuse
-// each other, and the old ids can't be used again.
+// each other, and the old ids can't be used again. All stores are recovered, except those of which
+// this node has no data.
 //
 // Nothing is deleted: the old data goes to DIR/before-recovery-N, a complete data directory. The
 // new data is first written there too:
 //
-//     before-recovery-N/new-snapshot, new-log   the new data, complete and durable, then
-//     before-recovery-N/identity                a copy of the old identity
-//     before-recovery-N/new-identity            marks that all of it is there
-//     identity                                  replaced by the new one: now the recovery is
-//     decided snapshot, wal                             the old one moved aside, the new one into
-//     its place before-recovery-N/new-identity            removed
+//     before-recovery-N/new-{stores,snapshot,log}   the new data, complete and durable, then
+//     before-recovery-N/identity       a copy of the old identity
+//     before-recovery-N/new-identity   marks that all of it is there
+//     identity                         replaced by the new one: now the recovery is decided
+//     stores, snapshot, wal            the old one moved aside, the new one into its place
+//     before-recovery-N/new-identity   removed
 //
 // A crash before `identity` is replaced leaves the old directory unchanged, except for leftovers
 // that the next attempt removes. After a later crash no node starts with the directory, because the

@@ -8,8 +8,7 @@
 
 #include "raft/disk/data_directory.h"
 #include "server/base/backup_trailer.h"
-#include "server/node/new_cluster.h"
-#include "server/node/value_group.h"
+#include "server/store/new_cluster.h"
 #include "server/tools/read_only_files.h"
 
 namespace cairn::server {
@@ -47,12 +46,8 @@ class BackupBeforeTrailer final : public OneFileSystem {
             return nullptr;
         }
         const raft::IoResult<std::uint64_t> size = (*file)->size();
-        std::string end;
-        if (!size || *size < backup_trailer_end_bytes ||
-            !(*file)->read_at(*size - backup_trailer_end_bytes, backup_trailer_end_bytes, end)) {
-            return nullptr;
-        }
-        const std::optional<std::uint64_t> bytes = backup_bytes_before_trailer(*size, end);
+        const std::optional<std::uint64_t> bytes =
+            size ? bytes_before_trailer(**file) : std::nullopt;
         return bytes ? std::make_unique<BackupBeforeTrailer>(std::move(*file), *size, *bytes)
                      : nullptr;
     }
@@ -120,12 +115,20 @@ std::string other_kind_of(raft::FileSystem& files, const std::string& path) {
 
 }  // namespace
 
+std::optional<std::uint64_t> bytes_before_trailer(raft::File& file) {
+    const raft::IoResult<std::uint64_t> size = file.size();
+    std::string end;
+    if (!size || *size < backup_trailer_end_bytes ||
+        !file.read_at(*size - backup_trailer_end_bytes, backup_trailer_end_bytes, end)) {
+        return std::nullopt;
+    }
+    return backup_bytes_before_trailer(*size, end);
+}
+
 std::optional<LoadedSnapshot> read_backup(raft::FileSystem& files, const std::string& path,
                                           std::string& error) {
     const auto objection = [](const raft::SnapshotMeta& meta) {
-        return meta.group == value_group && meta.last_included_index <= raft::index_max
-                   ? ""
-                   : "not a Cairn backup";
+        return meta.last_included_index <= raft::index_max ? "" : "not a Cairn backup";
     };
     raft::SnapshotFailure failure;
     const std::unique_ptr<BackupBeforeTrailer> inner = BackupBeforeTrailer::find(files, path);
@@ -165,6 +168,11 @@ std::string restore_backup(raft::FileSystem& files, const std::string& directory
         configuration.voters.push_back(founder.id);
         configuration.details.push_back({founder.id, founder.raft.text(), 0, false});
         members.emplace_back(founder.id, founder.raft.text());
+    }
+    backup.state.remove_stores([](const fsm::StoreEntry& /*store*/) { return true; });
+    // A store's tokens lack the cluster's administrators, and must not gain their rights.
+    if (backup.state.tokens()->is_of_store()) {
+        backup.state.remove_tokens();
     }
     const raft::SnapshotMeta& meta = backup.meta;
     const bool has_tokens = !backup.state.tokens()->empty();

@@ -17,7 +17,12 @@
 
 namespace cairn::server {
 
-// Reads and checks all of it. None, and `error` in one line, when it is damaged or not a backup.
+// The size of the backup in a file of `etcdctl snapshot save`. None if the file has no such
+// trailer, or can't be read.
+std::optional<std::uint64_t> bytes_before_trailer(raft::File& file);
+
+// Reads and checks a backup of any store. None, and `error` in one line, when it is damaged or not
+// a backup.
 std::optional<LoadedSnapshot> read_backup(raft::FileSystem& files, const std::string& path,
                                           std::string& error);
 
@@ -34,8 +39,8 @@ struct RestoreNumbers {
     std::uint64_t log_salt = 0;
 };
 
-// Writes the data directory of node `id`, one of the founders. Returns an empty string, or one line
-// that says what failed.
+// Writes the data directory of node `id`, one of the founders. The backup becomes the default
+// store, and the only one. Returns an empty string, or one line that says what failed.
 std::string restore_backup(raft::FileSystem& files, const std::string& directory,
                            LoadedSnapshot backup, raft::NodeId id, const InitialCluster& founders,
                            const RestoreNumbers& numbers, const raft::WalOptions& log_sizes = {});

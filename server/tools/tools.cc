@@ -9,6 +9,7 @@
 #include <utility>
 
 #include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
 #include <unistd.h>
 
 #include "raft/disk/data_directory.h"
@@ -19,6 +20,7 @@
 #include "server/tools/piped_file.h"
 #include "server/tools/point_in_time.h"
 #include "server/tools/restore.h"
+#include "server/tools/stores.h"
 #include "server/tools/verify.h"
 
 namespace cairn::server {
@@ -54,12 +56,11 @@ std::string backup_name(const std::string& file) {
     return file == "-" ? "standard input" : file;
 }
 
-ReadBackup read_file_or_pipe(const std::string& file) {
+ReadBackup read_file_or_pipe(const std::string& file, std::unique_ptr<raft::FileSystem>& piped) {
     ReadBackup read{.error = file == "-" ? "" : unreadable(file)};
     if (!read.error.empty()) {
         return read;
     }
-    std::unique_ptr<raft::FileSystem> piped;
     if (is_piped(file)) {
         piped = read_piped_file(file, read.error);
         if (!piped) {
@@ -82,7 +83,8 @@ std::string backup_line(const std::string& file, const LoadedSnapshot& backup) {
 }
 
 int verify_backup(const VerifyOptions& options) {
-    const auto [backup, error, is_damaged] = read_file_or_pipe(options.file);
+    std::unique_ptr<raft::FileSystem> piped;
+    const auto [backup, error, is_damaged] = read_file_or_pipe(options.file, piped);
     if (!backup && !is_damaged) {
         return print_refusal(error);
     }
@@ -113,17 +115,18 @@ int verify_continuous_backup(const std::string& path, bool json) {
     return finish(report["sound"] == true ? 0 : 1);
 }
 
-// Both set `text` to the lines that say what was read.
-ReadBackup read_continuous_backup(const RestoreOptions& options, std::string& text) {
-    BackupDirectory directory(options.file);
+// Sets `text` to the lines that say what was read.
+ReadBackup read_continuous_backup(const std::string& path, const std::optional<Moment>& to,
+                                  std::string& text) {
+    BackupDirectory directory(path);
     if (std::string error = directory.list(); !error.empty()) {
         return {.error = std::move(error)};
     }
     if (directory.founding_id() == 0) {
-        return {.error = in_quotes(options.file, 1000) +
+        return {.error = in_quotes(path, 1000) +
                          ": the directory has no files of cairn backup --follow"};
     }
-    ReadBackup read = read_moment(directory, options.to);
+    ReadBackup read = read_moment(directory, to);
     if (!read.backup) {
         return read;
     }
@@ -132,28 +135,44 @@ ReadBackup read_continuous_backup(const RestoreOptions& options, std::string& te
                       "; this moment doesn't need the file");
     }
     const fsm::StateMachine& state = read.backup->state;
-    if (options.to && options.to->utc_ns) {
-        text = "--to is " + local_time_text(*options.to->utc_ns) + ".\n";
+    if (to && to->utc_ns) {
+        text = "--to is " + local_time_text(*to->utc_ns) + ".\n";
     }
-    text += fmt::format(
-        "{0}: {1} value{2}, index {3} of {4}, digest {5:016x}\n"
-        "On the other nodes, restore the same files with --to {3}.\n",
-        printable(options.file), state.size(), state.size() == 1 ? "" : "s", state.applied_index(),
-        local_time_text(state.utc_ns()), state.digest());
+    text += fmt::format("{}: {} value{}, index {} of {}, digest {:016x}\n", printable(path),
+                        state.size(), state.size() == 1 ? "" : "s", state.applied_index(),
+                        local_time_text(state.utc_ns()), state.digest());
     return read;
 }
 
-ReadBackup read_single_backup(const RestoreOptions& options, std::string& text) {
-    if (options.to) {
-        return {.error = "--to: needs the directory of cairn backup --follow, but " +
-                         in_quotes(options.file, 1000) + " is not a directory"};
+std::string left_stores_text(const fsm::Catalog& catalog) {
+    const std::vector<std::string> names = store_names(catalog);
+    if (names.empty()) {
+        return {};
     }
-    ReadBackup read = read_file_or_pipe(options.file);
-    text = read.backup ? backup_line(options.file, *read.backup) : "";
-    return read;
+    return fmt::format(
+        "This backup has only the default store. Stores that were not restored: {}.\n"
+        "Once the cluster runs, restore each from its own backup: cairn store restore NAME FILE\n",
+        fmt::join(names, ", "));
 }
 
 }  // namespace
+
+RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to) {
+    RestoreSource source;
+    ReadBackup& read = source;
+    std::error_code unknown;  // then read_file_or_pipe() says why
+    source.is_continuous = file != "-" && std::filesystem::is_directory(file, unknown);
+    if (source.is_continuous) {
+        read = read_continuous_backup(file, to, source.text);
+    } else if (to) {
+        read.error = "--to: needs the directory of cairn backup --follow, but " +
+                     in_quotes(file, 1000) + " is not a directory";
+    } else {
+        read = read_file_or_pipe(file, source.piped);
+        source.text = read.backup ? backup_line(file, *read.backup) : "";
+    }
+    return source;
+}
 
 int run_verify(const VerifyOptions& options) {
     std::error_code unknown;  // then verify_backup() says why
@@ -226,15 +245,23 @@ int run_recover(const RecoverOptions& options) {
 
 int run_restore(const RestoreOptions& options) {
     raft::FileSystem& files = raft::posix_file_system();
-    std::error_code unknown;  // then read_single_backup() says why
-    std::string text;
-    auto [backup, error, is_damaged] =
-        options.file != "-" && std::filesystem::is_directory(options.file, unknown)
-            ? read_continuous_backup(options, text)
-            : read_single_backup(options, text);
+    RestoreSource source = read_restore_source(options.file, options.to);
+    source.piped.reset();
+    std::optional<LoadedSnapshot>& backup = source.backup;
     if (!backup) {
-        return print_refusal(error, is_damaged ? 1 : 2);
+        return print_refusal(source.error, source.is_damaged ? 1 : 2);
     }
+    if (options.keep_tokens && backup->state.tokens()->is_of_store()) {
+        return print_refusal(
+            "--keep-tokens: this is the backup of a store, whose tokens can't be those of a "
+            "cluster; restore without this option, or use cairn store restore");
+    }
+    std::string text = source.text;
+    if (source.is_continuous) {
+        text += fmt::format("On the other nodes, restore the same files with --to {}.\n",
+                            backup->state.applied_index());
+    }
+    std::string error;
     const std::unique_ptr<raft::DataDirectory> directory =
         raft::DataDirectory::open(files, options.data_dir, error);
     if (!directory) {
@@ -265,6 +292,7 @@ int run_restore(const RestoreOptions& options) {
                     : "The access tokens of the backup were not restored: until you create the "
                       "first token, clients need none.\n";
     }
+    text += left_stores_text(*backup->state.catalog());
     error = restore_backup(files, options.data_dir, *std::move(backup), options.id,
                            options.founders, {random_number(), random_number(), random_number()});
     if (!error.empty()) {

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 
@@ -14,6 +15,7 @@
 #include "server/settings/initial_cluster.h"
 #include "server/tools/certs.h"
 #include "server/tools/dump.h"
+#include "server/tools/point_in_time.h"
 #include "server/tools/recover.h"
 
 namespace cairn::server {
@@ -32,6 +34,17 @@ struct RestoreOptions {
     bool keep_tokens = false;
     std::optional<Moment> to = {};  // of a continuous backup; none: the newest
 };
+
+// What a restore begins with.
+struct RestoreSource : ReadBackup {
+    bool is_continuous = false;
+    std::unique_ptr<raft::FileSystem> piped;  // has the file if it came through a pipe
+    std::string text;                         // lines that say what was read
+};
+
+// `file` is a backup, "-" for standard input, or the directory of a continuous backup. Prints
+// warnings.
+RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to);
 
 int run_verify(const VerifyOptions& options);
 int run_dump(const DumpOptions& options);

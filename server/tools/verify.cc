@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -10,12 +11,12 @@
 #include "raft/disk/data_directory.h"
 #include "raft/disk/recovered_log.h"
 #include "raft/disk/wal_reader.h"
-#include "server/base/byte_size.h"
 #include "server/base/printable.h"
 #include "server/history/change_file.h"
-#include "server/node/apply_entry.h"
-#include "server/node/snapshot_service.h"
-#include "server/node/value_group.h"
+#include "server/node/stored_data.h"
+#include "server/store/apply_entry.h"
+#include "server/store/state_loader.h"
+#include "server/tools/stores.h"
 
 namespace cairn::server {
 namespace {
@@ -54,57 +55,71 @@ std::string contradiction(const raft::WalReplay& replay, const raft::WalRecordHe
                : "";
 }
 
-class Verifier {
- public:
-    Verifier(raft::FileSystem& files, const std::string& directory)
-        : files_(files), directory_(directory) {}
-
-    VerifyResult run() {
-        std::string error = raft::read_identity(files_, directory_, identity_);
-        if (!error.empty()) {
-            damage(directory_ + "/identity", std::nullopt, std::move(error));
-        }
-        check_snapshots();
-        check_log();
-        check_fit();
-        result_.report = report();
-        return std::move(result_);
-    }
-
- private:
+// What the checks of one data directory share.
+struct Verification {
     // `what` may begin with the name of the file.
     void damage(const std::string& file, std::optional<std::uint64_t> offset, std::string what) {
         if (what.starts_with(file + ": ")) {
             what.erase(0, file.size() + 2);
         }
-        Json& damage = damage_.emplace_back(Json{{"file", file}});
+        Json& added = damages.emplace_back(Json{{"file", file}});
         if (offset) {
-            damage["offset"] = *offset;
+            added["offset"] = *offset;
         }
-        damage["what"] = std::move(what);
+        added["what"] = std::move(what);
     }
 
+    raft::FileSystem& files;
+    std::string directory;
+    std::optional<raft::Identity> identity = {};
+    Json damages = Json::array();
+    Json notes = Json::array();
+};
+
+// Checks the snapshots of one store, and then that its part of the log fits them.
+class StoreVerifier {
+ public:
+    StoreVerifier(Verification& shared, fsm::StoreId id, VerifiedStore& result)
+        : shared_(shared),
+          id_(id),
+          directory_(id == fsm::default_store_id ? shared.directory
+                                                 : store_directory_of(shared.directory, id)),
+          result_(result) {}
+
     void check_snapshots();
+    void check_fit(raft::WalGroupState logged, bool is_log_sound);
+    // Adds all but the snapshots to a report.
+    void describe(Json& report) const;
+
+    const Json& snapshots() const { return snapshots_; }
+    bool has_snapshot_files() const { return has_snapshot_files_; }
+    raft::Index snapshot_index() const { return snapshot_index_; }
+    // Returns the newest snapshot's catalog, or null if that snapshot is damaged. Call it before
+    // check_fit().
+    fsm::SharedCatalog snapshot_catalog() const {
+        if (!newest_snapshot_sound_) {
+            return nullptr;
+        }
+        return (newest_snapshot_ ? newest_snapshot_->state : result_.state).catalog();
+    }
+
+ private:
     void check_snapshot(const std::string& path, const raft::SnapshotId& id);
     std::string objection_to(const raft::SnapshotMeta& meta, const raft::SnapshotId& id) const;
-    void check_log();
-    void read_log(raft::WalReader& reader);
-    void take_segment(const raft::WalReader& reader);
-    void check_fit();
     void apply_log(const raft::CoreStart& start);
-    Json report() const;
+    void log_damage(const std::string& what) {
+        shared_.damage(
+            raft::wal_directory_of(shared_.directory), std::nullopt,
+            id_ == fsm::default_store_id ? what : fmt::format("in Raft group {}, {}", id_, what));
+    }
 
-    raft::FileSystem& files_;
-    const std::string directory_;
-    std::optional<raft::Identity> identity_;
-    VerifyResult result_;
+    Verification& shared_;
+    fsm::StoreId id_;
+    std::string directory_;
+    VerifiedStore& result_;
 
     // Parts of the report.
-    Json segments_ = Json::array();
     Json snapshots_ = Json::array();
-    Json damage_ = Json::array();
-    Json notes_ = Json::array();
-    std::size_t reserves_ = 0;
     raft::Index first_index_ = 0;
     raft::Index last_index_ = 0;
     raft::Index snapshot_index_ = 0;
@@ -114,20 +129,14 @@ class Verifier {
     bool has_snapshot_files_ = false;
     bool newest_snapshot_sound_ = true;
     std::optional<LoadedSnapshot> newest_snapshot_;
-    raft::WalReplay replay_;
-    bool log_sound_ = true;
 };
 
-void Verifier::check_snapshots() {
+void StoreVerifier::check_snapshots() {
     const std::string directory = raft::snapshot_directory_of(directory_);
-    const raft::IoResult<bool> exists = files_.exists(directory);
-    if (exists && !*exists) {
-        return;  // a new node has none
-    }
-    const raft::IoResult<std::vector<std::string>> names = files_.list(directory);
+    const raft::IoResult<std::vector<std::string>> names = list_if_there(shared_.files, directory);
     if (!names) {
         newest_snapshot_sound_ = false;
-        damage(directory, std::nullopt, "can't be read: " + names.error().message());
+        shared_.damage(directory, std::nullopt, "can't be read: " + names.error().message());
         return;
     }
     // Names have a fixed number of digits, so the last one is the newest.
@@ -137,37 +146,37 @@ void Verifier::check_snapshots() {
             has_snapshot_files_ = true;
             check_snapshot(path, *id);
         } else {
-            notes_.push_back(path + (raft::is_snapshot_temporary_name(name)
-                                         ? ": unfinished snapshot; the next start deletes it"
-                                         : ": not a Cairn file; ignored"));
+            shared_.notes.push_back(path + (raft::is_snapshot_temporary_name(name)
+                                                ? ": unfinished snapshot; the next start deletes it"
+                                                : ": not a Cairn file; ignored"));
         }
     }
 }
 
-std::string Verifier::objection_to(const raft::SnapshotMeta& meta,
-                                   const raft::SnapshotId& id) const {
+std::string StoreVerifier::objection_to(const raft::SnapshotMeta& meta,
+                                        const raft::SnapshotId& id) const {
     if (raft::id_of(meta) != id) {
         return "the content does not match the file name";
     }
-    if (meta.group != value_group) {
-        return "belongs to unknown Raft group " + std::to_string(meta.group);
+    if (meta.group != id_) {
+        return "belongs to another store, Raft group " + std::to_string(meta.group);
     }
-    if (identity_ && meta.cluster_id != identity_->cluster_id) {
+    if (shared_.identity && meta.cluster_id != shared_.identity->cluster_id) {
         return fmt::format("belongs to cluster {:016x}, not to cluster {:016x}", meta.cluster_id,
-                           identity_->cluster_id);
+                           shared_.identity->cluster_id);
     }
     return {};
 }
 
-void Verifier::check_snapshot(const std::string& path, const raft::SnapshotId& id) {
+void StoreVerifier::check_snapshot(const std::string& path, const raft::SnapshotId& id) {
     newest_snapshot_.reset();  // before the next one takes memory
     raft::SnapshotFailure failure;
     newest_snapshot_ = load_snapshot(
-        files_, path, [&](const raft::SnapshotMeta& meta) { return objection_to(meta, id); },
+        shared_.files, path, [&](const raft::SnapshotMeta& meta) { return objection_to(meta, id); },
         failure);
     newest_snapshot_sound_ = newest_snapshot_.has_value();
     if (!newest_snapshot_) {
-        damage(path, failure.offset, failure.detail);
+        shared_.damage(path, failure.offset, failure.detail);
         return;
     }
     const auto& [meta, content, file_bytes, state] = *newest_snapshot_;
@@ -182,44 +191,140 @@ void Verifier::check_snapshot(const std::string& path, const raft::SnapshotId& i
     describe_usage(state, snapshots_.back());
 }
 
-void Verifier::check_log() {
-    const std::string directory = raft::wal_directory_of(directory_);
-    const raft::IoResult<bool> exists = files_.exists(directory);
+void StoreVerifier::check_fit(raft::WalGroupState logged, bool is_log_sound) {
+    result_.hard_state = logged.hard_state;
+    if (!logged.entries.empty()) {
+        first_index_ = logged.entries.front().index;
+        last_index_ = logged.entries.back().index;
+    }
+    last_index_ = std::max(last_index_, snapshot_index_);
+    if (!is_log_sound || !newest_snapshot_sound_) {
+        return;
+    }
+    raft::LogPosition base;
+    raft::Configuration configuration;  // the founders' is missing; only a node needs it
+    if (newest_snapshot_) {
+        const raft::SnapshotMeta& meta = newest_snapshot_->meta;
+        base = {meta.last_included_index, meta.last_included_term, meta.last_included_stamp_ns};
+        configuration = meta.configuration;
+    }
+    raft::RecoveryFailure failure;
+    const std::optional<raft::RecoveredLog> log =
+        raft::recover_log(base, configuration, std::move(logged), failure);
+    if (!log) {
+        shared_.damage(directory_, std::nullopt, failure.text);
+        return;
+    }
+    result_.hard_state = log->start.hard_state;
+    log_replaced_ = log->log_replaced;
+    const std::deque<raft::Entry>& entries = log->start.entries;
+    std::string wrong;
+    if (!entries.empty() && entries.back().term > result_.hard_state.term) {
+        wrong = fmt::format("entry {} has term {}, but the node is only in term {}",
+                            entries.back().index, entries.back().term, result_.hard_state.term);
+    } else if (!entries.empty() && newest_snapshot_ &&
+               (entries.front().stamp_ns < base.stamp_ns || entries.front().term < base.term)) {
+        wrong = fmt::format("entry {} is older than the snapshot that it follows",
+                            entries.front().index);
+    }
+    if (!wrong.empty()) {
+        log_damage(wrong);
+        return;
+    }
+    fits_ = true;
+    apply_log(log->start);
+}
+
+void StoreVerifier::apply_log(const raft::CoreStart& start) {
+    fsm::StateMachine& state = result_.state;
+    if (newest_snapshot_) {
+        state = std::move(newest_snapshot_->state);
+    }
+    result_.last = start.base;
+    result_.configuration = start.configuration;
+    std::vector<fsm::Event> events;
+    for (const raft::Entry& entry : start.entries) {
+        apply_entry(entry, state, events);
+        events.clear();
+        result_.last = {entry.index, entry.term, entry.stamp_ns};
+        if (entry.kind == raft::EntryKind::configuration &&
+            !raft::decode_configuration(entry.payload.view(), result_.configuration)) {
+            log_damage(fmt::format("entry {} has an invalid list of members", entry.index));
+            fits_ = false;
+            return;
+        }
+    }
+}
+
+void StoreVerifier::describe(Json& report) const {
+    report["term"] = result_.hard_state.term;
+    report["voted_for"] = result_.hard_state.voted_for;
+    report["first_index"] = first_index_;
+    report["last_index"] = last_index_;
+    report["snapshot_index"] = snapshot_index_;
+    report["fits"] = fits_;
+    report["log_replaced"] = log_replaced_;
+    if (fits_) {
+        describe_usage(result_.state, report);
+        report["access_tokens"] = count_access_tokens(result_.state);
+        report["digest"] = hexadecimal(result_.state.digest());
+    }
+}
+
+class Verifier {
+ public:
+    Verifier(raft::FileSystem& files, const std::string& directory) : shared_{files, directory} {}
+
+    VerifyResult run();
+
+ private:
+    void check_log(bool has_snapshot_files);
+    void read_log(raft::WalReader& reader);
+    void take_segment(const raft::WalReader& reader);
+    std::set<fsm::StoreId> list_stores();
+    // Both are of the default store's newest snapshot. Returns the report of each store.
+    Json check_stores(const fsm::SharedCatalog& catalog, raft::Index snapshot_index);
+
+    Verification shared_;
+    VerifyResult result_;
+    Json segments_ = Json::array();
+    std::size_t reserves_ = 0;
+    raft::WalReplay replay_;
+    bool log_sound_ = true;
+};
+
+void Verifier::check_log(bool has_snapshot_files) {
+    const std::string directory = raft::wal_directory_of(shared_.directory);
+    const raft::IoResult<bool> exists = shared_.files.exists(directory);
     if (!exists || *exists) {
         std::optional<raft::WalOwner> owner;
-        if (identity_) {
-            owner = raft::WalOwner{identity_->cluster_id, identity_->node_id};
+        if (shared_.identity) {
+            owner = raft::WalOwner{shared_.identity->cluster_id, shared_.identity->node_id};
         }
-        raft::WalReader reader(files_, directory, owner);
+        raft::WalReader reader(shared_.files, directory, owner);
         read_log(reader);
     }
     if (segments_.empty() && log_sound_) {
         // Term and vote are in the log, so it exists before any snapshot.
-        const bool was_there = identity_ && identity_->has_log;
-        log_sound_ = !was_there && !has_snapshot_files_;
+        const bool was_there = shared_.identity && shared_.identity->has_log;
+        log_sound_ = !was_there && !has_snapshot_files;
         if (log_sound_) {
-            notes_.push_back(directory + ": no log yet");
+            shared_.notes.push_back(directory + ": no log yet");
         } else {
-            damage(directory, std::nullopt,
-                   was_there ? "the log is missing" : "there is a snapshot, but no log");
+            shared_.damage(directory, std::nullopt,
+                           was_there ? "the log is missing" : "there is a snapshot, but no log");
         }
-    }
-    const raft::WalGroupState& state = replay_.groups[value_group];
-    result_.hard_state = state.hard_state;
-    if (!state.entries.empty()) {
-        first_index_ = state.entries.front().index;
-        last_index_ = state.entries.back().index;
     }
 }
 
 void Verifier::read_log(raft::WalReader& reader) {
-    const std::string directory = raft::wal_directory_of(directory_);
+    const std::string directory = raft::wal_directory_of(shared_.directory);
     const auto take_fault = [&] {
         const raft::WalFault& fault = reader.fault();
         log_sound_ = false;
         const bool is_io_error = fault.error == raft::WalOpenError::io;
-        damage(fault.name.empty() ? directory : directory + "/" + fault.name, fault.offset,
-               is_io_error ? "can't be read: " + fault.what : fault.what);
+        shared_.damage(fault.name.empty() ? directory : directory + "/" + fault.name, fault.offset,
+                       is_io_error ? "can't be read: " + fault.what : fault.what);
     };
     if (!reader.open()) {
         take_fault();
@@ -227,7 +332,7 @@ void Verifier::read_log(raft::WalReader& reader) {
     }
     reserves_ = reader.reserve_names().size();
     for (const std::string& name : reader.other_names()) {
-        notes_.push_back(directory + "/" + name + ": not a Cairn file; ignored");
+        shared_.notes.push_back(directory + "/" + name + ": not a Cairn file; ignored");
     }
     for (raft::WalReader::Step step = reader.next(); step != raft::WalReader::Step::end;
          step = reader.next()) {
@@ -243,7 +348,7 @@ void Verifier::read_log(raft::WalReader& reader) {
 
 void Verifier::take_segment(const raft::WalReader& reader) {
     const raft::WalSegmentScan& scan = reader.scan();
-    const std::string file = raft::wal_directory_of(directory_) + "/" + reader.name();
+    const std::string file = raft::wal_directory_of(shared_.directory) + "/" + reader.name();
     raft::Index first_index = 0;
     raft::Index last_index = 0;
     for (const raft::WalRecord& record : scan.records) {
@@ -253,10 +358,12 @@ void Verifier::take_segment(const raft::WalReader& reader) {
         }
         if (!wrong.empty()) {
             log_sound_ = false;
-            damage(file, record.offset, fmt::format("{}, at offset {}", wrong, record.offset));
+            shared_.damage(file, record.offset,
+                           fmt::format("{}, at offset {}", wrong, record.offset));
             replay_.forget_entries();
         }
-        if (record.header.type == raft::WalRecordType::entry) {
+        if (record.header.type == raft::WalRecordType::entry &&
+            record.header.group == fsm::default_store_id) {
             const raft::Index index = record.header.index;
             first_index = first_index == 0 ? index : std::min(first_index, index);
             last_index = std::max(last_index, index);
@@ -279,91 +386,95 @@ void Verifier::take_segment(const raft::WalReader& reader) {
                                                                 : "other bytes"}});
 }
 
-void Verifier::check_fit() {
-    last_index_ = std::max(last_index_, snapshot_index_);
-    if (!log_sound_ || !newest_snapshot_sound_) {
-        return;
+std::set<fsm::StoreId> Verifier::list_stores() {
+    const std::string directory = raft::stores_directory_of(shared_.directory);
+    const raft::IoResult<std::vector<std::string>> names = list_if_there(shared_.files, directory);
+    if (!names) {
+        shared_.damage(directory, std::nullopt, "can't be read: " + names.error().message());
+        return {};
     }
-    raft::LogPosition base;
-    raft::Configuration configuration;  // the founders' is missing; only a node needs it
-    if (newest_snapshot_) {
-        const raft::SnapshotMeta& meta = newest_snapshot_->meta;
-        base = {meta.last_included_index, meta.last_included_term, meta.last_included_stamp_ns};
-        configuration = meta.configuration;
-    }
-    raft::RecoveryFailure failure;
-    const std::optional<raft::RecoveredLog> log =
-        raft::recover_log(base, configuration, std::move(replay_.groups[value_group]), failure);
-    if (!log) {
-        damage(directory_, std::nullopt, failure.text);
-        return;
-    }
-    result_.hard_state = log->start.hard_state;
-    log_replaced_ = log->log_replaced;
-    const std::deque<raft::Entry>& entries = log->start.entries;
-    std::string wrong;
-    if (!entries.empty() && entries.back().term > result_.hard_state.term) {
-        wrong = fmt::format("entry {} has term {}, but the node is only in term {}",
-                            entries.back().index, entries.back().term, result_.hard_state.term);
-    } else if (!entries.empty() && newest_snapshot_ &&
-               (entries.front().stamp_ns < base.stamp_ns || entries.front().term < base.term)) {
-        wrong = fmt::format("entry {} is older than the snapshot that it follows",
-                            entries.front().index);
-    }
-    if (!wrong.empty()) {
-        damage(raft::wal_directory_of(directory_), std::nullopt, std::move(wrong));
-        return;
-    }
-    fits_ = true;
-    apply_log(log->start);
-}
-
-void Verifier::apply_log(const raft::CoreStart& start) {
-    fsm::StateMachine& state = result_.state;
-    if (newest_snapshot_) {
-        state = std::move(newest_snapshot_->state);
-    }
-    result_.last = start.base;
-    result_.configuration = start.configuration;
-    std::vector<fsm::Event> events;
-    for (const raft::Entry& entry : start.entries) {
-        apply_entry(entry, state, events);
-        events.clear();
-        result_.last = {entry.index, entry.term, entry.stamp_ns};
-        if (entry.kind == raft::EntryKind::configuration &&
-            !raft::decode_configuration(entry.payload.view(), result_.configuration)) {
-            damage(raft::wal_directory_of(directory_), std::nullopt,
-                   fmt::format("entry {} has an invalid list of members", entry.index));
-            fits_ = false;
-            return;
+    std::set<fsm::StoreId> ids;
+    for (const std::string& name : *names) {
+        if (const fsm::StoreId id = store_id_of(name); id != 0) {
+            ids.insert(id);
+        } else {
+            shared_.notes.push_back(fmt::format("{}/{}: {}", directory, name,
+                                                name.starts_with("upload-")
+                                                    ? "unfinished upload; the next start deletes it"
+                                                    : "not a Cairn file; ignored"));
         }
     }
+    return ids;
 }
 
-Json Verifier::report() const {
-    Json report{{"directory", directory_}, {"sound", damage_.empty()}};
-    if (identity_) {
-        report["cluster_id"] = hexadecimal(identity_->cluster_id);
-        report["node_id"] = identity_->node_id;
+// The rules are those of a node's start, in server/node/stored_data.cc.
+Json Verifier::check_stores(const fsm::SharedCatalog& catalog, raft::Index snapshot_index) {
+    const std::set<fsm::StoreId> on_disk = list_stores();
+    std::set<fsm::StoreId> ids = on_disk;
+    for (const auto& [id, group] : replay_.groups) {
+        // Without the catalog, a group without files may as well be a deleted store.
+        if (id != fsm::default_store_id && catalog) {
+            ids.insert(id);
+        }
     }
-    report["term"] = result_.hard_state.term;
-    report["voted_for"] = result_.hard_state.voted_for;
-    report["first_index"] = first_index_;
-    report["last_index"] = last_index_;
-    report["snapshot_index"] = snapshot_index_;
-    report["fits"] = fits_;
-    report["log_replaced"] = log_replaced_;
-    if (fits_) {
-        describe_usage(result_.state, report);
-        report["access_tokens"] = count_access_tokens(result_.state);
-        report["digest"] = hexadecimal(result_.state.digest());
+    Json reports = Json::array();
+    for (const fsm::StoreId id : ids) {
+        const std::string directory = store_directory_of(shared_.directory, id);
+        const fsm::StoreEntry* const earlier = catalog ? catalog->find(id) : nullptr;
+        if (catalog && id <= snapshot_index && earlier == nullptr) {
+            if (on_disk.contains(id)) {
+                shared_.notes.push_back(directory + ": deleted store; the next start removes it");
+            }
+            continue;
+        }
+        if (!on_disk.contains(id)) {
+            shared_.damage(directory, std::nullopt, "missing, but the log has this store");
+        }
+        Json report{{"id", id}};
+        const fsm::StoreEntry* const latest = result_.state.catalog()->find(id);
+        if (const fsm::StoreEntry* const entry = latest != nullptr ? latest : earlier) {
+            report["name"] = entry->name;
+        }
+        report["directory"] = directory;
+        StoreVerifier store(shared_, id, result_.stores[id]);
+        store.check_snapshots();
+        store.check_fit(std::move(replay_.groups[id]),
+                        log_sound_ && catalog && on_disk.contains(id));
+        store.describe(report);
+        report["snapshots"] = store.snapshots();
+        reports.push_back(std::move(report));
     }
+    return reports;
+}
+
+VerifyResult Verifier::run() {
+    std::string error = raft::read_identity(shared_.files, shared_.directory, shared_.identity);
+    if (!error.empty()) {
+        shared_.damage(shared_.directory + "/identity", std::nullopt, std::move(error));
+    }
+    StoreVerifier first(shared_, fsm::default_store_id, result_);
+    first.check_snapshots();
+    const fsm::SharedCatalog catalog = first.snapshot_catalog();
+    check_log(first.has_snapshot_files());
+    first.check_fit(std::move(replay_.groups[fsm::default_store_id]), log_sound_);
+    Json stores = check_stores(catalog, first.snapshot_index());
+
+    Json& report = result_.report;
+    report = {{"directory", shared_.directory}, {"sound", shared_.damages.empty()}};
+    if (shared_.identity) {
+        report["cluster_id"] = hexadecimal(shared_.identity->cluster_id);
+        report["node_id"] = shared_.identity->node_id;
+    }
+    first.describe(report);
     report["segments"] = segments_;
     report["reserves"] = reserves_;
-    report["snapshots"] = snapshots_;
-    report["damage"] = damage_;
-    report["notes"] = notes_;
-    return report;
+    report["snapshots"] = first.snapshots();
+    if (!stores.empty()) {
+        report["stores"] = std::move(stores);
+    }
+    report["damage"] = shared_.damages;
+    report["notes"] = shared_.notes;
+    return std::move(result_);
 }
 
 raft::IoResult<void> check_history_file(raft::FileSystem& files, const std::string& path) {
@@ -375,71 +486,9 @@ raft::IoResult<void> check_history_file(raft::FileSystem& files, const std::stri
     return (*file)->visit_names("", [](std::string_view, const auto&) { return true; });
 }
 
-// A number, or a string in which a terminal finds nothing to act on.
-std::string shown(const Json& json) {
-    return json.is_string() ? printable(json.get_ref<const std::string&>()) : json.dump();
-}
-
-std::string counted(const Json& count, std::string_view singular) {
-    return fmt::format("{} {}{}", count.dump(), singular, count == 1 ? "" : "s");
-}
-
-// The values, and the access tokens if there are any, in a snapshot or the whole directory.
-std::string state_text(const Json& report) {
-    const Json& tokens = report["access_tokens"];
-    return counted(report["values"], "value") +
-           (tokens == 0 ? "" : ", " + counted(tokens, "access token"));
-}
-
-std::string usage_text(const Json& report) {
-    const std::string used = byte_size_text(report["data_bytes"].get<std::uint64_t>());
-    return !report.contains("limits")
-               ? used
-               : used + " of " +
-                     byte_size_text(report["limits"]["data_bytes"].get<std::uint64_t>());
-}
-
-std::string segment_text(const Json& segment) {
-    std::string text =
-        fmt::format("{}: {} in {}", shown(segment["file"]), counted(segment["records"], "record"),
-                    counted(segment["appends"], "write"));
-    if (segment["first_index"] != 0) {
-        text += fmt::format(", entries {} to {}", shown(segment["first_index"]),
-                            shown(segment["last_index"]));
-    }
-    text += ", ends at offset " + shown(segment["end_offset"]);
-    if (segment["tail"] == "torn") {
-        text += "; the last record is incomplete, as after a crash; the next start removes it";
-    } else if (segment["tail"] != "blank") {
-        text += "; followed by old data from an earlier use of the file, or an incomplete record";
-    }
-    return text + "\n";
-}
-
-std::string summary_text(const Json& report) {
-    const Json& damage = report["damage"];
-    std::string text = damage.empty() ? "intact: "
-                                      : fmt::format("CORRUPT, {}; readable data: ",
-                                                    counted(damage.size(), "problem"));
-    if (report.contains("cluster_id")) {
-        text += fmt::format("cluster {}, node {}, ", shown(report["cluster_id"]),
-                            shown(report["node_id"]));
-    }
-    text += fmt::format(
-        "term {}, {}, first index {}, last index {}, snapshot index {}", shown(report["term"]),
-        report["voted_for"] == 0 ? "no vote" : "vote for node " + shown(report["voted_for"]),
-        shown(report["first_index"]), shown(report["last_index"]), shown(report["snapshot_index"]));
-    if (report["fits"] == true) {
-        text += fmt::format(", {}, digest {}", state_text(report), shown(report["digest"]));
-    }
-    return text + "\n";
-}
-
-}  // namespace
-
-void verify_history(raft::FileSystem& files, const std::string& directory, Json& report) {
+// Returns the number of files.
+std::size_t check_history(raft::FileSystem& files, const std::string& directory, Json& warnings) {
     const std::string folder = directory + "/history/";
-    Json warnings = Json::array();
     const auto warn = [&](const std::string& file, const boost::system::error_code& error) {
         const std::string cause =
             error == history::damage_error() ? "corrupt" : "can't be read: " + error.message();
@@ -458,52 +507,21 @@ void verify_history(raft::FileSystem& files, const std::string& directory, Json&
             warn(folder + name, read.error());
         }
     }
-    report["history_files"] = sealed.size();
-    report["warnings"] = std::move(warnings);
+    return sealed.size();
 }
 
-std::string verify_text(const Json& report) {
-    std::string text;
-    if (report.contains("cluster_id")) {
-        text += fmt::format("{}/identity: cluster {}, node {}\n", shown(report["directory"]),
-                            shown(report["cluster_id"]), shown(report["node_id"]));
-    }
-    for (const Json& segment : report["segments"]) {
-        text += segment_text(segment);
-    }
-    for (const Json& snapshot : report["snapshots"]) {
-        text += fmt::format("{}: index {}, term {}, {}, {}, digest {}, data {}\n",
-                            shown(snapshot["file"]), shown(snapshot["index"]),
-                            shown(snapshot["term"]), counted(snapshot["bytes"], "byte"),
-                            state_text(snapshot), shown(snapshot["digest"]), usage_text(snapshot));
-    }
-    text += "log and snapshot: ";
-    if (report["fits"] != true) {
-        text += "inconsistent, or not compared because of the problems below\n";
-    } else if (report["log_replaced"] == true) {
-        text +=
-            "the log doesn't continue the snapshot, as after a crash while a snapshot was "
-            "installed; the next start discards the log\n";
-    } else {
-        text += "consistent\n";
-    }
-    if (report["fits"] == true) {
-        text += "data: " + usage_text(report) + "\n";
-    }
-    if (report.contains("history_files")) {
-        text += "history: " + counted(report["history_files"], "file") + "\n";
-        for (const Json& warning : report["warnings"]) {
-            text +=
-                fmt::format("warning: {}: {}\n", shown(warning["file"]), shown(warning["what"]));
+}  // namespace
+
+void verify_history(raft::FileSystem& files, const std::string& directory, Json& report) {
+    Json warnings = Json::array();
+    report["history_files"] = check_history(files, directory, warnings);
+    if (report.contains("stores")) {
+        for (Json& store : report["stores"]) {
+            store["history_files"] =
+                check_history(files, store["directory"].get<std::string>(), warnings);
         }
     }
-    for (const Json& note : report["notes"]) {
-        text += "note: " + shown(note) + "\n";
-    }
-    for (const Json& damage : report["damage"]) {
-        text += fmt::format("problem: {}: {}\n", shown(damage["file"]), shown(damage["what"]));
-    }
-    return text + summary_text(report);
+    report["warnings"] = std::move(warnings);
 }
 
 Json describe_limits(const fsm::Limits& limits) {

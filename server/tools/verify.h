@@ -13,6 +13,7 @@
 
 #include <cstddef>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 
@@ -26,10 +27,7 @@
 
 namespace cairn::server {
 
-struct VerifyResult {
-    // What `cairn verify --json` prints. "sound" is false if there is damage; "fits" says whether
-    // log and newest snapshot could be compared and the log applied.
-    nlohmann::ordered_json report;
+struct VerifiedStore {
     raft::HardState hard_state;
 
     // If "fits": what a node would start with, the end of the log included, which may not be
@@ -37,6 +35,15 @@ struct VerifyResult {
     fsm::StateMachine state;
     raft::LogPosition last;  // the end of the log, or of the snapshot if no entry follows
     raft::Configuration configuration;  // in force there; empty if neither log nor snapshot has one
+};
+
+// The default store, and the rest.
+struct VerifyResult : VerifiedStore {
+    // What `cairn verify --json` prints. "sound" is false if there is damage; "fits" says whether
+    // log and newest snapshot could be compared and the log applied. "stores" is there only if
+    // there are others.
+    nlohmann::ordered_json report;
+    std::map<fsm::StoreId, VerifiedStore> stores;
 
     bool is_sound() const { return report["sound"] == true; }
 };
@@ -46,7 +53,7 @@ std::optional<VerifyResult> verify_data_directory(raft::FileSystem& files,
                                                   const std::string& directory,
                                                   std::string& refusal);
 
-// Reads the files of the history, and adds "history_files" and "warnings" to the report. A damaged
+// Reads the history of each store in the report, and adds "history_files" and "warnings". A damaged
 // file is only a warning, because the values don't depend on it.
 void verify_history(raft::FileSystem& files, const std::string& directory,
                     nlohmann::ordered_json& report);

@@ -48,7 +48,7 @@ LONGEST = (  # begin first
     "test_compatibility", "test_histories", "test_manual", "test_networks", "test_stream_currency",
     "test_snapshots", "test_containers", "test_bad_input", "test_membership", "test_client", "test_linearizable")
 ALONE = (  # their floods would delay others
-    "test_limits", "test_stalls", "test_memory", "test_two_teams", "test_large_answers")
+    "test_limits", "test_stalls", "test_memory", "test_two_teams", "test_large_answers", "test_store_memory")
 
 
 class DeadlineExceeded(BaseException):

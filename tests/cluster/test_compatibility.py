@@ -9,6 +9,7 @@ import tarfile
 
 import cluster as harness
 import etcd
+import stores
 from client import bearer, wait_until
 from test_backup import recover
 from test_histories import start_all, stop, wait_founded
@@ -135,6 +136,19 @@ def check_history_files(node):
     assert "history is shorter" not in node.log_tail(1000)
 
 
+def check_stores(cluster, version):
+    with open(recorded(version, "stores.json"), encoding="utf-8") as file:
+        known = json.load(file)
+    client = stores.admin(cluster)
+    found = stores.listed(client)
+    assert set(found) == {"default", "empty", *known} and found["tenant"]["max_bytes"] == 2000, found
+    for name, store in known.items():
+        assert stores.Store(cluster, name, store["token"]).contents() == store["values"]
+    with open(recorded(version, "store-backup"), "rb") as file:
+        stores.expect(stores.restore(client, "deleted", file.read()), 201)
+    assert stores.Store(cluster, "deleted").contents() == known["restored"]["values"]
+
+
 def check_data_directories(make_cluster, versions):
     for version in versions:
         cluster = open_recorded(make_cluster, version, serves_etcd=True)
@@ -145,6 +159,8 @@ def check_data_directories(make_cluster, versions):
             if int(version) >= 13:
                 check_history_files(node)
         check_etcd_api(cluster, version)
+        if int(version) >= 14:
+            check_stores(cluster, version)
         client = cluster.leader().client()
         again = client.put("once", "first", headers={"Idempotency-Key": "recorded"})
         assert again.headers["Idempotency-Replayed"] == "true", again

@@ -70,7 +70,7 @@ def test_a_body_that_is_not_as_described():
 
 def test_statuses_types_and_headers():
     assert "status is not described" in got(status=202)
-    assert "status is not described" in found("GET", "/v1/values", {}, None, answer(404, PROBLEM, **READ))
+    assert "status is not described" in found("GET", "/v1/values", {}, None, answer(412, {**PROBLEM, "status": 412}, **READ))
     assert "is not described" in got(Content_Type="text/plain")
     assert "the problem says 404" in found("GET", "/v1/values/a", {}, None, answer(503, PROBLEM, Retry_After="1"))
     assert "retry-after" in found("GET", "/v1/values/a", {}, None, answer(503, {**PROBLEM, "status": 503}))

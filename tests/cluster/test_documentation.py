@@ -16,6 +16,7 @@ import manual
 GUIDES = [page for page in manual.PAGES if page.startswith("guides/")]
 REFERENCE = ["http.md", "errors.md", "transactions.md", "streams.md", "websocket.md", "quotas.md", "metrics.md",
              "command-line.md", "files.md", "import.md", "lock-and-exec.md", "javascript.md"]
+STORES = [f"stores.md#{heading}" for heading in ("Create and use a store", "Back up and restore a store", "Delete a store")]
 LOCAL = "examples.md#On your machine"
 
 
@@ -137,6 +138,16 @@ def test_guides(cluster, directory):
     follow_locally(cluster, directory, GUIDES)
     with open(os.path.join(directory, "web.json"), encoding="utf-8") as file:
         assert file.read() == '{"log":"debug"}'
+
+
+@manual.covers(*STORES)
+def test_stores(make_cluster, directory):
+    """It has its own cluster, because stores change what `cairn backup` does on the other pages."""
+    cluster = make_cluster(3)
+    follow_locally(cluster, directory, STORES)
+    client = cluster.nodes[0].client()
+    assert [store["name"] for store in client.request("GET", "/v1/stores").json["stores"]] == ["default", "shop"]
+    assert client.get("greeting").status == 404
 
 
 @manual.covers("history.md")

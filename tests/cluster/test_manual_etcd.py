@@ -19,6 +19,7 @@ from test_package import needs
 GUIDES = [f"guides/{name}.md" for name in ("configuration", "service-discovery", "distributed-lock", "leader-election")]
 PYTHON, GO = ([f"{page}#{language}" for page in ("etcd-libraries.md", *GUIDES)] for language in ("Python", "Go"))
 SECURE = ("etcd.md#Turn it on", "etcd.md#TLS, tokens and client certificates")
+TENANTS = "stores.md#A Kubernetes control plane for each tenant"
 DATABASES = ("10.0.0.21", "10.0.0.22")
 
 
@@ -163,6 +164,20 @@ def test_kubernetes_without_watch_cache(directory):
     run_kubernetes(directory, "--watch-cache=false")
 
 
+@harness.long
+@manual.covers(TENANTS)
+def test_kubernetes_for_each_tenant(directory):
+    programs = ("kube-apiserver", "kubectl")
+    needs(*programs)
+    with serving_etcd(directory, map(shutil.which, programs)) as lab:
+        try:
+            lab.follow(TENANTS)
+            assert not lab.reader.run("cairn list /registry/ --keys-only"), "the default store has objects of a tenant"
+        except AssertionError:
+            print(lab.run(READER, "tail -n 20 *.log || true"))
+            raise
+
+
 def check_patroni(lab):
     def sql(address, statement):
         return f"ssh root@{address} \"runuser -u postgres -- psql -h /var/lib/postgresql -Atc '{statement}'\""
@@ -204,5 +219,5 @@ def test_patroni(directory):
             raise
 
 
-for slow in (test_kubernetes, test_kubernetes_without_watch_cache, test_patroni):
+for slow in (test_kubernetes, test_kubernetes_without_watch_cache, test_kubernetes_for_each_tenant, test_patroni):
     slow.deadline_seconds = 400

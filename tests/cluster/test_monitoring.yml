@@ -38,6 +38,16 @@ tests:
       - {series: 'cairn_http_problems_total{job="cairn", instance="a", code="NOT_FOUND"}', values: "0+100x80"}
       - {series: 'cairn_http_wrong_tokens_total{job="cairn", instance="a"}', values: "0+1x80"}
       - {series: 'cairn_stream_overflows_total{job="cairn", instance="a"}', values: "7x80"}
+      - {series: 'cairn_stores_data_bytes{job="cairn", instance="a"}', values: "799x80"}
+      - {series: 'cairn_store_has_leader{job="cairn", instance="a", store="red"}', values: "1 0 0 1x78"}
+      - {series: 'cairn_store_data_bytes{job="cairn", instance="a", store="red"}', values: "79x80"}
+      - {series: 'cairn_store_data_limit_bytes{job="cairn", instance="a", store="red"}', values: "100x80"}
+      - {series: 'cairn_store_backup_age_seconds{job="cairn", instance="a", store="red"}', values: "0+15x80"}
+      - {series: 'cairn_store_backup_age_seconds{job="cairn", instance="c", store="red"}', values: "1x80"}
+      # A store that was deleted, and one that never had a backup.
+      - {series: 'cairn_store_has_leader{job="cairn", instance="a", store="gone"}', values: "1x20 stale"}
+      - {series: 'cairn_store_backup_age_seconds{job="cairn", instance="a", store="gone"}', values: "1x20 stale"}
+      - {series: 'cairn_store_has_leader{job="cairn", instance="a", store="blue"}', values: "1x80"}
     promql_expr_test:
       - {expr: 'count by (alertname) (last_over_time(ALERTS{alertstate="firing"}[20m]))', eval_time: 20m, exp_samples: []}
       - expr: instance:cairn_raft_lag
@@ -74,6 +84,20 @@ tests:
       - {series: 'cairn_http_problems_total{job="cairn", instance="a", code="OVERLOADED"}', values: "0+1x80"}
       - {series: 'cairn_http_wrong_tokens_total{job="cairn", instance="a"}', values: "0+10x80"}
       - {series: 'cairn_stream_overflows_total{job="cairn", instance="a"}', values: "0+1x80"}
+      - {series: 'cairn_stores_data_bytes{job="cairn", instance="a"}', values: "800x80"}
+      # CairnNoLeader covers node a, and the other alerts cover the default store.
+      - {series: 'cairn_store_has_leader{job="cairn", instance="a", store="red"}', values: "0x80"}
+      - {series: 'cairn_raft_has_leader{job="cairn", instance="b"}', values: "1x80"}
+      - {series: 'cairn_store_has_leader{job="cairn", instance="b", store="red"}', values: "0x80"}
+      - {series: 'cairn_store_has_leader{job="cairn", instance="b", store="blue"}', values: "1x80"}
+      - {series: 'cairn_store_has_leader{job="cairn", instance="a", store="default"}', values: "0x80"}
+      - {series: 'cairn_store_data_bytes{job="cairn", instance="a", store="default"}', values: "80x80"}
+      - {series: 'cairn_store_data_limit_bytes{job="cairn", instance="a", store="default"}', values: "100x80"}
+      - {series: 'cairn_store_backup_age_seconds{job="cairn", instance="a", store="default"}', values: "0+15x80"}
+      - {series: 'cairn_store_data_bytes{job="cairn", instance="a", store="red"}', values: "80x80"}
+      - {series: 'cairn_store_data_limit_bytes{job="cairn", instance="a", store="red"}', values: "100x80"}
+      - {series: 'cairn_store_backup_age_seconds{job="cairn", instance="a", store="red"}', values: "0+15x80"}
+      - {series: 'cairn_store_backup_age_seconds{job="cairn", instance="b", store="blue"}', values: "1x20 stale"}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
@@ -98,3 +122,7 @@ tests:
           - {labels: '{alertname="CairnOverloaded"}', value: 1}
           - {labels: '{alertname="CairnInvalidTokens"}', value: 1}
           - {labels: '{alertname="CairnStreamsInterrupted"}', value: 1}
+          - {labels: '{alertname="CairnStoreNoLeader"}', value: 1}
+          - {labels: '{alertname="CairnStoreNearQuota"}', value: 1}
+          - {labels: '{alertname="CairnAllStoresAlmostFull"}', value: 1}
+          - {labels: '{alertname="CairnStoreBackupOld"}', value: 2}

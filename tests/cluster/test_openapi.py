@@ -12,8 +12,9 @@ VALUES = {"at": "1", "since": "1h", "until": "1", "by": "x",
             # of each parameter, one that is always right
     "timeout": "2s", "consistency": "local", "min_index": "1", "ttl": "30s", "prefix": "a", "limit": "10", "after": "a",
     "keys_only": "true", "cursor": "1", "wait": "1s", "at_index": "1", "heartbeat": "1s", "cluster": "0",
-    "only": "expiring,leases", "lease": "a",
+    "only": "expiring,leases", "lease": "a", "store": "default", "force": "true", "offset": "1",
 }
+REFUSED = ("createToken", "createStore", "updateStore", "uploadPiece")  # with 409, so that the cluster stays as it is
 
 
 def document(node):
@@ -89,6 +90,8 @@ def requests(cluster, name):
         "createToken": (b'{"name":"x","grants":[{"access":"admin"}],"ttl":"1s"}', as_json, ""),
         "forget": (b'{"before":0}', as_json, ""), "getHistoryPart": (None, {}, "?after=0"),
         "revokeToken": (None, {}, "0123456789abcdef"),
+        "createStore": (b'{"name":"default"}', as_json, ""), "updateStore": (b'{"max_bytes":1000}', as_json, "default"),
+        "deleteStore": (None, {}, "default"), "uploadPiece": (b"x", {}, "0123456789abcdef?offset=1"),
     }
 
 
@@ -110,7 +113,7 @@ def test_parameters_are_those_of_the_document(cluster, name):
     right = requests(cluster, name)
     for path, method, operation in operations(document(node)):
         body, headers, end = right.get(operation["operationId"], (None, {}, name))
-        where = path.partition("{")[0] + (end if "{" in path else "")
+        where = path.partition("{")[0] + (end.partition("?")[0] if "{" in path else "")
         described = {p["name"] for p in operation["parameters"] if p["in"] == "query"}
         for parameter, value in VALUES.items():
             if parameter == "prefix" and path != "/v1/values":
@@ -123,6 +126,8 @@ def test_parameters_are_those_of_the_document(cluster, name):
                 value += "&prefix=nothing"
             if operation["operationId"] == "getHistoryPart" and parameter != "after":
                 value += "&after=0"
+            if operation["operationId"] == "uploadPiece" and parameter != "offset":
+                value += "&offset=1"
             answer = ask(node, method, f"{where}?{parameter}={value}", body, headers)
             if parameter in described:
                 assert answer.status != 400, (method, path, parameter, answer)
@@ -172,9 +177,18 @@ def last_event_id(cluster, operation, path, _right, name):
     assert messages[-1]["value"] == "y", messages
 
 
+def cairn_store(cluster, operation, path, right, name):
+    body, headers, end = right.get(operation["operationId"], (None, {}, name if path.endswith("/") and path != "/" else ""))
+    answer = ask(cluster.leader(), operation["method"], path + end, body, {**headers, "Cairn-Store": "missing"})
+    if operation["operationId"] == "endSession":  # a browser can always sign out
+        assert answer.status == 204, answer
+        return
+    assert answer.status == 404 and answer.json["reason"] == "no_such_store", (operation["operationId"], answer)
+
+
 def test_headers_of_the_document_are_understood(cluster, name):
     understood = {"If-Match": if_match, "If-None-Match": if_none_match, "Idempotency-Key": idempotency_key,
-                  "Last-Event-ID": last_event_id}
+                  "Last-Event-ID": last_event_id, "Cairn-Store": cairn_store}
     right = requests(cluster, name)
     seen = set()
     for path, method, operation in operations(document(cluster.leader())):
@@ -188,16 +202,17 @@ def test_headers_of_the_document_are_understood(cluster, name):
 
 def test_media_types_of_the_document_are_taken(cluster, name):
     """Each that is described, and where not any is, no other."""
-    bodies = {**{k: v[0] for k, v in requests(cluster, name).items()}, "application/x-protobuf": b"\x12\x03\x0a\x01x"}
+    right = requests(cluster, name)
+    bodies = {**{k: v[0] for k, v in right.items()}, "application/x-protobuf": b"\x12\x03\x0a\x01x"}
     for path, method, operation in operations(document(cluster.leader())):
         described = operation.get("requestBody", {}).get("content", {})
         for media in described:
             body = bodies.get(media, bodies.get(operation["operationId"]))
             if operation["operationId"] == "transact" and media == "application/x-protobuf":
                 body = b"\x0a\x05\x22\x03\x0a\x01a"  # a get of "a"
-            target = path.partition("{")[0] + (name if "{" in path else "")
+            target = path.partition("{")[0] + (right[operation["operationId"]][2] if "{" in path else "")
             answer = ask(cluster.leader(), method, target, body, {"Content-Type": media.replace("*/*", "image/png")})
-            wanted = (409,) if operation["operationId"] == "createToken" else (200, 201)
+            wanted = (409,) if operation["operationId"] in REFUSED else (200, 201)
             assert answer.status in wanted, (method, path, media, answer)
         if described and "*/*" not in described:
             answer = ask(cluster.leader(), method, target, body, {"Content-Type": "text/plain"})

@@ -8,7 +8,8 @@ directories of three nodes, a backup, what one node sent to another, and the val
 own on the loopback network, because their data directories know them. "token" is an administrator's, with which all of
 them can be read. Since version 8 the cluster has a limit for its data, and "limited-token" has a grant with max_bytes.
 Since version 9 there is "backup-token", which can only download backups. Since version 10, "etcd.json" has the keys
-under "/" at several revisions, and one token has a certificate.
+under "/" at several revisions, and one token has a certificate. Since version 14 there are stores: "stores.json" has
+the token and the values of each, and "store-backup" is that of "tenant".
 """
 import argparse
 import json
@@ -25,6 +26,7 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster"))
 import cluster as harness  # noqa: E402  pylint: disable=wrong-import-position
 import etcd  # noqa: E402  pylint: disable=wrong-import-position
+import stores  # noqa: E402  pylint: disable=wrong-import-position
 from client import bearer  # noqa: E402  pylint: disable=wrong-import-position
 
 PORT = 7080
@@ -140,6 +142,29 @@ def record_etcd_reads(node, revisions, directory):
         json.dump(etcd.to_json(known), file, indent=1)
 
 
+def write_to_stores(cluster, directory):
+    """"tenant" has a snapshot and a log, "restored" has replaced another store."""
+    tenant = stores.create(cluster, "tenant", max_bytes=GRANT_BYTES_MAX).with_token()
+    tenant.write("text", "of the tenant")
+    backup = tenant.backup()
+    with open(os.path.join(directory, "store-backup"), "wb") as file:
+        file.write(backup)
+    stores.create(cluster, "deleted").delete()
+    tenant.wait_caught_up()
+    for node in tenant.nodes:
+        assert node.client().request("POST", "/v1/cluster/snapshot").status == 200
+    tenant.write("after the snapshot", "in the log")
+    restored = stores.create(cluster, "restored").with_token()
+    assert stores.restore(stores.admin(cluster), "restored", backup, replace=True).status == 200
+    return tenant, restored
+
+
+def record_stores(made, directory):
+    known = {store.name: {"token": store.token, "values": store.contents()} for store in made}
+    with open(os.path.join(directory, "stores.json"), "w", encoding="utf-8") as file:
+        json.dump(known, file, indent=1)
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", required=True)
@@ -159,6 +184,7 @@ def main():
         revisions = write_with_etcd(cluster.leader(), b"/snapshot/")
         with etcd.client(cluster.leader()) as etcd_client:
             etcd_client.call("Compact", revision=revisions[1])
+        made = write_to_stores(cluster, arguments.directory)
         client = cluster.leader().client()
         assert client.request("POST", "/v1/cluster/members", {"id": 9, "raft": "127.0.0.1:9", "learner": True}).status == 201
         assert client.request("DELETE", "/v1/cluster/members/9").status == 200
@@ -166,12 +192,15 @@ def main():
         for node in cluster.nodes:
             assert node.client().request("POST", "/v1/cluster/snapshot").status == 200
         assert client.put("after the snapshot", "in the log").status == 201
+        assert client.request("PATCH", "/v1/stores/tenant", {"max_bytes": 2 * GRANT_BYTES_MAX}).status == 200
+        stores.create(cluster, "empty")
         revisions += write_with_etcd(cluster.leader(), b"/log/")
         # These two are in the log as well. A node that applies it must refuse them again.
         assert client.put("team/large", "x" * GRANT_BYTES_MAX, headers=bearer(limited)).status == 507
         assert client.put("large", "x" * DATA_BYTES_MAX).status == 507
         cluster.wait_caught_up()
         record_etcd_reads(cluster.leader(), revisions, arguments.directory)
+        record_stores(made, arguments.directory)
         values = client.request("GET", "/v1/values?limit=1000").json["values"]
         with open(os.path.join(arguments.directory, "values.json"), "w", encoding="utf-8") as file:
             json.dump(values, file, indent=1)

@@ -47,7 +47,7 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
       '../../raft/peers/name_lookup.cc',
       '../../raft/peers/tls.cc',
       '../../raft/peers/tls_chain.cc',
-      '../../server/node/backend.cc',
+      '../../server/store/backend.cc',
       '../../server/observe/access_log.cc',
       '../../server/observe/gateway_statistics.cc',
       '../../server/observe/log_writer.cc',

@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "fsm/command.h"
-#include "server/node/backend.h"
+#include "server/store/backend.h"
 #include "tests/sim/client_history.h"
 #include "tests/sim/node.h"
 #include "tests/support/etcd_draw.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/node/value_group.h"
+#include "fsm/catalog.h"
 
 namespace cairn::sim {
 
@@ -93,9 +93,12 @@ void SimStorage::check_log() {
     pump();
 }
 
-void SimStorage::rewrite_log(const raft::PersistBatch& content, raft::Index log_start) {
+void SimStorage::rewrite_log(std::vector<raft::GroupLog> logs) {
+    const raft::GroupLog& log = logs.at(0);
+    const raft::PersistBatch content{
+        .group = log.group, .hard_state = log.hard_state, .entries = log.entries};
     log_state_ = raft::LogState::rewriting;
-    jobs_.emplace_back(Rewrite{content, log_start});
+    jobs_.emplace_back(Rewrite{content, log.log_start});
     pump();
 }
 

@@ -17,7 +17,7 @@
 #include "raft/core/storage.h"
 #include "raft/disk/snapshot_store.h"
 #include "raft/disk/wal.h"
-#include "server/node/snapshot_service.h"
+#include "server/store/snapshot_service.h"
 #include "tests/sim/random.h"
 #include "tests/sim/swarm.h"
 #include "tests/sim/trace.h"
@@ -65,7 +65,7 @@ class SimStorage final : public raft::Storage {
     void reset_log(raft::GroupId group, raft::Index log_start) override;
     void check_log() override;
     raft::LogState log_state() const override { return log_state_; }
-    void rewrite_log(const raft::PersistBatch& content, raft::Index log_start) override;
+    void rewrite_log(std::vector<raft::GroupLog> logs) override;
     bool is_full() const override { return full_; }
     std::uint64_t check_count() const { return check_count_; }
 

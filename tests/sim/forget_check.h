@@ -6,7 +6,7 @@
 #include <functional>
 #include <map>
 
-#include "server/node/backend.h"
+#include "server/store/backend.h"
 #include "tests/sim/reference.h"
 
 namespace cairn::sim {

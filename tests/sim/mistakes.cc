@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "fsm/command.h"
-#include "server/node/apply_entry.h"
-#include "server/node/new_cluster.h"
+#include "server/store/apply_entry.h"
+#include "server/store/new_cluster.h"
 #include "tests/sim/node.h"
 
 namespace cairn::sim {

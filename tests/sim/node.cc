@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "fsm/catalog.h"
 #include "raft/core/read_lease.h"
-#include "server/node/value_group.h"
 #include "tests/sim/administrator.h"
 
 namespace cairn::sim {
@@ -85,6 +85,8 @@ void SimNode::run(const std::function<void()>& action) {
     action();
     if (generation == generation_ && replica_ != nullptr) {
         world_.observer.on_step(id_, *replica_, steady_ns());
+        require(host_->membership().waiting() <= server::MembershipOptions{}.requests_max,
+                "too many changes of members wait");
     }
 }
 
@@ -112,7 +114,7 @@ void SimNode::arm_tick() {
         tick_due_ns_ = now_ns + interval_ns;
     }
     schedule(tick_due_ns_ - now_ns, [this] {
-        replica_->tick();
+        host_->tick();
         arm_tick();
     });
 }
@@ -130,7 +132,7 @@ void SimNode::request_turn() {
         schedule(random_.between(0, 30 * us), [this] {
             turn_requested_ = false;
             applied_in_turn_ = 0;
-            replica_->turn();
+            host_->turn();
         });
     }
 }
@@ -139,7 +141,7 @@ raft::CoreOptions SimNode::core_options() const {
     const Swarm& swarm = world_.swarm;
     raft::CoreOptions options;
     options.id = id_;
-    options.group = server::value_group;
+    options.group = fsm::default_store_id;
     options.disk_id = identity_.disk_id;
     options.joined = identity_.joined;
     options.heartbeat_ticks = swarm.heartbeat_ticks;
@@ -171,7 +173,8 @@ fsm::Version SimNode::supported_version() const {
                                                  fsm::etcd_version - 1,
                                                  fsm::etcd_leases_version - 1,
                                                  fsm::large_deletes_version - 1,
-                                                 fsm::history_version - 1};
+                                                 fsm::history_version - 1,
+                                                 fsm::stores_version - 1};
     return random.pick(older);
 }
 
@@ -182,9 +185,9 @@ void SimNode::upgrade_for(fsm::Version cluster_version) {
     }
 }
 
-server::ReplicaOptions SimNode::replica_options() {
+server::NodeOptions SimNode::replica_options() {
     const Swarm& swarm = world_.swarm;
-    server::ReplicaOptions options;
+    server::NodeOptions options;
     options.cluster_id = sim_cluster_id;
     options.http_address = http_address_of(id_);
     options.raft_address = raft_address_of(id_);
@@ -231,7 +234,8 @@ server::ReplicaOptions SimNode::replica_options() {
     options.on_members = [this](const auto& members) {
         save([members](raft::DataDirectory& directory) { return directory.note_members(members); });
     };
-    options.on_applied = [this](const auto& entry, const auto& output, auto events) {
+    options.on_applied = [this](fsm::StoreId /*store*/, const auto& entry, const auto& output,
+                                auto events) {
         require(applied_in_turn_ < world_.swarm.applied_per_turn_max, "node ", id_,
                 " applies too much in one turn");
         applied_in_turn_ += 1 + events.size();
@@ -371,7 +375,8 @@ void SimNode::build(server::StoredData data) {
     storage_ = std::make_unique<SimStorage>(
         std::move(data.wal), durable_, world_.trace, world_.swarm,
         random_.stream("storage", starts_), in_process,
-        [this](raft::Sequence sequence) { replica_->on_persisted(sequence); }, *this);
+        [this](raft::Sequence sequence) { host_->on_persisted(fsm::default_store_id, sequence); },
+        *this);
     if (broken_storage_) {
         storage_->report_too_early();
     }
@@ -379,19 +384,22 @@ void SimNode::build(server::StoredData data) {
                                           random_.stream("runner", starts_), in_process);
     if (data.log.log_replaced) {
         world_.trace.sometimes("log on disk replaced at start");
-        storage_->reset_log(server::value_group, data.log.start.base.index + 1);
+        storage_->reset_log(fsm::default_store_id, data.log.start.base.index + 1);
     }
     turn_requested_ = false;
-    replica_ = std::make_unique<server::Replica>(
-        raft::Core(core_options(), std::move(data.log.start)), std::move(data.state), *storage_,
-        *transport_, *runner_, replica_options(), view_, *this, [this] { request_turn(); });
+    raft::Core core(core_options(), std::move(data.log.start));
+    host_ = std::make_unique<server::NodeHost>(
+        std::move(core), std::move(data), replica_options(),
+        server::NodeSurroundings{*storage_, *transport_, *runner_, view_, *this,
+                                 [this] { request_turn(); }});
+    replica_ = &host_->default_store();
     forget_check_.on_start();
     applied_index_ = replica_->state_machine().applied_index();
-    replica_->add_channel(*this);
+    host_->add_channel(*this);
     if (!mischief_) {
         transport_->stop_mischief();
     }
-    transport_->start(*replica_);
+    transport_->start(*host_);
     world_.network.attach(id_, *this);
     tick_due_ns_ = world_.queue.now_ns();
     arm_tick();
@@ -435,7 +443,7 @@ void SimNode::stop() {
         return;
     }
     world_.trace.note(id_, "stops");
-    replica_->stop();
+    host_->stop();
     end_process();
     files_->crash(raft::test::MemoryFileSystem::Crash::keep, random_.next());
     make_loss_evident();
@@ -451,7 +459,8 @@ void SimNode::end_process() {
     dying_ = false;
     deferred_.clear();
     answers_.clear();
-    replica_.reset();
+    replica_ = nullptr;
+    host_.reset();
     history_jobs_.clear();
     skipped_.clear();
     storage_.reset();
@@ -487,7 +496,7 @@ bool SimNode::submit(server::AnyRequest request) {
     }
     run([this, sent = std::move(request)] {
         forget_check_.on_request(sent, replica_->state_machine().applied_index());
-        replica_->submit(sent, *this);
+        host_->submit(sent, *this);
     });
     return true;
 }
@@ -521,7 +530,7 @@ void SimNode::published(const std::shared_ptr<const server::EventBatch>& batch) 
     answers_.emplace_back([this, batch] { listener_.on_batch(id_, batch); });
 }
 
-void SimNode::installed(fsm::Index last) {
+void SimNode::installed(fsm::StoreId /*store*/, fsm::Index last) {
     published(replica_->events_after({last}, SIZE_MAX));
 }
 

@@ -15,8 +15,9 @@
 #include <utility>
 #include <vector>
 
-#include "server/node/replica.h"
+#include "server/node/node_host.h"
 #include "server/node/stored_data.h"
+#include "server/store/replica.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/forget_check.h"
 #include "tests/sim/network.h"
@@ -144,7 +145,7 @@ class SimNode final : public Host,
     // server::ReplyChannel
     void finished(std::shared_ptr<server::Request> request) override;
     void published(const std::shared_ptr<const server::EventBatch>& batch) override;
-    void installed(fsm::Index last) override;
+    void installed(fsm::StoreId store, fsm::Index last) override;
     void flush() override;
 
  private:
@@ -171,7 +172,7 @@ class SimNode final : public Host,
     void make_loss_evident();
     raft::CoreOptions core_options() const;
     fsm::Version supported_version() const;
-    server::ReplicaOptions replica_options();
+    server::NodeOptions replica_options();
     server::DiskHistoryOptions history_options();
     void begin_history_job();
     void save(std::function<std::string(raft::DataDirectory&)> write);
@@ -222,7 +223,8 @@ class SimNode final : public Host,
     std::unique_ptr<SimStorage> storage_;
     std::unique_ptr<SimRunner> runner_;
     std::unique_ptr<SimTransport> transport_;
-    std::unique_ptr<server::Replica> replica_;
+    std::unique_ptr<server::NodeHost> host_;
+    server::Replica* replica_ = nullptr;  // its default store
 };
 
 }  // namespace cairn::sim

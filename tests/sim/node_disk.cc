@@ -149,7 +149,7 @@ void SimNode::tamper() {
         files_->damage(path, random_.below(used));
     }
     flipped_ = true;
-    tampered_ = Checks{replica_->disk().check_count(), storage_->check_count()};
+    tampered_ = Checks{host_->disk().check_count(), storage_->check_count()};
     world_.trace.note(id_, "files tampered with", how, hash_of(path));
     world_.trace.sometimes("files damaged while running");
 }
@@ -179,8 +179,8 @@ SimNode::Files SimNode::examine_files() const {
 
 // Some damage shows only after the next writes, so the node must also have looked at its files.
 bool SimNode::awaits_repair() {
-    if (tampered_ && is_running() && replica_->disk().check_count() > tampered_->of_directory + 1 &&
-        storage_->check_count() > tampered_->of_log && !replica_->disk().is_failing() &&
+    if (tampered_ && is_running() && host_->disk().check_count() > tampered_->of_directory + 1 &&
+        storage_->check_count() > tampered_->of_log && !host_->disk().is_failing() &&
         storage_->log_state() == raft::LogState::intact && examine_files() == Files::intact) {
         world_.trace.sometimes("files repaired while running");
         tampered_.reset();

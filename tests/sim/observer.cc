@@ -291,8 +291,6 @@ void Observer::check_bounds(const server::Replica& replica) {
         "the replies that wait are too large: ", reply_bytes, " bytes");
     require(replica.reads().waiting() <= swarm_.reads_waiting_max, "too many reads wait");
     require(core.pending_reads() <= swarm_.pending_reads_max, "too many rounds of reads wait");
-    require(replica.membership().waiting() <= server::MembershipOptions{}.requests_max,
-            "too many changes of members wait");
     require(replica.history().size() <= swarm_.history_events_max &&
                 replica.history().bytes() <= swarm_.history_bytes_max,
             "the history is too large");

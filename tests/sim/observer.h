@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "raft/core/core.h"
-#include "server/node/replica.h"
+#include "server/store/replica.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/reference.h"
 #include "tests/sim/trace.h"

@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/node/backend.h"
+#include "server/store/backend.h"
 #include "tests/sim/client_history.h"
 #include "tests/sim/reference.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "fsm/etcd/txn.h"
-#include "server/node/apply_entry.h"
+#include "server/store/apply_entry.h"
 #include "tests/sim/disk.h"
 
 namespace cairn::sim {

@@ -14,8 +14,8 @@
 #include "fsm/history.h"
 #include "server/budget/charge_queue.h"
 #include "server/budget/pool.h"
-#include "server/node/backend.h"
 #include "server/service/stream_hub.h"
+#include "server/store/backend.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/judge.h"
 
@@ -42,7 +42,7 @@ class Watchers {
         Gateway(SimNode& node, Trace& trace, Random random);
 
         void submit(server::AnyRequest request) override { node_.submit(std::move(request)); }
-        void set_listener(server::EventListener* /*hub*/) override {}
+        void set_listener(fsm::StoreId /*store*/, server::EventListener* /*hub*/) override {}
         const server::NodeView& view() const override { return view_; }
         void tick(std::chrono::steady_clock::time_point now);
         void on_events(const std::shared_ptr<const server::EventBatch>& batch);

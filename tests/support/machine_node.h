@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "fsm/state_machine.h"
-#include "server/node/backend.h"
+#include "server/store/backend.h"
 
 namespace cairn::server {
 
@@ -21,7 +21,7 @@ class MachineNode : public Backend {
 
     // Carries the request out at once. Its answer waits for deliver().
     void submit(AnyRequest request) override;
-    void set_listener(EventListener* /*listener*/) override {}
+    void set_listener(fsm::StoreId /*store*/, EventListener* /*listener*/) override {}
     const NodeView& view() const override { return node_view; }
     // False if no answer was waiting.
     bool deliver();
@@ -55,6 +55,7 @@ class MachineNode : public Backend {
     void take(const std::shared_ptr<StreamOpen>& open);
     void take(const EndWait& /*end*/) {}  // long polls never wait here
 
+    void take(const EndStreams& /*end*/) {}
     void carry_out(Asked<Write>& write);
     void carry_out(Asked<Get>& get) const;
     void carry_out(Asked<List>& list) const;
@@ -72,6 +73,10 @@ class MachineNode : public Backend {
     static void carry_out(Asked<ListLeases>& /*list*/) {}
     static void carry_out(Asked<ListChanges>& /*list*/) {}
     static void carry_out(Asked<ReadHistory>& /*read*/) {}
+    static void carry_out(Asked<ListStores>& /*asked*/) {}
+    static void carry_out(Asked<CreateStore>& /*asked*/) {}
+    static void carry_out(Asked<ChangeStore>& /*asked*/) {}
+    static void carry_out(Asked<UploadPiece>& /*asked*/) {}
     static void carry_out(Asked<GetMetrics>& get);
     static void carry_out(Asked<TransferLeadership>& transfer);
     static void carry_out(Asked<ReadPiece>& read);

@@ -336,6 +336,14 @@ IoResult<void> MemoryFileSystem::remove(const std::string& path) {
     return failed ? IoResult<void>(failed) : IoResult<void>();
 }
 
+IoResult<void> MemoryFileSystem::remove_tree(const std::string& path) {
+    if (const error_code failed = impl_->begin_operation()) {
+        return failed;
+    }
+    remove_all(path);
+    return {};
+}
+
 IoResult<bool> MemoryFileSystem::exists(const std::string& path) {
     if (!impl_->powered) {
         return {boost::system::in_place_error, error_of(errc::io_error)};

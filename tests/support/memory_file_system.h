@@ -34,6 +34,7 @@ class MemoryFileSystem : public FileSystem {
     IoResult<void> create_directories(const std::string& path) override;
     IoResult<void> rename(const std::string& from, const std::string& to) override;
     IoResult<void> remove(const std::string& path) override;
+    IoResult<void> remove_tree(const std::string& path) override;
     IoResult<bool> exists(const std::string& path) override;
     IoResult<std::vector<std::string>> list(const std::string& directory) override;
     IoResult<void> sync_directory(const std::string& directory) override;

@@ -17,7 +17,7 @@
 #include <spdlog/spdlog.h>
 
 #include "server/connections/gateway.h"
-#include "server/node/replica.h"
 #include "server/service/service.h"
 #include "server/service/value_calls.h"
+#include "server/store/replica.h"
 #include "tests/support/memory_file_system.h"

@@ -11,6 +11,7 @@
 #include <fcntl.h>
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
 
 #include "server/base/duration.h"
 #include "server/base/moment.h"
@@ -69,6 +70,7 @@ class BackupFollower {
     BackupAttempt check_cluster(std::uint64_t founding_id) const;
     BackupAttempt start_range(const std::optional<server::BackupRange>& before);
     void renew_base();
+    void warn_of_stores(const Downloaded& got);
     void save_changes();
     void save_base();
     void note(const BackupAttempt& attempt);
@@ -78,8 +80,11 @@ class BackupFollower {
     Endpoints endpoints_;
     BackupStore store_;
     std::string error_;
-    bool is_behind_ = false;   // the last part wasn't the newest
-    bool is_failing_ = false;  // and that has been reported
+    bool is_behind_ = false;       // the last part wasn't the newest
+    bool is_failing_ = false;      // and that has been reported
+    bool has_stores_ = false;      // according to the last response with changes
+    bool has_new_stores_ = false;  // the one before it showed none
+    bool has_warned_ = false;      // that stores are left out
     std::optional<Clock::time_point> gone_since_;
     Clock::time_point next_base_at_;
     std::optional<server::v1::HistoryPart> unsaved_changes_;
@@ -121,6 +126,9 @@ bool BackupFollower::step() {
     note(attempt);
     if (attempt.kind == Kind::done && error_.empty()) {
         renew_base();
+    }
+    if (std::exchange(has_new_stores_, false) && !has_warned_ && options_.store.empty()) {
+        warn_of_stores(download_backup(options_, -1, endpoints_));
     }
     return attempt.kind == Kind::done && is_behind_;
 }
@@ -180,6 +188,7 @@ BackupAttempt BackupFollower::fetch_changes(const server::BackupRange& range) {
     if (attempt.kind != Kind::done) {
         return attempt;
     }
+    has_new_stores_ = !std::exchange(has_stores_, reply.has_stores) && has_stores_;
     server::v1::HistoryPart part;
     if (!part.ParseFromString(reply.body) || !server::is_valid_part(part) ||
         server::BackupFile::of(part).after != range.end) {
@@ -217,6 +226,9 @@ BackupAttempt BackupFollower::fetch_base() {
     }
     if (got.asked.verdict.exit_status != exit_done) {
         return backup_attempt_of(got.asked.reply, got.asked.verdict);
+    }
+    if (!has_warned_ && options_.store.empty()) {
+        warn_of_stores(got);
     }
     std::string error;
     const std::optional<server::LoadedSnapshot> backup =
@@ -285,6 +297,19 @@ void BackupFollower::renew_base() {
     if (unsaved_base_ && range && unsaved_base_->last <= range->end) {
         save_base();
     }
+}
+
+void BackupFollower::warn_of_stores(const Downloaded& got) {
+    const bool is_known = got.asked.verdict.exit_status == exit_done && got.stores;
+    if (is_known && got.stores->empty()) {
+        return;
+    }
+    has_warned_ = true;
+    complain(fmt::format(
+        "warning: this backup has only one store and leaves out {}; run cairn backup --follow "
+        "--store NAME for each store, with a directory of its own",
+        is_known ? fmt::format("{} and all that are created later", fmt::join(*got.stores, ", "))
+                 : "all others"));
 }
 
 void BackupFollower::save_changes() {

@@ -12,7 +12,7 @@
 
 #include "server/connections/http/http_response.h"
 #include "server/connections/http/http_types.h"
-#include "server/node/backend.h"
+#include "server/store/backend.h"
 
 namespace cairn::server {
 

@@ -1,5 +1,6 @@
 #include "server/connections/http/credentials.h"
 
+#include "server/base/percent.h"
 #include "server/connections/http/allowed_origins.h"
 
 namespace cairn::server {
@@ -20,6 +21,33 @@ std::optional<std::string_view> credentials_of(const HttpRequest& request) {
         }
     }
     return std::nullopt;
+}
+
+std::optional<std::string> store_of(const HttpRequest& request) {
+    std::optional<std::string> store;
+    if (const std::string_view header = request.header("Cairn-Store"); header.data() != nullptr) {
+        store = header;
+    }
+    const std::string_view query = split_target(request.target).second;
+    if (query.find("store") == std::string_view::npos &&
+        query.find('%') == std::string_view::npos) {
+        return store;
+    }
+    std::vector<QueryParameter> parameters;
+    std::string error;
+    if (!parse_query(query, parameters, error)) {
+        // The etcd port ignores the rest of a query, and must not fall back to the default store.
+        const bool names_store =
+            query.starts_with("store=") || query.find("&store=") != std::string_view::npos;
+        return names_store ? std::string(query) : store;
+    }
+    for (const QueryParameter& parameter : parameters) {
+        if (parameter.name == "store") {
+            store = store && *store != parameter.value ? *store + ", " + parameter.value
+                                                       : parameter.value;
+        }
+    }
+    return store;
 }
 
 std::string_view login_of(const HttpRequest& request, const Caller& caller) {

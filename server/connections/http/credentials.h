@@ -18,6 +18,10 @@ inline constexpr std::string_view login_cookie = "cairn_login";
 // The token in Authorization, or in a subprotocol of a WebSocket.
 std::optional<std::string_view> credentials_of(const HttpRequest& request);
 
+// The store in Cairn-Store or the query. If they differ, or the query is malformed, the result is
+// the name of no store.
+std::optional<std::string> store_of(const HttpRequest& request);
+
 // The cookie of POST /v1/session, if it is a login that the caller's node knows; otherwise empty.
 std::string_view login_of(const HttpRequest& request, const Caller& caller);
 

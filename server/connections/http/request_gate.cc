@@ -104,6 +104,7 @@ constexpr std::string_view single_headers[] = {
     "Host",         "Content-Length",   "Transfer-Encoding", "Expect",
     "Content-Type", "Content-Encoding", "Idempotency-Key",   "Authorization",
     "Origin",       "Last-Event-ID",    "Sec-WebSocket-Key", "Sec-WebSocket-Version",
+    "Cairn-Store",
 };
 
 // Moves the host of a URL to request.authority; false if the target isn't a valid URL.

@@ -24,6 +24,8 @@ struct CloseReason {
 };
 
 inline const CloseReason lost_access{close_code::policy, "the token was revoked or has expired"};
+inline const CloseReason lost_store{close_code::try_again_later,
+                                    "the store was deleted or replaced"};
 
 // One message for the client: `prefix`, then `rest`.
 struct Outgoing {

@@ -69,6 +69,9 @@ Json cluster_json(const ClusterStatus& status) {
                  {"last_index", status.last_index},
                  {"snapshot_index", status.snapshot_index},
                  {"ready", status.ready}};
+    if (!status.store.empty()) {
+        json["store"] = status.store;
+    }
     if (status.founding_id != 0) {
         json["founding_id"] = hexadecimal(status.founding_id);
     }

@@ -5,7 +5,7 @@
 
 #include <nlohmann/json_fwd.hpp>
 
-#include "server/node/queries.h"
+#include "server/store/queries.h"
 
 namespace cairn::server {
 

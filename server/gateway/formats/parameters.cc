@@ -214,6 +214,10 @@ constexpr KnownParameter known_parameters[] = {
      [](const auto& given, auto& out) { return parse_name_part(given, out.prefix); }},
     {"prefix", Input::prefix_flag,
      [](const auto& given, auto& out) { return parse_flag(given, out.is_prefix); }},
+    {"force", Input::force,
+     [](const auto& given, auto& out) { return parse_flag(given, out.force); }},
+    {"offset", Input::offset,
+     [](const auto& given, auto& out) { return parse_number(given, out.offset); }},
     {"delimiter", Input::delimiter, parse_delimiter},
     {"search", Input::search, parse_search},
     {"only", Input::selection, parse_only},
@@ -270,6 +274,8 @@ std::optional<std::string> parse_parameters(std::string_view query, std::uint32_
     if (!parse_query(query, all, error)) {
         return error;
     }
+    // The connection has read it: every route has it.
+    std::erase_if(all, [](const QueryParameter& given) { return given.name == "store"; });
     for (const auto& given : all) {
         if (auto refusal = parse_parameter(given, inputs, parameters)) {
             return refusal;

@@ -12,8 +12,8 @@
 
 #include "fsm/history.h"
 #include "server/base/percent.h"
-#include "server/node/queries.h"
 #include "server/service/stream_request.h"
+#include "server/store/queries.h"
 
 namespace cairn::server {
 
@@ -51,6 +51,8 @@ struct Input {
     static constexpr std::uint32_t at = 1U << 27;
     static constexpr std::uint32_t changes = 1U << 28;       // since, until and by
     static constexpr std::uint32_t after_cursor = 1U << 29;  // after=CURSOR
+    static constexpr std::uint32_t force = 1U << 30;
+    static constexpr std::uint32_t offset = 1U << 31;
 
     static constexpr std::uint32_t read = timeout | consistency | min_index;
     static constexpr std::uint32_t write = timeout | idempotency_key;
@@ -66,6 +68,8 @@ struct Parameters {
     std::optional<std::int64_t> ttl_ns;
     bool keep_expiry = false;
     bool details = false;
+    bool force = false;
+    std::uint64_t offset = 0;
     bool has_unknown = false;  // parsing failed at a parameter that the route doesn't have
     std::optional<std::string> name;
     std::string prefix;

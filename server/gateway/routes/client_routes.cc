@@ -19,7 +19,7 @@ nlohmann::ordered_json client_json(const ClientReport::Client& client, Period no
     const Activity& activity = account.activity;
     using nlohmann::ordered_json;
     return {{"token", client.token_name ? ordered_json(*client.token_name) : ordered_json()},
-            {"id", hexadecimal(account.user)},
+            {"id", hexadecimal(client.id)},
             {"addresses", activity.addresses()},
             {"connections", account.connections.load()},
             {"watches", account.watches.load()},
@@ -53,11 +53,18 @@ HttpResponse clients_response(const ClientReport& report, std::uint64_t node) {
     const auto none = nlohmann::ordered_json::array();
     nlohmann::ordered_json json = {
         {"node", node}, {"clients", none}, {"names", none}, {"tokens", none}};
+    const auto with_store = [&report](nlohmann::ordered_json row, fsm::StoreId store) {
+        if (const auto name = report.store_names.find(store); name != report.store_names.end()) {
+            row["store"] = name->second;
+        }
+        return row;
+    };
     for (const ClientReport::Client& client : report.clients) {
-        json["clients"].push_back(client_json(client, report.period));
+        json["clients"].push_back(
+            with_store(client_json(client, report.period), client.account->store));
     }
     for (const NameFigures& figures : report.names) {
-        json["names"].push_back(busy_name_json(figures));
+        json["names"].push_back(with_store(busy_name_json(figures), figures.store));
     }
     for (const auto& [id, time_s] : report.last_used_s) {
         json["tokens"].push_back(

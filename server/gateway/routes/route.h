@@ -45,6 +45,7 @@ std::span<const Route> transaction_routes();
 std::span<const Route> history_routes();
 std::span<const Route> stream_routes();
 std::span<const Route> cluster_routes();
+std::span<const Route> store_routes();
 std::span<const Route> client_routes();
 std::span<const Route> token_routes();
 std::span<const Route> dashboard_routes();

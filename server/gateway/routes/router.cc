@@ -161,7 +161,8 @@ std::span<const Route> all_routes() {
         std::vector<Route> routes;
         for (const std::span<const Route> some :
              {value_routes(), transaction_routes(), history_routes(), stream_routes(),
-              cluster_routes(), client_routes(), token_routes(), dashboard_routes()}) {
+              cluster_routes(), store_routes(), client_routes(), token_routes(),
+              dashboard_routes()}) {
             routes.insert(routes.end(), some.begin(), some.end());
         }
         // The gate accepts only OPTIONS *, which no function handles.

@@ -264,12 +264,14 @@ Awaitable<HttpResponse> post_session(ApiRequest& request) {
         co_return created.error();
     }
     const auto& [secret, token] = created->session;
-    HttpResponse response =
-        token_response(success_status(*created),
-                       {{"token", secret},
-                        {"expire", rfc3339_text(system_clock().utc_ns() + session_ttl_ns)},
-                        {"name", token.name},
-                        {"grants", grants_json(token)}});
+    Json json = {{"token", secret},
+                 {"expire", rfc3339_text(system_clock().utc_ns() + session_ttl_ns)},
+                 {"name", token.name},
+                 {"grants", grants_json(token)}};
+    if (!created->store.empty()) {
+        json["store"] = created->store;
+    }
+    HttpResponse response = token_response(success_status(*created), json);
     if (created->login) {
         set_cookie(request, created->login->secret, login_ttl_ns / ns_per_s, response);
     }

@@ -25,7 +25,7 @@ std::optional<CloseReason> SingleStream::end_reason() const {
         return std::nullopt;
     }
     if (!subscription_->caller().is_admitted()) {
-        return lost_access;
+        return subscription_->caller().has_wrong_store() ? lost_store : lost_access;
     }
     std::string text = subscription_->failure() == Failure::no_leader
                            ? "this node has no leader; reconnect to another"

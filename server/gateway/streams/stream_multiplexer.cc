@@ -272,7 +272,8 @@ std::optional<Outgoing> StreamMultiplexer::take() {
     // The service would refuse each command and end each subscription, but the client has to learn
     // that the whole connection is of no use.
     context_.caller.refresh(service_.view().tokens);
-    if (!context_.caller.is_admitted()) {
+    // If only its store is gone, each subscription says so first.
+    if (!context_.caller.is_admitted() && !context_.caller.has_wrong_store()) {
         detach();
     }
     while (answers_.empty() && !ready_.empty()) {
@@ -315,6 +316,9 @@ std::optional<Outgoing> StreamMultiplexer::take_from(std::uint64_t id, Channel& 
 }
 
 std::optional<CloseReason> StreamMultiplexer::end_reason() const {
+    if (context_.caller.has_wrong_store()) {
+        return channels_.empty() && answers_.empty() ? std::optional(lost_store) : std::nullopt;
+    }
     return context_.caller.is_admitted() ? std::nullopt : std::optional(lost_access);
 }
 

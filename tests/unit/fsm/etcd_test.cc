@@ -255,6 +255,11 @@ TEST_CASE("etcd: a snapshot counts the values that it keeps until it has written
     teams.fill(30, value);
     CHECK(teams.machine.free_bytes() == 0);
     CHECK(teams.machine.excess_bytes() == 20 * each_bytes);
+    teams.machine.limit_memory(60 * each_bytes);
+    CHECK(teams.machine.excess_bytes() == 70 * each_bytes);
+    teams.machine.limit_memory(200 * each_bytes);
+    CHECK(teams.machine.free_bytes() == 70 * each_bytes);
+    teams.machine.limit_memory(std::nullopt);
     std::string bytes;
     teams.machine.read_snapshot(SIZE_MAX, bytes);
     CHECK(teams.machine.free_bytes() == 80 * each_bytes);

@@ -1,6 +1,8 @@
 // The command that erases the past from the state: events, earlier versions and deleted names.
 #include <string>
+#include <vector>
 
+#include "cairn/server/v1/command.pb.h"
 #include "tests/support/past_list.h"
 #include "tests/unit/fsm/teams.h"
 
@@ -59,6 +61,44 @@ TEST_CASE("forget: what had ended by then is gone, also after a restart") {
     CHECK(forget(teams, teams.machine.applied_index()) == Status::ok);
     CHECK(teams.machine.history_bytes() == 0);
     CHECK(teams.machine.size() == 2);
+}
+
+TEST_CASE("forget: values that were overdue stay hidden, also if a snapshot lacks the entry") {
+    Teams teams;
+    std::string command;
+    for (int i = 0; i < 1000; ++i, command.clear()) {
+        encode_set(std::to_string(i), "", second_ns, false, command);
+        append_sender(light, command);
+        teams.apply(command);
+    }
+    teams.now_ns += second_ns;
+    teams.apply({});
+    const Index overdue = teams.machine.applied_index();
+    REQUIRE(teams.machine.has_overdue());
+    Index moment = overdue;
+    SUBCASE("its events are forgotten") {
+        REQUIRE(forget(teams, overdue) == Status::ok);
+    }
+    SUBCASE("memory has dropped them") {
+        teams.apply({});
+        teams.apply({});
+        teams.machine.limit_history({.events_max = 1});
+    }
+    SUBCASE("it had none") {
+        server::v1::Command compact;
+        compact.mutable_etcd()->set_compact(1);
+        command = compact.SerializeAsString();
+        append_sender(admin, command);
+        teams.apply(command);
+        moment = teams.machine.applied_index();
+        teams.apply({});
+    }
+    teams.reload();
+    // Without a page, the disk answers. It has the events as they were applied.
+    CHECK(list_at(teams.machine, {}, moment).value_or(Page()).items.empty());
+    std::vector<Event> events;
+    teams.machine.apply(teams.machine.applied_index() + 1, teams.now_ns, {}, events);
+    CHECK(events.at(0).overdue_index == overdue);
 }
 
 TEST_CASE("forget: it needs an administrator, version 13 and an earlier entry") {

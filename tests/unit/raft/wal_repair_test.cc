@@ -145,7 +145,7 @@ TEST_CASE("wal repair: a batch that waits for a damaged log is durable with the 
     log.all.entries.push_back(make_entry(10, 3, "next"));
     disk.submit({.group = 1, .sequence = 5, .entries = {log.all.entries.back()}});
     CHECK(persisted == 0);
-    disk.rewrite_log({.group = 1, .hard_state = log.all.hard_state, .entries = log.all.entries}, 1);
+    disk.rewrite_log({GroupLog{1, log.all.hard_state.value(), 1, log.all.entries}});
     while (disk.log_state() != LogState::intact) {
         std::this_thread::yield();
     }

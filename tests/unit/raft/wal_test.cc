@@ -64,6 +64,41 @@ std::vector<Entry> entries_of(Index first, std::size_t count, Term term, std::si
 
 }  // namespace
 
+TEST_CASE("wal: it names the idle group that keeps old segments, until that releases them") {
+    MemoryFileSystem files;
+    Logged log(files);
+    const HardState vote{.term = 2, .voted_for = 3};
+    log.append({{.group = 1, .hard_state = vote},
+                {.group = 7, .hard_state = vote, .entries = entries_of(1, 5, 1, 10)}});
+    log.append({{.group = 7, .entries = entries_of(3, 1, 2, 10)}});
+    Index next = 1;
+    const auto fill_segments = [&] {
+        for (int i = 0; i < 40; ++i) {
+            log.append({{.group = 1, .entries = entries_of(next++, 1, 1, 1000)}});
+        }
+        log.release(1, next);
+    };
+    fill_segments();
+    const OldEntries old = log.opened.wal->old_entries();
+    CHECK(old.last_index == std::map<GroupId, Index>{{7, 3}});
+
+    SUBCASE("after a snapshot, its vote and its next index stay") {
+        log.release(7, 4);
+        fill_segments();
+        log.reopen();
+        CHECK(log.opened.recovered.at(7).entries.empty());
+        CHECK(log.opened.recovered.at(7).next_index == 4);
+    }
+    SUBCASE("after its deletion, nothing stays") {
+        log.release(7, release_all);
+        log.model.groups.erase(7);
+        fill_segments();
+        log.reopen();
+        CHECK_FALSE(log.opened.recovered.contains(7));
+    }
+    CHECK(log.opened.wal->old_entries().log_bytes < old.log_bytes / 2);
+}
+
 TEST_CASE("wal: a fresh log is empty, what is appended is recovered, for all groups") {
     MemoryFileSystem files;
     Logged log(files);

@@ -112,11 +112,13 @@ TEST_CASE("access: what each route requires") {
         CAPTURE(route.methods);
         const std::string method(route.methods.substr(0, route.methods.find(',')));
         const std::string body =
-            method == "PUT"                        ? put_x
-            : method == "PATCH"                    ? R"({"ttl":"1s"})"
+            method == "PUT"                                          ? put_x
+            : route.path == "/v1/stores/{name}" && method == "PATCH" ? R"({"max_bytes":1})"
+            : method == "PATCH"                                      ? R"({"ttl":"1s"})"
             : route.path == "/v1/txn"              ? R"({"operations":[{"delete":{"name":"a"}}]})"
             : method != "POST"                     ? ""
             : route.path.starts_with("/v1/values") ? R"({"set":{"value":"eA=="}})"
+            : route.path == "/v1/stores"           ? R"({"name":"a"})"
             : route.path == "/v1/cluster/leader"   ? R"({"id":1})"
             : route.path == "/v1/cluster/forget"   ? R"({"before":1})"
             : route.path == "/v1/cluster/members"  ? R"({"id":9,"raft":"h:1"})"
@@ -126,6 +128,7 @@ TEST_CASE("access: what each route requires") {
             route.path == "/v1/values"                 ? "/v1/values?prefix=a"
             : route.path == "/v1/cluster/members/{id}" ? "/v1/cluster/members/9"
             : route.path == "/v1/cluster/history"      ? "/v1/cluster/history?after=1"
+            : route.path == "/v1/uploads/{id}"         ? "/v1/uploads/0123456789abcdef"
             : route.path == "/v1/tokens/{id}"          ? "/v1/tokens/0123456789abcdef"
                                                        : path_of(route);
         cluster.api.upgrade_websocket = (route.inputs & Input::websocket) != 0;

@@ -1,4 +1,4 @@
-#include "server/node/backup_service.h"
+#include "server/store/backup_service.h"
 
 #include <algorithm>
 #include <optional>

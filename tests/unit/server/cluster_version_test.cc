@@ -11,7 +11,7 @@ using namespace cairn::server;
 using namespace cairn::server::test;
 
 TEST_CASE("replica: the leader raises the cluster version once every member supports it") {
-    ReplicaOptions options = Rig::options({});
+    NodeOptions options = Rig::options({});
     options.supported_version = 2;
     raft::Configuration configuration = raft::configuration_of({1});
     configuration.learners = {2};
@@ -35,7 +35,7 @@ TEST_CASE("replica: the leader raises the cluster version once every member supp
 }
 
 TEST_CASE("replica: a new cluster doesn't wait for founders that have not started yet") {
-    ReplicaOptions options = Rig::options({});
+    NodeOptions options = Rig::options({});
     options.supported_version = 3;
     raft::Configuration configuration = raft::configuration_of({1});
     configuration.learners = {2, 3};
@@ -49,7 +49,7 @@ TEST_CASE("replica: a new cluster doesn't wait for founders that have not starte
 }
 
 TEST_CASE("replica: a program that is too old stops at the entry that it can't apply") {
-    ReplicaOptions options = Rig::options({});
+    NodeOptions options = Rig::options({});
     options.supported_version = 1;
     std::string stopped;
     options.on_unsupported = [&stopped](const std::string& why) { stopped = why; };

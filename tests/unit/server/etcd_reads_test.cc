@@ -1,4 +1,4 @@
-#include "server/node/etcd_reads.h"
+#include "server/store/etcd_reads.h"
 
 #include <cstdint>
 #include <memory>
@@ -99,6 +99,36 @@ TEST_CASE("etcd reads: long ranges keep their revision, and those that wait get 
         CHECK(reading.revision == (i < 4 ? revision : bench.machine.revision()));
         CHECK(reading.ranges.at(0).items.size() == long_range_keys - (i < 4 ? 0 : 100));
     }
+}
+
+TEST_CASE("etcd reads: the stores of a node share the room for long and for large ranges") {
+    constexpr int keys = 25'000;
+    EtcdReadsBench bench;
+    bench.fill(keys);
+    NodePermits permits;
+    std::size_t bytes_max = SIZE_MAX;
+    SUBCASE("long") {
+        permits.ranges = Semaphore(1);
+    }
+    SUBCASE("large") {
+        bytes_max = sizeof(fsm::RangeItem) * keys * 4;
+    }
+    EtcdReads first(bench.machine, bytes_max, nullptr, permits);
+    EtcdReads second(bench.machine, bytes_max, nullptr, permits);
+    for (EtcdReads* const reads : {&first, &second}) {
+        const auto asked = make_asked(reading_of(range_op("k/", "k0")), 1000);
+        asked->accept(bench.port, 0);
+        reads->serve(asked);
+        reads->turn(0);
+    }
+    while (second.turn(0)) {
+    }
+    CHECK(bench.port.done.empty());
+    first.stop();
+    while (second.turn(0)) {
+    }
+    REQUIRE(bench.port.done.size() == 2);
+    CHECK(bench.port.done.back()->failure == Failure::none);
 }
 
 TEST_CASE("etcd reads: large ranges are read one after the other, and others pass them") {

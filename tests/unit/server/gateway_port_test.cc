@@ -30,17 +30,17 @@ class NoRunner final : public SnapshotRunner {
 // A replica on a context: local reads are answered by the turn that they ask for.
 struct Rig {
     explicit Rig(net::io_context& context)
-        : replica(raft::Core(core_options(), {{}, raft::configuration_of({1, 2, 3}), {}, {}}), {},
-                  storage, transport, runner, {}, view, clock, [this, &context] {
-                      if (!turn_wanted) {
-                          turn_wanted = true;
-                          net::post(context, [this] {
-                              turn_wanted = false;
-                              ++turns;
-                              replica.turn();
-                          });
-                      }
-                  }) {}
+        : host(raft::Core(core_options(), {{}, raft::configuration_of({1, 2, 3}), {}, {}}), {}, {},
+               {storage, transport, runner, view, clock, [this, &context] {
+                    if (!turn_wanted) {
+                        turn_wanted = true;
+                        net::post(context, [this] {
+                            turn_wanted = false;
+                            ++turns;
+                            host.turn();
+                        });
+                    }
+                }}) {}
 
     FakeClock clock;
     FakeStorage storage;
@@ -49,7 +49,8 @@ struct Rig {
     NodeView view;
     bool turn_wanted = false;
     int turns = 0;
-    Replica replica;
+    NodeHost host;
+    Replica& replica = host.default_store();
 };
 
 struct Listener final : EventListener {
@@ -69,8 +70,8 @@ TEST_CASE("gateway port: a burst takes one wake-up there and one back, and keeps
     net::io_context gateway(1);
     net::io_context raft(1);
     Rig rig(raft);
-    GatewayPort port(gateway, raft, rig.replica, rig.view);
-    rig.replica.add_channel(port);
+    GatewayPort port(gateway, raft, rig.host, rig.view);
+    rig.host.add_channel(port);
     std::vector<int> answered;
     for (int i = 0; i < 100; ++i) {
         if (i == 50) {
@@ -100,8 +101,8 @@ TEST_CASE("gateway port: what an answer asks in turn is answered too, on one thr
         net::io_context other(1);
         net::io_context& gateway = same_thread ? raft : other;
         Rig rig(raft);
-        GatewayPort port(gateway, raft, rig.replica, rig.view);
-        rig.replica.add_channel(port);
+        GatewayPort port(gateway, raft, rig.host, rig.view);
+        rig.host.add_channel(port);
         int answered = 0;
         std::function<void()> again = [&] {
             if (++answered < 10) {
@@ -123,13 +124,13 @@ TEST_CASE("gateway port: batches reach the listener in place among the answers; 
     net::io_context gateway(1);
     net::io_context raft(1);
     Rig rig(raft);
-    GatewayPort port(gateway, raft, rig.replica, rig.view);
+    GatewayPort port(gateway, raft, rig.host, rig.view);
     const auto batch = std::make_shared<const EventBatch>();
     port.published(batch);
     port.flush();
     CHECK(gateway.poll() == 1);  // nobody listens yet
     Listener listener;
-    port.set_listener(&listener);
+    port.set_listener(fsm::default_store_id, &listener);
     std::size_t heard_before = 99;
     port.finished(local_read([&] { heard_before = listener.batches.size(); }));
     port.published(batch);
@@ -146,10 +147,10 @@ TEST_CASE("gateway port: batches reach the listener in place among the answers; 
 TEST_CASE("gateway port: requests don't wait behind many large events, but streams do") {
     net::io_context context(1);
     Rig rig(context);
-    GatewayPort port(context, context, rig.replica, rig.view);
-    rig.replica.add_channel(port);
+    GatewayPort port(context, context, rig.host, rig.view);
+    rig.host.add_channel(port);
     Listener listener;
-    port.set_listener(&listener);
+    port.set_listener(fsm::default_store_id, &listener);
     const auto batch = std::make_shared<EventBatch>();
     batch->events.assign(100, {.at_index = 1, .value = {fsm::Bytes(std::string(1 << 20, 'x'))}});
     port.published(batch);
@@ -170,7 +171,7 @@ TEST_CASE("gateway port: large results take several turns, and small ones overta
     net::io_context gateway(1);
     net::io_context raft(1);
     Rig rig(raft);
-    GatewayPort port(gateway, raft, rig.replica, rig.view);
+    GatewayPort port(gateway, raft, rig.host, rig.view);
     int large = 0;
     for (int i = 0; i < 100; ++i) {
         const auto read = local_read([&large] { ++large; });
@@ -193,8 +194,8 @@ TEST_CASE("gateway port: two threads, many bursts: every question is answered on
     net::io_context gateway(1);
     net::io_context raft(1);
     Rig rig(raft);
-    GatewayPort port(gateway, raft, rig.replica, rig.view);
-    rig.replica.add_channel(port);
+    GatewayPort port(gateway, raft, rig.host, rig.view);
+    rig.host.add_channel(port);
     std::vector<int> answered;  // gateway thread
     auto raft_work = net::make_work_guard(raft);
     auto gateway_work = net::make_work_guard(gateway);
@@ -228,9 +229,9 @@ TEST_CASE("gateway port: two threads, many bursts: every question is answered on
 // A gateway thread that follows all events of a node and doesn't run unless it is told to.
 struct BusyGateway {
     explicit BusyGateway(const fsm::HistoryOptions& history = {})
-        : rig({1}, history), port(gateway, raft, rig.replica, rig.view) {
-        rig.replica.add_channel(port);
-        port.set_listener(&listener);
+        : rig({1}, history), port(gateway, raft, rig.host, rig.view) {
+        rig.host.add_channel(port);
+        port.set_listener(fsm::default_store_id, &listener);
         auto open = std::make_shared<StreamOpen>();
         open->after_index = rig.replica.state_machine().applied_index();
         port.submit(open);
@@ -327,7 +328,7 @@ TEST_CASE("gateway port: after an installed snapshot the next events come from t
     busy.write("last");
     busy.catch_up();
     busy.late_events = 0;
-    busy.port.installed(busy.indexes.front());
+    busy.port.installed(fsm::default_store_id, busy.indexes.front());
     busy.rig.pass(10 * ms);
     CHECK(busy.catch_up() == std::vector(busy.indexes.begin() + 1, busy.indexes.end()));
     CHECK(busy.late_events == 2);
@@ -366,7 +367,7 @@ TEST_CASE("gateway port: between large events a gateway can do other work") {
     constexpr std::size_t count = 4;
     for (std::size_t i = 0; i < count; ++i) {
         const std::string value(std::size_t{1} << 20, 'x');
-        busy.rig.replica.submit(make_write(set_command("a", value)), busy.rig.port);
+        busy.rig.host.submit(make_write(set_command("a", value)), busy.rig.port);
     }
     busy.rig.settle();
     const auto& batches = busy.listener.batches;

@@ -1,4 +1,4 @@
-#include "server/node/gathering.h"
+#include "server/store/gathering.h"
 
 #include <doctest/doctest.h>
 

@@ -1,7 +1,7 @@
 // To whom a leader hands leadership.
 #include <doctest/doctest.h>
 
-#include "server/node/replica.h"
+#include "server/node/node_host.h"
 #include "tests/unit/server/replica_group.h"
 #include "tests/unit/server/replica_testing.h"
 

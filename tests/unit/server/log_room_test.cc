@@ -1,5 +1,5 @@
 // The log in memory stays within its limit, and members still catch up.
-#include "server/node/log_room.h"
+#include "server/store/log_room.h"
 
 #include <algorithm>
 #include <string>
@@ -21,8 +21,8 @@ using namespace cairn::server::test;
 constexpr std::size_t bytes_max = 100'000;
 constexpr std::size_t value_bytes = 2'000;
 
-ReplicaOptions small_log() {
-    ReplicaOptions options;
+NodeOptions small_log() {
+    NodeOptions options;
     options.snapshots.log_memory_bytes_max = bytes_max;
     options.snapshots.log_bytes_max = bytes_max;
     options.writes.large_bytes_min = value_bytes;
@@ -39,7 +39,7 @@ struct Loaded : Group {
         }
         clock.pass(10 * ms);
         for (const auto& one : members) {
-            one->replica.tick();
+            one->host.tick();
             if (std::ranges::count(slow, one.get()) == 0) {
                 one->runner.run_all(*one->store);
             }
@@ -60,6 +60,18 @@ struct Loaded : Group {
 
     std::vector<const Member*> slow;
 };
+
+TEST_CASE("log room: in a full node, only the stores with long logs ignore entries") {
+    Loaded group;
+    group.run(5);
+    LogRoom room(group.follower().core(), group.follower().transport, bytes_max);
+    room.start_turn(0, 0, bytes_max / 2, 64);
+    CHECK_FALSE(room.is_full());
+    room.start_turn(0, 0, bytes_max, 64);
+    CHECK(room.is_full());
+    room.start_turn(0, 0, bytes_max, 2);
+    CHECK_FALSE(room.is_full());
+}
 
 TEST_CASE("log room: a slow snapshot on any member slows the heavy writer, not a light one") {
     Loaded group;
@@ -162,7 +174,7 @@ TEST_CASE("log room: a member that loads a snapshot takes entries, and shows nob
 
 TEST_CASE("log room: the values that a snapshot keeps beyond the limit for the data count") {
     constexpr int batches = 20;
-    ReplicaOptions options = small_log();
+    NodeOptions options = small_log();
     options.limits = {.data_bytes_max = batches * 100 * 210};
     options.snapshots.slice_bytes = options.snapshots.unwritten_bytes_max = 4096;
     options.applied_per_turn_max = 1;
@@ -223,9 +235,9 @@ struct Follower {
         const std::string command = set_command("a", std::string(value_bytes, 'x'));
         message.entries = {{log.last_index() + 1, 1, 0, raft::EntryKind::command,
                             raft::Payload::copy_of(command)}};
-        member.replica.on_message(std::move(message));
+        member.host.on_message(std::move(message));
         member.write_down();
-        member.replica.turn();
+        member.host.turn();
     }
     FakeClock clock;
     Member member{1, founders(3), {}, clock, small_log()};
@@ -242,7 +254,7 @@ TEST_CASE("log room: a follower with a full log ignores entries until it has a s
     const raft::Index last = log.last_index();
     for (int i = 0; i < 10; ++i) {
         follower.member.runner.run_all(*follower.member.store);
-        follower.member.replica.turn();
+        follower.member.host.turn();
     }
     follower.append(last);
     CHECK(log.last_index() == last + 1);
@@ -306,14 +318,15 @@ TEST_CASE("log room: a log from a larger machine is freed as it is applied, but 
     FakeTransport transport;
     HeldRunner runner;
     NodeView view;
-    ReplicaOptions options = small_log();
+    NodeOptions options = small_log();
     options.cluster_id = group_cluster_id;
     options.applied_per_turn_max = 20;
-    Replica replica(raft::Core(core_options(), std::move(start)), {}, storage, transport, runner,
-                    options, view, clock, [] {});
+    NodeHost host(raft::Core(core_options(), std::move(start)), {}, options,
+                  {storage, transport, runner, view, clock, [] {}});
+    const Replica& replica = host.default_store();
     const raft::Log& log = replica.node().core().log();
     for (int turn = 0; turn < 100 && replica.state_machine().size() < 500; ++turn) {
-        replica.turn();
+        host.turn();
         CHECK(log_memory_bytes(log, 0, replica.state_machine().applied_index()) <= bytes_max / 4);
     }
     REQUIRE(replica.state_machine().size() == 500);
@@ -322,7 +335,7 @@ TEST_CASE("log room: a log from a larger machine is freed as it is applied, but 
     const auto store = raft::test::open_snapshots(files);
     for (int turn = 0; turn < 100; ++turn) {
         runner.run_all(*store);
-        replica.turn();
+        host.turn();
     }
     CHECK(replica.snapshots().statistics().taken == 1);
     CHECK(replica.snapshots().last_index() == 500);

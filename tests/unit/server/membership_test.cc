@@ -238,13 +238,13 @@ TEST_CASE("membership: what the cluster changes by itself is waited for") {
     for (int i = 0; i < 5000 && !lead.configuration().is_joint(); ++i) {
         group.clock.pass(10 * ms);
         for (const auto& one : group.members) {
-            one->replica.tick();
+            one->host.tick();
         }
         group.settle(1);
     }
     REQUIRE(lead.configuration().is_joint());
     const AskedChange asked = ask_to_remove(lead, 2);
-    lead.replica.turn();
+    lead.host.turn();
     CHECK_FALSE(Group::is_done(lead, asked));
     CHECK(lead.configuration().is_voter(4));
     CHECK(outcome(group, lead, asked) == ChangeOutcome::done);
@@ -317,13 +317,13 @@ TEST_CASE("membership: the deadline: nobody leads, nothing was tried; or it was,
     REQUIRE(group.leader() == &lead);
 
     const AskedChange on_its_way = ask_to_add(other, 4, {}, 300);
-    other.replica.turn();
+    other.host.turn();
     REQUIRE_FALSE(other.notes_sent.empty());
     other.notes_sent.clear();
     for (int i = 0; i < 31; ++i) {
         group.clock.pass(10 * ms);
-        other.replica.tick();
-        other.replica.turn();
+        other.host.tick();
+        other.host.turn();
     }
     REQUIRE(Group::is_done(other, on_its_way));
     CHECK(on_its_way->failure == Failure::unknown);
@@ -334,9 +334,9 @@ TEST_CASE("membership: who is asked to stop says so; what is under way may come 
     Member& lead = *group.leader();
     Member& other = group.follower();
     const AskedChange appended = ask_to_add(lead, 4);
-    lead.replica.turn();
+    lead.host.turn();
     const AskedChange fresh = ask_to_add(lead, 5);
-    lead.replica.stop();
+    lead.host.stop();
     CHECK(appended->failure == Failure::interrupted);
     CHECK(fresh->failure == Failure::draining);
     CHECK(lead.port.done.size() == 2);
@@ -345,8 +345,8 @@ TEST_CASE("membership: who is asked to stop says so; what is under way may come 
 
     other.transport.takes_notes = false;
     const AskedChange kept = ask_to_add(other, 5);
-    other.replica.turn();
-    other.replica.stop();
+    other.host.turn();
+    other.host.stop();
     CHECK(kept->failure == Failure::draining);  // it never left
 }
 
@@ -361,7 +361,7 @@ TEST_CASE("membership: who is told to the transport while a voter goes") {
         if (i % 20 == 0) {  // a quorum must be heard from anew: heartbeats
             group.clock.pass(10 * ms);
             for (const auto& one : group.members) {
-                one->replica.tick();
+                one->host.tick();
             }
         }
         group.settle(1);

@@ -72,7 +72,8 @@ struct Rig {
             entry.payload = raft::Payload::copy_of("payload-" + std::to_string(i) + "-" +
                                                    std::string(200, 'x'));
             const std::vector<raft::Entry> entries{entry};
-            const raft::WalAppend part{value_group, raft::HardState{3, 1}, std::nullopt, entries};
+            const raft::WalAppend part{fsm::default_store_id, raft::HardState{3, 1}, std::nullopt,
+                                       entries};
             REQUIRE(taken.wal->append({&part, 1}).has_value());
         }
         close();
@@ -82,7 +83,7 @@ struct Rig {
         StoredData taken = node->take_data();
         raft::SnapshotMeta meta = raft::test::snapshot_meta(index);
         meta.cluster_id = node->identity().cluster_id;
-        meta.group = value_group;
+        meta.group = fsm::default_store_id;
         REQUIRE(raft::test::write_snapshot(*taken.snapshots, meta, bytes).has_value());
         close();
     }
@@ -391,7 +392,8 @@ TEST_CASE("node data: the log takes values that are larger than this node allows
     rig.must_open();
     raft::Entry entry{.index = 1, .term = 1, .stamp_ns = 1, .kind = raft::EntryKind::command};
     entry.payload = raft::Payload::taken_from(std::string(fsm::value_bytes_max + 1000, 'x'));
-    const raft::WalAppend part{value_group, raft::HardState{1, 1}, std::nullopt, {&entry, 1}};
+    const raft::WalAppend part{
+        fsm::default_store_id, raft::HardState{1, 1}, std::nullopt, {&entry, 1}};
     {
         StoredData taken = rig.node->take_data();
         REQUIRE(taken.wal->append({&part, 1}).has_value());

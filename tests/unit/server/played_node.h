@@ -13,8 +13,8 @@
 
 #include "server/base/clock.h"
 #include "server/gateway/formats/stream_message.h"
-#include "server/node/backend.h"
 #include "server/service/caller.h"
+#include "server/store/backend.h"
 
 namespace cairn::server {
 
@@ -84,7 +84,9 @@ class PlayedNode : public Backend {
             }
         }
     }
-    void set_listener(EventListener* new_listener) override { listener = new_listener; }
+    void set_listener(fsm::StoreId /*store*/, EventListener* new_listener) override {
+        listener = new_listener;
+    }
     const NodeView& view() const override { return node_view; }
 
     // Answers a get with these bytes.

@@ -1,4 +1,4 @@
-#include "server/node/read_service.h"
+#include "server/store/read_service.h"
 
 #include <algorithm>
 #include <memory>
@@ -7,8 +7,8 @@
 
 #include <doctest/doctest.h>
 
-#include "server/node/new_cluster.h"
-#include "server/node/stream_part.h"
+#include "server/store/new_cluster.h"
+#include "server/store/stream_part.h"
 #include "tests/unit/server/replica_rig.h"
 
 namespace {
@@ -142,8 +142,8 @@ TEST_CASE("replica: what is as before at the end of a turn is not new to a long 
     const auto absent = rig.poll("a", 0, 60'000);
     std::string remove;
     fsm::encode_delete("a", 0, remove);
-    rig.replica.submit(make_write(set_command("a", "1")), rig.port);
-    rig.replica.submit(make_write(remove), rig.port);
+    rig.host.submit(make_write(set_command("a", "1")), rig.port);
+    rig.host.submit(make_write(remove), rig.port);
     rig.settle();
     REQUIRE(rig.port.done.size() == 2);
     CHECK_FALSE(rig.is_done(absent));
@@ -154,7 +154,7 @@ TEST_CASE("replica: what is as before at the end of a turn is not new to a long 
 TEST_CASE("replica: long polls can be ended, and are bounded") {
     Rig rig;
     const auto end = [&](const AskedPointer<Get>& which, Failure failure) {
-        rig.replica.submit(EndWait{which, failure}, rig.port);
+        rig.host.submit(EndWait{which, failure}, rig.port);
         rig.settle();
     };
     const auto first = rig.poll("a", 0, 60'000);
@@ -179,7 +179,7 @@ TEST_CASE("replica: long polls can be ended, and are bounded") {
     }
     CHECK(rig.port.done.empty());
     CHECK(rig.poll("a", 0, 1000)->failure == Failure::overloaded);
-    rig.replica.stop();
+    rig.host.stop();
     CHECK(rig.port.done.size() == 10'001);
     CHECK(std::count_if(rig.port.done.begin(), rig.port.done.end(), [](const auto& get) {
               return get->failure == Failure::draining;
@@ -201,7 +201,7 @@ TEST_CASE("replica: a node that gets no answer from a leader says that it isn't 
     // One that is heard, and doesn't answer.
     raft::AppendEntries heartbeat;
     heartbeat.header = {rig.replica.node().core().options().group, 2, 1, 1};
-    rig.replica.on_message(heartbeat);
+    rig.host.on_message(heartbeat);
     rig.settle();
     CHECK(ask()->answer.not_ready_reason == "The leader didn't respond in time.");
 }
@@ -210,7 +210,7 @@ TEST_CASE("replica: reads that waited for earlier rounds begin theirs without an
     Rig rig({1, 2, 3});
     raft::AppendEntries append;
     append.header = {5, 2, 1, 1};
-    rig.replica.on_message(append);
+    rig.host.on_message(append);
     for (int i = 0; i < 3; ++i) {
         rig.submit(Get{});
         rig.settle();
@@ -226,9 +226,9 @@ TEST_CASE("replica: reads that waited for earlier rounds begin theirs without an
     note_requests();
     REQUIRE(asked.size() == 2);
     for (const raft::ReadId id : asked) {
-        rig.replica.on_message(raft::ReadIndexReply{{5, 2, 1, 1}, id, false, 0});
+        rig.host.on_message(raft::ReadIndexReply{{5, 2, 1, 1}, id, false, 0});
     }
-    rig.replica.on_delivered();
+    rig.host.on_delivered();
     rig.settle();
     note_requests();
     CHECK(asked.size() == 3);
@@ -240,18 +240,17 @@ TEST_CASE("replica: a read that the leader refuses is retried with pauses, not i
         std::size_t requests = 0;
         for (const raft::Message& message : std::exchange(rig.transport.messages, {})) {
             if (const auto* request = std::get_if<raft::ReadIndexRequest>(&message)) {
-                rig.replica.on_message(
-                    raft::ReadIndexReply{{5, 2, 1, 1}, request->read_id, true, 0});
+                rig.host.on_message(raft::ReadIndexReply{{5, 2, 1, 1}, request->read_id, true, 0});
                 ++requests;
             }
         }
-        rig.replica.on_delivered();
+        rig.host.on_delivered();
         return requests;
     };
     raft::AppendEntries append;
     append.header = {5, 2, 1, 1};
-    rig.replica.on_message(append);
-    rig.replica.on_delivered();
+    rig.host.on_message(append);
+    rig.host.on_delivered();
     rig.settle();
     const auto read = rig.submit(Get{.name = "a"});
     rig.settle();
@@ -312,7 +311,7 @@ TEST_CASE("replica: a stream catches up in parts: first with changes, then with 
         part->after_index = after_index;
         part->listed = listed;
         part->items_max = 2;
-        rig.replica.submit(part, rig.port);
+        rig.host.submit(part, rig.port);
         rig.settle();
         return part;
     };
@@ -335,7 +334,7 @@ TEST_CASE("replica: a stream catches up in parts: first with changes, then with 
 TEST_CASE("replica: openings that list many values take turns; one that tells none lists none") {
     Rig rig;
     for (int i = 0; i < 15'000; ++i) {
-        rig.replica.submit(make_write(set_command("a/" + std::to_string(i), "1")), rig.port);
+        rig.host.submit(make_write(set_command("a/" + std::to_string(i), "1")), rig.port);
         if (i % 5000 == 0) {  // one user doesn't get the whole queue
             rig.settle();
         }
@@ -349,7 +348,7 @@ TEST_CASE("replica: openings that list many values take turns; one that tells no
         if (wants_present) {
             stream->listed = "";
         }
-        rig.replica.submit(stream, rig.port);
+        rig.host.submit(stream, rig.port);
         opens.push_back(std::move(stream));
     };
     for (int i = 0; i < 5; ++i) {
@@ -358,7 +357,7 @@ TEST_CASE("replica: openings that list many values take turns; one that tells no
     rig.turn_wanted = false;
     std::size_t answered = 0;
     while (answered < 5) {
-        rig.replica.turn();
+        rig.host.turn();
         CHECK(rig.port.opens.size() - answered <= 2);
         answered = rig.port.opens.size();
         REQUIRE((answered == 5 || std::exchange(rig.turn_wanted, false)));
@@ -370,7 +369,7 @@ TEST_CASE("replica: openings that list many values take turns; one that tells no
     for (int i = 0; i < 5; ++i) {
         open(false);
     }
-    rig.replica.turn();
+    rig.host.turn();
     CHECK(rig.port.opens.size() == 10);
     CHECK(opens.back()->failure == Failure::none);
     CHECK(opens.back()->present.items.empty());
@@ -379,7 +378,7 @@ TEST_CASE("replica: openings that list many values take turns; one that tells no
         open(true);
         opens.back()->is_cancelled = true;
     }
-    rig.replica.turn();
+    rig.host.turn();
     CHECK(rig.port.opens.size() == 15);
     CHECK(opens.back()->present.items.empty());
 }
@@ -440,7 +439,7 @@ TEST_CASE("replica: a lease read says what it was") {
         CHECK(read->served.consistency ==
               (one == &leased ? Consistency::lease : Consistency::linearizable));
     }
-    leased.replica.stop();
+    leased.host.stop();
     const auto late = leased.submit(Get{.read = {Consistency::lease}});
     CHECK(late->failure == Failure::draining);
     CHECK(late->served.consistency == Consistency::lease);
@@ -451,8 +450,8 @@ TEST_CASE("replica: a leader that stood still has no lease in its first turn") {
     options.vote_promise_ns = 80 * ms;
     Rig rig({1, 2, 3}, {}, options);
     const auto answer = [&](raft::Message message) {
-        rig.replica.on_message(std::move(message));
-        rig.replica.on_delivered();
+        rig.host.on_message(std::move(message));
+        rig.host.on_delivered();
         rig.settle();
     };
     const raft::Core& core = rig.replica.node().core();

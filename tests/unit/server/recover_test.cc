@@ -6,9 +6,11 @@
 
 #include <doctest/doctest.h>
 
+#include "cairn/server/v1/command.pb.h"
 #include "raft/disk/recovered_log.h"
-#include "server/node/new_cluster.h"
-#include "server/node/snapshot_service.h"
+#include "server/base/printable.h"
+#include "server/store/new_cluster.h"
+#include "server/store/snapshot_service.h"
 #include "server/tools/verify.h"
 #include "tests/support/sample_data.h"
 
@@ -200,6 +202,92 @@ TEST_CASE(
     CHECK(old_whole > 0);
     CHECK(unfinished > 0);
     CHECK(all_done > 0);
+}
+
+// Store 11 has a snapshot and an entry, 13 has only its directory, and 15 isn't published.
+SampleData sample_with_stores() {
+    SampleData data = sample_data();
+    std::vector<fsm::Event> events;
+    std::string version;
+    fsm::encode_version(fsm::stores_version, {}, fsm::StateMachine(), version);
+    raft::test::Part part{.group = 1};
+    part.entries = {raft::test::make_entry(10, 4, version)};
+    for (const char* const name : {"kept", "lost", "unfinished"}) {
+        const raft::Index id = part.entries.back().index + 1;
+        v1::Command command;
+        command.mutable_store()->mutable_create()->set_name(name);
+        command.mutable_store()->mutable_create()->set_founder(2);
+        part.entries.push_back(raft::test::make_entry(id, 4, command.SerializeAsString()));
+        command.mutable_store()->set_publish(id);
+        part.entries.push_back(raft::test::make_entry(id + 1, 4, command.SerializeAsString()));
+    }
+    part.entries.pop_back();
+    data.append(part);
+
+    fsm::StateMachine state;
+    state.apply(1, 0, version, events);
+    state.set_tokens(fsm::TokenTable().for_store(1, 0, 0));
+    REQUIRE(write_first_snapshot(*data.files, sample_directory + "/stores/11/snapshot",
+                                 {.cluster_id = 77,
+                                  .last = {1, 1, 0},
+                                  .configuration = raft::configuration_of({2}),
+                                  .store = 11},
+                                 state) == "");
+    data.append(
+        {.group = 11,
+         .hard_state = raft::HardState{2, 2},
+         .entries = {raft::test::make_entry(2, 2, raft::test::set_command("name", "value"))}});
+    REQUIRE(data.files->create_directories(sample_directory + "/stores/13/snapshot").has_value());
+    data.wal.reset();
+    return data;
+}
+
+void check_recovered_stores(MemoryFileSystem& files) {
+    std::string refusal;
+    const auto result = verify_data_directory(files, sample_directory, refusal);
+    REQUIRE(result.has_value());
+    REQUIRE_MESSAGE(result->is_sound(), result->report["damage"].dump());
+    CHECK(result->report["cluster_id"] == hexadecimal(900));
+    CHECK(result->state.catalog()->stores().size() == 1);
+    CHECK(result->state.catalog()->was_name_used("lost"));
+    REQUIRE(result->stores.size() == 1);
+    const VerifiedStore& store = result->stores.at(11);
+    CHECK(store.state.get("name") != std::nullopt);
+    CHECK(store.hard_state == raft::HardState{3, 0});
+    CHECK(store.configuration.inherited_index == 2);
+    CHECK(store.configuration.details == std::vector<raft::Member>{{2, "", 901, false}});
+    CHECK(*files.list(aside + "/stores") == std::vector<std::string>{"11", "13"});
+}
+
+TEST_CASE("recover: the stores with data are kept, whenever the power is lost") {
+    const SampleData data = sample_with_stores();
+    const auto trial = data.files->clone();
+    const std::uint64_t first = trial->operations() + 1;
+    const RecoverResult whole = recover(*trial);
+    REQUIRE_MESSAGE(whole.outcome == RecoverOutcome::done, whole.reason << whole.text);
+    for (const char* const line :
+         {"Store kept has 1 value", "Lost: store lost", "of store unfinished"}) {
+        CHECK_MESSAGE(whole.text.find(line) != std::string::npos, whole.text);
+    }
+    const std::uint64_t last = trial->operations();
+    check_recovered_stores(*trial);
+    for (const auto kind : {MemoryFileSystem::Crash::drop, MemoryFileSystem::Crash::keep}) {
+        for (std::uint64_t operation = first; operation <= last; ++operation) {
+            CAPTURE(operation);
+            const auto files = data.files->clone();
+            files->power_off_at(operation);
+            recover(*files);
+            files->crash(kind, operation);
+            const bool is_new = identity_of(*files).cluster_id == 900;
+            if (is_new && start(*files).empty()) {
+                check_recovered_stores(*files);
+                continue;
+            }
+            const RecoverResult next = recover(*files);
+            REQUIRE_MESSAGE(next.reason.empty(), next.reason);
+            check_recovered_stores(*files);
+        }
+    }
 }
 
 TEST_CASE("recover: what an attempt left doesn't outlive writes that came after it") {

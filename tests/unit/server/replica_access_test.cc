@@ -100,7 +100,7 @@ TEST_CASE("replica: after a restart, tokens count once the log is applied") {
 }
 
 TEST_CASE("replica: an exposed node serves nobody before there is a token") {
-    ReplicaOptions options = Rig::options({});
+    NodeOptions options = Rig::options({});
     options.needs_tokens = true;
     Rig rig(raft::configuration_of({1}), options);
     rig.pass(2000 * ms);
@@ -110,7 +110,7 @@ TEST_CASE("replica: an exposed node serves nobody before there is a token") {
 }
 
 TEST_CASE("replica: the operator's token is created on any node, and stays revoked") {
-    ReplicaOptions options = Rig::options({});
+    NodeOptions options = Rig::options({});
     options.operator_token = administrator('o');
     Group group(3, false, options);
     const auto all_know = [&group, &options] {
@@ -133,7 +133,7 @@ TEST_CASE("replica: the operator's token is created on any node, and stays revok
 }
 
 TEST_CASE("replica: during an upgrade, a revocation of the operator's token is refused or lasts") {
-    ReplicaOptions options = Rig::options({});
+    NodeOptions options = Rig::options({});
     const fsm::Token file = administrator('o');
     const fsm::Token other = administrator('x');
     options.operator_token = file;
@@ -161,15 +161,15 @@ TEST_CASE("replica: during an upgrade, a revocation of the operator's token is r
 }
 
 TEST_CASE("replica: a follower forwards the operator's token, one at a time") {
-    ReplicaOptions options = Rig::options({});
+    NodeOptions options = Rig::options({});
     options.operator_token = administrator('o');
     Rig rig(raft::configuration_of({1, 2, 3}), options, core_options(),
             {entry(1, version_command())});
     const auto hear_leader = [&rig] {
         raft::AppendEntries append{.header = {5, 2, 1, 1}};
         append.prev_log_index = append.prev_log_term = append.leader_commit = 1;
-        rig.replica.on_message(append);
-        rig.replica.on_delivered();
+        rig.host.on_message(append);
+        rig.host.on_delivered();
         rig.pass(50 * ms);
     };
     const auto requests = [&rig] {

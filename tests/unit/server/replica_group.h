@@ -14,7 +14,7 @@
 #include <doctest/doctest.h>
 
 #include "raft/peers/handshake.h"
-#include "server/node/replica.h"
+#include "server/node/node_host.h"
 #include "tests/support/snapshot_testing.h"
 #include "tests/unit/server/replica_testing.h"
 
@@ -46,13 +46,13 @@ struct Disk {
 // A node of a group, its disk held or not.
 struct Member {
     Member(raft::NodeId id, raft::Configuration configuration, const Disk& its_disk,
-           FakeClock& clock, const ReplicaOptions& options)
+           FakeClock& clock, const NodeOptions& options)
         : disk(its_disk),
           store(raft::test::open_snapshots(files)),
-          replica(raft::Core(options_of(id, disk), {{}, std::move(configuration), {}, {}}), {},
-                  storage, transport, runner, replica_options(options), view, clock,
-                  [this] { turn_wanted = true; }) {
-        replica.add_channel(port);
+          host(raft::Core(options_of(id, disk), {{}, std::move(configuration), {}, {}}), {},
+               replica_options(options),
+               {storage, transport, runner, view, clock, [this] { turn_wanted = true; }}) {
+        host.add_channel(port);
     }
     static raft::CoreOptions options_of(raft::NodeId id, const Disk& disk) {
         raft::CoreOptions options = core_options();
@@ -62,7 +62,7 @@ struct Member {
         options.joined = disk.joined;
         return options;
     }
-    ReplicaOptions replica_options(ReplicaOptions options) {
+    NodeOptions replica_options(NodeOptions options) {
         options.cluster_id = group_cluster_id;
         options.limits = options.limits.value_or(fsm::Limits());
         options.lineage.founding_id = 99;
@@ -74,13 +74,13 @@ struct Member {
     void write_down() {
         if (!disk_held && !storage.batches.empty()) {
             const auto written = std::exchange(storage.batches, {});
-            replica.on_persisted(written.back().sequence);
+            host.on_persisted(fsm::default_store_id, written.back().sequence);
         }
     }
     template <class Query>
     AskedPointer<Query> submit(Query query, int timeout_ms = 5000) {
         auto asked = make_asked(std::move(query), timeout_ms);
-        replica.submit(asked, port);
+        host.submit(asked, port);
         return asked;
     }
     const raft::Core& core() const { return replica.node().core(); }
@@ -101,12 +101,12 @@ struct Member {
     bool cut_off = false;
     raft::test::MemoryFileSystem files;
     std::unique_ptr<raft::SnapshotStore> store;
-    Replica replica;
+    NodeHost host;
+    Replica& replica = host.default_store();
 };
 
 struct Group {
-    explicit Group(raft::NodeId size = 3, bool with_disks = false,
-                   ReplicaOptions replica_options = {})
+    explicit Group(raft::NodeId size = 3, bool with_disks = false, NodeOptions replica_options = {})
         : options(std::move(replica_options)) {
         for (raft::NodeId id = 1; id <= size; ++id) {
             const Disk disk{with_disks ? 100 + id : 0, 0, false};
@@ -179,9 +179,9 @@ struct Group {
                 }
                 const raft::HandshakeReason reason = greet(*from, *to);
                 if (reason == raft::HandshakeReason::removed) {
-                    from->replica.on_removed(to->view.node);
+                    from->host.on_removed(to->view.node);
                 } else if (reason == raft::HandshakeReason::readmission) {
-                    to->replica.on_disk_replaced(from->view.node, from->disk.id);
+                    to->host.on_disk_replaced(from->view.node, from->disk.id);
                 } else if (reason == raft::HandshakeReason::accepted) {
                     raft::PeerStatus status;
                     status.id = from->view.node;
@@ -218,13 +218,13 @@ struct Group {
             for (raft::Message& message : std::exchange(from->messages_sent, {})) {
                 Member& to = member(raft::header_of(message).to);
                 if (takes_from(to, *from)) {
-                    to.replica.on_message(std::move(message));
+                    to.host.on_message(std::move(message));
                 }
             }
             for (const FakeTransport::Note& note : std::exchange(from->notes_sent, {})) {
                 Member& to = member(note.to);
                 if (takes_from(to, *from)) {
-                    to.replica.on_application(from->view.node, note.note.SerializeAsString());
+                    to.host.on_application(from->view.node, note.note.SerializeAsString());
                 }
             }
         }
@@ -233,7 +233,7 @@ struct Group {
         shake_hands();
         for (int round = 0; round < rounds; ++round) {
             for (const auto& one : members) {
-                one->replica.turn();
+                one->host.turn();
                 one->write_down();
             }
             deliver();
@@ -243,7 +243,7 @@ struct Group {
         for (const std::int64_t end = clock.steady + ns; clock.steady < end;) {
             clock.pass(10 * ms);
             for (const auto& one : members) {
-                one->replica.tick();
+                one->host.tick();
             }
             settle();
         }
@@ -275,7 +275,7 @@ struct Group {
     }
     raft::Term term() { return leader()->core().term(); }
 
-    const ReplicaOptions options;
+    const NodeOptions options;
     FakeClock clock;
     std::vector<std::unique_ptr<Member>> members;
 };

@@ -10,7 +10,7 @@
 
 #include <doctest/doctest.h>
 
-#include "server/node/replica.h"
+#include "server/node/node_host.h"
 #include "tests/support/snapshot_testing.h"
 #include "tests/unit/server/replica_testing.h"
 
@@ -21,16 +21,16 @@ struct Rig {
                  const raft::CoreOptions& core = core_options())
         : Rig(raft::configuration_of(std::move(voters)), options(history), core) {}
     // `entries`: the log that it finds on its disk.
-    Rig(const raft::Configuration& configuration, const ReplicaOptions& options,
+    Rig(const raft::Configuration& configuration, const NodeOptions& options,
         const raft::CoreOptions& core = core_options(), std::vector<raft::Entry> entries = {})
         : store(raft::test::open_snapshots(files)),
-          replica(raft::Core(core, {{},
-                                    configuration,
-                                    {entries.empty() ? 0U : 1U},
-                                    {entries.begin(), entries.end()}}),
-                  {}, storage, transport, runner, options, view, clock,
-                  [this] { turn_wanted = true; }) {
-        replica.add_channel(port);
+          host(raft::Core(core, {{},
+                                 configuration,
+                                 {entries.empty() ? 0U : 1U},
+                                 {entries.begin(), entries.end()}}),
+               {}, options,
+               {storage, transport, runner, view, clock, [this] { turn_wanted = true; }}) {
+        host.add_channel(port);
         if (configuration.voters.size() == 1 && replica.node().core().log().last_index() == 0) {
             pass(200 * ms);
             REQUIRE(replica.leads());
@@ -39,8 +39,8 @@ struct Rig {
             }
         }
     }
-    static ReplicaOptions options(const fsm::HistoryOptions& history) {
-        ReplicaOptions options;
+    static NodeOptions options(const fsm::HistoryOptions& history) {
+        NodeOptions options;
         options.limits = fsm::Limits();
         options.lineage.founding_id = 99;
         options.cluster_id = 77;
@@ -50,7 +50,7 @@ struct Rig {
     }
     // The only node of a cluster, with a program that knows no later cluster version.
     static Rig at_version(fsm::Version version) {
-        ReplicaOptions old = options({});
+        NodeOptions old = options({});
         old.supported_version = version;
         return {raft::configuration_of({1}), old};
     }
@@ -58,10 +58,10 @@ struct Rig {
     void settle() {
         for (int i = 0; i < 1000 && (turn_wanted || !storage.batches.empty()); ++i) {
             turn_wanted = false;
-            replica.turn();
+            host.turn();
             if (!storage.batches.empty()) {
                 const auto written = std::exchange(storage.batches, {});
-                replica.on_persisted(written.back().sequence);
+                host.on_persisted(fsm::default_store_id, written.back().sequence);
             }
         }
         REQUIRE_FALSE(turn_wanted);
@@ -69,18 +69,18 @@ struct Rig {
     void pass(std::int64_t ns) {
         for (const std::int64_t end = clock.steady + ns; clock.steady < end;) {
             clock.pass(10 * ms);
-            replica.tick();
+            host.tick();
             settle();
         }
     }
     template <class Query>
     AskedPointer<Query> submit(Query query, int timeout_ms = 5000) {
         auto asked = make_asked(std::move(query), timeout_ms);
-        replica.submit(asked, port);
+        host.submit(asked, port);
         return asked;
     }
     void write(std::string command) {
-        replica.submit(make_write(std::move(command)), port);
+        host.submit(make_write(std::move(command)), port);
         settle();
     }
     bool exists(const std::string& name) {
@@ -110,7 +110,7 @@ struct Rig {
         if (!after_index) {
             stream->listed = "";
         }
-        replica.submit(stream, port);
+        host.submit(stream, port);
         settle();
         return stream;
     }
@@ -124,7 +124,8 @@ struct Rig {
     bool turn_wanted = false;
     raft::test::MemoryFileSystem files;
     std::unique_ptr<raft::SnapshotStore> store;
-    Replica replica;
+    NodeHost host;
+    Replica& replica = host.default_store();
 };
 
 }  // namespace cairn::server::test

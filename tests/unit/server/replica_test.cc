@@ -1,11 +1,10 @@
-#include "server/node/replica.h"
-
 #include <algorithm>
 #include <string>
 #include <utility>
 
 #include <doctest/doctest.h>
 
+#include "server/node/node_host.h"
 #include "tests/unit/server/replica_group.h"
 #include "tests/unit/server/replica_rig.h"
 
@@ -17,15 +16,15 @@ using namespace cairn::server::test;
 
 TEST_CASE("replica: a write is answered once it is durable, not before") {
     Rig rig;
-    rig.replica.submit(make_write(set_command("n", "v")), rig.port);
+    rig.host.submit(make_write(set_command("n", "v")), rig.port);
     CHECK(rig.turn_wanted);
-    rig.replica.turn();
+    rig.host.turn();
     REQUIRE(rig.storage.batches.size() == 1);
-    rig.replica.turn();
+    rig.host.turn();
     CHECK(rig.port.done.empty());
     const auto written = std::exchange(rig.storage.batches, {});
-    rig.replica.on_persisted(written.back().sequence);
-    rig.replica.turn();
+    rig.host.on_persisted(fsm::default_store_id, written.back().sequence);
+    rig.host.turn();
     CHECK(rig.port.only_failure() == Failure::none);
     const Asked<Write>& write = rig.port.write(0);
     CHECK(write.answer.output.kind == fsm::Output::Kind::set);
@@ -37,29 +36,30 @@ TEST_CASE("replica: a write is answered once it is durable, not before") {
 }
 
 TEST_CASE("replica: one turn applies a limited number of entries; large ones count more") {
-    ReplicaOptions options = Rig::options({});
+    NodeOptions options = Rig::options({});
     options.applied_per_turn_max = 6;
     Rig rig(raft::configuration_of({1}), options);
     for (int i = 0; i < 9; ++i) {
         const std::string bytes(i == 0 ? 100'000 : 1, 'x');
         std::string remove;  // has a large result
         fsm::encode_delete("n0", 0, remove);
-        rig.replica.submit(
-            make_write(i == 4 ? remove : set_command("n" + std::to_string(i), bytes)), rig.port);
+        rig.host.submit(make_write(i == 4 ? remove : set_command("n" + std::to_string(i), bytes)),
+                        rig.port);
     }
-    rig.replica.turn();
-    rig.replica.on_persisted(std::exchange(rig.storage.batches, {}).back().sequence);
+    rig.host.turn();
+    rig.host.on_persisted(fsm::default_store_id,
+                          std::exchange(rig.storage.batches, {}).back().sequence);
     std::vector<std::size_t> answered;
     do {
         rig.turn_wanted = false;
-        rig.replica.turn();
+        rig.host.turn();
         answered.push_back(rig.port.done.size());
     } while (rig.turn_wanted);
     CHECK(answered == std::vector<std::size_t>{1, 4, 5, 8, 9});  // an entry and its event count 2
 }
 
 TEST_CASE("replica: entries that are slow without showing it end the turn, too") {
-    ReplicaOptions options = Rig::options({});
+    NodeOptions options = Rig::options({});
     std::function<void()> on_applied = [] {};
     options.on_applied = [&on_applied](const auto&...) { on_applied(); };
     Rig rig(raft::configuration_of({1}), options);
@@ -67,11 +67,12 @@ TEST_CASE("replica: entries that are slow without showing it end the turn, too")
     for (int i = 0; i < 9; ++i) {
         std::string remove;
         fsm::encode_delete("missing", 0, remove);
-        rig.replica.submit(make_write(remove), rig.port);
+        rig.host.submit(make_write(remove), rig.port);
     }
-    rig.replica.turn();
-    rig.replica.on_persisted(std::exchange(rig.storage.batches, {}).back().sequence);
-    rig.replica.turn();
+    rig.host.turn();
+    rig.host.on_persisted(fsm::default_store_id,
+                          std::exchange(rig.storage.batches, {}).back().sequence);
+    rig.host.turn();
     CHECK(rig.port.done.size() == 3);
     rig.settle();
     CHECK(rig.port.done.size() == 9);
@@ -86,10 +87,10 @@ TEST_CASE("replica: the turn that applies forwarded writes sends their replies, 
         request.set_command(set_command("n", "v"));
         request.set_timeout_ms(1000);
     }
-    rig.replica.on_application(2, note.SerializeAsString());
-    rig.replica.turn();
-    rig.replica.on_persisted(rig.storage.batches.back().sequence);
-    rig.replica.turn();
+    rig.host.on_application(2, note.SerializeAsString());
+    rig.host.turn();
+    rig.host.on_persisted(fsm::default_store_id, rig.storage.batches.back().sequence);
+    rig.host.turn();
     REQUIRE(rig.transport.notes.size() == 1);
     CHECK(rig.transport.notes[0].note.forward_replies_size() == 2);
 }
@@ -115,13 +116,13 @@ TEST_CASE("replica: a value whose ttl passed while the log had no room goes as s
     core.uncommitted_entries_max = 2;
     Rig rig({1}, {}, core);
     rig.write(set_command("n", "v", 100 * ms));
-    rig.replica.submit(make_write(set_command("a", "v")), rig.port);
-    rig.replica.submit(make_write(set_command("b", "v")), rig.port);
-    rig.replica.turn();
+    rig.host.submit(make_write(set_command("a", "v")), rig.port);
+    rig.host.submit(make_write(set_command("b", "v")), rig.port);
+    rig.host.turn();
     const raft::Index last = rig.replica.node().core().log().last_index();
     rig.clock.pass(200 * ms);  // the disk is slow
-    rig.replica.tick();
-    rig.replica.turn();
+    rig.host.tick();
+    rig.host.turn();
     REQUIRE(rig.replica.node().core().log().last_index() == last);
     rig.pass(20 * ms);
     CHECK(rig.replica.state_machine().get("n") == std::nullopt);
@@ -150,7 +151,7 @@ TEST_CASE("replica: a restarted leader doesn't set the clock again for each old 
         fsm::encode_clock(static_cast<std::int64_t>(index) * 1000 * ms, command);
         log.push_back({index, 1, 1, raft::EntryKind::command, raft::Payload::copy_of(command)});
     }
-    ReplicaOptions options = Rig::options({});
+    NodeOptions options = Rig::options({});
     options.applied_per_turn_max = 1;
     Rig rig(raft::configuration_of({1}), options, core_options(), log);
     rig.pass(3000 * ms);
@@ -182,7 +183,7 @@ TEST_CASE("replica: a transfer that doesn't come to pass ends with its deadline"
 
 TEST_CASE("replica: elections that come to nothing don't make waiting for a leader begin anew") {
     Rig rig({1, 2, 3});
-    rig.replica.submit(make_write(set_command("n", "v"), 60'000), rig.port);
+    rig.host.submit(make_write(set_command("n", "v"), 60'000), rig.port);
     rig.submit(Get{.name = "n"}, 60'000);
     rig.pass(1000 * ms);
     CHECK(rig.port.done.empty());
@@ -191,9 +192,9 @@ TEST_CASE("replica: elections that come to nothing don't make waiting for a lead
         // Both others refuse: a follower again, until the next time.
         for (const raft::NodeId peer : {2, 3}) {
             const raft::Term term = rig.replica.node().core().term();
-            rig.replica.on_message(raft::RequestVoteReply{{5, peer, 1, term}, true, false});
+            rig.host.on_message(raft::RequestVoteReply{{5, peer, 1, term}, true, false});
         }
-        rig.replica.on_delivered();
+        rig.host.on_delivered();
         rig.settle();
     }
     REQUIRE(rig.port.done.size() == 2);
@@ -264,7 +265,7 @@ TEST_CASE("replica: a follower forwards the ids of a transaction and reports its
                                              .needed_version = fsm::transactions_version,
                                              .request_id = "request",
                                              .trace_id = "trace"});
-    follower.replica.turn();
+    follower.host.turn();
     REQUIRE(follower.notes_sent.size() == 1);
     const v1::ForwardRequest& sent = follower.notes_sent[0].note.forward_requests(0);
     CHECK(sent.request_id() == "request");
@@ -277,20 +278,20 @@ TEST_CASE("replica: a follower forwards the ids of a transaction and reports its
 
 TEST_CASE("replica: stop answers everything, once, and takes nothing more") {
     Rig rig({1, 2, 3});
-    rig.replica.submit(make_write(set_command("n", "v")), rig.port);
+    rig.host.submit(make_write(set_command("n", "v")), rig.port);
     rig.submit(Get{.name = "n"});
     rig.submit(TransferLeadership{.member = 2});
     auto stream = std::make_shared<StreamOpen>();
-    rig.replica.submit(stream, rig.port);
+    rig.host.submit(stream, rig.port);
     rig.settle();
     CHECK(rig.port.done.empty());
-    rig.replica.stop();
+    rig.host.stop();
     CHECK(rig.port.done.size() == 3);
     CHECK(rig.port.opens.size() == 1);
     for (const auto& request : rig.port.done) {
         CHECK(request->failure == Failure::draining);
     }
-    rig.replica.submit(make_write(set_command("n", "w")), rig.port);
+    rig.host.submit(make_write(set_command("n", "w")), rig.port);
     REQUIRE(rig.port.done.size() == 4);
     CHECK(rig.port.done[3]->failure == Failure::draining);
 
@@ -299,7 +300,7 @@ TEST_CASE("replica: stop answers everything, once, and takes nothing more") {
     alone.port.done.clear();
     alone.submit(TakeSnapshot{});
     alone.settle();
-    alone.replica.stop();
+    alone.host.stop();
     CHECK(alone.port.only_failure() == Failure::draining);
     alone.runner.run_all(*alone.store);
     CHECK(alone.port.done.size() == 1);

@@ -17,8 +17,8 @@
 #include "fsm/command.h"
 #include "raft/core/node.h"
 #include "server/base/clock.h"
-#include "server/node/backend.h"
-#include "server/node/snapshot_service.h"
+#include "server/store/backend.h"
+#include "server/store/snapshot_service.h"
 
 namespace cairn::server::test {
 
@@ -111,7 +111,9 @@ class FakePort final : public ReplyChannel {
     void published(const std::shared_ptr<const EventBatch>& batch) override {
         batches.push_back(batch);
     }
-    void installed(fsm::Index last) override { installed_after.push_back(last); }
+    void installed(fsm::StoreId /*store*/, fsm::Index last) override {
+        installed_after.push_back(last);
+    }
     void flush() override { ++flushes; }
 
     // How the one request that is done ended.

@@ -5,8 +5,8 @@
 
 #include <doctest/doctest.h>
 
-#include "server/node/backoff.h"
 #include "server/node/stall_detector.h"
+#include "server/store/backoff.h"
 #include "tests/unit/server/replica_group.h"
 
 namespace {

@@ -295,7 +295,7 @@ TEST_CASE("verify: files that are missing or not where they belong") {
         REQUIRE(files.remove(sample_snapshot(3, 1)).has_value());
         REQUIRE(files.remove(sample_snapshot(5, 4)).has_value());
         data.snapshot(raft::test::make_entry(8, 4, "x"), 77, 5);
-        CHECK(only_damage(files)["what"] == "belongs to unknown Raft group 5");
+        CHECK(only_damage(files)["what"] == "belongs to another store, Raft group 5");
     }
 }
 

@@ -1,4 +1,4 @@
-#include "server/node/write_queue.h"
+#include "server/store/write_queue.h"
 
 #include <map>
 #include <string>
@@ -160,6 +160,21 @@ TEST_CASE("writes: a client's large command moves into the log without a copy") 
     rig.node.settle();
     CHECK(rig.node.node.core().log().at(2).payload.view() == command);
     CHECK(rig.port.write(0).query.command.empty());
+}
+
+TEST_CASE("writes: the queues of other stores lower the limit, but leave this store its share") {
+    const auto held_beside = [](std::size_t others_bytes) {
+        Rig rig({1, 2, 3}, {.held_bytes_max = 1600});
+        rig.queue.set_share(4, others_bytes);
+        while (rig.port.done.empty()) {
+            rig.submit(std::string(10, 'a'));
+        }
+        return rig.queue.held_bytes();
+    };
+    CHECK(held_beside(800) == held_beside(0));
+    CHECK(held_beside(1600) <= 800);
+    CHECK(held_beside(100'000) <= 400);
+    CHECK(held_beside(100'000) >= 300);
 }
 
 TEST_CASE("writes: without a leader they are bounded in bytes; each end gives room again") {

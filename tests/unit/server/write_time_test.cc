@@ -19,7 +19,7 @@ TEST_CASE("replica: the first write after an outage or a clock change has the ri
     const auto time_of = [&rig](const std::string& name) {
         return rig.replica.state_machine().versions(name).at(0).notes.time_ns;
     };
-    rig.replica.submit(make_write(set_command("first", "v")), rig.port);  // waits for the election
+    rig.host.submit(make_write(set_command("first", "v")), rig.port);  // waits for the election
     rig.pass(400 * ms);
     const std::int64_t first_ns = time_of("first");
     CHECK(std::llabs(first_ns - rig.clock.utc) <= 400 * ms);

@@ -1,0 +1,166 @@
+#include "fsm/catalog.h"
+
+#include <algorithm>
+
+#include "cairn/server/v1/command.pb.h"
+#include "fsm/snapshot_format.h"
+
+namespace cairn::fsm {
+namespace {
+
+// With this many, every name counts as used.
+constexpr std::size_t former_names_max = 10'000;
+
+std::uint64_t hash_of_store_name(std::string_view name) {
+    Digest digest;
+    digest.add(name);
+    return digest.value();
+}
+
+StoreEntry entry_of(const server::v1::Store& store) {
+    return {store.id(),      store.name(),        store.max_bytes(),
+            store.founder(), store.founding_id(), store.replaces()};
+}
+
+bool is_valid_entry(const StoreEntry& store) {
+    return store.id > default_store_id && is_store_name(store.name) &&
+           store.name != default_store_name;
+}
+
+}  // namespace
+
+bool is_store_name(std::string_view name) {
+    constexpr std::size_t bytes_max = 63;
+    return !name.empty() && name.size() <= bytes_max && name.front() != '-' && name.back() != '-' &&
+           name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-") ==
+               std::string_view::npos;
+}
+
+const StoreEntry* Catalog::find(StoreId id) const {
+    const auto found = stores_.find(id);
+    return found == stores_.end() ? nullptr : &found->second;
+}
+
+const StoreEntry* Catalog::find(std::string_view name) const {
+    const auto found = std::ranges::find_if(stores_, [name](const auto& each) {
+        return each.second.is_published() && each.second.name == name;
+    });
+    return found == stores_.end() ? nullptr : &found->second;
+}
+
+bool Catalog::was_name_used(std::string_view name) const {
+    return former_names_.size() == former_names_max || find(name) != nullptr ||
+           std::ranges::binary_search(former_names_, hash_of_store_name(name));
+}
+
+Output Catalog::run(const server::v1::StoreCommand& command, Index index) {
+    if (command.has_create()) {
+        StoreEntry store = entry_of(command.create());
+        store.id = index;
+        return create(std::move(store));
+    }
+    if (command.has_leaving_member()) {
+        leaving_member_ = command.leaving_member();
+        return {};
+    }
+    const bool is_for_published = command.has_update() || command.has_remove();
+    const auto found = stores_.find(
+        std::max({command.update().id(), command.remove(), command.publish(), command.abandon()}));
+    if (found == stores_.end() || found->second.is_published() != is_for_published) {
+        return {.status = Status::not_found};
+    }
+    if (command.has_publish()) {
+        return publish(found->second);
+    }
+    if (command.has_update()) {
+        found->second.max_bytes = command.update().max_bytes();
+    } else {
+        remove(found->first);
+    }
+    return {};
+}
+
+Output Catalog::create(StoreEntry store) {
+    if (!is_valid_entry(store) || store.is_published()) {
+        return {.status = Status::invalid};
+    }
+    const StoreEntry* const existing = find(store.name);
+    if (existing != nullptr && existing->id != store.replaces) {
+        return {.status = Status::already_exists, .index = existing->id};
+    }
+    // A cluster with the most stores can still replace some.
+    constexpr std::size_t replacements_max = 16;
+    if (stores_.size() >= stores_max + (existing != nullptr ? replacements_max : 0)) {
+        return {.status = Status::store_full};
+    }
+    stores_.emplace(store.id, std::move(store));
+    return {};
+}
+
+Output Catalog::publish(StoreEntry& store) {
+    if (const StoreEntry* const existing = find(store.name)) {
+        if (existing->id != store.replaces) {
+            return {.status = Status::already_exists, .index = existing->id};
+        }
+        remove(existing->id);
+    } else if (store.replaces != 0) {
+        return {.status = Status::not_found};  // its tokens must not come back
+    }
+    store.founder = 0;
+    store.replaces = 0;
+    return {};
+}
+
+void Catalog::remove(StoreId id) {
+    const auto removed = stores_.extract(id);
+    if (removed && removed.mapped().is_published() && !was_name_used(removed.mapped().name)) {
+        const std::uint64_t hash = hash_of_store_name(removed.mapped().name);
+        former_names_.insert(std::ranges::lower_bound(former_names_, hash), hash);
+    }
+}
+
+void Catalog::end_changes() {
+    std::erase_if(stores_, [](const auto& each) { return !each.second.is_published(); });
+    leaving_member_ = 0;
+}
+
+std::string Catalog::encode() const {
+    server::v1::Catalog message;
+    for (const auto& [id, store] : stores_) {
+        server::v1::Store& added = *message.add_stores();
+        added.set_id(id);
+        added.set_name(store.name);
+        added.set_max_bytes(store.max_bytes);
+        added.set_founder(store.founder);
+        added.set_founding_id(store.founding_id);
+        added.set_replaces(store.replaces);
+    }
+    message.set_leaving_member(leaving_member_);
+    message.mutable_former_names()->Add(former_names_.begin(), former_names_.end());
+    return message.SerializeAsString();
+}
+
+std::optional<Catalog> Catalog::decode(std::string_view bytes) {
+    server::v1::Catalog message;
+    if (bytes.size() > catalog_bytes_max ||
+        !message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+        return std::nullopt;
+    }
+    Catalog catalog;
+    for (const server::v1::Store& each : message.stores()) {
+        StoreEntry store = entry_of(each);
+        if (!is_valid_entry(store) ||
+            (store.is_published() && catalog.find(store.name) != nullptr)) {
+            return std::nullopt;
+        }
+        catalog.stores_.emplace(store.id, std::move(store));
+    }
+    catalog.leaving_member_ = message.leaving_member();
+    catalog.former_names_.assign(message.former_names().begin(), message.former_names().end());
+    const bool is_valid = catalog.former_names_.size() <= former_names_max &&
+                          std::ranges::is_sorted(catalog.former_names_) &&
+                          catalog.encode() == bytes;
+    return is_valid ? std::optional(std::move(catalog)) : std::nullopt;
+}
+
+}  // namespace cairn::fsm

@@ -1,0 +1,84 @@
+// The stores of a cluster besides the default one. Part of the default store's replicated state,
+// since cluster version 14; empty in all other stores.
+//
+// A catalog never changes once it is published: every change makes a new one. Deterministic.
+//
+// A store is created in two steps. While it is being founded, its members get its first state, and
+// clients don't see it. Publishing makes it visible, and removes the store that it replaces.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "fsm/types.h"
+
+namespace cairn::server::v1 {
+class StoreCommand;
+}
+
+namespace cairn::fsm {
+
+// A store's Raft group: the index of the entry that created it, so no id is used twice.
+using StoreId = std::uint64_t;
+
+constexpr StoreId default_store_id = 1;
+constexpr std::string_view default_store_name = "default";
+constexpr std::size_t stores_max = 1024;                         // besides the default one
+constexpr std::size_t catalog_bytes_max = std::size_t{1} << 20;  // of Catalog::encode()
+
+// A DNS label: 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.
+bool is_store_name(std::string_view name);
+
+struct StoreEntry {
+    StoreId id = 0;
+    std::string name;
+    std::uint64_t max_bytes = 0;    // its quota; 0: none of its own
+    std::uint64_t founder = 0;      // the node that writes its first state; 0 once it is published
+    std::uint64_t founding_id = 0;  // random
+    StoreId replaces = 0;           // until it is published; 0: none
+
+    bool is_published() const { return founder == 0; }
+};
+
+class Catalog {
+ public:
+    // Also those that are being founded.
+    const std::map<StoreId, StoreEntry>& stores() const { return stores_; }
+    // These return null if there is none. By name, only a published store is found.
+    const StoreEntry* find(StoreId id) const;
+    const StoreEntry* find(std::string_view name) const;
+    // Whether a store with this name may have existed. Its clients may still hold indexes.
+    bool was_name_used(std::string_view name) const;
+    // The member that the stores remove, before the cluster does; 0: none. It stays afterwards.
+    std::uint64_t leaving_member() const { return leaving_member_; }
+
+    // Carries out the command of the entry `index`, on a copy that isn't published yet. For
+    // Status::already_exists, the output's index is the id of the store that has the name.
+    // Status::store_full means that there are too many stores.
+    Output run(const server::v1::StoreCommand& command, Index index);
+    void remove(StoreId id);
+    // For a new cluster that continues from this state. It has other members, and no founder.
+    void end_changes();
+
+    // For snapshots: the same bytes for the same catalog. decode() returns none for anything that
+    // encode() doesn't write.
+    std::string encode() const;
+    static std::optional<Catalog> decode(std::string_view bytes);
+
+ private:
+    Output create(StoreEntry store);
+    Output publish(StoreEntry& store);
+
+    std::map<StoreId, StoreEntry> stores_;
+    std::vector<std::uint64_t> former_names_;  // hashes, sorted
+    std::uint64_t leaving_member_ = 0;
+};
+
+using SharedCatalog = std::shared_ptr<const Catalog>;
+
+}  // namespace cairn::fsm

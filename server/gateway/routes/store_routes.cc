@@ -1,0 +1,160 @@
+// The routes that manage stores, and take the backups that stores are restored from.
+#include <algorithm>
+#include <charconv>
+
+#include <nlohmann/json.hpp>
+
+#include "server/base/byte_size.h"
+#include "server/connections/http/json_body.h"
+#include "server/gateway/routes/route.h"
+#include "server/service/store_calls.h"
+
+namespace cairn::server {
+namespace {
+
+nlohmann::ordered_json store_json(const StoreStatus& store) {
+    nlohmann::ordered_json json = {{"name", store.name},
+                                   {"leader", store.leader},
+                                   {"values", store.usage.values},
+                                   {"bytes", store.usage.bytes}};
+    if (store.max_bytes) {
+        json["max_bytes"] = *store.max_bytes;
+    }
+    return json;
+}
+
+// 0 unless it is 16 hexadecimal digits.
+std::uint64_t upload_id_of(std::string_view text) {
+    std::uint64_t id = 0;
+    const bool is_whole = std::from_chars(text.data(), text.data() + text.size(), id, 16).ptr ==
+                          text.data() + text.size();
+    return is_whole && text.size() == 16 ? id : 0;
+}
+
+// An object with no other members than these.
+Result<nlohmann::json> parse_store_body(const ApiRequest& request,
+                                        std::initializer_list<std::string_view> members) {
+    if (!request.has_content_type(json_type)) {
+        return unsupported_media_type();
+    }
+    std::string fault;
+    nlohmann::json json = parse_json_body(request.http.body, fault);
+    if (!fault.empty() || !json.is_object()) {
+        return invalid("The body " + (fault.empty() ? "must be an object" : fault) + ".");
+    }
+    for (const auto& [key, value] : json.items()) {
+        if (std::ranges::find(members, key) == members.end()) {
+            return invalid("The body has an unknown member " + shown(key) + ".",
+                           Reason::unknown_member);
+        }
+        const bool is_size = value.is_number_unsigned() && value != 0 && value <= byte_size_max;
+        if (key == "max_bytes" && !is_size && !value.is_null()) {
+            return invalid("\"max_bytes\" must be a whole number from 1 to " +
+                           std::to_string(byte_size_max) + ", or null for no quota.");
+        }
+        if ((key == "replace" || key == "keep_tokens") && !value.is_boolean()) {
+            return invalid(shown(key) + " must be true or false.");
+        }
+    }
+    return Result<nlohmann::json>(boost::system::in_place_value, std::move(json));
+}
+
+std::uint64_t quota_of(const nlohmann::json& max_bytes) {
+    return max_bytes.is_null() ? 0 : max_bytes.get<std::uint64_t>();
+}
+
+Result<ListStores> parse_store_list(const ApiRequest& request) {
+    return ListStores{request.parameters.read};
+}
+
+HttpResponse render_store_list(const ApiRequest& /*request*/,
+                               const std::vector<StoreStatus>& stores) {
+    nlohmann::ordered_json json = {{"stores", nlohmann::ordered_json::array()}};
+    for (const StoreStatus& store : stores) {
+        json["stores"].push_back(store_json(store));
+    }
+    return HttpResponse(json.dump());
+}
+
+Result<CreateStore> parse_new_store(const ApiRequest& request) {
+    const Result<nlohmann::json> json =
+        parse_store_body(request, {"name", "max_bytes", "upload", "replace", "keep_tokens"});
+    if (!json) {
+        return json.error();
+    }
+    const auto text_of = [&json](const char* key) {
+        return json->contains(key) && json->at(key).is_string() ? json->at(key).get<std::string>()
+                                                                : "";
+    };
+    CreateStore call{.name = text_of("name"),
+                     .upload = upload_id_of(text_of("upload")),
+                     .replaces = json->value("replace", false),
+                     .keeps_tokens = json->value("keep_tokens", false)};
+    if (call.upload == 0 && (json->contains("upload") || call.replaces || call.keeps_tokens)) {
+        return invalid(
+            "\"upload\" must be the id of an upload, 16 hexadecimal digits; \"replace\" and "
+            "\"keep_tokens\" need it.");
+    }
+    if (json->contains("max_bytes")) {
+        call.max_bytes = quota_of(json->at("max_bytes"));
+    }
+    return call;
+}
+
+HttpResponse render_new_store(const ApiRequest& /*request*/, const StoreOutcome& created) {
+    HttpResponse response(store_json(created.store).dump());
+    response.status = success_status(created);
+    return response;
+}
+
+Result<ChangeStore> parse_store_change(const ApiRequest& request) {
+    if (request.http.method == "DELETE") {
+        return ChangeStore{.name = request.name, .remove = true, .force = request.parameters.force};
+    }
+    const Result<nlohmann::json> json = parse_store_body(request, {"max_bytes"});
+    if (!json || json->empty()) {
+        return json ? invalid("The body must be {\"max_bytes\":N}, or have null for no quota.")
+                    : json.error();
+    }
+    return ChangeStore{.name = request.name, .max_bytes = quota_of(json->at("max_bytes"))};
+}
+
+HttpResponse render_store_change(const ApiRequest& request, const StoreStatus& store) {
+    return HttpResponse((request.http.method == "DELETE"
+                             ? nlohmann::ordered_json{{"name", store.name}}
+                             : store_json(store))
+                            .dump());
+}
+
+Result<UploadPiece> parse_upload(const ApiRequest& request) {
+    const std::uint64_t id = upload_id_of(request.name);
+    if (id == 0) {
+        return invalid("The path must end with 16 random hexadecimal digits.");
+    }
+    return UploadPiece{id, request.parameters.offset, std::string(request.http.body)};
+}
+
+HttpResponse render_upload(const ApiRequest& /*request*/, const StoreStatus& /*none*/) {
+    HttpResponse response;
+    response.status = 204;
+    return response;
+}
+
+}  // namespace
+
+std::span<const Route> store_routes() {
+    static constexpr auto change = serve_call<parse_store_change, render_store_change>;
+    static constexpr Route routes[] = {
+        {"/v1/stores", "GET, HEAD", Input::timeout | Input::consistency,
+         serve_call<parse_store_list, render_store_list>},
+        {"/v1/stores", "POST", Input::timeout | Input::body,
+         serve_call<parse_new_store, render_new_store>},
+        {"/v1/stores/{name}", "PATCH", Input::timeout | Input::body, change},
+        {"/v1/stores/{name}", "DELETE", Input::timeout | Input::force, change},
+        {"/v1/uploads/{id}", "PUT", Input::timeout | Input::body | Input::offset,
+         serve_call<parse_upload, render_upload>},
+    };
+    return routes;
+}
+
+}  // namespace cairn::server

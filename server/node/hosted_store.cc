@@ -1,0 +1,112 @@
+#include "server/node/hosted_store.h"
+
+#include <utility>
+
+#include <spdlog/spdlog.h>
+
+namespace cairn::server {
+
+HostedStore::HostedStore(std::shared_ptr<StoreView> view, const NodeSurroundings& node,
+                         StoreScheduler& scheduler)
+    : own_view_(std::move(view)), node_(node), scheduler_(scheduler) {
+    if (own_view_) {
+        v1::PeerNote note;
+        note.set_store(id());
+        note_suffix_ = note.SerializeAsString();
+    }
+}
+
+void HostedStore::adopt_snapshots(std::unique_ptr<raft::SnapshotStore> snapshots) {
+    *snapshots_ = std::move(snapshots);
+    has_snapshots_ = true;
+}
+
+void HostedStore::open_snapshots(raft::FileSystem& files, const std::string& directory,
+                                 const raft::SnapshotOptions& options) {
+    if (has_snapshots_ || has_jobs()) {
+        return;
+    }
+    const auto failure = std::make_shared<raft::SnapshotFailure>();
+    const auto open = [&files, directory, options, failure,
+                       snapshots = snapshots_](raft::SnapshotStore& /*of_default*/) {
+        *snapshots = raft::SnapshotStore::open(files, directory, options, *failure);
+    };
+    const auto on_opened = [this, failure] {
+        has_snapshots_ = *snapshots_ != nullptr;
+        if (has_snapshots_) {
+            scheduler_.request_turn(*this);
+        } else if (std::exchange(open_error_, failure->detail) != open_error_) {
+            spdlog::error("can't create the directory of a store: {}; retrying", open_error_);
+        }
+    };
+    jobs_ += node_.runner.run(open, counted(on_opened)) ? 1 : 0;
+}
+
+void HostedStore::start(raft::Core core, fsm::StateMachine state, ReplicaOptions options,
+                        NodeState& node, std::int64_t hand_over_pause_ns) {
+    if (options.request_turn_in) {
+        options.request_turn_in = [this, request = options.request_turn_in](std::int64_t delay_ns) {
+            scheduler_.join_next_turn(*this);
+            request(delay_ns);
+        };
+    }
+    if (options.disk_history.run) {
+        options.disk_history.run = [this, run = options.disk_history.run](
+                                       std::function<void()> work, std::function<void()> done) {
+            ++jobs_;
+            run(std::move(work), counted(std::move(done)));
+        };
+    }
+    replica_ = std::make_unique<Replica>(
+        std::move(core), std::move(state), options,
+        ReplicaSurroundings{node_.storage, *this, own_view_ ? *this : node_.runner, node,
+                            own_view_ ? *own_view_ : node_.view, node_.clock, hand_over_pause_ns,
+                            [this] { scheduler_.request_turn(*this); }});
+}
+
+bool HostedStore::send_application(raft::NodeId to, std::string_view bytes) {
+    if (!own_view_) {
+        return node_.transport.send_application(to, bytes);
+    }
+    return has_room(to, bytes.size()) &&
+           node_.transport.send_application(to, std::string(bytes).append(note_suffix_));
+}
+
+bool HostedStore::has_room(raft::NodeId to, std::size_t bytes) {
+    const bool fits = node_.transport.has_room(to, bytes + note_suffix_.size());
+    if (!fits) {
+        scheduler_.join_next_turn(*this);  // the transport asks for one when it has room again
+    }
+    return fits;
+}
+
+// The messages of all stores in a turn share one system call.
+void HostedStore::flush() {
+    if (!scheduler_.has_waiting_stores()) {
+        node_.transport.flush();
+    }
+}
+
+void HostedStore::set_cluster_version(raft::ClusterVersion version) {
+    if (!own_view_) {
+        node_.transport.set_cluster_version(version);
+    }
+}
+
+bool HostedStore::run(std::function<void(raft::SnapshotStore&)> work, std::function<void()> done) {
+    const bool is_queued =
+        node_.runner.run([snapshots = snapshots_, work = std::move(work)](
+                             raft::SnapshotStore& /*of_default*/) { work(**snapshots); },
+                         counted(std::move(done)));
+    jobs_ += is_queued ? 1 : 0;
+    return is_queued;
+}
+
+std::function<void()> HostedStore::counted(std::function<void()> done) {
+    return [this, done = std::move(done)] {
+        --jobs_;
+        done();
+    };
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,126 @@
+// What a process has once: its stores, the members of the cluster, the connections to them, and its
+// disk. It passes each request and message to the store that it is for.
+//
+// Lives on the Raft thread. It doesn't block and uses no sockets or system clock, so the simulation
+// runs the same code. One turn handles everything since the last one, and ends with one flush of
+// the connections and of each reply channel.
+#pragma once
+
+#include <set>
+#include <string>
+#include <vector>
+
+#include "server/node/busy_members.h"
+#include "server/node/link_probe.h"
+#include "server/node/member_disks.h"
+#include "server/node/member_limits.h"
+#include "server/node/recent_peak.h"
+#include "server/node/store_admin.h"
+#include "server/node/store_founder.h"
+
+namespace cairn::server {
+
+class NodeHost final : public raft::TransportReceiver {
+ public:
+    // `core` is the default store's, and has taken its log from `data`, whose `wal` and `snapshots`
+    // belong to the surroundings.
+    NodeHost(raft::Core core, StoredData data, NodeOptions options, NodeSurroundings surroundings);
+
+    // From the gateways.
+    void submit(AnyRequest request, ReplyChannel& channel);
+
+    // Before the first turn: every gateway's channel, and the addresses if they weren't known
+    // earlier.
+    void add_channel(ReplyChannel& channel) { channels_.push_back(&channel); }
+    void set_http_address(const std::string& address) { options_.http_address = address; }
+    void set_etcd_url(const std::string& url) { options_.etcd_url = url; }
+
+    void turn();
+    void tick();
+    void on_persisted(raft::GroupId group, raft::Sequence sequence);
+    // Before it stops: hands over all stores that it leads, and takes no more.
+    void hand_over_leadership();
+    bool is_handing_over() const;
+    // Answers everything that waits and rejects later requests.
+    void stop();
+
+    Replica& default_store() const { return stores_.default_store(); }
+    const StoreSet& stores() const { return stores_; }
+    const NodeState& state() const { return state_; }
+    const DiskMonitor& disk() const { return disk_; }
+    const Membership& membership() const { return membership_; }
+    // The cluster as this node sees it, with the leader and the indexes of one store.
+    ClusterStatus cluster_status(const Replica& store) const;
+
+    // raft::TransportReceiver
+    void on_message(raft::Message message) override;
+    void on_application(raft::NodeId from, std::string_view bytes) override;
+    void on_receiving(raft::NodeId peer, bool entries) override;
+    void on_peer_connected(raft::NodeId peer) override;
+    void on_peer_disconnected(raft::NodeId peer) override;
+    void on_removed(raft::NodeId by) override;
+    void on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id) override;
+    void on_claimed(raft::NodeId by) override;
+    void on_delivered() override { node_.request_turn(); }
+
+ private:
+    template <class SomeRequest>
+    void route(std::shared_ptr<SomeRequest> request, ReplyChannel& channel);
+    void route(EndWait end, ReplyChannel& channel);
+    void route(EndStreams end, ReplyChannel& channel);
+    // The requests that aren't for one store.
+    void start(AskedPointer<GetMetrics> asked);
+    void start(AskedPointer<ChangeMember> asked) { membership_.submit(std::move(asked)); }
+    void start(const AskedPointer<ConfirmTokens>& asked) { admin_.submit(asked); }
+    void start(AskedPointer<ListStores> asked) { admin_.submit(std::move(asked)); }
+    void start(const AskedPointer<ChangeStore>& asked) { admin_.submit(asked); }
+    void start(AskedPointer<CreateStore> asked) { founder_.submit(std::move(asked), steady_ns_); }
+    void start(AskedPointer<UploadPiece> asked) { uploads_.submit(std::move(asked), steady_ns_); }
+
+    bool on_node_note(raft::NodeId from);
+    void watch_disks();
+    void tend_stores();
+    void count_receiving();
+    bool leaves_stores(raft::NodeId member);
+
+    // cluster_status.cc
+    void answer_status(const Replica& store, AskedPointer<GetStatus> asked, Failure failure);
+    std::string why_not_ready(const Replica& store, Failure failure) const;
+    bool is_about_to_begin() const;
+    bool have_stores_caught_up();
+    MemberStatus member_status(const Replica& store, raft::NodeId id,
+                               const std::vector<raft::PeerStatus>& peers,
+                               raft::Index last_index) const;
+    void note_addresses();
+
+    NodeOptions options_;
+    const NodeSurroundings node_;
+    std::int64_t steady_ns_;  // when the current turn or tick began
+    const std::int64_t started_utc_ns_;
+    NodeState state_;
+    StoreSet stores_;
+    Membership membership_;
+    MemberLimits limits_;
+    DiskMonitor disk_;
+    MemberDisks disks_;
+    BusyMembers busy_;
+    LinkProbe links_;
+    SharedHeartbeat heartbeat_;
+    CatalogClient catalog_;
+    StoreAdmin admin_;
+    Uploads uploads_;
+    StoreFounder founder_;
+    RecentPeak data_peak_;
+
+    std::vector<ReplyChannel*> channels_;
+    v1::PeerNote note_;
+    std::map<raft::NodeId, bool> receiving_;  // since the last tick; see on_receiving()
+    bool leads_any_ = false;
+    bool have_stores_caught_up_ = false;  // once, since the start
+    bool is_marking_leaver_ = false;
+    bool is_stopping_ = false;
+    bool removal_told_ = false;
+    bool stopped_ = false;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,47 @@
+// How a node runs its stores, and what it works with. Plain values and references.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "raft/disk/data_directory.h"
+#include "server/node/disk_monitor.h"
+#include "server/node/membership.h"
+#include "server/store/replica.h"
+
+namespace cairn::server {
+
+// As ReplicaOptions they are the default store's; those of the other stores follow from them.
+struct NodeOptions : ReplicaOptions {
+    std::string http_address;
+    std::string etcd_url;  // empty: this node doesn't serve the etcd API
+    std::string raft_address;
+    std::optional<fsm::Limits> limits;         // what this node has memory for; none only in tests
+    std::size_t stores_max = fsm::stores_max;  // likewise
+    DiskOptions disk;                          // without its `directory`, no stores can be created
+    MembershipOptions membership;
+    raft::SnapshotOptions snapshot_files;  // of new stores; their ids are filled in
+    // Beyond this size of the log on disk, or that of the data, stores release their old entries.
+    std::uint64_t log_disk_bytes_max = std::uint64_t{192} << 20U;
+    // On the Raft thread: the members have changed; this node was removed.
+    std::function<void(const Membership::Members&)> on_members = [](const auto&) {};
+    std::function<void()> on_removed = [] {};
+    // Must answer the request, now or later.
+    std::function<void(AskedPointer<GetMetrics>)> on_metrics = [](AskedPointer<GetMetrics> asked) {
+        answer(asked);
+    };
+};
+
+// All of it outlives the node.
+struct NodeSurroundings {
+    raft::Storage& storage;
+    raft::Transport& transport;
+    SnapshotRunner& runner;  // its jobs get the default store's snapshots
+    NodeView& view;
+    Clock& clock;
+    // Asks for a call of NodeHost::turn() soon; several requests may share one.
+    std::function<void()> request_turn;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,112 @@
+#include "server/node/shared_heartbeat.h"
+
+#include <algorithm>
+
+namespace cairn::server {
+
+bool SharedHeartbeat::tick(bool wants_leaderships, std::int64_t now_ns) {
+    wants_leaderships_ = wants_leaderships;
+    for (auto& [member, told] : told_) {
+        told.wanting_ticks -= told.wanting_ticks > 0 ? 1 : 0;
+    }
+    if (++elapsed_ticks_ < stores_.default_store().core().options().heartbeat_ticks) {
+        return false;
+    }
+    elapsed_ticks_ = 0;
+    if (!stores_.others().empty()) {
+        send(now_ns);
+    }
+    return true;
+}
+
+void SharedHeartbeat::turn(std::int64_t now_ns) {
+    const fsm::SharedCatalog& catalog = stores_.default_store().state_machine().catalog();
+    if (catalog != sent_catalog_) {
+        sent_catalog_ = catalog;
+        if (std::exchange(has_had_stores_, !catalog->stores().empty()) || has_had_stores_) {
+            send(now_ns);
+        }
+    }
+}
+
+void SharedHeartbeat::send(std::int64_t now_ns) {
+    v1::SharedHeartbeat& heartbeat = *heartbeat_.mutable_heartbeat();
+    heartbeat.Clear();
+    heartbeat.set_catalog_index(stores_.catalog_index());
+    heartbeat.set_wants_leaderships(wants_leaderships_);
+    heartbeat.set_leads_default(stores_.default_store().leads());
+    for (HostedStore* const store : stores_.others()) {
+        if (raft::Node& node = store->replica()->node(); node.core().is_leader()) {
+            heartbeat.add_stores(store->id());
+            heartbeat.add_terms(node.core().term());
+            heartbeat.add_commit_indexes(node.core().commit_index());
+            heartbeat.add_clocks_ns(node.log_time_ns(now_ns));
+        }
+    }
+    const std::string bytes = heartbeat_.SerializeAsString();
+    const raft::Core& core = stores_.default_store().core();
+    for (const raft::NodeId member : core.configuration().members()) {
+        if (member != core.id()) {
+            transport_.send_application(member, bytes);  // otherwise the stores send their own
+        }
+    }
+}
+
+void SharedHeartbeat::on_heartbeat(raft::NodeId from, const v1::SharedHeartbeat& heartbeat,
+                                   std::int64_t now_ns) {
+    const int count = heartbeat.stores_size();
+    const raft::Core& core = stores_.default_store().core();
+    if (heartbeat.terms_size() != count || heartbeat.commit_indexes_size() != count ||
+        heartbeat.clocks_ns_size() != count || !core.configuration().contains(from)) {
+        return;
+    }
+    told_[from] = {heartbeat.catalog_index(),
+                   heartbeat.wants_leaderships() ? core.options().election_timeout_ticks : 0,
+                   heartbeat.leads_default()};
+    v1::SharedHeartbeatReply& reply = *reply_.mutable_heartbeat_reply();
+    reply.Clear();
+    int next = 0;  // both lists are sorted
+    for (HostedStore* const store : stores_.others()) {
+        while (next < count && heartbeat.stores(next) < store->id()) {
+            ++next;
+        }
+        raft::Node& node = store->replica()->node();
+        const bool is_listed = next < count && heartbeat.stores(next) == store->id();
+        if (node.core().leader_id() == from) {
+            store->disowned_by = is_listed ? 0 : from;
+        }
+        if (is_listed &&
+            node.on_shared_heartbeat(from, heartbeat.terms(next), heartbeat.commit_indexes(next),
+                                     heartbeat.clocks_ns(next), now_ns)) {
+            reply.add_stores(store->id());
+            reply.add_terms(heartbeat.terms(next));
+        }
+    }
+    if (reply.stores_size() > 0) {
+        transport_.send_application(from, reply_.SerializeAsString());
+    }
+}
+
+void SharedHeartbeat::on_reply(raft::NodeId from, const v1::SharedHeartbeatReply& reply,
+                               std::int64_t now_ns) {
+    for (int i = 0; i < std::min(reply.stores_size(), reply.terms_size()); ++i) {
+        if (Replica* const replica = stores_.replica_of(reply.stores(i))) {
+            replica->node().on_shared_heartbeat_reply(from, reply.terms(i), now_ns);
+        }
+    }
+}
+
+bool SharedHeartbeat::wants_leaderships(raft::NodeId member) const {
+    const auto found = told_.find(member);
+    return found != told_.end() && found->second.wanting_ticks > 0;
+}
+
+bool SharedHeartbeat::is_applied_everywhere(fsm::Index index) const {
+    return std::ranges::all_of(transport_.peers(), [&](const raft::PeerStatus& peer) {
+        const auto found = told_.find(peer.id);
+        return !peer.heard || !stores_.default_store().core().configuration().contains(peer.id) ||
+               (found != told_.end() && found->second.catalog_index >= index);
+    });
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,159 @@
+#include "server/node/store_members.h"
+
+#include <algorithm>
+#include <map>
+
+#include "raft/core/configuration_change.h"
+
+namespace cairn::server {
+
+namespace {
+
+void note_removed(raft::NodeId member, raft::Configuration& configuration) {
+    std::vector<raft::NodeId>& removed = configuration.removed;
+    if (removed.size() == raft::removed_max) {
+        removed.erase(removed.begin());
+    }
+    removed.insert(std::ranges::lower_bound(removed, member), member);
+}
+
+raft::PlannedChange plan_for(const raft::Member& member, const raft::Configuration& store,
+                             std::span<const raft::Progress> progress) {
+    // Stores have no addresses: the cluster's connections serve all of them.
+    const raft::Member wanted{member.id, {}, member.disk_id, member.stays_learner};
+    if (!store.contains(member.id)) {
+        return raft::plan_addition(store, wanted);
+    }
+    const raft::Member* const known = store.detail(member.id);
+    if (known == nullptr || known->disk_id == 0) {
+        return raft::plan_notes(store, {&wanted, 1});
+    }
+    // Of two data directories, the one that replies is the newer.
+    const auto found = std::ranges::find(progress, member.id, &raft::Progress::id);
+    const bool has_new_disk = known->disk_id != member.disk_id && found != progress.end() &&
+                              found->heard_disk_id == member.disk_id;
+    return has_new_disk ? raft::plan_new_disk(store, member.id, member.disk_id)
+                        : raft::PlannedChange{raft::ChangeError::unchanged, {}};
+}
+
+bool can_take_over(const raft::Core& core, raft::NodeId member) {
+    const auto found = std::ranges::find(core.progress(), member, &raft::Progress::id);
+    return found != core.progress().end() && core.configuration().may_campaign(member) &&
+           found->state == raft::Progress::State::replicate &&
+           found->match_index >= core.commit_index();
+}
+
+}  // namespace
+
+std::optional<raft::Configuration> next_store_configuration(
+    const raft::Configuration& store, const raft::Configuration& cluster, raft::NodeId leaving,
+    std::span<const raft::Progress> progress) {
+    // First, because the voter that a new data directory makes may be needed for a removal.
+    for (const raft::Member& member : cluster.details) {
+        if (member.disk_id != 0 && member.id != leaving && cluster.contains(member.id)) {
+            if (raft::PlannedChange planned = plan_for(member, store, progress);
+                planned.error == raft::ChangeError::none) {
+                return std::move(planned.next);
+            }
+        }
+    }
+    for (const raft::Progress& member : progress) {
+        if (member.id == leaving || cluster.was_removed(member.id)) {
+            if (raft::PlannedChange planned = raft::plan_removal(store, member.id);
+                planned.error == raft::ChangeError::none) {
+                return std::move(planned.next);
+            }
+        }
+    }
+    // Otherwise a leader that lags behind could still add it.
+    if (cluster.contains(leaving) && !store.contains(leaving) && !store.was_removed(leaving)) {
+        raft::Configuration next = store;
+        note_removed(leaving, next);
+        return next;
+    }
+    return std::nullopt;
+}
+
+raft::Configuration first_store_configuration(const raft::Configuration& cluster,
+                                              raft::NodeId leaving) {
+    raft::Configuration first;
+    for (const raft::NodeId id : cluster.members()) {
+        if (id == leaving) {
+            note_removed(id, first);
+            continue;
+        }
+        const raft::Member* const known = cluster.detail(id);
+        const raft::Member& added =
+            first.details.emplace_back(id, "", known != nullptr ? known->disk_id : 0,
+                                       known != nullptr && known->stays_learner);
+        (cluster.is_voter(id) ? first.voters : first.learners).push_back(added.id);
+    }
+    return first;
+}
+
+void follow_members(StoreSet& stores, std::int64_t now_ns) {
+    const raft::Configuration& cluster = stores.default_store().core().committed_configuration();
+    const raft::NodeId leaving = stores.catalog().leaving_member();
+    for (HostedStore* const store : stores.others()) {
+        Replica& replica = *store->replica();
+        const raft::Core& core = replica.core();
+        if (core.may_change_configuration() != raft::ChangeError::none) {
+            continue;
+        }
+        if (core.id() == leaving && replica.hand_over_leadership() != 0) {
+            continue;
+        }
+        const std::optional<raft::Configuration> next =
+            next_store_configuration(core.configuration(), cluster, leaving, core.progress());
+        // Without a quorum of the next voters, the next heartbeat tries again.
+        if (next &&
+            replica.node().change_configuration(*next, now_ns).error == raft::ChangeError::none) {
+            replica.request_turn();
+        }
+    }
+}
+
+bool has_left_stores(const StoreSet& stores, raft::NodeId member) {
+    return std::ranges::all_of(stores.catalog().stores(), [&](const auto& entry) {
+        const Replica* const replica = stores.replica_of(entry.first);
+        return replica != nullptr &&
+               replica->core().committed_configuration().was_removed(member) &&
+               !replica->core().committed_configuration().contains(member);
+    });
+}
+
+void balance_leaders(StoreSet& stores, const std::function<bool(raft::NodeId)>& is_willing) {
+    std::map<raft::NodeId, int> counts;
+    for (const HostedStore* const store : stores.others()) {
+        const raft::Core& core = store->replica()->core();
+        if (core.is_transferring()) {
+            return;
+        }
+        counts[core.leader_id()] += store->visible ? 1 : 0;
+    }
+    const raft::Core& cluster = stores.default_store().core();
+    raft::NodeId target = cluster.id();
+    for (const raft::NodeId voter : cluster.configuration().voters) {
+        if (counts[voter] < counts[target] && voter != stores.catalog().leaving_member() &&
+            is_willing(voter)) {
+            target = voter;
+        }
+    }
+    if (counts[cluster.id()] - counts[target] < 2) {
+        return;
+    }
+    // The one that has been here longest, and not one that an operator has just moved.
+    Replica* moved = nullptr;
+    for (const HostedStore* const store : stores.others()) {
+        Replica& replica = *store->replica();
+        if (store->visible && can_take_over(replica.core(), target) &&
+            (moved == nullptr || replica.leader_since_utc_ns() < moved->leader_since_utc_ns())) {
+            moved = &replica;
+        }
+    }
+    if (moved != nullptr && moved->node().transfer_leadership(target)) {
+        moved->request_turn();
+    }
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,34 @@
+// Makes the members of the stores follow those of the cluster, which the default store has, and
+// spreads their leaders.
+//
+// Plain functions for the Raft thread, to be called with each heartbeat. They keep nothing, so a
+// change goes on after a crash. This node may lag behind in the default store. So a store adds only
+// members that it has never removed, and removes only those that the cluster has given up for good.
+#pragma once
+
+#include <functional>
+#include <optional>
+
+#include "server/node/store_set.h"
+
+namespace cairn::server {
+
+// The configuration that a store gets next, if any. `cluster` is committed, and `leaving` is the
+// catalog's leaving member. `progress` is the store's, on its leader.
+std::optional<raft::Configuration> next_store_configuration(
+    const raft::Configuration& store, const raft::Configuration& cluster, raft::NodeId leaving,
+    std::span<const raft::Progress> progress);
+// The same for a new store. `cluster` isn't joint.
+raft::Configuration first_store_configuration(const raft::Configuration& cluster,
+                                              raft::NodeId leaving);
+
+// Takes the next step in each store that this node leads.
+void follow_members(StoreSet& stores, std::int64_t now_ns);
+// Whether all stores have committed the member's removal, as far as this node knows.
+bool has_left_stores(const StoreSet& stores, raft::NodeId member);
+
+// Hands one store to the willing voter that leads the fewest, if that leads two fewer than this
+// node.
+void balance_leaders(StoreSet& stores, const std::function<bool(raft::NodeId)>& is_willing);
+
+}  // namespace cairn::server

@@ -1,0 +1,108 @@
+#include "server/node/uploads.h"
+
+#include <algorithm>
+#include <utility>
+
+#include <spdlog/spdlog.h>
+
+namespace cairn::server {
+
+namespace {
+
+// On the snapshot thread. `spare_bytes` must stay free on the disk.
+raft::IoResult<void> write_piece(raft::FileSystem& files, const std::string& path,
+                                 const UploadPiece& piece, bool is_new, std::uint64_t spare_bytes) {
+    using OpenMode = raft::FileSystem::OpenMode;
+    const std::string directory = path.substr(0, path.rfind('/'));
+    if (is_new) {
+        RAFT_RETURN_IF_FAILED(files.create_directories(directory));
+    }
+    if (files.free_bytes(directory).value_or(UINT64_MAX) < spare_bytes + piece.bytes.size()) {
+        return make_error_code(boost::system::errc::no_space_on_device);
+    }
+    const raft::IoResult<std::unique_ptr<raft::File>> file =
+        files.open(path, is_new ? OpenMode::create_new : OpenMode::read_write);
+    RAFT_RETURN_IF_FAILED(file);
+    const std::string_view bytes = piece.bytes;
+    return (*file)->write_at(piece.offset, {&bytes, 1});
+}
+
+}  // namespace
+
+StoreOutcome missing_upload() {
+    return {StoreOutcome::Refusal::changed,
+            "This node has no such upload, or it lacks the bytes before this offset. Send the "
+            "whole file to one node, from offset 0."};
+}
+
+void Uploads::submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns) {
+    const UploadPiece& piece = asked->query;
+    const auto found = uploads_.find(piece.upload);
+    const bool is_new = found == uploads_.end();
+    if (piece.offset > (is_new ? 0 : found->second.bytes)) {
+        asked->answer = missing_upload();
+        return answer(asked);
+    }
+    if (is_new && uploads_.size() >= uploads_max) {
+        return answer(asked, Failure::overloaded);
+    }
+    Upload upload =
+        is_new ? Upload{fmt::format("{}/upload-{}",
+                                    raft::stores_directory_of(options_.disk.directory->path()),
+                                    ++file_count_)}
+               : found->second;
+    upload.bytes = std::max(upload.bytes, piece.offset + piece.bytes.size());
+    upload.used_ns = now_ns;
+    const auto written = std::make_shared<raft::IoResult<void>>();
+    const auto write = [&files = options_.disk.directory->files(), path = upload.path, asked,
+                        is_new, written,
+                        spare_bytes = options_.disk_history.log_bytes +
+                                      node_.used.data_bytes](raft::SnapshotStore& /*of_default*/) {
+        *written = write_piece(files, path, asked->query, is_new, spare_bytes);
+    };
+    const auto on_written = [this, asked, written]() mutable {
+        if (const std::optional<std::string> path =
+                *written ? std::nullopt : take(asked->query.upload)) {
+            remove(*path);
+        }
+        asked->error =
+            *written ? "" : "The upload can't be written: " + written->error().message() + ".";
+        answer(asked, *written                               ? Failure::none
+                      : raft::is_disk_full(written->error()) ? Failure::disk_full
+                                                             : Failure::disk_error);
+        request_turn_();
+    };
+    if (runner_.run(write, on_written)) {
+        uploads_[piece.upload] = std::move(upload);
+    } else {
+        answer(asked, Failure::overloaded);
+    }
+}
+
+std::optional<std::string> Uploads::take(std::uint64_t id) {
+    auto taken = uploads_.extract(id);
+    return taken ? std::optional(std::move(taken.mapped().path)) : std::nullopt;
+}
+
+void Uploads::remove(const std::string& path) {
+    const auto remove_file = [&files = options_.disk.directory->files(),
+                              path](raft::SnapshotStore& /*of_default*/) {
+        if (const raft::IoResult<void> removed = files.remove(path);
+            !removed && !raft::is_missing(removed.error())) {
+            spdlog::warn("can't delete {}: {}", path, removed.error().message());
+        }
+    };
+    runner_.run(remove_file, [] {});  // if the queue is full, the next start deletes it
+}
+
+void Uploads::tick(std::int64_t now_ns) {
+    std::erase_if(uploads_, [&](const auto& each) {
+        const bool is_idle = now_ns - each.second.used_ns > idle_ns_max;
+        if (is_idle) {
+            remove(each.second.path);
+        }
+        return is_idle;
+    });
+}
+
+}  // namespace cairn::server

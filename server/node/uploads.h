@@ -1,0 +1,49 @@
+// Backup files that clients send to this node in pieces, to create stores from them.
+//
+// Owned by the node, on the Raft thread; the snapshot thread writes the files. They aren't synced,
+// and the next start deletes them.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+
+#include "server/base/duration.h"
+#include "server/node/node_options.h"
+
+namespace cairn::server {
+
+class Uploads {
+ public:
+    static constexpr std::size_t uploads_max = 4;
+    static constexpr std::int64_t idle_ns_max = 600 * ns_per_s;
+
+    Uploads(const NodeOptions& options, SnapshotRunner& runner, const NodeState& node,
+            std::function<void()> request_turn)
+        : options_(options), runner_(runner), node_(node), request_turn_(std::move(request_turn)) {}
+
+    void submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns);
+    // The path of the file, which the caller then passes to remove(). None if there is no such
+    // upload.
+    std::optional<std::string> take(std::uint64_t id);
+    void remove(const std::string& path);
+    void tick(std::int64_t now_ns);
+
+ private:
+    struct Upload {
+        std::string path;
+        std::uint64_t bytes = 0;  // with the pieces that are being written
+        std::int64_t used_ns = 0;
+    };
+
+    const NodeOptions& options_;
+    SnapshotRunner& runner_;
+    const NodeState& node_;
+    std::function<void()> request_turn_;
+    std::map<std::uint64_t, Upload> uploads_;
+    std::uint64_t file_count_ = 0;
+};
+
+StoreOutcome missing_upload();
+
+}  // namespace cairn::server

@@ -1,0 +1,117 @@
+#include "server/service/store_calls.h"
+
+#include <utility>
+
+namespace cairn::server {
+namespace {
+
+Claim claim_on_store(const std::string& name) {
+    return {.who = Claim::Who::cluster,
+            .is_change = true,
+            .name = name,
+            .store = fsm::default_store_id};
+}
+
+Problem invalid_store_name() {
+    return invalid(
+        "The name of a store must be 1 to 63 lower-case letters, digits and hyphens, with no "
+        "hyphen at either end.");
+}
+
+Result<StoreStatus> store_of(const StoreOutcome& outcome) {
+    using Refusal = StoreOutcome::Refusal;
+    switch (outcome.refusal) {
+        case Refusal::none:
+            break;
+        case Refusal::no_store:
+            return Problem{Cause::not_found, outcome.text, Reason::no_such_store};
+        case Refusal::exists:
+            return Problem{Cause::conflict, outcome.text, Reason::store_exists};
+        case Refusal::not_empty:
+            return Problem{Cause::conflict, outcome.text, Reason::store_not_empty};
+        case Refusal::too_many:
+            return Problem{Cause::conflict, outcome.text, Reason::too_many_stores};
+        case Refusal::no_room:
+            return Problem{Cause::quota_exceeded, outcome.text};
+        case Refusal::invalid_backup:
+            return invalid(outcome.text);
+        case Refusal::changed:
+            return Problem{Cause::conflict, outcome.text};
+        case Refusal::not_voter:
+            return passing(Cause::unavailable, outcome.text);
+        case Refusal::not_administrator:
+            return Problem{Cause::forbidden, outcome.text};
+    }
+    return outcome.store;
+}
+
+}  // namespace
+
+// Dashboards poll it, so it gets no line in the audit log.
+Claim claim_of(const ListStores& /*call*/) {
+    return {.who = Claim::Who::cluster, .is_continuation = true, .store = fsm::default_store_id};
+}
+
+Result<CreateStore> query_of(CreateStore& call, const Terms& /*terms*/) {
+    if (!fsm::is_store_name(call.name)) {
+        return invalid_store_name();
+    }
+    if (call.name == fsm::default_store_name) {
+        return Problem{Cause::conflict,
+                       "The store \"default\" always exists, and can't be replaced.",
+                       Reason::store_exists};
+    }
+    return call;
+}
+
+Claim claim_of(const CreateStore& call) {
+    return claim_on_store(call.name);
+}
+
+Result<StoreOutcome> result_of(const CreateStore& /*call*/, StoreOutcome& answer,
+                               const Context& /*context*/) {
+    const Result<StoreStatus> store = store_of(answer);
+    return store ? Result<StoreOutcome>(std::move(answer)) : store.error();
+}
+
+int success_status(const StoreOutcome& created) {
+    return created.is_replaced ? 200 : 201;
+}
+
+Result<ChangeStore> query_of(ChangeStore& call, const Terms& /*terms*/) {
+    if (!fsm::is_store_name(call.name)) {
+        return invalid_store_name();
+    }
+    if (call.name == fsm::default_store_name) {
+        return Problem{
+            Cause::conflict,
+            "The store \"default\" can't be deleted, and its limit is --max-data-bytes."};
+    }
+    return call;
+}
+
+Claim claim_of(const ChangeStore& call) {
+    return claim_on_store(call.name);
+}
+
+Result<StoreStatus> result_of(const ChangeStore& /*call*/, StoreOutcome& answer,
+                              const Context& /*context*/) {
+    return store_of(answer);
+}
+
+Result<UploadPiece> query_of(UploadPiece& call, const Terms& /*terms*/) {
+    return UploadPiece{call.upload, call.offset, std::move(call.bytes)};
+}
+
+Claim claim_of(const UploadPiece& call) {
+    return {.who = Claim::Who::cluster,
+            .is_continuation = call.offset != 0,
+            .store = fsm::default_store_id};
+}
+
+Result<StoreStatus> result_of(const UploadPiece& /*call*/, StoreOutcome& answer,
+                              const Context& /*context*/) {
+    return store_of(answer);
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,78 @@
+// The queries about stores, which the node answers itself. Plain values, for any thread.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/store/queries.h"
+
+namespace cairn::server {
+
+// As the answering node sees it.
+struct StoreStatus {
+    std::string name;
+    std::uint64_t leader = 0;  // 0: none is known
+    fsm::Usage usage = {};
+    std::optional<std::uint64_t> max_bytes = {};  // its quota, or else the cluster's limit
+};
+
+struct ListStores {
+    ReadOptions read;
+
+    using Answer = std::vector<StoreStatus>;  // by name, with the default store
+};
+
+struct StoreOutcome {
+    enum class Refusal : std::uint8_t {
+        none,
+        no_store,
+        exists,
+        not_empty,
+        too_many,
+        no_room,
+        invalid_backup,
+        changed,  // what the request relies on has changed meanwhile
+        not_voter,
+        not_administrator,
+    };
+
+    Refusal refusal = Refusal::none;
+    std::string text = {};  // of a refusal, for people
+    StoreStatus store = {};
+    bool is_replaced = false;
+};
+
+struct CreateStore {
+    std::string name;
+    std::optional<std::uint64_t> max_bytes = {};  // 0: no quota; none: that of the replaced store
+    std::uint64_t upload = 0;                     // the backup that it starts with; 0: it is empty
+    bool replaces = false;                        // a store with this name, and takes its tokens
+    bool keeps_tokens = false;                    // takes those of the backup instead
+    fsm::TokenId sender = 0;
+
+    using Answer = StoreOutcome;
+};
+
+// Sets the quota of a store, or deletes it.
+struct ChangeStore {
+    std::string name;
+    std::uint64_t max_bytes = 0;  // 0: no quota
+    bool remove = false;
+    bool force = false;  // removes it also if it has values
+    fsm::TokenId sender = 0;
+
+    using Answer = StoreOutcome;
+};
+
+// Adds to a backup file on the answering node, for CreateStore. A piece may be sent again.
+struct UploadPiece {
+    std::uint64_t upload = 0;  // chosen by the client; not 0
+    std::uint64_t offset = 0;
+    std::string bytes = {};
+
+    using Answer = StoreOutcome;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,103 @@
+// Passes what the state machine applies to the history on disk, and runs jobs with that.
+//
+// Owned by the replica, on the Raft thread; the history thread reads and writes the files. If that
+// thread falls behind, applying waits for it. If it gets stuck, the node goes on without it, and
+// the history has a hole.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <string_view>
+#include <vector>
+
+#include "fsm/state_machine.h"
+#include "server/base/clock.h"
+#include "server/history/archive.h"
+
+namespace cairn::server {
+
+struct DiskHistoryOptions {
+    history::ArchiveOptions archive;
+    // Runs `work` on the history thread, then `done` on the Raft thread, in the order of the calls
+    // and never before it returns. Without it, the disk isn't touched.
+    std::function<void(std::function<void()> work, std::function<void()> done)> run;
+    std::size_t backlog_bytes_max = std::size_t{16} << 20;  // of events that wait for that thread
+    std::uint64_t log_bytes = 0;  // what stays free on the disk, besides room for a snapshot
+    // How soon the archive of an idle store notices that the disk gets full, or a file too old.
+    std::int64_t idle_interval_ns = 250'000'000;
+};
+
+class HistoryKeeper {
+ public:
+    HistoryKeeper(const fsm::StateMachine& state_machine, DiskHistoryOptions options, Clock& clock,
+                  std::function<void()> request_turn);
+
+    bool is_on() const { return options_.run && options_.archive.keep_ns > 0; }
+
+    // After each entry.
+    void on_applied(std::string_view command) {
+        if (is_on() && (state_machine_.has_side_effects() || pending_.after.time_ns == 0)) {
+            note_entry(command);
+        }
+    }
+    // After the entries of a turn, with their events or null.
+    void append(std::shared_ptr<const std::vector<fsm::Event>> events);
+    // The state goes on after this entry, without the events in between.
+    void skip_to(fsm::Index index, std::int64_t utc_ns);
+    // `inherited_index`: that of the cluster's configuration.
+    void turn(std::int64_t now_ns, fsm::Index inherited_index, bool is_disk_full);
+    // The node has other stores: this one gets a `divisor`th of the backlog, and their snapshots
+    // need room on the disk, too.
+    void set_share(std::size_t divisor, std::uint64_t others_data_bytes) {
+        backlog_bytes_max_ = options_.backlog_bytes_max / divisor;
+        others_data_bytes_ = others_data_bytes;
+    }
+    bool may_apply() const { return backlog_bytes() <= backlog_bytes_max_ || is_stuck(); }
+
+    // Makes everything so far durable, for a snapshot that lets the log forget it.
+    void seal();
+    bool is_sealing() const { return seals_ > 0 && !is_stuck(); }
+
+    // Runs `work` once the archive has everything so far. Callers have one such job at a time.
+    void run(std::function<void(history::Archive&)> work, std::function<void()> done);
+
+    // As it was after the last job.
+    const history::ArchiveStatus& status() const { return status_; }
+    // Otherwise a hole is on its way into the status.
+    bool is_status_current() const { return unreported_holes_ == 0; }
+    fsm::Index erased_index() const { return retention_.erased_index; }
+
+ private:
+    void note_entry(std::string_view command);
+    void flush(bool is_after_hole = false);
+    void submit(std::function<void(history::Archive&)> work, std::function<void()> done);
+    std::size_t backlog_bytes() const;
+    bool is_stuck() const;
+
+    const fsm::StateMachine& state_machine_;
+    const DiskHistoryOptions options_;
+    Clock& clock_;
+    std::function<void()> request_turn_;
+    const std::shared_ptr<history::Archive> archive_;
+    history::ArchiveStatus status_;
+    history::Retention retention_;
+    history::Applied pending_;  // not yet submitted
+    std::size_t pending_bytes_ = 0;
+    std::deque<std::size_t> submitted_bytes_;  // of each job that writes
+    std::size_t backlog_bytes_max_ = options_.backlog_bytes_max;
+    std::uint64_t others_data_bytes_ = 0;
+    std::size_t jobs_ = 0;
+    std::size_t seals_ = 0;
+    std::size_t unreported_holes_ = 0;
+    bool has_dropped_ = false;  // events, since the last job
+    std::uint64_t progress_ = 0;
+    // Steady times.
+    std::int64_t now_ns_ = 0;
+    std::int64_t progress_ns_ = 0;
+    std::int64_t flushed_ns_ = 0;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,177 @@
+#include "server/store/lineage.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
+#include <spdlog/spdlog.h>
+
+#include "server/store/new_cluster.h"
+
+namespace cairn::server {
+
+namespace {
+
+// A leader that is refused tries again every second.
+constexpr std::int64_t claim_lasts_ns = 5'000'000'000;
+
+bool is_about_to_found_alone(const raft::Core& core) {
+    return core.log().last_index() == 0 && core.configuration().voters.size() == 1;
+}
+
+// Whether the other members are a quorum.
+bool has_quorum_without(const raft::Core& core, const std::vector<raft::NodeId>& ids) {
+    return raft::has_quorum(core.configuration(), [&](raft::NodeId id) {
+        return std::ranges::find(ids, id) == ids.end();
+    });
+}
+
+}  // namespace
+
+Lineage::Lineage(raft::Node& node, const raft::Transport& transport, LineageOptions options,
+                 std::int64_t steady_ns)
+    : node_(node),
+      transport_(transport),
+      options_(std::move(options)),
+      waits_until_ns_(is_about_to_found_alone(node.core()) ? steady_ns + options_.founding_wait_ns
+                                                           : 0) {}
+
+void Lineage::turn(fsm::Version version, std::int64_t steady_ns) {
+    if (node_.core().configuration().founding_id == 0) {
+        found(version, steady_ns);
+        return;
+    }
+    const raft::CommittedEntry now = committed();
+    const bool is_due =
+        now.term != saved_.term || steady_ns - saved_ns_ >= options_.save_interval_ns;
+    if (now.index > saved_.index && is_due) {
+        saved_ = now;
+        saved_ns_ = steady_ns;
+        options_.save_committed(now);
+    }
+}
+
+// Only this release and later ones restore clusters that way, so those needn't wait for the
+// version.
+void Lineage::found(fsm::Version version, std::int64_t steady_ns) {
+    const raft::Core& core = node_.core();
+    const bool all_can_read =
+        version >= founding_version || core.configuration().inherited_index != 0;
+    if (options_.founding_id == 0 || !all_can_read ||
+        core.may_change_configuration() != raft::ChangeError::none) {
+        return;
+    }
+    raft::Configuration next = core.configuration();
+    next.founding_id = options_.founding_id;
+    (void)node_.change_configuration(next, steady_ns);  // or in the next turn
+}
+
+bool Lineage::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
+    if (node_.core().may_leap()) {
+        node_.set_leap_index(leap_index(node_.core().configuration().inherited_index, utc_ns));
+    }
+    if (steady_ns - claimed_ns_ >= claim_lasts_ns) {
+        claimed_by_ = 0;
+    }
+    if (!may_lead()) {
+        node_.resign();
+    }
+    return steady_ns >= waits_until_ns_;
+}
+
+void Lineage::on_claimed(raft::NodeId by, std::int64_t steady_ns) {
+    claimed_by_ = by;
+    claimed_ns_ = steady_ns;
+}
+
+raft::CommittedEntry Lineage::committed() const {
+    const raft::Core& core = node_.core();
+    const raft::Index index = std::min(core.commit_index(), core.log().stable_index());
+    if (core.configurations().at(index).founding_id == 0) {
+        return {};
+    }
+    return {index, core.log().position_at(index).term};
+}
+
+std::string Lineage::refusal() const {
+    if (claimed_by_ != 0) {
+        return fmt::format(
+            "Node {} leads a cluster that knows this node with a different data directory. This "
+            "node's "
+            "data was deleted or replaced, so it started a second cluster, which it doesn't serve. "
+            "Remove this member from the first cluster, and add a node with a new id and an empty "
+            "data "
+            "directory.",
+            claimed_by_);
+    }
+    const std::vector<raft::PeerStatus> peers = transport_.peers();
+    const std::string text =
+        node_.core().leader_id() == 0 ? survivors_refusal(peers) : std::string();
+    return text.empty() ? rejection(peers) : text;
+}
+
+std::string Lineage::survivors_refusal(const std::vector<raft::PeerStatus>& peers) const {
+    const raft::Core& core = node_.core();
+    std::vector<raft::NodeId> strangers;
+    for (const raft::PeerStatus& peer : peers) {
+        if (peer.has_other_data) {
+            strangers.push_back(peer.id);
+        }
+    }
+    std::string cause;
+    if (!strangers.empty() && !has_quorum_without(core, strangers)) {
+        std::ranges::sort(strangers);
+        cause = fmt::format(
+            "The data of node{} {} was deleted or replaced, so this cluster has lost its majority, "
+            "and a different cluster may run there.",
+            strangers.size() == 1 ? "" : "s", fmt::join(strangers, ", "));
+    } else if (core.foreign_leader() != 0) {
+        cause = fmt::format(
+            "Node {} leads a cluster with a different history: the data of a majority was deleted, "
+            "restored or replaced with an old copy.",
+            core.foreign_leader());
+    } else {
+        return {};
+    }
+    return cause +
+           " This node keeps its data and doesn't join that cluster. To continue with this data, "
+           "stop all nodes and run cairn recover here. To discard this data, remove this member "
+           "from the other cluster and add a node with a new id.";
+}
+
+// By the leader, or by so many that there can be none.
+std::string Lineage::rejection(const std::vector<raft::PeerStatus>& peers) const {
+    const raft::NodeId leader = node_.core().leader_id();
+    std::vector<raft::NodeId> rejecting;
+    for (const raft::PeerStatus& peer : peers) {
+        if (peer.rejection.empty() || (leader != 0 && peer.id != leader)) {
+            continue;
+        }
+        rejecting.push_back(peer.id);
+        if (leader != 0 || !has_quorum_without(node_.core(), rejecting)) {
+            return fmt::format("Node {} rejects this node: {}.", peer.id, peer.rejection);
+        }
+    }
+    return {};
+}
+
+void Lineage::report() {
+    std::string text = refusal();
+    if (!text.empty() && text != reported_) {
+        spdlog::error("{}", text);
+    }
+    if (!text.empty() || node_.core().leader_id() != 0) {
+        reported_ = std::move(text);
+    }
+    const std::uint64_t losses = node_.core().statistics().lost_acknowledgements;
+    if (std::exchange(reported_losses_, losses) != losses) {
+        spdlog::warn(
+            "a member has lost log entries that it had acknowledged, and gets them again; it runs "
+            "on "
+            "an old copy of its data, or its disk loses writes");
+    }
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,53 @@
+// What the stores of a node share, and what they need to know about the node.
+//
+// Owned by the node, on the Raft thread. Each replica keeps its part of the sums up to date.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <functional>
+#include <vector>
+
+#include "fsm/limits.h"
+#include "raft/core/types.h"
+#include "server/store/backend.h"
+#include "server/store/semaphore.h"
+
+namespace cairn::server {
+
+class Replica;
+
+struct MemoryUse {
+    std::uint64_t data_bytes = 0;       // fsm::Usage::bytes
+    std::uint64_t unapplied_bytes = 0;  // of the log; about what it can add to the data
+    std::uint64_t log_bytes = 0;        // with the values that are kept for a snapshot
+    std::uint64_t write_bytes = 0;      // WriteQueue::memory_bytes()
+};
+
+struct NodeState {
+    bool is_healthy(raft::NodeId member) const {
+        return std::ranges::find(unhealthy, member) == unhealthy.end();
+    }
+
+    MemoryUse used;  // by all stores
+    // For the data of all stores together. None while there is only one, whose own limit is exact.
+    std::uint64_t data_bytes_max = fsm::Limits::none;
+    // Each store gets this part of the budgets that can't be lent. A power of two.
+    std::size_t divisor = 1;
+    NodePermits permits;
+
+    // The disks, see server/node/member_disks.h.
+    bool is_disk_stalled = false;
+    bool lacks_disk_room = false;
+    std::vector<raft::NodeId> unhealthy;
+    std::vector<raft::NodeId> dispensable;
+
+    bool have_peers_had_time = false;  // in this tick: members that run have connected by now
+
+    // Answers a GetStatus once it is confirmed, or has failed.
+    std::function<void(const Replica&, AskedPointer<GetStatus>, Failure)> answer_status;
+    // Called while one request keeps the thread busy, with the steady time when its turn began.
+    std::function<void(std::int64_t)> on_progress;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,103 @@
+// What the gateway threads know about the node and its stores without asking.
+//
+// The Raft thread sets it, and any thread may read it at any time.
+#pragma once
+
+#include <algorithm>
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "fsm/catalog.h"
+#include "fsm/tokens.h"
+
+namespace cairn::server {
+
+struct StoreView {
+    fsm::StoreId id = fsm::default_store_id;
+    std::uint64_t node = 0;
+    std::uint64_t cluster_id = 0;  // for etcd's clients, to which each store is a cluster
+    std::atomic<std::uint64_t> leader{0};
+    std::atomic<std::uint64_t> term{0};
+    std::atomic<std::uint64_t> revision{0};  // not before that of any answer to a read, or event
+    std::atomic<std::uint64_t> applied_index{0};
+    // Tells this store from all others, whose indexes mean something else. 0: not known yet. It
+    // changes only from 0.
+    std::atomic<std::uint64_t> founding_id{0};
+    // For streams, see freshness.h. The time is steady.
+    std::atomic<bool> is_cut_off{false};
+    std::atomic<std::int64_t> current_until_ns{INT64_MAX};
+};
+
+// A store that clients can use, other than the default one. Immutable.
+struct VisibleStore {
+    std::string name;
+    std::shared_ptr<const StoreView> view;
+    fsm::SharedTokens tokens;  // null: not known yet
+};
+
+// Who may use which store. Immutable.
+struct AccessState {
+    // The default store's tokens. Null: not known yet, so nobody can be served who might need one.
+    fsm::SharedTokens tokens = std::make_shared<const fsm::TokenTable>();
+    std::vector<std::shared_ptr<const VisibleStore>> stores = {};  // by name
+};
+
+// The access tokens and the stores, as far as this node has applied the logs.
+class TokenView {
+ public:
+    void set(fsm::SharedTokens tokens,
+             std::vector<std::shared_ptr<const VisibleStore>> stores = {}) {
+        auto state = std::make_shared<const AccessState>(std::move(tokens), std::move(stores));
+        const std::lock_guard lock(mutex_);
+        state_.swap(state);
+        version_.fetch_add(1, std::memory_order_release);
+    }
+    // Never null.
+    std::shared_ptr<const AccessState> state() const {
+        const std::lock_guard lock(mutex_);
+        return state_;
+    }
+    fsm::SharedTokens get() const { return state()->tokens; }
+    // Another one after each set().
+    std::uint64_t version() const { return version_.load(std::memory_order_acquire); }
+
+ private:
+    mutable std::mutex mutex_;
+    std::shared_ptr<const AccessState> state_ = std::make_shared<const AccessState>();
+    std::atomic<std::uint64_t> version_{1};
+};
+
+// The members' HTTP addresses, so that the dashboard of one node can use the others.
+class MemberAddresses {
+ public:
+    // HOST:PORT each, or https://HOST:PORT of a member with TLS; empty ones are ignored.
+    void set(std::vector<std::string> addresses) {
+        std::erase_if(addresses, [](const std::string& address) { return address.empty(); });
+        const std::lock_guard lock(mutex_);
+        addresses_ = std::move(addresses);
+    }
+    template <class Predicate>
+    bool any_of(const Predicate& predicate) const {
+        const std::lock_guard lock(mutex_);
+        return std::ranges::any_of(addresses_, predicate);
+    }
+
+ private:
+    mutable std::mutex mutex_;
+    std::vector<std::string> addresses_;
+};
+
+// The default store's view, and what the node has once.
+struct NodeView : StoreView {
+    std::atomic<std::uint64_t> freed_bytes{0};  // what the data has shrunk by in the last minute
+    std::atomic<bool> draining{false};
+    MemberAddresses http_addresses;  // of the members, as far as known
+    TokenView tokens;
+};
+
+}  // namespace cairn::server

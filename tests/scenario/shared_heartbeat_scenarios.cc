@@ -1,0 +1,84 @@
+// A group whose driver exchanges one heartbeat for many groups.
+
+#include <doctest/doctest.h>
+
+#include "tests/support/core_cluster.h"
+
+namespace {
+
+using namespace cairn::raft;
+using namespace cairn::raft::testing;
+
+CoreOptions sharing_options() {
+    CoreOptions options = small_options();
+    options.shares_heartbeat = true;
+    return options;
+}
+
+// Node 1 leads.
+struct SharingCluster : CoreCluster {
+    SharingCluster() : CoreCluster({.core = sharing_options()}) {
+        REQUIRE(elect(1));
+        run_sharing();
+        clear_sent();
+    }
+    void run_sharing() {
+        for (int i = 0; i < 5 * small_options().election_timeout_ticks; ++i) {
+            for (const NodeId id : {2, 3}) {
+                if (core(id).on_shared_heartbeat(1, core(1).term(), core(1).commit_index())) {
+                    core(1).on_shared_heartbeat_reply(id, core(1).term());
+                }
+            }
+            run(1);
+        }
+    }
+};
+
+TEST_CASE("shared heartbeat: an idle group keeps its leader without a message") {
+    SharingCluster cluster;
+    cluster.run_sharing();
+    CHECK(cluster.sent().empty());
+    CHECK(cluster.leader() == 1);
+}
+
+TEST_CASE("shared heartbeat: without it, the group's own begins before an election does") {
+    SharingCluster cluster;
+    const Term term = cluster.core(1).term();
+    cluster.run(5 * small_options().election_timeout_ticks);
+    CHECK(cluster.leader() == 1);
+    CHECK(cluster.core(1).term() == term);
+}
+
+TEST_CASE("shared heartbeat: a member that has missed an entry and restarted catches up") {
+    SharingCluster cluster;
+    cluster.crash(3);
+    cluster.propose(1, "a");
+    cluster.settle();
+    cluster.restart(3);
+    cluster.run_sharing();
+    CHECK(cluster.applied_commands(3) == std::vector<std::string>{"a"});
+}
+
+TEST_CASE("shared heartbeat: it neither commits nor names a leader") {
+    SharingCluster cluster;
+    Core& follower = cluster.core(2);
+    const Term term = follower.term();
+    const Index commit_index = follower.commit_index();
+    CHECK_FALSE(follower.on_shared_heartbeat(3, term, commit_index));
+    CHECK_FALSE(follower.on_shared_heartbeat(1, term + 1, commit_index));
+    CHECK_FALSE(follower.on_shared_heartbeat(1, term, commit_index + 1));
+    CHECK(follower.leader_id() == 1);
+    CHECK(follower.term() == term);
+    CHECK(follower.commit_index() == commit_index);
+}
+
+TEST_CASE("shared heartbeat: it confirms no read") {
+    SharingCluster cluster;
+    cluster.isolate(1);
+    const ReadId id = cluster.read_index(1);
+    cluster.run_sharing();
+    const ReadState* const read = cluster.read(1, id);
+    CHECK((read == nullptr || !read->ok));
+}
+
+}  // namespace

@@ -1,0 +1,100 @@
+#include "fsm/catalog.h"
+
+#include <string>
+
+#include <doctest/doctest.h>
+
+#include "cairn/server/v1/command.pb.h"
+
+namespace {
+
+using namespace cairn::fsm;
+using cairn::server::v1::StoreCommand;
+
+struct CatalogRig {
+    // The new store's id is `index` afterwards.
+    Status enter(const std::string& name, StoreId replaces = 0) {
+        StoreCommand command;
+        command.mutable_create()->set_name(name);
+        command.mutable_create()->set_founder(1);
+        command.mutable_create()->set_replaces(replaces);
+        return catalog.run(command, ++index).status;
+    }
+    StoreId entered(const std::string& name, StoreId replaces = 0) {
+        REQUIRE(enter(name, replaces) == Status::ok);
+        return index;
+    }
+    Status run(void (StoreCommand::*set)(StoreId), StoreId id) {
+        StoreCommand command;
+        (command.*set)(id);
+        return catalog.run(command, ++index).status;
+    }
+    StoreId published(const std::string& name) {
+        const StoreId id = entered(name);
+        REQUIRE(run(&StoreCommand::set_publish, id) == Status::ok);
+        return id;
+    }
+
+    Catalog catalog;
+    Index index = 10;
+};
+
+TEST_CASE("catalog: the first founding that is published gets the name") {
+    CatalogRig rig;
+    const StoreId slow = rig.entered("a");
+    CHECK(rig.catalog.find("a") == nullptr);
+    const StoreId fast = rig.published("a");
+    CHECK(rig.run(&StoreCommand::set_publish, slow) == Status::already_exists);
+    CHECK(rig.enter("a") == Status::already_exists);
+    CHECK(rig.catalog.find("a") == rig.catalog.find(fast));
+}
+
+TEST_CASE("catalog: a store is either published or abandoned, whichever comes first") {
+    CatalogRig rig;
+    CHECK(rig.run(&StoreCommand::set_abandon, rig.published("a")) == Status::not_found);
+    const StoreId late = rig.entered("b");
+    CHECK(rig.run(&StoreCommand::set_abandon, late) == Status::ok);
+    CHECK(rig.run(&StoreCommand::set_publish, late) == Status::not_found);
+    CHECK(rig.catalog.stores().size() == 1);
+    CHECK_FALSE(rig.catalog.was_name_used("b"));
+}
+
+TEST_CASE("catalog: a replacement takes over only from the store that it was made for") {
+    CatalogRig rig;
+    const StoreId old = rig.published("a");
+    const StoreId first = rig.entered("a", old);
+    const StoreId second = rig.entered("a", old);
+    CHECK(rig.run(&StoreCommand::set_publish, first) == Status::ok);
+    CHECK(rig.catalog.find(old) == nullptr);
+    CHECK(rig.run(&StoreCommand::set_publish, second) == Status::already_exists);
+    CHECK(rig.run(&StoreCommand::set_remove, first) == Status::ok);
+    CHECK(rig.run(&StoreCommand::set_publish, second) == Status::not_found);
+}
+
+TEST_CASE("catalog: it refuses bad names and too many stores, but a full one can replace") {
+    CatalogRig rig;
+    for (const char* name : {"", "default", "A", "-a", "a-", "a.b", "a/b"}) {
+        CHECK(rig.enter(name) == Status::invalid);
+    }
+    CHECK(rig.enter(std::string(64, 'a')) == Status::invalid);
+    const StoreId first = rig.published(std::string(63, 'a'));
+    for (std::size_t i = 1; i < stores_max; ++i) {
+        rig.published(std::to_string(i));
+    }
+    CHECK(rig.enter("more") == Status::store_full);
+    CHECK(rig.enter(std::string(63, 'a'), first) == Status::ok);
+}
+
+TEST_CASE("catalog: its encoding keeps foundings and the names of deleted stores") {
+    CatalogRig rig;
+    rig.entered("a", rig.published("a"));
+    REQUIRE(rig.run(&StoreCommand::set_remove, rig.published("gone")) == Status::ok);
+    const std::string bytes = rig.catalog.encode();
+    const Catalog decoded = Catalog::decode(bytes).value_or(Catalog());
+    CHECK(decoded.stores().size() == 2);
+    CHECK(decoded.was_name_used("gone"));
+    CHECK_FALSE(Catalog::decode(bytes + bytes).has_value());
+    CHECK_FALSE(Catalog::decode(bytes.substr(0, bytes.size() - 1)).has_value());
+}
+
+}  // namespace
