@@ -37,6 +37,7 @@ import "./scenarios_live.mjs";
 import "./scenarios_names.mjs";
 import "./scenarios_quota.mjs";
 import "./scenarios_security.mjs";
+import "./scenarios_stores.mjs";
 import "./scenarios_streams.mjs";
 import "./scenarios_values.mjs";
 import "./units.mjs";

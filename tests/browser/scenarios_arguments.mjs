@@ -82,7 +82,7 @@ const call = { signal: "", timeout: "string" };
 const read = { ...call, consistency: "" };
 const put = { ttl: "string", lease: "string", keepExpiry: "boolean", index: "number", create: "boolean" };
 const stream = { ...call, prefix: "boolean", onSynced: "function", onConnection: "function" };
-const connecting = { token: "string function", timeout: "string", fetch: "function", openSocket: "function" };
+const connecting = { token: "string function", store: "string", timeout: "string", fetch: "function", openSocket: "function" };
 
 /** Each call with options, and the kinds of samples that are right for each option. */
 const options_of_calls = [

@@ -51,8 +51,8 @@ scenario("the editor keeps a text that a full store refuses", async (browser) =>
 
 scenario("unit: a full disk may pass, a quota doesn't", async () => {
   const { judge } = await load("../client/nodes.ts");
-  good(judge(507, "not_applied", "keyed", false, "DISK_FULL").again, "disk");
-  same(judge(507, "not_applied", "keyed", true, "QUOTA_EXCEEDED"), { unknown: true, again: false }, "after a timeout");
+  good(judge(507, "not_applied", "keyed", false, { code: "DISK_FULL" }).again, "disk");
+  same(judge(507, "not_applied", "keyed", true, { code: "QUOTA_EXCEEDED" }), { unknown: true, again: false }, "after a timeout");
   const { grantsText } = await load("connection/rights.ts");
   const limited = { prefix: "app/", access: "write", max_bytes: 2048 };
   equal(grantsText([limited]), "app/ (read and write, up to 2.0 KiB)", "a grant");

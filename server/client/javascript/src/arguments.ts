@@ -64,6 +64,17 @@ export const an_index: Rule = {
   accepts: (given) => Number.isSafeInteger(given) && (given as number) > 0,
 };
 
+export const a_store_name: Rule = {
+  expected: "up to 63 lower-case letters, digits and inner hyphens",
+  accepts: (given) => typeof given === "string" && /^(?!-)[a-z\d-]{0,62}[a-z\d]$/.test(given),
+};
+
+/** Not NaN or Infinity, which JSON would turn into null. */
+export const a_quota: Rule = {
+  expected: "a whole number of bytes from 1, or null",
+  accepts: (given) => given === null || an_index.accepts(given),
+};
+
 export const a_moment: Rule = {
   expected: 'an index, a valid Date, or a string such as "10m" or "2026-12-26T14:05:00Z"',
   accepts: (given) =>

@@ -1,7 +1,10 @@
 import {
+  a_boolean,
   a_duration,
   a_function,
   a_name,
+  a_quota,
+  a_store_name,
   a_string,
   a_value,
   an_index,
@@ -19,7 +22,7 @@ import {
   type PastChange,
 } from "./changes.js";
 import { elect, lock, type ElectOptions, type LockOptions, type Work } from "./lock.js";
-import { hasStatus } from "./error.js";
+import { isMissing } from "./error.js";
 import { Nodes, type CallOptions, type ConnectOptions } from "./nodes.js";
 import {
   call_rules,
@@ -36,6 +39,7 @@ import {
   lock_rules,
   read_rules,
   set_rules,
+  store_rules,
   watch_rules,
 } from "./options.js";
 import {
@@ -51,6 +55,7 @@ import {
   type Request,
   type SetOptions,
 } from "./requests.js";
+import { createStoreRequest, deleteStoreRequest, storeOf, updateStoreRequest, type StoreInfo, type StoreSettings } from "./stores.js";
 import { changeOf, follow, Watched, type Change, type StreamOptions, type Update } from "./stream.js";
 import { decodeValue, expiryOf, type Bytes, type Expiry, type JsonBytes, type Value } from "./values.js";
 
@@ -173,7 +178,7 @@ export class Client {
     try {
       return valueOf((await this.nodes.ask(request, "harmless", options)) as Wire);
     } catch (error) {
-      if (hasStatus(error, 404)) return null;
+      if (isMissing(error)) return null;
       throw error;
     }
   }
@@ -214,7 +219,7 @@ export class Client {
     try {
       return valueOf((await this.nodes.ask(deleteRequest(name, index), "keyed", options)) as Wire);
     } catch (error) {
-      if (hasStatus(error, 404)) return null;
+      if (isMissing(error)) return null;
       throw error;
     }
   }
@@ -372,6 +377,35 @@ export class Client {
     check("elect()", "the candidate", candidate, a_string);
     check("elect()", "the work", work, a_function);
     return elect(this, name, candidate, work, checkedOptions("elect()", given, elect_rules));
+  }
+
+  /** All stores in name order, with "default". This and the next three methods are for administrators of the cluster. */
+  async listStores(given: ReadOptions = {}): Promise<StoreInfo[]> {
+    const { consistency, ...options } = checkedOptions("listStores()", given, read_rules);
+    const answer = await this.nodes.ask({ method: "GET", path: withQuery("/v1/stores", { consistency }) }, "harmless", options);
+    return (answer as { stores: unknown[] }).stores.map(storeOf);
+  }
+
+  /** Fails with status 409 if the store exists. */
+  async createStore(name: string, given: StoreSettings & CallOptions = {}): Promise<StoreInfo> {
+    check("createStore()", "the name", name, a_store_name);
+    const { maxBytes, ...options } = checkedOptions("createStore()", given, store_rules);
+    return storeOf(await this.nodes.ask(createStoreRequest(name, maxBytes), "unsafe", options));
+  }
+
+  /** Sets or removes the quota. */
+  async updateStore(name: string, given: Required<StoreSettings> & CallOptions): Promise<StoreInfo> {
+    check("updateStore()", "the name", name, a_store_name);
+    const { maxBytes, ...options } = checkedOptions("updateStore()", given, store_rules);
+    check("updateStore()", "maxBytes", maxBytes, a_quota);
+    return storeOf(await this.nodes.ask(updateStoreRequest(name, maxBytes), "unsafe", options));
+  }
+
+  /** Without `force`, fails with status 409 if the store has values. */
+  async deleteStore(name: string, given: { force?: boolean } & CallOptions = {}): Promise<void> {
+    check("deleteStore()", "the name", name, a_store_name);
+    const { force, ...options } = checkedOptions("deleteStore()", given, { force: a_boolean, ...call_rules });
+    await this.nodes.ask(deleteStoreRequest(name, force), "unsafe", options);
   }
 
   /** Any other request of the HTTP API. Returns its JSON. A write is sent again only if it can't have been applied. */

@@ -106,6 +106,11 @@ export function hasReason(error: unknown, ...reasons: string[]): error is CairnE
   return error instanceof CairnError && reasons.includes(error.reason ?? "");
 }
 
+/** What was asked for doesn't exist. An unknown store has the same status, but says nothing about that. */
+export function isMissing(error: unknown): boolean {
+  return hasStatus(error, 404) && error.reason !== "no_such_store";
+}
+
 /** 0: no node responded. */
 const later_statuses: readonly number[] = [0, 408, 429, 500, 502, 503, 504, 507];
 

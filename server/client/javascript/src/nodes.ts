@@ -3,13 +3,15 @@ import { a_string, an_array, ArgumentError, check } from "./arguments.js";
 import { Attempt, pause, withToken, type TokenSource } from "./attempt.js";
 import { CairnError, errorOf, isTemporary } from "./error.js";
 import { parseJson } from "./names.js";
-import { withQuery, type Request } from "./requests.js";
+import { inStore, withQuery, type Request } from "./requests.js";
 import { isTlsFault, moreTelling, unreachable } from "./unreachable.js";
 import { parseDuration } from "./values.js";
 
 export interface ConnectOptions {
   /** An access token, or a function that returns the current one. */
   token?: string | TokenSource;
+  /** Name of the store. Default: that of the token, or "default". */
+  store?: string;
   /** For a whole call with all its retries. Default: 10s. */
   timeout?: string;
   /** Replaces the global function. */
@@ -40,13 +42,13 @@ export function judge(
   outcome: string | undefined,
   repeat: Repeat,
   unknown_before: boolean,
-  code?: string,
+  { code, reason }: { code?: string; reason?: string } = {},
 ): Verdict {
   const may_succeed = isTemporary(status, code);
   // A server error that doesn't say whether a write was applied leaves that open.
   const is_open = may_succeed && status !== 429 && outcome !== "not_applied";
   // These come from the state machine, so they hold for earlier attempts with the same key too.
-  const is_decided = status === 404 || status === 412;
+  const is_decided = (status === 404 && reason !== "no_such_store") || status === 412;
   const unknown = repeat !== "harmless" && (is_open || outcome === "unknown" || (unknown_before && !is_decided));
   return { unknown, again: may_succeed && (repeat !== "unsafe" || !unknown) };
 }
@@ -192,7 +194,7 @@ export class Nodes {
       if (!error) return reply.json;
       signal?.throwIfAborted();
       if (isTlsFault(error)) untrusted.add(base);
-      const verdict = judge(error.status, isTlsFault(error) ? "not_applied" : error.outcome, repeat, unknown, error.code);
+      const verdict = judge(error.status, isTlsFault(error) ? "not_applied" : error.outcome, repeat, unknown, error);
       unknown = verdict.unknown;
       cause = verdict.again ? moreTelling(cause, error) : error;
       const again = verdict.again && this.endpoints.some((endpoint) => !untrusted.has(endpoint));
@@ -208,7 +210,7 @@ export class Nodes {
     const { method, headers, body } = request;
     // Earlier than ours, so that the node can still respond.
     const deadline_ms = Math.ceil(Math.max(patience_ms - 250, patience_ms / 2));
-    const url = base + withQuery(request.path, { timeout: `${deadline_ms}ms` });
+    const url = base + withQuery(inStore(request.path, this.options.store), { timeout: `${deadline_ms}ms` });
     const attempt = this.begin(signal);
     const send = async (token: string | undefined): Promise<Reply> => {
       const response = await this.fetch(url, { method, headers, body, signal: attempt.signal }, token);

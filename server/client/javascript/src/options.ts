@@ -5,6 +5,7 @@ import {
   a_function,
   a_moment,
   a_name,
+  a_quota,
   a_signal,
   a_string,
   a_text,
@@ -25,6 +26,7 @@ import type { Value } from "./values.js";
 
 export const connect_rules = {
   token: either(a_string, a_function),
+  store: a_name,
   timeout: a_duration,
   fetch: a_function,
   openSocket: a_function,
@@ -40,6 +42,7 @@ export const watch_rules = { prefix: a_boolean, onSynced: a_function, onConnecti
 export const events_rules = { cursor: a_string, ...watch_rules };
 export const elect_rules = { ttl: a_duration, ...call_rules };
 export const lock_rules = { wait: a_duration, holder: a_string, ...elect_rules };
+export const store_rules = { maxBytes: a_quota, ...call_rules };
 
 /** Rejects options of a write that contradict each other. */
 export function checkCombination(where: string, { ttl, lease, keepExpiry, index, create }: SetOptions): void {

@@ -59,6 +59,14 @@ export function withQuery(path: string, parameters: Record<string, string | numb
   return text ? `${path}${path.includes("?") ? "&" : "?"}${text}` : path;
 }
 
+/**
+ * `path` for that store. Unlike the header, the parameter works for WebSockets, and a node that is too old for stores
+ * rejects it. The routes that manage stores get none, so that a client can create its own store.
+ */
+export function inStore(path: string, store: string | undefined): string {
+  return path.startsWith("/v1/stores") ? path : withQuery(path, { store });
+}
+
 export function jsonRequest(method: "PUT" | "POST" | "PATCH", path: string, body: unknown): Request {
   return { method, path, headers: { "Content-Type": "application/json" }, body: toJson(body) };
 }

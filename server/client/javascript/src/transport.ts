@@ -2,7 +2,7 @@
 import { withToken, type Attempt } from "./attempt.js";
 import { errorOf, hasStatus } from "./error.js";
 import type { Nodes } from "./nodes.js";
-import { withQuery } from "./requests.js";
+import { inStore, withQuery } from "./requests.js";
 
 /** What to ask a node for, and how long to wait. */
 export interface Asked {
@@ -115,7 +115,7 @@ async function* textsAt(url: string, asked: Asked, nodes: Nodes, attempt: Attemp
 
 /** The messages of the node at `base`, until it ends the stream. The caller ends `attempt`, which closes the connection. */
 export async function* textsFrom(base: string, asked: Asked, nodes: Nodes, attempt: Attempt): AsyncGenerator<string> {
-  const url = base + asked.path;
+  const url = base + inStore(asked.path, nodes.options.store);
   try {
     yield* textsAt(withQuery(url, { heartbeat: `${heartbeat_ms / 1000}s`, cluster: asked.cluster }), asked, nodes, attempt);
   } catch (error) {

@@ -9,9 +9,9 @@ import { memberBase, type Member } from "../connection/api";
 import { connection, fetchWithin, isBarred } from "../connection/connection";
 import { nodesText } from "../connection/members";
 import { mayAdminister } from "../connection/rights";
-import { sessionToken, useGrants } from "../connection/session";
+import { currentStore, sessionToken, useGrants } from "../connection/session";
 import { formatPlace } from "../shell/place";
-import { combined, nameKey, type BusyName, type Client, type Load } from "./load";
+import { clientKey, combined, nameKey, type BusyName, type Client, type Load } from "./load";
 
 const interval_ms = 2000;
 const clients_max = 100;
@@ -61,12 +61,18 @@ function useAnswers(is_wanted: boolean): Answer[] | null {
   return answers;
 }
 
-function Headings({ texts }: { texts: string[] }) {
+/** `stores`: the rows are of several stores, so a column names them. */
+interface TableProps {
+  stores: boolean;
+}
+
+function Headings({ texts: [first = "", ...others], stores }: TableProps & { texts: string[] }) {
+  const texts = [first, ...(stores ? ["Store"] : []), ...others];
   return (
     <thead>
       <tr>
         {texts.map((text) => (
-          <th key={text} scope="col">
+          <th key={text} scope="col" class={text === "Store" || text === "Addresses" ? "words" : undefined}>
             {text}
           </th>
         ))}
@@ -75,14 +81,15 @@ function Headings({ texts }: { texts: string[] }) {
   );
 }
 
-function ClientRow({ client, has_namesake }: { client: Client; has_namesake: boolean }) {
+function ClientRow({ client, has_namesake, stores }: TableProps & { client: Client; has_namesake: boolean }) {
   return (
     <tr>
       <th scope="row">
         {client.token === null ? <span class="note">None</span> : visibleName(client.token)}
         {has_namesake && <span class="note mono"> {client.id}</span>}
       </th>
-      <td class="mono">{client.addresses.join(", ") || "–"}</td>
+      {stores && <td class="words">{client.store ?? "default"}</td>}
+      <td class="mono words">{client.addresses.join(", ") || "–"}</td>
       <td>{count(client.reads)}</td>
       <td>{count(client.writes)}</td>
       <td class={client.refused > 0 ? "refused" : ""}>{count(client.refused)}</td>
@@ -95,18 +102,19 @@ function ClientRow({ client, has_namesake }: { client: Client; has_namesake: boo
   );
 }
 
-function ClientTable({ clients }: { clients: Client[] }) {
+function ClientTable({ clients, stores }: TableProps & { clients: Client[] }) {
   const shown = clients.slice(0, clients_max);
-  const hasNamesake = ({ id, token }: Client) => token !== null && shown.some((other) => other.token === token && other.id !== id);
+  const hasNamesake = ({ id, token, store }: Client) =>
+    token !== null && shown.some((other) => other.token === token && other.store === store && other.id !== id);
   return (
     <div class="panel">
       <h2>{shown.length < clients.length ? `The ${clients_max} heaviest clients` : "Clients, heaviest first"}</h2>
       <div class="scroll" tabIndex={0} role="region" aria-label="Heaviest clients">
         <table>
-          <Headings texts={["Token", "Addresses", "Reads", "Writes", "Refused", "In", "Out", "Connections", "Watches", "Memory"]} />
+          <Headings stores={stores} texts={["Token", "Addresses", "Reads", "Writes", "Refused", "In", "Out", "Connections", "Watches", "Memory"]} />
           <tbody>
             {shown.map((client) => (
-              <ClientRow key={client.id} client={client} has_namesake={hasNamesake(client)} />
+              <ClientRow key={clientKey(client)} stores={stores} client={client} has_namesake={hasNamesake(client)} />
             ))}
           </tbody>
         </table>
@@ -115,24 +123,25 @@ function ClientTable({ clients }: { clients: Client[] }) {
   );
 }
 
-function NameRow({ entry: { name, truncated, reads, writes } }: { entry: BusyName }) {
+function NameRow({ entry: { name, store = "default", truncated, reads, writes }, stores }: TableProps & { entry: BusyName }) {
   const is_prefix = truncated || name === "" || name.endsWith("/");
   const place = is_prefix ? { prefix: name } : { prefix: name.slice(0, name.lastIndexOf("/") + 1), name };
   return (
     <tr>
       <th scope="row">
-        <a class="mono" href={formatPlace({ view: "values", ...place })}>
+        <a class="mono" href={formatPlace({ view: "values", ...place }, stores ? store : undefined)}>
           {visibleName(name) || "All names"}
           {truncated && "…"}
         </a>
       </th>
+      {stores && <td class="words">{store}</td>}
       <td>{count(reads)}</td>
       <td>{count(writes)}</td>
     </tr>
   );
 }
 
-function NameTable({ names }: { names: BusyName[] }) {
+function NameTable({ names, stores }: TableProps & { names: BusyName[] }) {
   return (
     <div class="panel busy-names" role="group" aria-label="Busiest names">
       <h2>Busiest names</h2>
@@ -140,10 +149,10 @@ function NameTable({ names }: { names: BusyName[] }) {
         <p class="note">No values were read or written in the last minute.</p>
       ) : (
         <table>
-          <Headings texts={["Name", "Reads", "Writes"]} />
+          <Headings stores={stores} texts={["Name", "Reads", "Writes"]} />
           <tbody>
             {names.map((entry) => (
-              <NameRow key={nameKey(entry)} entry={entry} />
+              <NameRow key={nameKey(entry)} entry={entry} stores={stores} />
             ))}
           </tbody>
         </table>
@@ -158,15 +167,20 @@ export function ClientsView() {
   if (!managed) return <p class="empty">Only administrators can see the clients.</p>;
   if (!answers) return <p class="empty">Loading…</p>;
   const counted = answers.filter(({ load }) => load);
-  const { clients, names } = combined(answers.flatMap(({ load }) => load ?? []));
+  const all = combined(answers.flatMap(({ load }) => load ?? []));
+  // The default store's page shows who loads the whole cluster.
+  const only = currentStore();
+  const isShown = ({ store }: { store?: string }) => !only || store === only;
+  const [clients, names] = [all.clients.filter(isShown), all.names.filter(isShown)];
+  const stores = !only && connection.get().has_stores;
   return (
     <section aria-label="Clients" class="clients">
       <div role="status">
         {counted.length > 0 && <p class="note">Requests and traffic of the last minute on {nodesText(counted)}.</p>}
         {answers.map(({ id, problem }) => problem && <p key={id} class="warn">{`Node ${id} is left out. ${problem}`}</p>)}
       </div>
-      {counted.length > 0 && <ClientTable clients={clients} />}
-      {counted.length > 0 && <NameTable names={names} />}
+      {counted.length > 0 && <ClientTable clients={clients} stores={stores} />}
+      {counted.length > 0 && <NameTable names={names} stores={stores} />}
     </section>
   );
 }

@@ -6,11 +6,14 @@ export interface Client extends Record<(typeof figures)[number], number> {
   id: string;
   /** Its name; null: there is no valid token. */
   token: string | null;
+  /** Missing: the default store. */
+  store?: string;
   addresses: string[];
 }
 
 export interface BusyName {
   name: string;
+  store?: string;
   /** `name` is only its start. */
   truncated?: boolean;
   reads: number;
@@ -22,18 +25,22 @@ export interface Load {
   names: BusyName[];
 }
 
-export function nameKey({ name, truncated }: BusyName): string {
-  return `${truncated ? "start" : "whole"} ${name}`;
+export function clientKey({ id, store = "" }: Client): string {
+  return `${store} ${id}`;
+}
+
+export function nameKey({ name, store = "", truncated }: BusyName): string {
+  return `${store} ${truncated ? "start" : "whole"} ${name}`;
 }
 
 /** Heaviest first. */
 export function combined(reports: readonly Load[]): Load {
   const clients = new Map<string, Client>();
   for (const client of reports.flatMap((report) => report.clients)) {
-    const before = clients.get(client.id);
+    const before = clients.get(clientKey(client));
     const sum = { ...client, addresses: [...new Set([...(before?.addresses ?? []), ...client.addresses])] };
     for (const figure of figures) sum[figure] += before?.[figure] ?? 0;
-    clients.set(client.id, sum);
+    clients.set(clientKey(client), sum);
   }
   const names = new Map<string, BusyName>();
   for (const name of reports.flatMap((report) => report.names)) {

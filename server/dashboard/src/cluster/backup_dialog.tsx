@@ -1,6 +1,7 @@
 // Downloads a backup: through a link, or with the token that the node wants.
 import { useEffect, useRef, useState } from "preact/hooks";
 import { withToken } from "cairn-client/attempt";
+import { inStore } from "cairn-client/requests";
 import type { Cluster } from "../connection/api";
 import { sizeText } from "../base/bytes";
 import { useFrozen, type Common } from "./cluster_actions";
@@ -9,12 +10,16 @@ import { CopyButton } from "../parts/copy";
 import { curlFileLine } from "../connection/curl";
 import { Confirm } from "../parts/dialog";
 import { clickLink, download } from "../base/download";
-import { fetchNode, session, sessionToken } from "../connection/session";
+import { fetchNode, session, sessionToken, useManagesCluster } from "../connection/session";
+import { useStore } from "../base/store";
 
 const path = "/v1/cluster/backup";
 
 export function BackupDialog({ base, cluster, onClose }: Common) {
   const asked = useFrozen({ base, node: cluster.node });
+  const { store } = cluster;
+  const manages_cluster = useManagesCluster();
+  const has_others = useStore(connection).has_stores && manages_cluster;
   const [saved, setSaved] = useState("");
   const running = useRef<AbortController | null>(null);
   useEffect(() => () => running.current?.abort(), []);
@@ -23,15 +28,15 @@ export function BackupDialog({ base, cluster, onClose }: Common) {
     // A refusal would otherwise be a file, or stand where this page was.
     const answer = (await cairn.request({ method: "GET", path: "/v1/cluster" })) as Cluster;
     if (!answer.ready) throw new Error(`Node ${answer.node} is not ready. Try again when it is.`);
-    clickLink(connection.get().base + path);
+    clickLink(connection.get().base + inStore(path, store));
     return "The download has started.";
   };
   const save = async () => {
     const abort = new AbortController();
     running.current = abort;
-    const url = connection.get().base + path;
+    const url = connection.get().base + inStore(path, store);
     const ask = (signal: AbortSignal) => withToken(sessionToken, () => fetchNode(url, { signal, cache: "no-store" }));
-    const name = `cairn-${cluster.cluster_id}-${new Date().toISOString().slice(0, 10)}.backup`;
+    const name = `cairn-${store ?? cluster.cluster_id}-${new Date().toISOString().slice(0, 10)}.backup`;
     try {
       const size = await download(name, ask, (bytes) => setSaved(sizeText(bytes)), abort);
       return `Saved ${sizeText(size)}.`;
@@ -48,9 +53,15 @@ export function BackupDialog({ base, cluster, onClose }: Common) {
       run={() => (session.get().status === "open" ? openLink() : save())}
     >
       <p>
-        Node {asked.node} sends all current values in one file. Protect the file as you protect the values. To start a new
-        cluster from it, run <code>cairn restore FILE --data-dir DIR</code>.
+        Node {asked.node} sends all current values in one file. Protect the file as you protect the values.{" "}
+        {store ? "To restore it" : "To start a new cluster from it"}, run{" "}
+        <code>{store ? `cairn store restore ${store} FILE --replace` : "cairn restore FILE --data-dir DIR"}</code>.
       </p>
+      {has_others && (
+        <p>
+          The file has only the store {store ?? "default"}. To back up all stores, run <code>cairn backup FILE</code>.
+        </p>
+      )}
       <CopyButton text={() => curlFileLine(asked.base, path)} />
       {saved && <p>Saving… {saved}</p>}
     </Confirm>

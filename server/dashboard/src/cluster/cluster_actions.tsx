@@ -34,7 +34,7 @@ export function LeadDialog({ base, cluster, member, onClose }: Common & { member
   const request = leaderRequest(member.id);
   return (
     <Confirm
-      title={`Transfer leadership to node ${member.id}?`}
+      title={`Transfer leadership${cluster.store ? ` of store ${cluster.store}` : ""} to node ${member.id}?`}
       action="Transfer"
       disabled={cluster.leader === 0}
       onClose={onClose}
@@ -108,7 +108,7 @@ export function RemoveDialog({ base, cluster, member, onClose }: Common & { memb
         You cannot use its id again. {is_voter && votersLeftText(told, member.id)}
         {member.id === told.leader && " It is the leader, so it transfers leadership first."}
       </p>
-      <CopyButton text={() => curlLine(base, request)} />
+      <CopyButton text={() => curlLine(base, request, true)} />
     </Confirm>
   );
 }
@@ -202,7 +202,7 @@ export function AddDialog({ base, cluster, onClose }: Common) {
           </p>
           <MemberForm fields={fields} onChange={(change) => setFields({ ...fields, ...change })} />
           <Command text={start} />
-          {!wrong && <CopyButton text={() => curlLine(asked.base, request())} />}
+          {!wrong && <CopyButton text={() => curlLine(asked.base, request(), true)} />}
         </>
       )}
     </Confirm>

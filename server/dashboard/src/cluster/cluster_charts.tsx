@@ -5,6 +5,7 @@ import { sizeText } from "../base/bytes";
 import { Chart, type Line } from "./chart";
 import { failuresPerSecond, figures, lagOf, type NodeFigures, type Point } from "./figures";
 import { count, milliseconds, rate } from "../base/format";
+import { session } from "../connection/session";
 import { useStore } from "../base/store";
 
 // Lines are drawn at round numbers of them.
@@ -37,7 +38,7 @@ function two(first: string, second: string): Line[] {
 }
 
 /** For each chart: the times, then one row per line. */
-function rowsOf(points: Point[], ids: number[]) {
+function rowsOf(points: Point[], ids: number[], has_failures: boolean) {
   const time = points.map((point) => point.at_s);
   const each = (pick: Pick) => [time, ...ids.map((id) => ofNode(points, () => id, pick))];
   const ofLeader = (pick: Pick) => ofNode(points, (point) => point.leader, pick);
@@ -46,7 +47,7 @@ function rowsOf(points: Point[], ids: number[]) {
       time,
       total(points, (node) => node.writes_per_s),
       total(points, (node) => node.reads_per_s),
-      total(points, failuresPerSecond),
+      ...(has_failures ? [total(points, failuresPerSecond)] : []),
     ],
     latency: [time, ofLeader((node) => node.commit_p50_ms), ofLeader((node) => node.commit_p99_ms)],
     lag: [time, ...ids.map((id) => points.map((point) => lagOf(point, id)))],
@@ -60,25 +61,32 @@ export function ClusterCharts({ cluster, present }: { cluster: Cluster; present:
   const points = useStore(figures);
   const ids = cluster.members.map((member) => member.id);
   const nodes: Line[] = ids.map((id, i) => ({ label: `node ${id}`, colour: colours[i % colours.length] ?? "--series-1" }));
-  const data = useMemo(() => rowsOf(points, ids), [points, ids.join()]);
-  const now = rowsOf([present], ids);
+  // Only the default store has metrics for latency and failures, and only its tokens get those of the nodes.
+  const is_default = !cluster.store;
+  const sees_nodes = !useStore(session).session?.store;
+  const data = useMemo(() => rowsOf(points, ids, is_default), [points, ids.join()]);
+  const now = rowsOf([present], ids, is_default);
   const figuresOf = (chart: keyof typeof data) => ({ data: data[chart], now: now[chart].slice(1).map((row) => row[0] ?? null) });
   const asked = present.nodes.size;
   const of_some = asked > 0 && asked < ids.length ? ` (${asked} of ${ids.length} nodes)` : "";
   return (
-    <div class={`charts ${ids.length === 1 ? "of-one" : ""}`} role="group" aria-label="Metrics for the last 10 minutes">
+    <div class={`charts ${(ids.length === 1) === is_default || !sees_nodes ? "of-one" : ""}`} role="group" aria-label="Metrics for the last 10 minutes">
       <Chart
         title={`Requests per second${of_some}`}
-        lines={[...two("writes", "reads"), { label: "failed", colour: "--bad" }]}
+        lines={[...two("writes", "reads"), ...(is_default ? [{ label: "failed", colour: "--bad" }] : [])]}
         {...figuresOf("rates")}
         format={rate}
         top_min={10}
       />
-      <Chart title="Write latency" lines={two("median", "p99")} {...figuresOf("latency")} format={milliseconds} />
+      {is_default && <Chart title="Write latency" lines={two("median", "p99")} {...figuresOf("latency")} format={milliseconds} />}
       {ids.length > 1 && <Chart title="Lag, log entries" lines={nodes} {...figuresOf("lag")} format={count} top_min={10} />}
-      <Chart title="Disk latency, p99" lines={nodes} {...figuresOf("disk")} format={milliseconds} />
-      <Chart title="Open streams" lines={nodes} {...figuresOf("streams")} format={count} top_min={10} />
-      <Chart title="Memory" lines={nodes} {...figuresOf("memory")} format={(value) => sizeText(value * mebibyte)} top_min={32} />
+      {sees_nodes && (
+        <>
+          <Chart title="Disk latency, p99" lines={nodes} {...figuresOf("disk")} format={milliseconds} />
+          <Chart title="Open streams" lines={nodes} {...figuresOf("streams")} format={count} top_min={10} />
+          <Chart title="Memory" lines={nodes} {...figuresOf("memory")} format={(value) => sizeText(value * mebibyte)} top_min={32} />
+        </>
+      )}
     </div>
   );
 }

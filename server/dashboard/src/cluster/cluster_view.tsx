@@ -16,7 +16,7 @@ import { quorumOf, silentMembers } from "../connection/members";
 import { Menu } from "../parts/menu";
 import { usePresent, type Present } from "./present";
 import { mayAdminister } from "../connection/rights";
-import { useGrants } from "../connection/session";
+import { useGrants, useManagesCluster } from "../connection/session";
 import { StoragePanel } from "./storage_panel";
 import { useStore } from "../base/store";
 
@@ -50,6 +50,7 @@ interface HeadlineProps {
 
 function Headline({ cluster, silent, old_since_ms, managed, onAsk }: HeadlineProps) {
   const is_old = old_since_ms !== null;
+  const manages_cluster = useManagesCluster();
   const { bytes = 0, maxBytes } = storeUsage(cluster) ?? {};
   const { voters, up, needed } = quorumOf(cluster.members, silent);
   return (
@@ -65,9 +66,11 @@ function Headline({ cluster, silent, old_since_ms, managed, onAsk }: HeadlinePro
       <span class="spacer" />
       {managed && (
         <>
-          <button type="button" class="quiet" onClick={() => onAsk({ what: "add" })}>
-            Add member…
-          </button>
+          {manages_cluster && (
+            <button type="button" class="quiet" onClick={() => onAsk({ what: "add" })}>
+              Add member…
+            </button>
+          )}
           <button type="button" class="quiet" onClick={() => onAsk({ what: "backup" })}>
             Download backup…
           </button>
@@ -89,6 +92,7 @@ export function ClusterView() {
   const { cluster, views, base, answered_at_ms } = useStore(connection);
   const present = usePresent();
   const managed = mayAdminister(useGrants());
+  const manages_cluster = useManagesCluster();
   const [asked, setAsked] = useState<Asked | null>(null);
   if (!cluster) return <Incidents />;
   const { is_old } = present;
@@ -110,7 +114,7 @@ export function ClusterView() {
             lag={lagNow(present, member)}
             figures={present.nodes.get(member.id)}
             now_ms={present.at_s * 1000}
-            managed={managed}
+            managed={manages_cluster}
             onLead={() => setAsked({ what: "lead", member })}
             onRemove={() => setAsked({ what: "remove", member })}
           />

@@ -66,6 +66,24 @@ const names = {
   certificate: "cairn_certificate_expiry_timestamp_seconds",
 };
 
+/** In a store other than the default one, these replace the series above. It has none for latency and failures. */
+const store_names: Record<string, string | null> = {
+  [names.applied]: "cairn_store_applied_index",
+  [names.writes]: "cairn_store_writes_total",
+  [names.reads]: "cairn_store_reads_total",
+  [names.commit]: null,
+  [names.failed_reads]: null,
+};
+
+/** Gives the store's series the names of the default store's. Pure. */
+function ofStore(samples: Samples, store: string): Samples {
+  const renamed = Object.entries(store_names).map(([name, own]) => {
+    const found = samples.get(own ?? "")?.filter(({ labels }) => labels.store === store) ?? [];
+    return [name, found.map(({ value }) => ({ labels: { result: "ok" }, value }))] as const;
+  });
+  return new Map([...samples, ...renamed]);
+}
+
 /** What happened between two looks at one node. Pure. */
 export function compare(before: Look, after: Look): NodeFigures {
   const seconds = Math.max(0.001, (after.at_ms - before.at_ms) / 1000);
@@ -115,13 +133,16 @@ export function withPoint(points: Point[], point: Point): Point[] {
   return [...points, ...between, point].slice(-points_max);
 }
 
-async function look(base: string): Promise<Look | null> {
+async function look(base: string, store: string | undefined): Promise<Look | null> {
+  const wanted = Object.values(names).flatMap((name) => (store && name in store_names ? (store_names[name] ?? []) : name));
   const abort = new AbortController();
   const timer = setTimeout(() => abort.abort(), timeout_ms);
   try {
-    const response = await fetchNode(`${base}/metrics?names=${Object.values(names).join()}`, { signal: abort.signal });
+    const response = await fetchNode(`${base}/metrics?names=${wanted.join()}`, { signal: abort.signal });
     if (!response.ok) return null;
-    return { at_ms: performance.now(), samples: parseMetrics(await response.text()) };
+    const at_ms = performance.now();
+    const samples = parseMetrics(await response.text());
+    return { at_ms, samples: store ? ofStore(samples, store) : samples };
   } catch {
     return null;
   } finally {
@@ -148,7 +169,7 @@ export function startFigures(): () => void {
     await Promise.all(
       cluster.members.map(async ({ id }) => {
         const base = baseOf(cluster, id);
-        const now = base === null ? null : await look(base);
+        const now = base === null ? null : await look(base, cluster.store);
         const before = last.get(id);
         if (!now) last.delete(id);
         else {

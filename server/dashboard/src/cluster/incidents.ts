@@ -122,7 +122,7 @@ function findNoLeader({ cluster }: Told, quorum: Quorum): Incident[] {
   return [
     {
       severity: "outage",
-      title: "The cluster has no leader",
+      title: `The ${cluster.store ? "store" : "cluster"} has no leader`,
       effect: `Writes wait until the voters have elected one, usually for less than a second. ${upText(quorum)}.`,
       steps: [{ text: "If this lasts longer, check that the nodes reach each other's Raft ports:", command: clientLine(cluster, "status") }],
     },
@@ -256,7 +256,9 @@ function findFullStore({ cluster }: Told): Incident[] {
       effect: `Values take ${sizeText(bytes)} of ${sizeText(maxBytes)}. ${is_full ? "Writes" : "At the limit, writes"} that add data fail. Reads and deletes still work.`,
       steps: [
         { text: "Delete what you don't need. Storage, below, links to the largest folders." },
-        { text: "Or give every voter more memory and restart it. If you have set --max-data-bytes, raise it too." },
+        cluster.store
+          ? { text: "Or have an administrator of the cluster raise the quota:", command: `cairn store update ${cluster.store} --max-bytes SIZE` }
+          : { text: "Or give every voter more memory and restart it. If you have set --max-data-bytes, raise it too." },
       ],
     },
   ];

@@ -5,13 +5,15 @@
 // asked about themselves less often, which keeps the page's traffic small.
 import { withToken } from "cairn-client/attempt";
 import { connect } from "cairn-client/client";
-import { CairnError, errorOf, hasStatus } from "cairn-client/error";
+import { CairnError, errorOf, hasReason, hasStatus } from "cairn-client/error";
+import { inStore } from "cairn-client/requests";
 import { memberBase, type Cluster } from "./api";
 import { noteServerTime } from "./clock";
 import { isSilent } from "./members";
 import { fetchThere, openSocket, watchPolicy } from "./reach";
-import { fetchNode, renewOrStrand, session, sessionToken } from "./session";
+import { fetchNode, keepStore, renewOrStrand, session, sessionToken } from "./session";
 import { Store } from "../base/store";
+import { chosen_store } from "../shell/place";
 
 export interface ConnectionState {
   /** Address of the node in use, such as http://127.0.0.1:8080. */
@@ -28,6 +30,10 @@ export interface ConnectionState {
   barred: ReadonlySet<string>;
   /** The nodes have other data now than when the page was loaded: nothing that it shows holds any more. */
   replaced: boolean;
+  /** The cluster has had stores besides the default one since the page was loaded. */
+  has_stores: boolean;
+  /** The chosen store doesn't exist, or the token can't use it: `refusal` says which. */
+  lacks_store: boolean;
 }
 
 const poll_interval_ms = 1000;
@@ -45,6 +51,8 @@ export const connection = new Store<ConnectionState>({
   views: new Map(),
   barred: new Set(),
   replaced: false,
+  has_stores: chosen_store !== undefined,
+  lacks_store: false,
 });
 
 /** Ends the pause between two polls. */
@@ -80,7 +88,12 @@ async function fetchCounted(url: string, init: RequestInit): Promise<Response> {
 }
 
 /** For all requests except those that must go to a certain node. */
-export const cairn = connect(location.origin, { token: sessionToken, fetch: fetchCounted, openSocket: openWatchedSocket });
+export const cairn = connect(location.origin, {
+  token: sessionToken,
+  store: chosen_store,
+  fetch: fetchCounted,
+  openSocket: openWatchedSocket,
+});
 
 watchPolicy((host) => connection.update({ barred: new Set([...connection.get().barred, host]) }));
 
@@ -121,12 +134,14 @@ export function fetchWithin(url: string, timeout_ms: number, init: RequestInit =
 }
 
 function fetchCluster(base: string): Promise<Response> {
-  return fetchWithin(`${base}/v1/cluster`, poll_timeout_ms);
+  return fetchWithin(base + inStore("/v1/cluster", chosen_store), poll_timeout_ms);
 }
 
 async function readCluster(answer: Promise<Response>): Promise<Cluster> {
   const response = await answer;
   noteServerTime(response);
+  // This saves a request for the list. Browsers show the header only for the page's own node, which is asked first.
+  if (!connection.get().has_stores && /cairn-store/i.test(response.headers.get("Vary") ?? "")) connection.update({ has_stores: true });
   if (!response.ok) throw await errorOf(response);
   return (await response.json()) as Cluster;
 }
@@ -161,7 +176,9 @@ async function findNode(own: Answer | null, failure?: unknown, is_final = true):
     }
   }
   const refused = failures.filter((error) => error instanceof CairnError);
+  const of_store = chosen_store !== undefined && refused.find((error) => hasReason(error, "no_such_store", "not_permitted"));
   if (found) accept(found);
+  else if (of_store) connection.update({ status: "lost", refusal: of_store.message, lacks_store: true });
   else if (refused.some((error) => hasStatus(error, 401))) await renewOrStrand();
   else if (is_final) connection.update({ status: "lost", refusal: refused[0]?.message ?? "" });
 }
@@ -191,7 +208,9 @@ function isNews({ node, leader, term, ready, members }: Cluster): boolean {
 function accept({ base, cluster }: Answer): void {
   const before = connection.get();
   learnMembers(cluster);
-  const replaced = isReplaced(cluster) || before.replaced;
+  keepStore();
+  // A store that has returned is another one with the same name.
+  const replaced = isReplaced(cluster) || before.replaced || (before.lacks_store && before.cluster !== null);
   const views = new Map(before.views);
   if (isNews(cluster)) {
     others_asked_ms = 0;
@@ -199,7 +218,7 @@ function accept({ base, cluster }: Answer): void {
     for (const member of cluster.members) if (isSilent(member)) views.delete(member.id);
   }
   views.set(cluster.node, cluster);
-  connection.update({ base, cluster, views, replaced, status: "connected", answered_at_ms: Date.now() });
+  connection.update({ base, cluster, views, replaced, lacks_store: false, status: "connected", answered_at_ms: Date.now() });
   chooseNodes();
 }
 

@@ -1,7 +1,7 @@
 // Requests as lines for a shell. A token is never part of them: where one is needed, it is in CAIRN_TOKEN. Nor is it an
 // argument, which everybody on the machine could read.
-import type { Request } from "cairn-client/requests";
-import { session } from "./session";
+import { inStore, type Request } from "cairn-client/requests";
+import { currentStore, session } from "./session";
 
 function quoted(text: string): string {
   return `'${text.replace(/'/g, `'\\''`)}'`;
@@ -12,26 +12,36 @@ export function shellWord(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : quoted(text);
 }
 
+/** For a line of `cairn`, with a space before it; empty for the default store. */
+export function storeOption(): string {
+  const store = currentStore();
+  return store ? ` --store ${shellWord(store)}` : "";
+}
+
+function urlWord(base: string, path: string, store: string | undefined): string {
+  return quoted(base + inStore(path, store));
+}
+
 function curl(...options: string[]): string[] {
   const needs_token = session.get().status !== "open";
   return ["curl", ...options, ...(needs_token ? ["-H", '@<(echo "Authorization: Bearer $CAIRN_TOKEN")'] : [])];
 }
 
-/** The same request as a line for a shell. */
-export function curlLine(base: string, request: Request): string {
+/** The same request as a line for a shell. `is_for_cluster`: it is not for the store that the page shows. */
+export function curlLine(base: string, request: Request, is_for_cluster = false): string {
   const words = request.method === "GET" ? curl() : curl("-X", request.method);
   for (const [name, value] of Object.entries(request.headers ?? {})) words.push("-H", quoted(`${name}: ${value}`));
   if (request.body !== undefined) words.push("--data-raw", quoted(request.body));
-  words.push(quoted(base + request.path));
+  words.push(urlWord(base, request.path, is_for_cluster ? undefined : currentStore()));
   return words.join(" ");
 }
 
 /** What a stream is on the command line. */
 export function curlStreamLine(base: string, path: string): string {
-  return [...curl("-N"), quoted(base + path)].join(" ");
+  return [...curl("-N"), urlWord(base, path, currentStore())].join(" ");
 }
 
 /** Saves the answer in a file with the name that the node gives it. */
 export function curlFileLine(base: string, path: string): string {
-  return [...curl("-fOJ"), quoted(base + path)].join(" ");
+  return [...curl("-fOJ"), urlWord(base, path, currentStore())].join(" ");
 }

@@ -4,16 +4,18 @@
 // that node share the token.
 import { errorOf, hasStatus } from "cairn-client/error";
 import { parseJson } from "cairn-client/names";
-import type { NewToken } from "./api";
-import { isBusy } from "../shell/place";
+import type { Cluster, NewToken } from "./api";
+import { chosen_store, isBusy } from "../shell/place";
 import { fetchThere } from "./reach";
-import type { Grant, Grants } from "./rights";
+import { mayAdminister, type Grant, type Grants } from "./rights";
 import { Store, useStore } from "../base/store";
 
 export interface Session {
   token: string;
   name: string;
   grants: Grant[];
+  /** The only store that the token can use. Missing: it is a token of the default store. */
+  store?: string;
   since_ms: number;
   /** It is the access token itself: without a majority of the voters nobody gets a session. Name and grants aren't known. */
   provisional?: boolean;
@@ -54,6 +56,24 @@ export function useGrants(): Grants {
   return useStore(session).session?.grants ?? null;
 }
 
+/** Members and stores are managed by administrators of the default store. */
+export function useManagesCluster(): boolean {
+  const { grants = null, store } = useStore(session).session ?? {};
+  return mayAdminister(grants) && !store;
+}
+
+/** The store that this page shows; undefined: the default store. */
+export function currentStore(): string | undefined {
+  return chosen_store ?? session.get().session?.store;
+}
+
+let has_data = false;
+
+/** From now on, the page stays with its store. */
+export function keepStore(): void {
+  has_data = true;
+}
+
 function currentToken(): string | undefined {
   return session.get().session?.token;
 }
@@ -69,6 +89,12 @@ export function fetchNode(url: string, init: RequestInit): Promise<Response> {
 }
 
 function begin(next: Session): void {
+  if (has_data && (chosen_store ?? next.store) !== currentStore()) {
+    // If the person cancels the reload, what they typed must not be saved in the other store.
+    session.update({ status: "ended" });
+    location.reload();
+    return;
+  }
   renew_at_ms = next.since_ms + (next.provisional ? retry_after_ms : renew_after_ms + Math.random() * renew_spread_ms);
   session.set({ status: "active", session: next, failure: null });
 }
@@ -82,8 +108,10 @@ function requestOwn(method: string, token: string | undefined): RequestInit {
   return { method, headers, cache: "no-store", signal: AbortSignal.timeout(answer_max_ms) };
 }
 
-async function isKnown(token: string): Promise<boolean> {
-  return (await fetchThere(`${location.origin}/v1/cluster`, requestOwn("GET", token))).ok;
+/** Null: the node doesn't know the token. */
+async function clusterFor(token: string): Promise<Cluster | null> {
+  const response = await fetchThere(`${location.origin}/v1/cluster`, requestOwn("GET", token));
+  return response.ok ? ((await response.json()) as Cluster) : null;
 }
 
 /** Signs in with an access token; without one the cookie has to do. */
@@ -94,8 +122,9 @@ export async function signIn(token?: string): Promise<void> {
     session.set({ status: "open", session: null, failure: null });
     return;
   }
-  if ((response.status === 503 || response.status === 504) && token && (await isKnown(token))) {
-    return begin({ token, name: "", grants: [{ access: "admin" }], since_ms: Date.now(), provisional: true });
+  const known = (response.status === 503 || response.status === 504) && token && (await clusterFor(token));
+  if (known) {
+    return begin({ token, name: "", grants: [{ access: "admin" }], store: known.store, since_ms: Date.now(), provisional: true });
   }
   if (!response.ok) throw await errorOf(response);
   const next = { ...(parseJson(await response.text()) as Session), since_ms: Date.now() };

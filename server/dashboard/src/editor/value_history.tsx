@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { pause } from "cairn-client/attempt";
 import type { History, Version } from "cairn-client/client";
-import { hasStatus, maySucceedLater } from "cairn-client/error";
+import { hasStatus, isMissing, maySucceedLater } from "cairn-client/error";
 import { problemText } from "../connection/api";
 import { serverNow } from "../connection/clock";
 import { cairn, connection } from "../connection/connection";
@@ -31,7 +31,7 @@ export function useVersions(name: string, index: number): Versions {
         setVersions({ ...(await cairn.history(name, { signal, consistency })), loading: false, failure: "" });
       } catch (error) {
         if (signal.aborted) return false;
-        const failure = hasStatus(error, 404) ? "" : problemText(error);
+        const failure = isMissing(error) ? "" : problemText(error);
         setVersions((before) => ({ ...before, loading: false, failure }));
         // A refusal would only be repeated, until somebody has signed in.
         return !maySucceedLater(error) && !hasStatus(error, 401);

@@ -3,7 +3,7 @@
 // hole, which is read when somebody asks. A stream has no times and authors, so it only says when to read again.
 import { pause } from "cairn-client/attempt";
 import type { ChangeFilter, ChangesPage } from "cairn-client/changes";
-import { hasStatus, maySucceedLater } from "cairn-client/error";
+import { hasStatus, isMissing, maySucceedLater } from "cairn-client/error";
 import { Allowance } from "../base/allowance";
 import { Store } from "../base/store";
 import { serverNow } from "../connection/clock";
@@ -117,7 +117,7 @@ export class EventsModel {
         return writes;
       } catch (error) {
         // The page may move to a node that is newer and knows the route.
-        if (signal.aborted || !(maySucceedLater(error) || hasStatus(error, 401, 404))) throw error;
+        if (signal.aborted || !(maySucceedLater(error) || hasStatus(error, 401) || isMissing(error))) throw error;
         this.failure = historyProblem(error);
         this.feed.draw();
         await Promise.all([onConnection?.(error), pause(retry_after_ms, signal)]);

@@ -5,7 +5,7 @@ import { count } from "../base/format";
 import { useStore } from "../base/store";
 import { problemText } from "../connection/api";
 import { connection } from "../connection/connection";
-import { shellWord } from "../connection/curl";
+import { shellWord, storeOption } from "../connection/curl";
 import { useLacksLeader } from "../connection/leader";
 import { recount } from "./usage";
 
@@ -86,6 +86,6 @@ export function nameWord(name: string): string {
 
 /** `cairn` for the node in use. `name` is a file, name or prefix; `options` are quoted already. */
 export function commandLine(verb: string, name: string, options = ""): string {
-  const all = `${options} --endpoint ${shellWord(connection.get().base)}`;
+  const all = `${options}${storeOption()} --endpoint ${shellWord(connection.get().base)}`;
   return name.startsWith("-") ? `cairn ${verb}${all} -- ${nameWord(name)}` : `cairn ${verb} ${nameWord(name)}${all}`;
 }

@@ -4,6 +4,7 @@ import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { useStore } from "../base/store";
 import { own_writes } from "../connection/connection";
+import { storeOption } from "../connection/curl";
 import { mayRead, mayWrite } from "../connection/rights";
 import { useGrants } from "../connection/session";
 import { Countdown, TimeLeft } from "../parts/countdown";
@@ -102,7 +103,7 @@ function NoLocks({ place, state: { status, next, failure } }: { place: Place; st
     <div class="empty">
       <h2>No locks or leases{place.prefix && " here"}.</h2>
       <p>Values appear here while they have a TTL or a lease, or others are tied to them. For example:</p>
-      <pre>cairn lock {visibleName(place.prefix)}locks/example -- sleep 60</pre>
+      <pre>cairn lock {visibleName(place.prefix)}locks/example{storeOption()} -- sleep 60</pre>
     </div>
   );
 }

@@ -59,12 +59,12 @@ export function Dialog({ title, wide, onClose, onShown, children }: DialogProps)
         onClose();
       }}
     >
-      <header class="dialog-head">
+      <div class="dialog-head">
         <h2 id={heading}>{title}</h2>
         <button type="button" class="quiet icon" aria-label="Close" onClick={onClose}>
           <Sign name="close" />
         </button>
-      </header>
+      </div>
       {children}
     </dialog>
   );

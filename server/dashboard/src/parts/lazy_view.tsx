@@ -1,14 +1,11 @@
 // A view that isn't part of the first load.
 import type { ComponentType } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import type { Place } from "../shell/place";
-
-type View = ComponentType<{ place: Place }>;
 
 /** A component that calls `load` when it is first shown. */
-export function lazyView(load: () => Promise<View>): View {
-  let Loaded: View | undefined;
-  return function LazyView({ place }) {
+export function lazyView<Props extends object>(load: () => Promise<ComponentType<Props>>): ComponentType<Props> {
+  let Loaded: ComponentType<Props> | undefined;
+  return function LazyView(props) {
     const [outcome, setOutcome] = useState<"loaded" | "failed" | null>(null);
     useEffect(() => {
       load().then(
@@ -19,7 +16,7 @@ export function lazyView(load: () => Promise<View>): View {
         () => setOutcome("failed"),
       );
     }, []);
-    if (Loaded) return <Loaded place={place} />;
+    if (Loaded) return <Loaded {...props} />;
     if (outcome !== "failed") return <p class="empty">Loading…</p>;
     return (
       <div class="empty" role="status">

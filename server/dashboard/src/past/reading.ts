@@ -1,7 +1,7 @@
 // Reads the history for the views.
 import { useEffect, useState } from "preact/hooks";
 import { changesPageOf, changesRequest, type ChangeFilter, type ChangesPage, type PastChange } from "cairn-client/changes";
-import { hasStatus } from "cairn-client/error";
+import { isMissing } from "cairn-client/error";
 import { problemText } from "../connection/api";
 import { cairn, connection } from "../connection/connection";
 import type { Query } from "../leases/reading";
@@ -27,7 +27,7 @@ export async function readChanges(filter: ChangeFilter, more: Query, signal: Abo
 }
 
 export function historyProblem(error: unknown): string {
-  if (hasStatus(error, 404)) return "This node's version can't search the history. Upgrade it, or open the dashboard of another member.";
+  if (isMissing(error)) return "This node's version can't search the history. Upgrade it, or open the dashboard of another member.";
   return problemText(error);
 }
 

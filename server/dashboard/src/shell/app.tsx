@@ -1,7 +1,6 @@
 // The page's frame: whether it is connected and to whom, the views, who is signed in, the theme.
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import type { Cluster } from "../connection/api";
-import { ClientsView } from "../clients/clients_view";
 import { ClusterView } from "../cluster/cluster_view";
 import { connection, startPolling } from "../connection/connection";
 import { startFigures } from "../cluster/figures";
@@ -11,18 +10,21 @@ import { lazyView } from "../parts/lazy_view";
 import { Palette } from "./palette";
 import { formatPlace, isBusy, place, type Place, type View } from "./place";
 import { listPrefix, mayAdminister } from "../connection/rights";
-import { session, startSession, useGrants } from "../connection/session";
+import { currentStore, session, startSession, useGrants, useManagesCluster } from "../connection/session";
 import { Account, RenewalNotice, SignInPage } from "./sign_in";
 import { Sign } from "../parts/sign";
+import { MissingStore, StoreName } from "./store_name";
 import { useStore } from "../base/store";
 import { chooseTheme, currentTheme } from "./theme";
 import { Toast } from "../parts/toast";
-import { TokensView } from "../tokens/tokens_view";
 import { ValuesView } from "../values/values_view";
 
 const LocksView = lazyView(async () => (await import("../leases/locks_view")).LocksView);
 const EventsView = lazyView(async () => (await import("../past/views")).EventsView);
 const PastView = lazyView(async () => (await import("../past/views")).PastView);
+const ClientsView = lazyView(async () => (await import("./admin_views")).ClientsView);
+const TokensView = lazyView(async () => (await import("./admin_views")).TokensView);
+const StoresView = lazyView(async () => (await import("./admin_views")).StoresView);
 
 const titles: Record<View, string> = {
   cluster: "Cluster",
@@ -31,6 +33,7 @@ const titles: Record<View, string> = {
   events: "Events",
   clients: "Clients",
   tokens: "Tokens",
+  stores: "Stores",
 };
 
 function useTheme(): [string, () => void] {
@@ -101,15 +104,31 @@ function Views(place: Place) {
       {view === "events" && <EventsView place={here} />}
       {view === "clients" && <ClientsView />}
       {view === "tokens" && <TokensView />}
+      {view === "stores" && <StoresView />}
     </>
   );
+}
+
+/** The views that this person can use. */
+function useViews(has_stores: boolean): View[] {
+  const managed = mayAdminister(useGrants());
+  const allowed: Partial<Record<View, boolean>> = { clients: managed, tokens: managed, stores: useManagesCluster() && has_stores };
+  return (Object.keys(titles) as View[]).filter((view) => allowed[view] ?? true);
+}
+
+function Content({ here }: { here: Place }) {
+  const { cluster, status, lacks_store } = useStore(connection);
+  if (lacks_store && here.view !== "stores") return <MissingStore />;
+  // Before a node has answered nobody knows whether it wants a token.
+  return !cluster && status !== "lost" ? <p class="empty">Loading…</p> : <Views {...here} />;
 }
 
 export function App() {
   const here = useStore(place);
   const state = useStore(connection);
   const { status: session_status } = useStore(session);
-  const managed = mayAdminister(useGrants());
+  const views = useViews(state.has_stores);
+  const store = currentStore();
   const [theme, toggleTheme] = useTheme();
   // Before the first picture is drawn: the answers take longer.
   useLayoutEffect(() => {
@@ -117,12 +136,9 @@ export function App() {
     return () => stops.forEach((stop) => stop());
   }, []);
   useEffect(() => {
-    document.title = `${titles[here.view]} – Cairn`;
-  }, [here.view]);
-  // Before a node has answered nobody knows whether it wants a token.
-  const unknown = !state.cluster && state.status !== "lost";
+    document.title = `${titles[here.view]} – ${store ? `${store} – ` : ""}Cairn`;
+  }, [here.view, store]);
   const must_sign_in = !state.cluster && (session_status === "ended" || session_status === "stranded");
-  const views = (Object.keys(titles) as View[]).filter((view) => managed || (view !== "tokens" && view !== "clients"));
   return (
     <>
       <a class="skip" href="#main" onClick={(event) => {
@@ -134,6 +150,7 @@ export function App() {
       <header class="top">
         <img src="/dashboard/icon.svg" alt="" width="22" height="22" />
         <h1>Cairn</h1>
+        {!must_sign_in && <StoreName may_choose={views.includes("stores")} />}
         {!must_sign_in && (
           <nav aria-label="Views">
             {views.map((view) => (
@@ -151,7 +168,7 @@ export function App() {
         {!must_sign_in && (
           <Palette views={views.map((view) => ({ view, title: titles[view] }))} onTheme={toggleTheme} />
         )}
-        {!must_sign_in && <ConnectionBadge />}
+        {!must_sign_in && !state.lacks_store && <ConnectionBadge />}
         <Account />
         <button
           type="button"
@@ -162,11 +179,11 @@ export function App() {
           <Sign name={theme === "dark" ? "light" : "dark"} />
         </button>
       </header>
-      {(here.view !== "cluster" || must_sign_in) && <IncidentLine />}
+      {(here.view !== "cluster" || must_sign_in) && !state.lacks_store && <IncidentLine />}
       <RenewalNotice />
       <ReloadNotice />
       <main id="main" tabIndex={-1}>
-        {must_sign_in ? <SignInPage /> : unknown ? <p class="empty">Loading…</p> : <Views {...here} />}
+        {must_sign_in ? <SignInPage /> : <Content here={here} />}
       </main>
       <Toast />
     </>

@@ -9,7 +9,7 @@ import { useKey } from "../base/keys";
 import { matchingItems, nodeItems, type PaletteItem } from "./palette_items";
 import { goTo, openValue, type View } from "./place";
 import { mayAdminister, mayWriteBelow, readablePrefixes } from "../connection/rights";
-import { useGrants } from "../connection/session";
+import { useGrants, useManagesCluster } from "../connection/session";
 import { Sign, type SignName } from "../parts/sign";
 import { useStore } from "../base/store";
 import { containsWords, nodeSearch } from "../values/value_rows";
@@ -87,6 +87,7 @@ interface Props {
 function useItems({ views, onTheme }: Props, ask: (asked: Asked) => void): PaletteItem[] {
   const { cluster } = useStore(connection);
   const grants = useGrants();
+  const manages_cluster = useManagesCluster();
   const action = (label: string, sign: SignName, run: () => void): PaletteItem => ({
     kind: "action",
     label,
@@ -110,9 +111,9 @@ function useItems({ views, onTheme }: Props, ask: (asked: Asked) => void): Palet
       }),
     ),
     ...(mayWriteBelow(grants, "") ? [action("Create value", "plus", create)] : []),
+    ...(manages_cluster && cluster ? [action("Add member…", "plus", () => ask("add"))] : []),
     ...(managed && cluster
       ? [
-          action("Add member…", "plus", () => ask("add")),
           action("Download backup…", "file", () => ask("backup")),
           action("Take snapshot…", "file", () => ask("snapshot")),
         ]

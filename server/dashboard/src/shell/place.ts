@@ -3,7 +3,7 @@ import { useLayoutEffect } from "preact/hooks";
 import { percentDecode, percentEncode } from "cairn-client/names";
 import { Store } from "../base/store";
 
-const views = ["cluster", "values", "locks", "events", "clients", "tokens"] as const;
+const views = ["cluster", "values", "locks", "events", "clients", "tokens", "stores"] as const;
 
 export type View = (typeof views)[number];
 
@@ -34,11 +34,27 @@ const no_texts = { prefix: "", search: "", hidden: "", only: "", ...present };
 const text_keys = Object.keys(no_texts) as (keyof typeof no_texts)[];
 const nowhere: Place = { view: "cluster", ...no_texts, name: null, version: null };
 
-export function parsePlace(hash: string): Place {
+function parseHash(hash: string): { path: string; parameters: Map<string | undefined, string> } {
   const [path = "", query = ""] = hash.replace(/^#\/?/, "").split("?");
   // URLSearchParams would replace bytes that aren't UTF-8.
   const pairs = [...query.matchAll(/([^&=]+)=?([^&]*)/g)];
-  const parameters = new Map(pairs.map(([, key, text = ""]) => [key, percentDecode(text)]));
+  return { path, parameters: new Map(pairs.map(([, key, text = ""]) => [key, percentDecode(text)])) };
+}
+
+function storeIn(hash: string): string {
+  return parseHash(hash).parameters.get("store") ?? "default";
+}
+
+const address_store = storeIn(location.hash);
+
+/**
+ * The store that the address names; undefined: the default store, or that of the token. Choosing another one reloads the
+ * page, so that no list, stream or draft outlives its store.
+ */
+export const chosen_store = address_store === "default" ? undefined : address_store;
+
+export function parsePlace(hash: string): Place {
+  const { path, parameters } = parseHash(hash);
   const view = views.find((each) => each === path) ?? "cluster";
   return {
     view,
@@ -48,9 +64,10 @@ export function parsePlace(hash: string): Place {
   };
 }
 
-export function formatPlace(place: Partial<Place>): string {
+export function formatPlace(place: Partial<Place>, store = address_store): string {
   const { view, name, version, ...texts } = { ...nowhere, ...place };
   const parameters = new Map<string, string>();
+  if (store !== "default") parameters.set("store", store);
   for (const key of text_keys) if (texts[key]) parameters.set(key, texts[key]);
   if (name !== null) parameters.set("name", name);
   if (version !== null) parameters.set("version", String(version));
@@ -78,27 +95,33 @@ function isLeft(next: Place): boolean {
   return next.view !== here.view || next.name !== here.name || next.at !== here.at;
 }
 
-function leave(next: Place, go: () => void): void {
-  if (!question || !isLeft(next)) return go();
+function leave(is_left: boolean, go: () => void): void {
+  if (!question || !is_left) return go();
   return question(() => {
     question = null;
     go();
   });
 }
 
+/** The person has agreed to lose what they typed, so the browser needn't ask again. */
+let is_leaving_store = false;
+
 window.addEventListener("hashchange", () => {
   const next = parsePlace(location.hash);
-  if (!question || !isLeft(next)) return place.set(next);
+  const is_other_store = storeIn(location.hash) !== address_store;
+  is_leaving_store = is_other_store && !question;
+  if (is_leaving_store) return location.reload();
+  if (!question || !(is_other_store || isLeft(next))) return place.set(next);
   // The browser is there already: the place that isn't to be left is put over it, and leaving is going back.
   history.pushState(history.state, "", formatPlace(place.get()));
-  return leave(next, () => history.back());
+  return leave(true, () => history.back());
 });
 
 /** Before the page is left the browser asks. For everything else `ask` is called. */
 export function useQuestionOnLeaving(dirty: boolean, ask: (leave: () => void) => void): void {
   useLayoutEffect(() => {
     if (!dirty) return undefined;
-    const warn = (event: BeforeUnloadEvent) => event.preventDefault();
+    const warn = (event: BeforeUnloadEvent) => is_leaving_store || event.preventDefault();
     addEventListener("beforeunload", warn);
     question = ask;
     return () => {
@@ -116,7 +139,7 @@ function show(next: Place, how: "pushState" | "replaceState", state: unknown): v
 /** A change with a `view` leads to its present. */
 export function goTo(change: Partial<Place>): void {
   const next = { ...place.get(), ...(change.view ? present : {}), ...change };
-  leave(next, () => show(next, "pushState", null));
+  leave(isLeft(next), () => show(next, "pushState", null));
 }
 
 /** What the list is searched for, and what of it is hidden, makes no steps for Back. */
@@ -128,7 +151,7 @@ export function filterBy(filter: Partial<Pick<Place, "search" | "hidden" | "only
 export function openValue(name: string, version: number | null = null): void {
   const here = place.get();
   const next = { ...here, name, version };
-  leave(next, () => {
+  leave(isLeft(next), () => {
     if (here.name === null) show(next, "pushState", { list: formatPlace(here) });
     else show(next, "replaceState", history.state);
   });

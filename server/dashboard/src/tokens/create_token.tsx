@@ -10,7 +10,7 @@ import { curlLine } from "../connection/curl";
 import { Confirm } from "../parts/dialog";
 import { useQuestionOnLeaving } from "../shell/place";
 import { fetchThere } from "../connection/reach";
-import { session, signInWithFirst } from "../connection/session";
+import { currentStore, session, signInWithFirst, useManagesCluster } from "../connection/session";
 import { Sign } from "../parts/sign";
 import { useStore } from "../base/store";
 import { grantsOf, type GrantDraft } from "./grant_drafts";
@@ -135,6 +135,8 @@ export function CreateTokenDialog({ first, onClose }: { first: boolean; onClose(
   const [made, setMade] = useState<NewToken | null>(null);
   const [copied, setCopied] = useState(false);
   const [warned, setWarned] = useState(false);
+  const manages_cluster = useManagesCluster();
+  const store = first ? undefined : currentStore();
   useQuestionOnLeaving(made !== null && !copied, () => setWarned(true));
 
   const create = async () => {
@@ -147,7 +149,7 @@ export function CreateTokenDialog({ first, onClose }: { first: boolean; onClose(
   };
   return (
     <Confirm
-      title={made ? `Token ${made.name}` : first ? "Create the first administrator token" : "Create token"}
+      title={made ? `Token ${made.name}` : first ? "Create the first administrator token" : `Create token${store ? ` in store ${store}` : ""}`}
       action="Create"
       onClose={() => (made && !copied && !warned ? setWarned(true) : onClose())}
       run={create}
@@ -169,7 +171,7 @@ export function CreateTokenDialog({ first, onClose }: { first: boolean; onClose(
           {!first && (
             <label class="check">
               <input type="checkbox" checked={is_admin} onChange={() => setAdmin(!is_admin)} /> Administrator: all values,
-              members, backups and tokens
+              {store ? " backups and tokens of this store" : " members, backups and tokens"}
             </label>
           )}
           {!is_admin && (
@@ -179,7 +181,7 @@ export function CreateTokenDialog({ first, onClose }: { first: boolean; onClose(
             </label>
           )}
           {!is_admin && <GrantFields grants={prefixes} onChange={setPrefixes} />}
-          {!first && (
+          {!first && manages_cluster && (
             <div class="fields">
               <Field
                 label="Client certificate (optional)"

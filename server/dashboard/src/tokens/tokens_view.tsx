@@ -1,6 +1,6 @@
-// The access tokens of the cluster, for administrators.
+// The access tokens of the store, for administrators.
 import { useEffect, useMemo, useState } from "preact/hooks";
-import { hasStatus } from "cairn-client/error";
+import { isMissing } from "cairn-client/error";
 import { createTokenRequest, problemText, revokeTokenRequest, tokensRequest, type Token } from "../connection/api";
 import { visibleName } from "../base/bytes";
 import { cairn, connection } from "../connection/connection";
@@ -57,7 +57,7 @@ function TokenDialog({ token, onClose }: { token: Token; onClose(): void }) {
         try {
           await cairn.request(request);
         } catch (error) {
-          if (!hasStatus(error, 404)) throw error;
+          if (!isMissing(error)) throw error;
           return "The token was already revoked or has expired.";
         }
         return "Token revoked.";
@@ -144,7 +144,7 @@ function AuthenticationOff({ onCreate }: { onCreate(): void }) {
       {!isSecureContext && (
         <p class="warn">This page uses plain HTTP, so others on the network can read tokens. Set up TLS first.</p>
       )}
-      <pre>{curlLine(base, createTokenRequest("admin", [{ access: "admin" }], ""))}</pre>
+      <pre>{curlLine(base, createTokenRequest("admin", [{ access: "admin" }], ""), true)}</pre>
       <button type="button" class="primary" onClick={onCreate}>
         Create administrator token…
       </button>

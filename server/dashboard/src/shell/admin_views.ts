@@ -1,0 +1,5 @@
+// What only administrators need. It isn't part of the first load.
+export { ClientsView } from "../clients/clients_view";
+export { StoreChooser } from "../stores/store_chooser";
+export { StoresView } from "../stores/stores_view";
+export { TokensView } from "../tokens/tokens_view";
