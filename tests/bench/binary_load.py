@@ -62,9 +62,12 @@ class Http(Connection):
         head, is_whole, body = self.input.partition(b"\r\n\r\n")
         if not is_whole or len(body) < int(re.search(rb"Content-Length: (\d+)", head)[1]):
             return []
-        assert head.startswith(b"HTTP/1.1 20"), self.input
+        self.check(head)
         self.input = b""
         return [self.began]
+
+    def check(self, head):
+        assert head.startswith(b"HTTP/1.1 20"), self.input
 
 
 def varint(number):
@@ -89,13 +92,13 @@ class Grpc(Connection):
     FRAME_BYTES_MAX = 16384
     WINDOW_BYTES = (1 << 31) - 1
     HEAD = struct.Struct(">IBI")  # length and type, flags, stream
-    METHODS = {"put": b"KV/Put", "get": b"KV/Range", "txn": b"KV/Txn"}
+    METHODS = {"put": b"KV/Put", "get": b"KV/Range", "txn": b"KV/Txn", "watch": b"Watch/Watch"}
 
-    def __init__(self, port, kind):
+    def __init__(self, port, kind, metadata=()):
         super().__init__(port)
         fields = [(b":method", b"POST"), (b":scheme", b"http"), (b":authority", b"127.0.0.1"),
                   (b":path", b"/etcdserverpb." + self.METHODS[kind]),
-                  (b"content-type", b"application/grpc"), (b"te", b"trailers")]
+                  (b"content-type", b"application/grpc"), (b"te", b"trailers"), *metadata]
         # Like any gRPC client, it adds the fields to the server's table once, and then sends their positions.
         self.fields = b"".join(b"\x40%c%s%c%s" % (len(name), name, len(value), value) for name, value in fields)
         self.positions = bytes(0x80 | 61 + len(fields) - position for position in range(len(fields)))

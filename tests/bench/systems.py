@@ -1,4 +1,5 @@
 """Clusters of Cairn and of etcd for benchmarks, and what their processes use."""
+import contextlib
 import glob
 import http.client
 import json
@@ -136,6 +137,15 @@ class Etcd(Peer):
     def revision(self):
         """Each write adds one."""
         return int(call(self.ports()[0], "POST", "/v3/kv/range", {"key": "AA=="})[1]["header"]["revision"])
+
+
+@contextlib.contextmanager
+def started(store):
+    try:
+        store.start()
+        yield store
+    finally:
+        store.stop()
 
 
 def scheduled(pids):
