@@ -30,6 +30,10 @@ fsm::Token operator_token() {
     return token;
 }
 
+fsm::TokenId operator_in(fsm::StoreId store) {
+    return store == fsm::default_store_id ? operator_token().id : 0;
+}
+
 Administrator::Administrator(Surroundings surroundings, Nodes& nodes)
     : world_(surroundings), nodes_(nodes), random_(world_.random.stream("administrator")) {}
 
@@ -60,12 +64,12 @@ void Administrator::act() {
     } else {
         fsm::encode_revoke_token(random_.pick(created_), change.command);
     }
-    fsm::append_sender(operator_token().id, change.command);
+    fsm::append_sender(operator_in(world_.store()), change.command);
     std::vector<raft::NodeId> ids;
     for (const auto& [id, node] : nodes_) {
         ids.push_back(id);
     }
-    (void)nodes_.at(random_.pick(ids))->submit(make_asked(std::move(change)));
+    (void)nodes_.at(random_.pick(ids))->submit(make_asked(std::move(change), world_.store()));
     start();
 }
 
@@ -73,7 +77,8 @@ fsm::TokenId Administrator::pick(Random& random) const {
     if (world_.swarm.tokens_every_ns == 0) {
         return 0;
     }
-    return created_.empty() || random.chance(6000) ? operator_token().id : random.pick(created_);
+    return created_.empty() || random.chance(6000) ? operator_in(world_.store())
+                                                   : random.pick(created_);
 }
 
 }  // namespace cairn::sim

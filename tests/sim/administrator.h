@@ -13,6 +13,8 @@ namespace cairn::sim {
 
 // Every node creates it (ReplicaOptions::operator_token); it is never revoked.
 fsm::Token operator_token();
+// The sender that a gateway puts into the operator's commands for this store.
+fsm::TokenId operator_in(fsm::StoreId store);
 
 class Administrator {
  public:

@@ -84,7 +84,7 @@ Kind Clients::draw_kind(Client& client, bool& local, bool& lease, bool& etcd) {
 }
 
 void Clients::next(Client& client) {
-    if (client.last) {
+    if (client.last || stopped_) {
         client.done = true;
         ++finished_;
         return;
@@ -125,10 +125,10 @@ void Clients::begin_write(Client& client, HistoryOperation& operation) {
     client.keyed = client.last || client.random.chance(swarm.keyed_of_10000);
     client.misuses_key =
         client.keyed && !client.last && !client.used_key.empty() && client.random.chance(500);
-    const std::string key =
-        client.misuses_key ? client.used_key
-        : client.keyed ? "key-" + std::to_string(client.id) + "-" + std::to_string(history_.size())
-                       : std::string();
+    const std::string key = client.misuses_key ? client.used_key
+                            : client.keyed     ? "key-" + std::to_string(world_.store()) + "-" +
+                                                 std::to_string(history_.size())
+                                           : std::string();
     const fsm::Idempotency idempotency{key, client.misuses_key ? history_.size() + 2 : 1};
     client.key = key;
     client.command.clear();
@@ -138,7 +138,7 @@ void Clients::begin_write(Client& client, HistoryOperation& operation) {
     } else {
         draw_write(client, operation, idempotency);
     }
-    client.sender = client.last          ? operator_token().id
+    client.sender = client.last          ? operator_in(world_.store())
                     : client.misuses_key ? client.used_sender
                                          : administrator_.pick(client.random);
     if (client.sender != 0) {
@@ -150,7 +150,8 @@ void Clients::begin_write(Client& client, HistoryOperation& operation) {
 }
 
 std::string Clients::next_value(Client& client, std::size_t bytes_max) {
-    std::string value = "value-" + std::to_string(++values_) + "-";
+    std::string value =
+        "v" + std::to_string(world_.store()) + "-" + std::to_string(++values_) + "-";
     value.resize(value.size() + client.random.below(bytes_max), 'x');
     world_.observer.reference().note_asked(value, world_.queue.now_ns());
     return value;
@@ -210,6 +211,9 @@ void Clients::attempt_later(Client& client, std::int64_t mean_ns) {
 }
 
 void Clients::attempt(Client& client) {
+    if (stopped_) {
+        return;
+    }
     const HistoryOperation& operation = history_[client.operation];
     const server::ReadOptions read{client.consistency, client.min_index};
     if (client.etcd && client.only_reads && client.etcd->has_txn()) {
@@ -221,7 +225,8 @@ void Clients::attempt(Client& client) {
                                    .needed_version = client.needed_version,
                                    .only_reads = client.only_reads});
     } else if (client.lists && client.operation % 3 == 1 && newest_told_index_ != 0) {
-        const server::Moment at{1 + client.random.below(newest_told_index_)};
+        const raft::Index first = world_.observer.reference().first_index();
+        const server::Moment at{first + client.random.below(newest_told_index_ - first + 1)};
         send(client, server::List{.prefix = operation.name.substr(0, 4), .at = at});
     } else if (client.lists && client.operation % 3 == 0) {
         send(client, server::GetUsage{.prefix = operation.name.substr(0, 4), .read = read});
@@ -238,7 +243,7 @@ void Clients::send(Client& client, Query query) {
     for (const auto& [id, node] : nodes_) {
         ids.push_back(id);
     }
-    const auto asked = make_asked(std::move(query));
+    const auto asked = make_asked(std::move(query), world_.store());
     asked->timeout_ms = timeout_ms;
     asked->on_done = [this, &client, &answered = *asked, number = ++client.attempt] {
         if (!client.waits || client.attempt != number) {
@@ -486,9 +491,11 @@ void Clients::on_past_list(Client& client, const server::Asked<server::List>& li
     if (list.failure == Failure::none) {
         require(list.query.at == server::Moment{index}, "a list of the past is at ", index);
         check(client, list);
-        if (node.is_running() && fsm::Cursor{index} < node.replica().history().oldest()) {
-            world_.trace.sometimes(node.has_skipped(index) ? "list from copied history"
-                                                           : "list from the disk");
+        const server::Replica* const replica = node.replica_of(world_.store());
+        if (replica != nullptr && fsm::Cursor{index} < replica->history().oldest()) {
+            world_.trace.sometimes(node.has_skipped(world_.store(), index)
+                                       ? "list from copied history"
+                                       : "list from the disk");
         }
     } else if (list.failure == Failure::too_old) {
         world_.trace.sometimes("list too old");

@@ -32,6 +32,8 @@ class Clients {
     void on_down(raft::NodeId node);
     // No new operations but one last one each, which must succeed.
     void finish();
+    // No more requests, not even retries: the store is deleted.
+    void stop() { stopped_ = true; }
     bool is_done() const { return finished_ == clients_.size(); }
     std::string describe_waiting() const;
     // What was answered as not applied isn't in the log, and so on; at the end.
@@ -132,6 +134,7 @@ class Clients {
     std::uint64_t newest_told_index_ = 0;
     std::size_t finished_ = 0;
     bool finishing_ = false;
+    bool stopped_ = false;
 };
 
 }  // namespace cairn::sim

@@ -134,7 +134,7 @@ void Clients::begin_etcd(Client& client, HistoryOperation& operation) {
         uses_leases = uses_leases || each.request_put().lease() != 0;
         operation.value = each.has_request_put() ? each.request_put().value() : operation.value;
     });
-    client.sender = uses_leases ? operator_token().id : administrator_.pick(client.random);
+    client.sender = uses_leases ? operator_in(world_.store()) : administrator_.pick(client.random);
     client.command = command.SerializeAsString();
     if (client.sender != 0) {
         fsm::append_sender(client.sender, client.command);

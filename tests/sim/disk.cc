@@ -43,7 +43,6 @@ std::size_t bytes_of(const raft::WalAppend& part) {
 }
 
 void Durable::take(const raft::WalAppend& part) {
-    last_append_bytes += bytes_of(part);
     if (part.hard_state) {
         hard_state = *part.hard_state;
     }
@@ -56,7 +55,24 @@ void Durable::take(const raft::WalAppend& part) {
     }
 }
 
-SimStorage::SimStorage(std::unique_ptr<raft::Wal> wal, Durable& durable, Trace& trace,
+void DurableDisk::take(std::span<const raft::WalAppend> parts) {
+    begun_append_bytes = 0;
+    last_append_bytes = 0;
+    for (const raft::WalAppend& part : parts) {
+        last_append_bytes += bytes_of(part);
+        stores[part.group].take(part);
+    }
+}
+
+std::vector<raft::WalAppend> SimStorage::Rewrite::parts() const {
+    std::vector<raft::WalAppend> all;
+    for (const raft::GroupLog& log : logs) {
+        all.push_back({log.group, log.hard_state, log.log_start, log.entries});
+    }
+    return all;
+}
+
+SimStorage::SimStorage(std::unique_ptr<raft::Wal> wal, DurableDisk& durable, Trace& trace,
                        const Swarm& swarm, Random random, Schedule schedule,
                        OnPersisted on_persisted, DiskFailure& failure)
     : wal_(std::move(wal)),
@@ -72,7 +88,9 @@ SimStorage::SimStorage(std::unique_ptr<raft::Wal> wal, Durable& durable, Trace& 
 
 void SimStorage::submit(raft::PersistBatch batch) {
     if (reports_too_early_) {
-        schedule_(0, [this, sequence = batch.sequence] { on_persisted_(sequence); });
+        schedule_(0, [this, group = batch.group, sequence = batch.sequence] {
+            on_persisted_(group, sequence);
+        });
     }
     jobs_.emplace_back(std::move(batch));
     pump();
@@ -94,11 +112,8 @@ void SimStorage::check_log() {
 }
 
 void SimStorage::rewrite_log(std::vector<raft::GroupLog> logs) {
-    const raft::GroupLog& log = logs.at(0);
-    const raft::PersistBatch content{
-        .group = log.group, .hard_state = log.hard_state, .entries = log.entries};
     log_state_ = raft::LogState::rewriting;
-    jobs_.emplace_back(Rewrite{content, log.log_start});
+    jobs_.emplace_back(Rewrite{std::move(logs)});
     pump();
 }
 
@@ -150,6 +165,7 @@ void SimStorage::work() {
     busy_ = false;
     if (std::exchange(check_wanted_, false)) {
         wal_->check(swarm_.segment_bytes / 2);
+        old_entries_ = wal_->old_entries();
         ++check_count_;
     }
     if (const auto job = find_rewrite(); job != jobs_.end()) {
@@ -180,17 +196,15 @@ std::deque<SimStorage::Job>::iterator SimStorage::find_rewrite() {
 }
 
 void SimStorage::rewrite(const std::deque<Job>::iterator& job) {
-    const raft::WalAppend part = std::get<Rewrite>(*job).part();
-    const raft::IoResult<void> rewritten = wal_->rewrite({&part, 1});
+    const std::vector<raft::WalAppend> parts = std::get<Rewrite>(*job).parts();
+    const raft::IoResult<void> rewritten = wal_->rewrite(parts);
     log_state_ = rewritten ? raft::LogState::intact : raft::LogState::damaged;
     if (wal_->failed()) {
         failed_ = true;
         failure_.on_disk_failed();
     } else if (rewritten) {
         trace_.sometimes("log rewritten");
-        durable_.begun_append_bytes = 0;
-        durable_.last_append_bytes = 0;
-        durable_.take(part);
+        durable_.take(parts);
         reserve_wanted_ = true;
         report(static_cast<std::size_t>(job - jobs_.begin()) + 1);
     } else {
@@ -220,11 +234,7 @@ bool SimStorage::append() {
         }
         return false;
     }
-    durable_.begun_append_bytes = 0;
-    durable_.last_append_bytes = 0;
-    for (const raft::WalAppend& part : parts_) {
-        durable_.take(part);
-    }
+    durable_.take(parts_);
     fill_reserve();
     report(taken_);
     return !failed_;
@@ -232,15 +242,19 @@ bool SimStorage::append() {
 
 // The first `count` jobs are durable.
 void SimStorage::report(std::size_t count) {
-    raft::Sequence newest = 0;
+    std::map<raft::GroupId, raft::Sequence> newest;
     for (std::size_t i = 0; i < count; ++i) {
         if (const auto* batch = std::get_if<raft::PersistBatch>(&jobs_.front())) {
-            newest = batch->sequence;
+            newest[batch->group] = batch->sequence;
         }
         jobs_.pop_front();
     }
-    if (newest != 0 && !failed_ && !reports_too_early_) {
-        schedule_(random_.between(0, 20 * us), [this, newest] { on_persisted_(newest); });
+    if (!newest.empty() && !failed_ && !reports_too_early_) {
+        schedule_(random_.between(0, 20 * us), [this, newest] {
+            for (const auto& [group, sequence] : newest) {
+                on_persisted_(group, sequence);
+            }
+        });
     }
 }
 
@@ -251,8 +265,11 @@ bool SimStorage::release_now(Release& release) {
         failure_.on_disk_failed();
         return false;
     }
-    durable_.entries.erase(durable_.entries.begin(),
-                           durable_.entries.lower_bound(release.first_needed));
+    // A leader that hasn't deleted the store yet may still count what this node has acknowledged.
+    if (release.first_needed != raft::release_all) {
+        auto& entries = durable_.stores[release.group].entries;
+        entries.erase(entries.begin(), entries.lower_bound(release.first_needed));
+    }
     release.first_needed = 0;
     return true;
 }
@@ -262,7 +279,8 @@ void SimStorage::release_early() {
         if (std::holds_alternative<Reset>(job)) {
             return;
         }
-        if (auto* release = std::get_if<Release>(&job); release != nullptr) {
+        if (auto* release = std::get_if<Release>(&job);
+            release != nullptr && release->first_needed != raft::release_all) {
             if (!release_now(*release)) {
                 return;
             }
@@ -301,9 +319,9 @@ void SimStorage::note_full(bool full) {
 
 void SimStorage::run_what_is_under_way() {
     if (const auto job = find_rewrite(); job != jobs_.end() && !failed_) {
-        const raft::WalAppend part = std::get<Rewrite>(*job).part();
-        if (wal_->rewrite({&part, 1})) {
-            durable_.take(part);
+        const std::vector<raft::WalAppend> parts = std::get<Rewrite>(*job).parts();
+        if (wal_->rewrite(parts)) {
+            durable_.take(parts);
         }
     } else if (busy_ && !failed_ && !jobs_.empty() && taken_ > 0) {
         (void)wal_->append(parts_);

@@ -10,6 +10,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <span>
 #include <string>
 #include <variant>
 #include <vector>
@@ -25,7 +26,7 @@
 
 namespace cairn::sim {
 
-// What was reported durable of one data directory.
+// What was reported durable of one store in one data directory.
 struct Durable {
     struct Place {
         raft::Term term = 0;
@@ -34,11 +35,18 @@ struct Durable {
     raft::HardState hard_state;
     std::map<raft::Index, Place> entries;
     raft::Index snapshot_index = 0;
-    std::size_t last_append_bytes = 0;
-    std::size_t begun_append_bytes = 0;  // of one that the power cut; 0: it ended
 
     bool has(raft::Index index, raft::Term term) const;
     void take(const raft::WalAppend& part);
+};
+
+struct DurableDisk {
+    std::map<raft::GroupId, Durable> stores;
+    std::size_t last_append_bytes = 0;
+    std::size_t begun_append_bytes = 0;  // of one that the power cut; 0: it ended
+
+    // One append or rewrite has ended.
+    void take(std::span<const raft::WalAppend> parts);
 };
 
 std::uint64_t digest_of(const raft::Entry& entry);
@@ -55,10 +63,11 @@ using Schedule = std::function<void(std::int64_t delay_ns, std::function<void()>
 
 class SimStorage final : public raft::Storage {
  public:
-    using OnPersisted = std::function<void(raft::Sequence)>;
+    using OnPersisted = std::function<void(raft::GroupId, raft::Sequence)>;
 
-    SimStorage(std::unique_ptr<raft::Wal> wal, Durable& durable, Trace& trace, const Swarm& swarm,
-               Random random, Schedule schedule, OnPersisted on_persisted, DiskFailure& failure);
+    SimStorage(std::unique_ptr<raft::Wal> wal, DurableDisk& durable, Trace& trace,
+               const Swarm& swarm, Random random, Schedule schedule, OnPersisted on_persisted,
+               DiskFailure& failure);
 
     void submit(raft::PersistBatch batch) override;
     void release(raft::GroupId group, raft::Index first_needed) override;
@@ -66,6 +75,7 @@ class SimStorage final : public raft::Storage {
     void check_log() override;
     raft::LogState log_state() const override { return log_state_; }
     void rewrite_log(std::vector<raft::GroupLog> logs) override;
+    raft::OldEntries old_entries() const override { return old_entries_; }
     bool is_full() const override { return full_; }
     std::uint64_t check_count() const { return check_count_; }
 
@@ -86,11 +96,8 @@ class SimStorage final : public raft::Storage {
         raft::Index log_start = 0;
     };
     struct Rewrite {
-        raft::PersistBatch content;
-        raft::Index log_start = 0;
-        raft::WalAppend part() const {
-            return {content.group, content.hard_state, log_start, content.entries};
-        }
+        std::vector<raft::GroupLog> logs;
+        std::vector<raft::WalAppend> parts() const;
     };
     using Job = std::variant<raft::PersistBatch, Reset, Release, Rewrite>;
 
@@ -110,7 +117,7 @@ class SimStorage final : public raft::Storage {
     std::int64_t latency();
 
     std::unique_ptr<raft::Wal> wal_;
-    Durable& durable_;
+    DurableDisk& durable_;
     Trace& trace_;
     const Swarm& swarm_;
     Random random_;
@@ -126,6 +133,7 @@ class SimStorage final : public raft::Storage {
     bool check_wanted_ = false;
     std::uint64_t check_count_ = 0;
     raft::LogState log_state_ = raft::LogState::intact;
+    raft::OldEntries old_entries_;
     bool reserve_wanted_ = true;
     bool reports_too_early_ = false;
     std::int64_t stall_ns_ = 0;

@@ -67,7 +67,7 @@ SimNode* Faults::some_node() {
     for (const auto& [id, node] : nodes_) {
         if (node->is_running() && !node->is_retired()) {
             running.push_back(node.get());
-            if (node->replica().leads()) {
+            if (node->has_replica(&server::Replica::leads)) {
                 leading.push_back(node.get());
             }
         }
@@ -188,7 +188,7 @@ void Faults::partition() {
 // it promised helps another to lead while the leader still answers reads.
 void Faults::trap_leader() {
     const SimNode* leading = some_node();
-    if (leading == nullptr || !leading->replica().leads()) {
+    if (leading == nullptr || !leading->has_replica(&server::Replica::leads)) {
         return;
     }
     const raft::NodeId leader = leading->id();
@@ -285,20 +285,51 @@ void Faults::tamper() {
     }
 }
 
-// Whether the damaged one isn't a voter with its present disk yet.
+std::vector<fsm::StoreId> Faults::stores() const {
+    std::vector<fsm::StoreId> all{fsm::default_store_id};
+    for (const auto& [store, entry] : world_.observers.catalog().stores()) {
+        all.push_back(store);
+    }
+    return all;
+}
+
+std::vector<raft::Configuration> Faults::committed_configurations() const {
+    std::vector<raft::Configuration> all;
+    for (const fsm::StoreId store : stores()) {
+        all.push_back(world_.observers.of(store).reference().configuration());
+    }
+    std::erase(all, raft::Configuration{});
+    return all;
+}
+
+// Stores follow the cluster's members with a delay, and a removal goes on after its request ended.
+bool Faults::may_stores_change_voters() const {
+    const raft::Configuration& cluster = newest_configuration();
+    const auto differs = [&](const raft::Configuration& store) {
+        return store.is_joint() || store.voters != cluster.voters;
+    };
+    const auto is_member = [&](raft::NodeId id) { return cluster.contains(id); };
+    return world_.swarm.store_names != 0 &&
+           (std::ranges::any_of(committed_configurations(), differs) ||
+            std::ranges::any_of(unwanted_, is_member));
+}
+
+// Whether the damaged one isn't a voter with its present disk yet, in any store.
 bool Faults::is_impaired() {
     if (damaged_ == 0) {
         return false;
     }
-    const raft::Configuration& configuration = newest_configuration();
     SimNode& node = *nodes_.at(damaged_);
     if (!node.is_running() || node.awaits_repair()) {
         return true;
     }
-    const raft::Member* member = configuration.detail(damaged_);
-    const bool well = !configuration.contains(damaged_) ||
-                      (configuration.is_voter(damaged_) && !configuration.is_joint() &&
-                       member != nullptr && member->disk_id == node.disk_id());
+    const bool well =
+        std::ranges::all_of(committed_configurations(), [&](const auto& configuration) {
+            const raft::Member* member = configuration.detail(damaged_);
+            return !configuration.contains(damaged_) ||
+                   (configuration.is_voter(damaged_) && !configuration.is_joint() &&
+                    member != nullptr && member->disk_id == node.disk_id());
+        });
     if (well) {
         damaged_ = 0;
         world_.trace.sometimes("damaged node repaired");
@@ -309,7 +340,7 @@ bool Faults::is_impaired() {
 // A minority of every configuration that may come into force: two voters that are to be left of
 // three can't lose one.
 bool Faults::may_damage(raft::NodeId id) {
-    if (is_impaired() || nodes_.at(id)->peers().size() < 2) {
+    if (is_impaired() || nodes_.at(id)->peers().size() < 2 || may_stores_change_voters()) {
         return false;
     }
     const auto is_minority = [id](const raft::Configuration& configuration) {
@@ -326,8 +357,8 @@ bool Faults::may_damage(raft::NodeId id) {
 }
 
 template <class Query>
-void Faults::ask(Query query, const char* success) {
-    auto request = make_asked(std::move(query));
+void Faults::ask(Query query, const char* success, fsm::StoreId store) {
+    auto request = make_asked(std::move(query), store);
     request->timeout_ms = 3000;
     request->on_done = [this, &asked = *request, success] {
         if (had_effect(asked)) {
@@ -383,18 +414,20 @@ void Faults::remove_member() {
     std::vector<raft::NodeId> members = newest_configuration().members();
     const raft::NodeId id = random_.pick(members);
     world_.trace.note(id, "to be removed");
+    unwanted_.insert(id);
     ask(server::ChangeMember{.member = id, .remove = true, .sender = operator_token().id},
         "member removed");
 }
 
 void Faults::transfer() {
+    const fsm::StoreId store = random_.pick(stores());
     ask(server::TransferLeadership{.member = random_.pick(newest_configuration().voters),
-                                   .sender = operator_token().id},
-        "leadership transferred");
+                                   .sender = operator_in(store)},
+        "leadership transferred", store);
 }
 
 void Faults::take_snapshot() {
-    ask(server::TakeSnapshot{}, "snapshot taken on demand");
+    ask(server::TakeSnapshot{}, "snapshot taken on demand", random_.pick(stores()));
 }
 
 void Faults::stop(bool with_mischief) {

@@ -63,7 +63,12 @@ class Faults {
     void take_snapshot();
     // Notes `success` in the trace if the request has an effect.
     template <class Query>
-    void ask(Query query, const char* success);
+    void ask(Query query, const char* success, fsm::StoreId store = fsm::default_store_id);
+    // The default store and those of the catalog.
+    std::vector<fsm::StoreId> stores() const;
+    // Of those that have a first state.
+    std::vector<raft::Configuration> committed_configurations() const;
+    bool may_stores_change_voters() const;
 
     std::vector<raft::Configuration> configurations() const;
     std::vector<raft::NodeId> draw_core();
@@ -86,6 +91,7 @@ class Faults {
     std::set<raft::NodeId> aside_;
     std::set<raft::NodeId> bad_disks_;  // of those
     raft::NodeId damaged_ = 0;          // whose disk may not be what it was
+    std::set<raft::NodeId> unwanted_;   // an operator has asked for their removal
     raft::NodeId newest_node_ = 0;
 };
 

@@ -19,11 +19,13 @@ bool is_majority(const std::vector<raft::NodeId>& core, const raft::Configuratio
 
 // All that may be in force: the newest that is committed, and what is in anybody's log.
 std::vector<raft::Configuration> Faults::configurations() const {
-    std::vector<raft::Configuration> all{newest_configuration()};
+    std::vector<raft::Configuration> all = committed_configurations();
     for (const auto& [id, node] : nodes_) {
-        if (node->is_running()) {
-            all.push_back(node->replica().node().core().configuration());
-            all.push_back(node->replica().node().core().committed_configuration());
+        for (const fsm::StoreId store : stores()) {
+            if (const server::Replica* const replica = node->replica_of(store)) {
+                all.push_back(replica->core().configuration());
+                all.push_back(replica->core().committed_configuration());
+            }
         }
     }
     return all;
@@ -66,7 +68,7 @@ std::vector<raft::NodeId> Faults::draw_core() {
 
 void Faults::set_aside() {
     const std::vector<raft::NodeId> core = draw_core();
-    if (core.empty()) {
+    if (core.empty() || may_stores_change_voters()) {
         return;
     }
     const std::vector<raft::Configuration> all = configurations();

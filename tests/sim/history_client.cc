@@ -51,9 +51,9 @@ void HistoryClient::act() {
     }
     const std::uint64_t drawn = random_.below(100);
     // A node that is away should miss a forget.
-    const auto has_missed_none = [](const auto& each) {
+    const auto has_missed_none = [this](const auto& each) {
         const SimNode& node = *each.second;
-        return !node.is_running() && !node.is_retired() && !node.forget_check().has_missed_one();
+        return !node.is_running() && !node.is_retired() && !node.has_missed_forget(world_.store());
     };
     if (world_.swarm.forgets && told_index_ != 0 &&
         random_.chance(std::ranges::any_of(nodes_, has_missed_none) ? 5000 : 300)) {
@@ -87,11 +87,12 @@ raft::NodeId HistoryClient::any_node() {
 
 raft::Index HistoryClient::any_moment() {
     const raft::Index forgotten = reference().forgotten_at(told_index_);
-    if (forgotten > 1 && random_.chance(4000)) {
+    if (forgotten > reference().first_index() && random_.chance(4000)) {
         return forgotten - random_.below(2);
     }
     const raft::Index reach = random_.chance(5000) ? 100 : told_index_;
-    return told_index_ - random_.below(std::min(reach, told_index_));
+    return told_index_ -
+           random_.below(std::min(reach, told_index_ - reference().first_index() + 1));
 }
 
 std::string HistoryClient::any_name() {
@@ -106,7 +107,7 @@ void HistoryClient::write() {
     } else {
         auto& put = *operation.mutable_put();
         put.set_name(any_name());
-        put.set_value("past-" + std::to_string(++values_));
+        put.set_value("past-" + std::to_string(world_.store()) + "-" + std::to_string(++values_));
         world_.observer.reference().note_asked(put.value(), world_.queue.now_ns());
         if (random_.chance(1500)) {
             put.mutable_ttl()->set_seconds(random_.between(1, 3));
@@ -121,15 +122,16 @@ void HistoryClient::write() {
 void HistoryClient::commit(const server::v1::Transaction& transaction, Then<server::Write> then) {
     server::Write change{.needed_version = fsm::version_needed(transaction)};
     fsm::encode_transaction(transaction, change.command);
-    fsm::append_sender(operator_token().id, change.command);
+    fsm::append_sender(operator_in(world_.store()), change.command);
     ask<server::Write>(any_node(), std::move(change), std::move(then));
 }
 
 void HistoryClient::forget() {
     server::Write change{.needed_version = fsm::history_version};
-    const raft::Index forgotten = reference().forgotten_at(told_index_);
+    const raft::Index forgotten =
+        std::max(reference().forgotten_at(told_index_), reference().first_index() - 1);
     fsm::encode_forget(forgotten + random_.below(told_index_ - forgotten + 1), change.command);
-    fsm::append_sender(operator_token().id, change.command);
+    fsm::append_sender(operator_in(world_.store()), change.command);
     ask<server::Write>(any_node(), std::move(change), [](const auto&) {});
 }
 
@@ -196,9 +198,9 @@ void HistoryClient::list_page(const server::ListChanges& query, std::size_t end,
         }
         const std::size_t next_end = check_page(page, end);
         const std::vector<fsm::Event>& changes = page.answer.changes;
-        const SimNode& node = *nodes_.at(at);
-        if (!changes.empty() && node.is_running() &&
-            fsm::Cursor::before(changes.back()) < node.replica().history().oldest()) {
+        const server::Replica* const replica = nodes_.at(at)->replica_of(world_.store());
+        if (!changes.empty() && replica != nullptr &&
+            fsm::Cursor::before(changes.back()) < replica->history().oldest()) {
             world_.trace.sometimes("changes listed from the disk");
         }
         if (!page.answer.next && query.after) {

@@ -35,10 +35,11 @@ class HistoryClient {
     // Calls `then` also for a failure, but not if the node is down or goes down.
     template <class Query>
     void ask(raft::NodeId node, Query query, Then<Query> then) {
-        const auto asked = make_asked(std::move(query));
+        const auto asked = make_asked(std::move(query), world_.store());
         asked->timeout_ms = 2000;
         asked->on_done = [this, &answered = *asked, use = std::move(then)] {
-            if (answered.failure == server::Failure::none) {
+            if (answered.failure == server::Failure::none &&
+                answered.served.index >= reference().first_index()) {
                 told_index_ = std::max(told_index_, answered.served.index);
             }
             use(answered);

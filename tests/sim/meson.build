@@ -22,9 +22,14 @@ sim_library = static_library(
     'network.cc',
     'node.cc',
     'node_disk.cc',
+    'node_stores.cc',
     'observer.cc',
+    'observers.cc',
     'reading_check.cc',
     'reference.cc',
+    'reference_origin.cc',
+    'store.cc',
+    'store_operator.cc',
     'swarm.cc',
     'transport.cc',
     'watchers.cc',
@@ -32,7 +37,7 @@ sim_library = static_library(
   ),
   implicit_include_directories: false,
   # It compiles faster this way, and runs as fast: most of the time is spent in the program's own code.
-  override_options: ['optimization=1', 'unity_size=32'],
+  override_options: ['optimization=1', 'unity_size=40'],
   dependencies: [server, checkers],
 )
 sim = declare_dependency(link_with: sim_library, dependencies: [server, checkers])

@@ -43,7 +43,7 @@ class MistakeRun final : public BatchListener {
         : swarm_(swarm_for_mistake(seed)),
           random_(Random(seed).stream("mistake")),
           network_(queue_, trace_, swarm_, random_.stream("network")) {
-        observer_.look_away(
+        observers_.of_default().look_away(
             [this](raft::NodeId id, const raft::Entry& entry) { on_entry(id, entry); });
         for (int id = 1; id <= swarm_.nodes; ++id) {
             all_.push_back(static_cast<raft::NodeId>(id));
@@ -51,7 +51,7 @@ class MistakeRun final : public BatchListener {
         for (const raft::NodeId id : all_) {
             const raft::Identity identity = empty_directory(id).identity;
             nodes_[id] = std::make_unique<SimNode>(
-                Surroundings{queue_, trace_, swarm_, network_, observer_, random_}, id, identity,
+                Surroundings{queue_, trace_, swarm_, network_, observers_, random_}, id, identity,
                 *this);
             nodes_[id]->start();
             nodes_[id]->stop();  // its next start is that of the current release
@@ -294,7 +294,7 @@ class MistakeRun final : public BatchListener {
     EventQueue queue_;
     Trace trace_{queue_};
     Network network_;
-    Observer observer_{queue_, trace_, swarm_};
+    Observers observers_{queue_, trace_, swarm_};
     std::map<raft::NodeId, std::unique_ptr<SimNode>> nodes_;
     NodeIds all_;
     NodeIds majority_;

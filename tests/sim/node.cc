@@ -84,7 +84,7 @@ void SimNode::run(const std::function<void()>& action) {
     const std::uint64_t generation = generation_;
     action();
     if (generation == generation_ && replica_ != nullptr) {
-        world_.observer.on_step(id_, *replica_, steady_ns());
+        host_->stores().for_each([this](const server::Replica& replica) { observe(replica); });
         require(host_->membership().waiting() <= server::MembershipOptions{}.requests_max,
                 "too many changes of members wait");
     }
@@ -131,7 +131,9 @@ void SimNode::request_turn() {
     if (!std::exchange(turn_requested_, true)) {
         schedule(random_.between(0, 30 * us), [this] {
             turn_requested_ = false;
-            applied_in_turn_ = 0;
+            for (auto& [store, each] : tracked_) {
+                each.applied_in_turn = 0;
+            }
             host_->turn();
         });
     }
@@ -165,7 +167,9 @@ raft::CoreOptions SimNode::core_options() const {
 // Some founders begin with an older program and are upgraded with their first restart.
 fsm::Version SimNode::supported_version() const {
     Random random = random_of_program_;
-    if (starts_ > 1 || identity_.joined || world_.swarm.forgets || !random.chance(3000)) {
+    // No store can be created until all are upgraded.
+    const bool is_old = random.chance(world_.swarm.store_names == 0 ? 3000 : 500);
+    if (starts_ > 1 || identity_.joined || world_.swarm.forgets || !is_old) {
         return fsm::latest_version;
     }
     static const std::vector<fsm::Version> older{1,
@@ -226,6 +230,21 @@ server::NodeOptions SimNode::replica_options() {
     options.membership.disk_id = identity_.disk_id;
     options.lineage.founding_id = random_.stream("founding", starts_).next() | 1;
     options.lineage.save_interval_ns = 500 * ms;
+    options.snapshot_files = storage_options().snapshots;
+    options.log_disk_bytes_max = 4 * swarm.segment_bytes;
+    options.stores_max = 5;
+    options.supported_version = supported_version();
+    if (options.supported_version >= fsm::limits_version) {
+        options.limits = limits();
+    }
+    if (swarm.tokens_every_ns != 0) {
+        options.operator_token = operator_token();
+    }
+    add_handlers(options);
+    return options;
+}
+
+void SimNode::add_handlers(server::NodeOptions& options) {
     options.lineage.save_committed = [this](const raft::CommittedEntry& committed) {
         save([committed](raft::DataDirectory& directory) {
             return directory.note_committed(committed);
@@ -234,31 +253,13 @@ server::NodeOptions SimNode::replica_options() {
     options.on_members = [this](const auto& members) {
         save([members](raft::DataDirectory& directory) { return directory.note_members(members); });
     };
-    options.on_applied = [this](fsm::StoreId /*store*/, const auto& entry, const auto& output,
-                                auto events) {
-        require(applied_in_turn_ < world_.swarm.applied_per_turn_max, "node ", id_,
-                " applies too much in one turn");
-        applied_in_turn_ += 1 + events.size();
-        if (entry.index > applied_index_ + 1) {
-            skipped_.emplace_back(applied_index_, entry.index - 1);
-        }
-        applied_index_ = entry.index;
-        if (replica_->state_machine().version() > 1) {
-            world_.trace.sometimes("cluster version raised");
-        }
-        world_.observer.on_applied(id_, entry, output, events, replica_->state_machine());
-    };
-    options.supported_version = supported_version();
-    if (options.supported_version >= fsm::limits_version) {
-        options.limits = limits();
-    }
-    if (swarm.tokens_every_ns != 0) {
-        options.operator_token = operator_token();
-    }
+    options.on_applied = std::bind_front(&SimNode::on_applied, this);
     // A new cluster doesn't wait for founders that never started. It is upgraded then.
     options.on_unsupported = [this, version = options.supported_version](const std::string& why) {
         const bool is_unreadable =
-            replica_->state_machine().is_dropped() && (flipped_ || has_failing_disk_);
+            (flipped_ || has_failing_disk_) && has_replica([](const server::Replica& each) {
+                return each.state_machine().is_dropped();
+            });
         require(version < fsm::latest_version || is_unreadable, "node ", id_, " stops: ", why);
         world_.trace.sometimes(is_unreadable ? "snapshot unreadable" : "old program left behind");
         die();
@@ -269,7 +270,6 @@ server::NodeOptions SimNode::replica_options() {
         retired_ = true;
         schedule(20 * ms, [this] { world_.queue.after(0, [this] { stop(); }); });
     };
-    return options;
 }
 
 // As server/program/raft_thread.cc. Saving a hint may fail, or be late.
@@ -320,7 +320,9 @@ std::string SimNode::open_data(server::StoredData& data) {
         files_->remove_all(std::string(data_directory) + "/damaged-1");  // as the manual says
     }
     if (std::exchange(identity_, *directory_->identity()).disk_id != identity_.disk_id) {
-        world_.observer.on_disk_lost(id_, durable_);
+        for (const auto& [store, durable] : durable_.stores) {
+            world_.observers.of(store).on_disk_lost(id_, durable);
+        }
         durable_ = {};
     }
     return failure ? failure->reason : std::string();
@@ -357,30 +359,27 @@ void SimNode::build(server::StoredData data) {
     const auto in_process = [this](std::int64_t delay_ns, std::function<void()> action) {
         schedule(delay_ns, std::move(action));
     };
-    world_.observer.on_start(id_, data.log.start, durable_);
-    const raft::CoreStart& start = data.log.start;
-    durable_.hard_state = start.hard_state;
-    durable_.snapshot_index = start.base.index;
-    durable_.entries.clear();
-    for (const raft::Entry& entry : start.entries) {
-        durable_.entries[entry.index] = {entry.term, digest_of(entry)};
+    on_opened(fsm::default_store_id, data.log.start, data.state);
+    for (const auto& [store, stored] : data.stores) {
+        on_opened(store, stored.log.start, stored.state);
     }
     transport_ = std::make_unique<SimTransport>(
         world_.network, world_.trace, world_.swarm, random_.stream("transport", starts_),
         TransportOptions{id_, identity_.disk_id, identity_.replaced_disk_id, supported_version(),
                          peers()},
-        in_process, [this](const raft::Message& message) {
-            world_.observer.on_send(id_, replica_->node().core(), message);
-        });
+        in_process, std::bind_front(&SimNode::on_send, this));
     storage_ = std::make_unique<SimStorage>(
         std::move(data.wal), durable_, world_.trace, world_.swarm,
         random_.stream("storage", starts_), in_process,
-        [this](raft::Sequence sequence) { host_->on_persisted(fsm::default_store_id, sequence); },
+        [this](raft::GroupId group, raft::Sequence sequence) {
+            host_->on_persisted(group, sequence);
+        },
         *this);
     if (broken_storage_) {
         storage_->report_too_early();
     }
-    runner_ = std::make_unique<SimRunner>(std::move(data.snapshots), durable_, world_.swarm,
+    runner_ = std::make_unique<SimRunner>(std::move(data.snapshots),
+                                          durable_.stores[fsm::default_store_id], world_.swarm,
                                           random_.stream("runner", starts_), in_process);
     if (data.log.log_replaced) {
         world_.trace.sometimes("log on disk replaced at start");
@@ -393,8 +392,6 @@ void SimNode::build(server::StoredData data) {
         server::NodeSurroundings{*storage_, *transport_, *runner_, view_, *this,
                                  [this] { request_turn(); }});
     replica_ = &host_->default_store();
-    forget_check_.on_start();
-    applied_index_ = replica_->state_machine().applied_index();
     host_->add_channel(*this);
     if (!mischief_) {
         transport_->stop_mischief();
@@ -453,8 +450,11 @@ void SimNode::stop() {
 
 void SimNode::end_process() {
     ++generation_;
-    world_.observer.on_stop(id_);
-    forget_check_.on_stop();
+    world_.observers.on_stop(id_);
+    for (auto& [store, each] : tracked_) {
+        each.forget_check.on_stop();
+        each.skipped.clear();
+    }
     paused_ = false;
     dying_ = false;
     deferred_.clear();
@@ -462,7 +462,6 @@ void SimNode::end_process() {
     replica_ = nullptr;
     host_.reset();
     history_jobs_.clear();
-    skipped_.clear();
     storage_.reset();
     runner_.reset();
     transport_.reset();
@@ -495,7 +494,7 @@ bool SimNode::submit(server::AnyRequest request) {
         return false;
     }
     run([this, sent = std::move(request)] {
-        forget_check_.on_request(sent, replica_->state_machine().applied_index());
+        on_request(sent);
         host_->submit(sent, *this);
     });
     return true;
@@ -518,10 +517,10 @@ void SimNode::on_closed(ConnectionId connection) {
 }
 
 void SimNode::finished(std::shared_ptr<server::Request> request) {
-    forget_check_.on_answer(*request);
+    tracked(request->store).forget_check.on_answer(*request);
     answers_.emplace_back([answered = std::move(request)] {
         if (const auto done = std::exchange(answered->on_done, nullptr)) {
-            done();
+            in_store(answered->store, done);
         }
     });
 }
@@ -530,8 +529,8 @@ void SimNode::published(const std::shared_ptr<const server::EventBatch>& batch) 
     answers_.emplace_back([this, batch] { listener_.on_batch(id_, batch); });
 }
 
-void SimNode::installed(fsm::StoreId /*store*/, fsm::Index last) {
-    published(replica_->events_after({last}, SIZE_MAX));
+void SimNode::installed(fsm::StoreId store, fsm::Index last) {
+    published(replica_of(store)->events_after({last}, SIZE_MAX));
 }
 
 // All answers of a turn reach the clients at once, in order.

@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -21,7 +22,7 @@
 #include "tests/sim/disk.h"
 #include "tests/sim/forget_check.h"
 #include "tests/sim/network.h"
-#include "tests/sim/observer.h"
+#include "tests/sim/observers.h"
 #include "tests/sim/transport.h"
 
 namespace cairn::sim {
@@ -30,20 +31,26 @@ inline constexpr const char* data_directory = "/data";
 inline constexpr const char* wal_directory = "/data/wal";
 inline constexpr const char* snapshot_directory = "/data/snapshot";
 inline constexpr const char* history_directory = "/data/history";
+inline constexpr const char* stores_directory = "/data/stores";
 
 template <class Query>
-server::AskedPointer<Query> make_asked(Query query) {
-    return std::make_shared<server::Asked<Query>>(std::move(query));
+server::AskedPointer<Query> make_asked(Query query, fsm::StoreId store = fsm::default_store_id) {
+    auto asked = std::make_shared<server::Asked<Query>>(std::move(query));
+    asked->store = store;
+    return asked;
 }
 
-// What all nodes share.
+// What all nodes and clients share.
 struct Surroundings {
     EventQueue& queue;
     Trace& trace;
     const Swarm& swarm;
     Network& network;
-    Observer& observer;
+    Observers& observers;
     Random random;
+    Observer& observer = observers.of_default();  // for clients, that of their store
+
+    fsm::StoreId store() const { return observer.store(); }
 };
 
 // For a new data directory, without its disk id. Unless it `joined`, the members found the cluster.
@@ -76,15 +83,25 @@ class SimNode final : public Host,
     // Ended because its cluster removed it.
     bool is_retired() const { return retired_; }
     std::uint64_t disk_id() const { return identity_.disk_id; }
+    // Of the default store.
     const server::Replica& replica() const { return *replica_; }
-    const server::NodeView& view() const { return view_; }
-    const ForgetCheck& forget_check() const { return forget_check_; }
-    // Whether this process has installed a snapshot instead of applying the entry after that one.
-    bool has_skipped(fsm::Index index) const {
-        return std::ranges::any_of(skipped_, [index](const auto& range) {
-            return index >= range.first && index < range.second;
-        });
+    // Null if the node is down, hasn't opened the store or has deleted it.
+    const server::Replica* replica_of(fsm::StoreId store) const {
+        return host_ ? host_->stores().replica_of(store) : nullptr;
     }
+    // While it runs: whether any of its replicas is like that.
+    bool has_replica(const std::function<bool(const server::Replica&)>& is_wanted) const;
+    const server::NodeView& view() const { return view_; }
+    // Null unless the gateways see the store.
+    const server::StoreView* view_of(fsm::StoreId store) const;
+    // What the gateways take for the store's tokens; null: they don't know them.
+    fsm::SharedTokens visible_tokens(fsm::StoreId store) const;
+    // The stores that have a folder on its disk, besides the default one.
+    std::vector<fsm::StoreId> stores_on_disk() const;
+    // While it is down: whether the store has forgotten more since it stopped.
+    bool has_missed_forget(fsm::StoreId store) const;
+    // Whether this process has installed a snapshot instead of applying the entry after that one.
+    bool has_skipped(fsm::StoreId store, fsm::Index index) const;
     // What it has memory for since its last start.
     fsm::Limits limits() const {
         return draw_limits(world_.swarm, random_of_limits_.stream("start", starts_));
@@ -159,6 +176,24 @@ class SimNode final : public Host,
         std::function<void()> done;
     };
 
+    // What the node keeps track of for each store.
+    struct Tracked {
+        ForgetCheck forget_check;
+        std::size_t applied_in_turn = 0;  // entries and events
+        fsm::Index applied_index = 0;
+        std::vector<std::pair<fsm::Index, fsm::Index>> skipped = {};
+    };
+
+    // In node_stores.cc.
+    Tracked& tracked(fsm::StoreId store);
+    void on_opened(fsm::StoreId store, const raft::CoreStart& start,
+                   const fsm::StateMachine& state);
+    void observe(const server::Replica& replica);
+    void on_applied(fsm::StoreId store, const raft::Entry& entry, const fsm::Output& output,
+                    std::span<const fsm::Event> events);
+    void on_send(const raft::Message& message);
+    void on_request(const server::AnyRequest& request);
+
     std::int64_t rated(std::int64_t virtual_ns) const;
     void schedule(std::int64_t delay_ns, std::function<void()> action);
     void run(const std::function<void()>& action);
@@ -173,6 +208,7 @@ class SimNode final : public Host,
     raft::CoreOptions core_options() const;
     fsm::Version supported_version() const;
     server::NodeOptions replica_options();
+    void add_handlers(server::NodeOptions& options);
     server::DiskHistoryOptions history_options();
     void begin_history_job();
     void save(std::function<std::string(raft::DataDirectory&)> write);
@@ -190,7 +226,7 @@ class SimNode final : public Host,
     const Random random_of_limits_ = random_.stream("limits");
     std::unique_ptr<raft::test::MemoryFileSystem> files_;
     std::unique_ptr<raft::DataDirectory> directory_;
-    Durable durable_;
+    DurableDisk durable_;
     std::optional<Checks> tampered_;  // the counts at that time; empty: repaired
     bool flipped_ = false;
     bool has_failing_disk_ = false;
@@ -210,14 +246,11 @@ class SimNode final : public Host,
     std::deque<std::function<void()>> deferred_;
     std::int64_t tick_due_ns_ = 0;
     bool turn_requested_ = false;
-    std::int64_t turn_at_ns_ = 0;      // the last steady time for which a turn was scheduled
-    std::size_t applied_in_turn_ = 0;  // entries and events
+    std::int64_t turn_at_ns_ = 0;  // the last steady time for which a turn was scheduled
     std::vector<std::function<void()>> answers_;
 
     std::deque<HistoryJob> history_jobs_;  // the first one is running
-    fsm::Index applied_index_ = 0;
-    std::vector<std::pair<fsm::Index, fsm::Index>> skipped_;
-    ForgetCheck forget_check_{world_.observer.reference(), world_.trace};
+    std::map<fsm::StoreId, Tracked> tracked_;
 
     server::NodeView view_;
     std::unique_ptr<SimStorage> storage_;

@@ -7,6 +7,18 @@
 
 namespace cairn::sim {
 
+namespace {
+
+bool has_all_of(const Durable& durable, const raft::CoreStart& start) {
+    const raft::Index needed = durable.entries.empty() ? 0 : durable.entries.rbegin()->first;
+    return start.base.index >= durable.snapshot_index &&
+           start.base.index + start.entries.size() >= needed &&
+           (start.hard_state.term > durable.hard_state.term ||
+            start.hard_state == durable.hard_state);
+}
+
+}  // namespace
+
 server::DiskHistoryOptions SimNode::history_options() {
     const Swarm& swarm = world_.swarm;
     server::DiskHistoryOptions options;
@@ -71,11 +83,28 @@ void SimNode::empty_disk() {
 
 void SimNode::forbid_snapshots() {
     world_.trace.sometimes("snapshots forbidden");
-    files_->set_unwritable(snapshot_directory);
+    const std::vector<fsm::StoreId> stores = stores_on_disk();
+    files_->set_unwritable(raft::snapshot_directory_of(
+        stores.empty() || random_.chance(5000)
+            ? data_directory
+            : server::store_directory_of(data_directory, random_.pick(stores))));
+}
+
+std::vector<fsm::StoreId> SimNode::stores_on_disk() const {
+    std::vector<fsm::StoreId> stores;
+    if (const auto names = files_->list(stores_directory)) {
+        for (const std::string& name : *names) {
+            if (!name.starts_with("upload-")) {
+                stores.push_back(std::stoull(name));
+            }
+        }
+    }
+    return stores;
 }
 
 bool SimNode::has_bad_disk() const {
-    return storage_->is_full() || replica_->snapshots().is_failing();
+    return storage_->is_full() ||
+           has_replica([](const server::Replica& each) { return each.snapshots().is_failing(); });
 }
 
 std::optional<std::string> SimNode::newest_segment() const {
@@ -95,7 +124,7 @@ bool SimNode::flip_bit() {
     const std::optional<std::string> newest = newest_segment();
     for (const std::string& path : files_->paths()) {
         const bool is_segment = path.find("/segment-") != std::string::npos;
-        const bool is_snapshot = path.starts_with(snapshot_directory);
+        const bool is_snapshot = path.find("/snapshot/") != std::string::npos;
         if ((is_segment || is_snapshot) && !files_->content(path).empty()) {
             candidates.push_back(path);
         }
@@ -127,7 +156,7 @@ bool SimNode::flip_bit() {
 void SimNode::tamper() {
     std::vector<std::string> paths = files_->paths();
     const auto is_history = [](const std::string& each) {
-        return each.starts_with(history_directory);
+        return each.find("/history/") != std::string::npos;
     };
     // Otherwise the many files of the history would take nearly all the damage.
     if (random_.chance(7000) && !std::ranges::all_of(paths, is_history)) {
@@ -142,8 +171,10 @@ void SimNode::tamper() {
     } else if (how == 1) {
         files_->truncate(path, random_.below(used));
     } else if (how == 2) {
-        static const std::vector<std::string> folders{data_directory, wal_directory,
-                                                      snapshot_directory};
+        std::vector<std::string> folders{data_directory, wal_directory, snapshot_directory};
+        for (const fsm::StoreId store : stores_on_disk()) {
+            folders.push_back(server::store_directory_of(data_directory, store));
+        }
         files_->remove_all(random_.pick(folders));
     } else {
         files_->damage(path, random_.below(used));
@@ -168,12 +199,15 @@ SimNode::Files SimNode::examine_files() const {
         return failure->kind == server::OpenFailure::Kind::damaged ? Files::damaged
                                                                    : Files::incomplete;
     }
-    const raft::CoreStart& start = data.log.start;
-    const raft::Index needed = durable_.entries.empty() ? 0 : durable_.entries.rbegin()->first;
-    const bool has_all = start.base.index >= durable_.snapshot_index &&
-                         start.base.index + start.entries.size() >= needed &&
-                         (start.hard_state.term > durable_.hard_state.term ||
-                          start.hard_state == durable_.hard_state);
+    const bool has_all = std::ranges::all_of(durable_.stores, [&data](const auto& each) {
+        const auto& [store, durable] = each;
+        if (store == fsm::default_store_id) {
+            return has_all_of(durable, data.log.start);
+        }
+        const bool is_deleted =
+            store <= data.state.applied_index() && data.state.catalog()->find(store) == nullptr;
+        return is_deleted || has_all_of(durable, data.stores[store].log.start);
+    });
     return has_all ? Files::intact : Files::incomplete;
 }
 

@@ -6,6 +6,16 @@
 
 namespace cairn::sim {
 
+raft::Index Observer::index_of(const raft::LogPosition& base) const {
+    return reference_.origin_index() != 0 && base.term == 1 ? reference_.origin_index()
+                                                            : base.index;
+}
+
+raft::Index Observer::commit_of(const raft::Core& core) const {
+    const raft::LogPosition& base = core.log().base();
+    return core.commit_index() == base.index ? index_of(base) : core.commit_index();
+}
+
 void Observer::on_start(raft::NodeId id, const raft::CoreStart& start, const Durable& durable) {
     if (on_entry_) {
         return;
@@ -18,7 +28,7 @@ void Observer::on_start(raft::NodeId id, const raft::CoreStart& start, const Dur
             "node ", id, " forgot its vote");
     require(start.base.index >= durable.snapshot_index, "node ", id, " lost its snapshot of ",
             durable.snapshot_index);
-    const auto after = configurations_.upper_bound(start.base.index);
+    const auto after = configurations_.upper_bound(index_of(start.base));
     require(after == configurations_.begin() || start.configuration == std::prev(after)->second,
             "node ", id, " has a snapshot of ", start.base.index, " with other members than then");
     const raft::Index first = start.base.index + 1;
@@ -35,15 +45,19 @@ void Observer::on_start(raft::NodeId id, const raft::CoreStart& start, const Dur
         const bool replaced =
             (!start.entries.empty() && start.entries.back().term > place.term) ||
             (at_base != durable.entries.end() && at_base->second.term != start.base.term);
-        require(replaced || (there && start.entries[index - first].term == place.term &&
-                             digest_of(start.entries[index - first]) == place.digest),
+        // And when the node has followed the leap of a later leader.
+        const bool leapt = start.is_base_inherited && durable.entries.begin()->first != first &&
+                           start.hard_state.term > place.term;
+        require(replaced || leapt ||
+                    (there && start.entries[index - first].term == place.term &&
+                     digest_of(start.entries[index - first]) == place.digest),
                 "node ", id, " lost its durable entry ", index);
     }
     one.running = true;
     one.durable = &durable;
     one.term = start.hard_state.term;
-    one.commit = start.base.index;
-    one.applied = start.base.index;
+    one.commit = index_of(start.base);
+    one.applied = index_of(start.base);
     one.newly_applied.clear();
     one.is_restored = start.base.index > 0;
     one.leading = false;
@@ -65,7 +79,7 @@ void Observer::on_step(raft::NodeId id, const server::Replica& replica, std::int
     Watched& one = nodes_.at(id);
     const raft::Core& core = replica.node().core();
     require(core.term() >= one.term, "the term of node ", id, " went back");
-    require(core.commit_index() >= one.commit, "the commit index of node ", id, " went back");
+    require(commit_of(core) >= one.commit, "the commit index of node ", id, " went back");
     require(core.commit_index() <= core.log().last_index(), "node ", id,
             " committed beyond its log");
     if (core.is_leader() != one.leading || core.term() != one.term) {
@@ -80,7 +94,7 @@ void Observer::on_step(raft::NodeId id, const server::Replica& replica, std::int
     check_bounds(replica);
     one.term = core.term();
     one.leading = core.is_leader();
-    one.commit = core.commit_index();
+    one.commit = commit_of(core);
     if (one.configuration_version != core.configurations().version()) {
         one.configuration_version = core.configurations().version();
         one.configuration = core.configuration();
@@ -104,7 +118,7 @@ void Observer::check_leadership(Watched& one, const raft::Core& core) {
                 one.durable->hard_state.voted_for == core.id(),
             "node ", core.id(), " leads before its own vote is durable");
     trace_.sometimes("leader elected");
-    for (raft::Index index = std::max<raft::Index>(core.log().base().index, 1);
+    for (raft::Index index = std::max(index_of(core.log().base()), reference_.first_index());
          index <= reference_.last_index(); ++index) {
         // One that stood still may find only now that it had won, while later leaders have gone on.
         const bool later = reference_.at(index).seen_term >= core.term();
@@ -150,16 +164,14 @@ bool Observer::durable_on_quorum(const raft::Entry& entry,
 
 void Observer::check_commit(Watched& one, const raft::Core& core) {
     const raft::Log& log = core.log();
-    for (raft::Index index = one.commit + 1; index <= core.commit_index(); ++index) {
-        if (index <= log.base().index) {
-            require(index <= reference_.last_index(), "node ", core.id(),
-                    " has a snapshot of what nobody committed");
-            if (index == log.base().index) {
-                trace_.sometimes("snapshot installed");
-                one.is_restored = true;
-            }
-            continue;
-        }
+    if (index_of(log.base()) > one.commit) {
+        require(index_of(log.base()) <= reference_.last_index(), "node ", core.id(),
+                " has a snapshot of what nobody committed");
+        trace_.sometimes("snapshot installed");
+        one.is_restored = true;
+    }
+    for (raft::Index index = std::max(one.commit, log.base().index) + 1;
+         index <= core.commit_index(); ++index) {
         const raft::Entry& entry = log.at(index);
         if (index <= reference_.last_index()) {
             require(digest_of(entry) == reference_.at(index).digest, "node ", core.id(),
@@ -178,7 +190,7 @@ void Observer::check_commit(Watched& one, const raft::Core& core) {
             trace_.sometimes("configuration committed");
         }
     }
-    if (core.is_leader() && one.leading && core.commit_index() > one.commit) {
+    if (core.is_leader() && one.leading && commit_of(core) > one.commit) {
         require(log.term_at(core.commit_index()) == core.term(), "leader ", core.id(),
                 " committed an entry of an earlier term by counting");
     }

@@ -1,4 +1,4 @@
-// Sees everything at once, after every step of every node, and says what must never be: the
+// Sees all of one store at once, after every step of every node, and says what must never be: the
 // properties of the paper's figure 3, what a commit needs, what a restart must not forget, what a
 // message may say, one and the same state everywhere.
 //
@@ -24,12 +24,17 @@ namespace cairn::sim {
 
 class Observer {
  public:
-    Observer(EventQueue& queue, Trace& trace, const Swarm& swarm)
-        : queue_(queue), trace_(trace), swarm_(swarm), reference_(trace) {}
+    Observer(fsm::StoreId store, EventQueue& queue, Trace& trace, const Swarm& swarm)
+        : store_(store), queue_(queue), trace_(trace), swarm_(swarm), reference_(trace) {
+        reference_.set_drift(swarm.drift_per_mille);
+    }
+
+    fsm::StoreId store() const { return store_; }
 
     // A process begins with what it found on its disk.
     void on_start(raft::NodeId id, const raft::CoreStart& start, const Durable& durable);
     void on_stop(raft::NodeId id) { nodes_[id].running = false; }
+    bool is_running(raft::NodeId id) { return nodes_[id].running; }
     // What was on its disk is lost, though it may have been promised.
     void on_disk_lost(raft::NodeId id, const Durable& durable);
     void on_step(raft::NodeId id, const server::Replica& replica, std::int64_t steady_ns);
@@ -79,6 +84,11 @@ class Observer {
         raft::Term previous_term = 0;
     };
 
+    // Until a store's first entry is committed, each leader may move the base of the log elsewhere
+    // (raft/core/core_history.cc). These return the index of the first state for such a base.
+    raft::Index index_of(const raft::LogPosition& base) const;
+    raft::Index commit_of(const raft::Core& core) const;
+
     void check_leadership(Watched& one, const raft::Core& core);
     void check_log(Watched& one, const raft::Core& core);
     void check_commit(Watched& one, const raft::Core& core);
@@ -87,6 +97,7 @@ class Observer {
     void check_promise(raft::NodeId id, const raft::Message& message);
     bool durable_on_quorum(const raft::Entry& entry, const raft::Configuration& configuration);
 
+    const fsm::StoreId store_;
     EventQueue& queue_;
     Trace& trace_;
     const Swarm& swarm_;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "fsm/command.h"
 #include "fsm/etcd/txn.h"
 #include "server/store/apply_entry.h"
 #include "tests/sim/disk.h"
@@ -42,6 +43,18 @@ std::vector<std::string> names_in(const server::v1::Command& command) {
     return names;
 }
 
+// The command as its client sent it, without the leader's mark that all stores together are full.
+std::string_view as_sent(std::string_view command) {
+    std::string mark;
+    fsm::append_cluster_full(mark);
+    server::v1::Command parsed;
+    if (command.ends_with(mark) && parsed.ParseFromString(std::string(command)) &&
+        parsed.is_cluster_full()) {
+        command.remove_suffix(mark.size());
+    }
+    return command;
+}
+
 }  // namespace
 
 std::uint64_t digest_of(const fsm::Event& event) {
@@ -69,16 +82,32 @@ std::uint64_t digest_of(const fsm::Output& output, std::span<const fsm::Event> e
     return digest;
 }
 
+const Reference::Committed& Reference::at(raft::Index index) const {
+    const auto after = std::ranges::upper_bound(
+        log_, index, {}, [](const Committed& each) { return each.entry.index; });
+    require(after != log_.begin() && index <= last_index(), "entry ", index, " isn't committed");
+    return *std::prev(after);
+}
+
 void Reference::append(const raft::Entry& entry, std::int64_t now_ns, raft::Term seen_term) {
-    require(entry.index == log_.size() + 1, "the observer missed entry ", log_.size() + 1);
+    advance_to(entry.index);
     require(log_.empty() || entry.stamp_ns >= log_.back().stamp_ns, "log time went back at ",
             entry.index);
     require(log_.empty() || entry.term >= log_.back().term, "terms go back at ", entry.index);
+    apply(entry, now_ns, seen_term);
+}
+
+void Reference::apply(const raft::Entry& entry, std::int64_t now_ns, raft::Term seen_term) {
     const bool command = entry.kind == raft::EntryKind::command;
     std::vector<fsm::Event> events;
-    Committed committed{
-        entry.term, digest_of(entry), hash_of(entry.payload.view()), entry.stamp_ns, now_ns, {},
-        0,          seen_term};
+    Committed committed{entry.term,
+                        digest_of(entry),
+                        hash_of(as_sent(entry.payload.view())),
+                        entry.stamp_ns,
+                        now_ns,
+                        {},
+                        0,
+                        seen_term};
     const fsm::Limits limits_before = machine_.limits();
     const std::uint64_t data_bytes_before = machine_.values().usage().bytes;
     const fsm::Version version_before = machine_.version();
@@ -86,6 +115,8 @@ void Reference::append(const raft::Entry& entry, std::int64_t now_ns, raft::Term
     committed.outcome = digest_of(committed.output, events);
     check_against_model(entry, committed.output, events);
     check_limits(limits_before, data_bytes_before);
+    committed.entry = entry;
+    committed.catalog = machine_.catalog();
     committed.time_ns = model_.time_ns;
     committed.data_bytes_max = model_.limits.data_bytes_max;
     committed.forgot_versions = has_model_of_versions() && model_.forgotten_versions > 0;
@@ -137,16 +168,17 @@ void Reference::check_against_model(const raft::Entry& entry, const fsm::Output&
         }
     }
     std::optional<fsm::test::EtcdOutcome> etcd;
-    if (server::v1::Command parsed;
-        parsed.ParseFromArray(command.data(), static_cast<int>(command.size())) &&
+    server::v1::Command parsed;
+    if (parsed.ParseFromArray(command.data(), static_cast<int>(command.size())) &&
         parsed.has_etcd()) {
         circumstances.etcd =
             &etcd.emplace(etcd_.predict(parsed.etcd(), entry.index, entry.stamp_ns));
     }
     const std::string expected = model_.apply(entry.index, entry.stamp_ns, command, circumstances);
     const bool is_about_tokens = output.kind == fsm::Output::Kind::tokens;
-    require(is_about_tokens || text(output) == expected, "entry ", entry.index, " ended with ",
-            text(output), " instead of ", expected);
+    // StoreOperator checks the answers about stores.
+    require(is_about_tokens || parsed.has_store() || text(output) == expected, "entry ",
+            entry.index, " ended with ", text(output), " instead of ", expected);
     require(texts(events) == model_.events, "entry ", entry.index, " has other events");
     check_against_etcd_model(etcd, output, events);
     for (const fsm::Event& event : events) {
@@ -322,7 +354,8 @@ void Reference::take_tokens(const server::v1::TokenCommand& command, const raft:
 }
 
 fsm::Status Reference::access_at(const server::v1::Command& command, raft::Index index) const {
-    if (index < first_token_at_) {
+    // In other stores than the default one, the cluster's administrators write without a token.
+    if (origin_index_ != 0 && index != 0 ? command.sender() == 0 : index < first_token_at_) {
         return fsm::Status::ok;
     }
     const auto found = rights_.find(command.sender());

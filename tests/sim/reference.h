@@ -1,4 +1,4 @@
-// What the cluster has agreed on, as the observer saw it: the one log of committed entries, applied
+// What one store has agreed on, as the observer saw it: the one log of committed entries, applied
 // to a state machine of its own, with every value that every name ever had, every event and every
 // output. What nodes and clients see is held against it.
 //
@@ -57,12 +57,27 @@ class Reference {
         std::uint64_t data_bytes_max = fsm::Limits::none;  // after it
         bool forgot_versions = false;
         std::int64_t time_ns = 0;  // after it; a command of the etcd API can stop before its stamp
+        raft::Entry entry = {};
+        fsm::SharedCatalog catalog = {};  // after it
+        // Null unless the entry ends the first state of a store. Such an entry is in no log.
+        fsm::SharedTokens first_tokens = {};
+        bool is_inherited = false;  // then the next entry leaps
     };
 
     explicit Reference(Trace& trace) : trace_(trace) {}
 
-    raft::Index last_index() const { return log_.size(); }
-    const Committed& at(raft::Index index) const { return log_.at(index - 1); }
+    // The first state of a store besides the default one is empty, or a backup of `source`. Only
+    // the index, limits and tokens are taken from `first`, whose other content must match.
+    void begin_store(const Reference* source, const fsm::StateMachine& first,
+                     const raft::Configuration& configuration);
+    // The index of that state; 0: there is none.
+    raft::Index origin_index() const { return origin_index_; }
+    // Of the store's own entries, which have no gaps. Beyond last_index() while there are none.
+    raft::Index first_index() const { return first_index_; }
+    raft::Index last_index() const { return machine_.applied_index(); }
+    // The last entry up to `index`.
+    const Committed& at(raft::Index index) const;
+    bool has_had_token(fsm::TokenId id) const { return rights_.contains(id); }
     // The entry after last_index() is committed.
     void append(const raft::Entry& entry, std::int64_t now_ns, raft::Term seen_term);
 
@@ -123,6 +138,12 @@ class Reference {
         raft::Index created_at = 0;
         raft::Index revoked_at = UINT64_MAX;
     };
+    // In reference_origin.cc.
+    void append_origin(const raft::Entry& entry, const fsm::SharedTokens& tokens,
+                       bool is_inherited);
+    void advance_to(raft::Index index);
+
+    void apply(const raft::Entry& entry, std::int64_t now_ns, raft::Term seen_term);
     void check_against_model(const raft::Entry& entry, const fsm::Output& output,
                              const std::vector<fsm::Event>& events);
     // `expected` is none unless the entry is a command of the etcd API.
@@ -144,7 +165,9 @@ class Reference {
     void take(const fsm::Event& event, std::int64_t stamp_ns, std::int64_t now_ns);
 
     Trace& trace_;
-    std::vector<Committed> log_;
+    std::vector<Committed> log_;  // begins with that of the backup's store
+    raft::Index origin_index_ = 0;
+    raft::Index first_index_ = 1;
     fsm::StateMachine machine_;
     fsm::test::ValueModel model_;
     fsm::test::EtcdModel etcd_;

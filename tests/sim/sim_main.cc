@@ -121,6 +121,11 @@ const char* const wanted[] = {
     "etcd lease renewed",
     "etcd lease expired",
     "progress beyond the last message",
+    "store created",
+    "store deleted",
+    "store abandoned",
+    "store's name used again",
+    "store replaced from a backup",
 };
 
 bool run_one(std::uint64_t seed, const Options& options, Totals& totals) {

@@ -169,6 +169,20 @@ void draw_budgets(Swarm& swarm, Random random) {
     swarm.outcome_bytes = up_to(20 * swarm.value_bytes_max);
 }
 
+void draw_stores(Swarm& swarm, Random random) {
+    if (random.chance(5000)) {
+        return;
+    }
+    swarm.store_names = static_cast<int>(random.between(1, 3));
+    static const std::vector<std::int64_t> means{200 * ms, 500 * ms, 1 * second, 2 * second};
+    swarm.stores_every_ns = random.pick(means);
+    // Each store has clients of its own, and the run should take no longer than others.
+    swarm.clients = (swarm.clients + 1) / 2;
+    swarm.faults_until_ns = swarm.faults_until_ns * 3 / 5;
+    // The stores divide this budget, and each needs room for a result.
+    swarm.outcomes += swarm.outcomes == 0 ? 0 : 32;
+}
+
 }  // namespace
 
 Swarm Swarm::of(std::uint64_t seed) {
@@ -195,6 +209,7 @@ Swarm Swarm::of(std::uint64_t seed) {
     static const std::vector<std::int64_t> changes{100 * ms, 500 * ms, 3 * second};
     swarm.tokens_every_ns = tokens.chance(5000) ? tokens.pick(changes) : 0;
     draw_budgets(swarm, random.stream("limits"));
+    draw_stores(swarm, random.stream("stores"));
     return swarm;
 }
 

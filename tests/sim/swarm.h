@@ -111,6 +111,10 @@ struct Swarm {
     bool uses_history = false;         // see history_client.h
     bool forgets = false;              // then no node begins with an older program
 
+    // Stores besides the default one, see store_operator.h.
+    int store_names = 0;
+    std::int64_t stores_every_ns = 1 * second;
+
     // Each start of a node draws its limits between half of these and twice as much; 0: default.
     std::uint64_t data_bytes = 0;
     std::uint64_t versions_bytes = 0;

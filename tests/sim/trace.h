@@ -32,6 +32,16 @@ void require(bool holds, const Parts&... parts) {
     }
 }
 
+// Calls `check`, and names the store in its violation.
+template <class Check>
+void in_store(std::uint64_t store, const Check& check) {
+    try {
+        check();
+    } catch (const Violation& violation) {
+        throw Violation("store " + std::to_string(store) + ": " + violation.what());
+    }
+}
+
 class Trace {
  public:
     explicit Trace(const EventQueue& queue) : queue_(queue) {}

@@ -140,11 +140,20 @@ void Watchers::finish() {
     }
 }
 
-Watchers::Gateway::Gateway(SimNode& node, Trace& trace, Random random)
+void Watchers::stop() {
+    stopped_ = true;
+    for (Watcher& watcher : watchers_) {
+        connect_later(watcher);
+    }
+}
+
+Watchers::Gateway::Gateway(SimNode& node, fsm::StoreId store, Trace& trace, Random random)
     : node_(node),
       trace_(trace),
       pool_(draw_pool_limits(random.stream("pool"))),
-      hub_(*this, draw_limits(random), pool_, charges_, statistics_, node) {}
+      hub_(*this, draw_limits(random), pool_, charges_, statistics_, node) {
+    view_.id = store;
+}
 
 std::unique_ptr<server::Subscription> Watchers::Gateway::subscribe(server::StreamRequest request,
                                                                    server::User user) {
@@ -170,9 +179,11 @@ void Watchers::Gateway::note_overflows(const char* reason) {
 }
 
 void Watchers::Gateway::tick(std::chrono::steady_clock::time_point now) {
-    view_.founding_id = node_.view().founding_id.load();
-    view_.is_cut_off = node_.view().is_cut_off.load();
-    view_.current_until_ns = node_.view().current_until_ns.load();
+    if (const server::StoreView* const view = node_.view_of(view_.id)) {
+        view_.founding_id = view->founding_id.load();
+        view_.is_cut_off = view->is_cut_off.load();
+        view_.current_until_ns = view->current_until_ns.load();
+    }
     hub_.tick(now);
     note_overflows("stream reader fell behind");
     if (charges_.serve(now)) {
@@ -181,6 +192,9 @@ void Watchers::Gateway::tick(std::chrono::steady_clock::time_point now) {
 }
 
 void Watchers::tick() {
+    if (stopped_) {
+        return;
+    }
     const auto now =
         std::chrono::steady_clock::time_point(std::chrono::nanoseconds(world_.queue.now_ns()));
     for (const auto& [node, gateway] : gateways_) {
@@ -205,7 +219,7 @@ void Watchers::connect_later(Watcher& watcher) {
     watcher.at = 0;
     const std::uint64_t attempt = ++watcher.attempt;
     world_.queue.after(watcher.random.around(50 * ms), [this, &watcher, attempt] {
-        if (watcher.attempt == attempt) {
+        if (watcher.attempt == attempt && !stopped_) {
             connect(watcher);
         }
     });
@@ -214,14 +228,16 @@ void Watchers::connect_later(Watcher& watcher) {
 // At the end readers ask who is ready (as /readyz would say), or the many that are no members would
 // keep them from those that are.
 bool Watchers::is_worth_a_try(const SimNode& node) const {
-    return node.is_running() && (!finishing_ || node.replica().node().core().leader_id() != 0);
+    const server::Replica* const replica = node.replica_of(world_.store());
+    return node.is_running() && replica != nullptr &&
+           (!finishing_ || replica->core().leader_id() != 0);
 }
 
 Watchers::Gateway& Watchers::gateway_of(raft::NodeId node) {
     std::unique_ptr<Gateway>& gateway = gateways_[node];
     if (!gateway) {
         const Random random = world_.random.stream("gateway", node);
-        gateway = std::make_unique<Gateway>(*nodes_.at(node), world_.trace, random);
+        gateway = std::make_unique<Gateway>(*nodes_.at(node), world_.store(), world_.trace, random);
     }
     return *gateway;
 }
@@ -330,7 +346,10 @@ void Watchers::take(Watcher& watcher, const std::string& message) {
     require(parsed.ParseFromString(message), "a message that isn't one");
     next = received(parsed);
     next.node = watcher.at;
-    next.applied_index = nodes_.at(watcher.at)->replica().state_machine().applied_index();
+    // The node may have deleted the store since it made the message.
+    const server::Replica* const replica = nodes_.at(watcher.at)->replica_of(world_.store());
+    next.applied_index = replica != nullptr ? replica->state_machine().applied_index()
+                                            : world_.observer.reference().last_index();
     if (next.kind == Told::gap) {
         world_.trace.sometimes("stream told of a gap");
     }

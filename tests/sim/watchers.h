@@ -30,6 +30,8 @@ class Watchers {
     void on_down(raft::NodeId node);
     // From now on they look for nodes that are ready.
     void finish();
+    // They disconnect for good: the store is deleted.
+    void stop();
     // Everybody has come up to here.
     bool have_seen(raft::Index index) const;
     // What each was told, as it came.
@@ -39,7 +41,7 @@ class Watchers {
     // The streams of one process.
     class Gateway final : public server::Backend {
      public:
-        Gateway(SimNode& node, Trace& trace, Random random);
+        Gateway(SimNode& node, fsm::StoreId store, Trace& trace, Random random);
 
         void submit(server::AnyRequest request) override { node_.submit(std::move(request)); }
         void set_listener(fsm::StoreId /*store*/, server::EventListener* /*hub*/) override {}
@@ -94,6 +96,7 @@ class Watchers {
     std::vector<Watcher> watchers_;
     std::vector<StreamRecord> records_;  // of watchers_
     bool finishing_ = false;
+    bool stopped_ = false;
 };
 
 }  // namespace cairn::sim

@@ -1,4 +1,4 @@
-// One run: a cluster, its clients and what goes wrong, all from one seed. First faults come and go;
+// One run: a cluster, its stores and what goes wrong, all from one seed. First faults come and go;
 // then they stop, everything is healed, and it must come to rest within a bound: one leader, one
 // state everywhere, every client answered, every stream complete, nothing overdue.
 #pragma once
@@ -11,12 +11,10 @@
 #include <vector>
 
 #include "fsm/name_hash.h"
-#include "tests/sim/administrator.h"
-#include "tests/sim/clients.h"
 #include "tests/sim/faults.h"
-#include "tests/sim/history_client.h"
 #include "tests/sim/judge.h"
-#include "tests/sim/watchers.h"
+#include "tests/sim/store.h"
+#include "tests/sim/store_operator.h"
 
 namespace cairn::sim {
 
@@ -31,8 +29,8 @@ struct Report {
     std::map<std::string, std::uint64_t> counters;
     std::vector<std::string> last_events;  // as the next: with a violation only
     std::vector<std::string> nodes;
-    History history;
-    checker::LinearizabilityReport verdict;
+    checker::LinearizabilityReport verdict;  // of the first store that fails, if any
+    // Of the default store, as is `entries`.
     std::vector<fsm::Event> agreed_events;
     std::vector<StreamRecord> streams;
     std::vector<checker::KeyedCommand> keyed;
@@ -56,26 +54,26 @@ class World final : public BatchListener {
     // Throws Violation.
     void run();
     void fill(Report& report) const;
-    int drift_per_mille() const { return swarm_.drift_per_mille; }
 
     void on_batch(raft::NodeId node,
                   const std::shared_ptr<const server::EventBatch>& batch) override {
-        watchers_.on_batch(node, batch);
+        if (const auto store = stores_.find(batch->store); store != stores_.end()) {
+            store->second.on_batch(node, batch);
+        }
     }
     void on_down(raft::NodeId node) override {
-        clients_.on_down(node);
-        watchers_.on_down(node);
+        for (auto& [id, store] : stores_) {
+            store.on_down(node);
+        }
     }
 
  private:
-    Surroundings surroundings() { return {queue_, trace_, swarm_, network_, observer_, random_}; }
+    Surroundings surroundings() { return {queue_, trace_, swarm_, network_, observers_, random_}; }
     void found_cluster();
     void run_until(std::int64_t time_ns);
-    const SimNode* leader() const;
+    void follow_catalog();
+    void add_store(const fsm::StoreEntry& entry);
     std::string what_is_not_at_rest();
-    bool is_overdue(const SimNode& leading) const;
-    bool has_smallest_limits(const raft::Configuration& configuration) const;
-    void check_at_end();
     std::vector<std::string> describe_nodes() const;
 
     const Overrides overrides_;
@@ -84,13 +82,15 @@ class World final : public BatchListener {
     EventQueue queue_;
     Trace trace_{queue_};
     Network network_;
-    Observer observer_{queue_, trace_, swarm_};
+    Observers observers_{queue_, trace_, swarm_};
+    Reference& cluster_ = observers_.of_default().reference();
     Nodes nodes_;
-    Administrator administrator_;
-    Clients clients_;
-    Watchers watchers_;
-    HistoryClient history_client_;
     Faults faults_;
+    StoreOperator operator_;
+    std::map<fsm::StoreId, SimStore> stores_;  // all that were ever published
+    std::map<std::string, fsm::StoreId> newest_by_name_;
+    fsm::SharedCatalog catalog_ = cluster_.machine().catalog();  // that stores_ follows
+    bool finishing_ = false;
 };
 
 }  // namespace cairn::sim

@@ -513,7 +513,8 @@ Index EtcdModel::revision_at(Index index) const {
     const auto last = std::find_if(changes_.rbegin(), changes_.rend(), [&](const auto& change) {
         return change.index <= index && !is_hidden(change.name);
     });
-    return std::max(raised_at_, last == changes_.rend() ? 0 : last->index);
+    return std::max({raised_at_, *std::prev(empty_revisions_.upper_bound(index)),
+                     last == changes_.rend() ? 0 : last->index});
 }
 
 Index EtcdModel::compact_index_at(Index index) const {

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -55,6 +56,8 @@ class EtcdModel {
     void set_deadline(const std::string& lease, std::int64_t deadline_ns) {
         keys_.at(lease).deadline_ns = deadline_ns;
     }
+    // This entry is a revision although it changes no key: a store continues there.
+    void add_revision(Index index) { empty_revisions_.insert(index); }
     // For any other entry. `version` is the cluster's after it.
     std::vector<ModelChange> follow(std::span<const Event> events, Index index, Version version);
 
@@ -72,6 +75,7 @@ class EtcdModel {
     Keys keys_;
     std::vector<ModelChange> changes_;
     Index raised_at_ = 0;  // to the first version with revisions
+    std::set<Index> empty_revisions_ = {0};
     std::map<Index, Index> compact_indexes_ = {{0, 0}};
 };
 

@@ -177,6 +177,7 @@ std::string ValueModel::run(std::string_view command) {
     if (!parsed.ParseFromArray(command.data(), static_cast<int>(command.size()))) {
         return "invalid";
     }
+    is_cluster_full_ = parsed.is_cluster_full();
     const bool keeps_expiry =
         std::ranges::any_of(parsed.transaction().transaction().operations(),
                             [](const auto& each) { return each.put().keep_expiry(); });
@@ -258,13 +259,14 @@ std::string ValueModel::run_once(const Command& command, Run run) {
 // Carries the write out, and takes it back if the data has grown beyond a limit.
 template <typename Run>
 std::string ValueModel::run_within_limits(Run run) {
-    if (limits.data_bytes_max == Limits::none && circumstances_.grant_bytes_max == Limits::none) {
+    const std::uint64_t bytes_max = is_cluster_full_ ? 0 : limits.data_bytes_max;
+    if (bytes_max == Limits::none && circumstances_.grant_bytes_max == Limits::none) {
         return run();
     }
     auto before = std::tuple(values, past, events);
     const std::string& prefix = circumstances_.grant_prefix;
     const std::uint64_t grant_max = std::max(usage(prefix).bytes, circumstances_.grant_bytes_max);
-    const std::uint64_t store_max = std::max(usage("").bytes, limits.data_bytes_max);
+    const std::uint64_t store_max = std::max(usage("").bytes, bytes_max);
     std::string output = run();
     const bool is_grant_full = usage(prefix).bytes > grant_max;
     if (!is_grant_full && usage("").bytes <= store_max) {

@@ -95,6 +95,7 @@ class ValueModel {
     VersionModel::Earlier earlier_of(const ModelValue& value) const;
 
     Circumstances circumstances_;
+    bool is_cluster_full_ = false;  // according to the current command
     Index index_ = 0;
     Version version_ = 1;
 };

@@ -1,0 +1,127 @@
+// SimNode: shows each store's observer what the node does with that store.
+#include <algorithm>
+#include <variant>
+
+#include "tests/sim/node.h"
+
+namespace cairn::sim {
+
+namespace {
+
+const server::VisibleStore* find_visible(const server::NodeView& view, fsm::StoreId store) {
+    const std::shared_ptr<const server::AccessState> state = view.tokens.state();
+    const auto found =
+        std::ranges::find(state->stores, store, [](const auto& each) { return each->view->id; });
+    return found == state->stores.end() ? nullptr : found->get();
+}
+
+}  // namespace
+
+bool SimNode::has_replica(const std::function<bool(const server::Replica&)>& is_wanted) const {
+    bool has = false;
+    host_->stores().for_each([&](const server::Replica& each) { has = has || is_wanted(each); });
+    return has;
+}
+
+const server::StoreView* SimNode::view_of(fsm::StoreId store) const {
+    if (store == fsm::default_store_id) {
+        return &view_;
+    }
+    const server::VisibleStore* const visible = find_visible(view_, store);
+    return visible == nullptr ? nullptr : visible->view.get();
+}
+
+fsm::SharedTokens SimNode::visible_tokens(fsm::StoreId store) const {
+    if (store == fsm::default_store_id) {
+        return view_.tokens.get();
+    }
+    const server::VisibleStore* const visible = find_visible(view_, store);
+    return visible == nullptr ? nullptr : visible->tokens;
+}
+
+bool SimNode::has_missed_forget(fsm::StoreId store) const {
+    return !tracked_.contains(store) || tracked_.at(store).forget_check.has_missed_one();
+}
+
+bool SimNode::has_skipped(fsm::StoreId store, fsm::Index index) const {
+    return std::ranges::any_of(tracked_.at(store).skipped, [index](const auto& range) {
+        return index >= range.first && index < range.second;
+    });
+}
+
+SimNode::Tracked& SimNode::tracked(fsm::StoreId store) {
+    const Reference& reference = world_.observers.of(store).reference();
+    return tracked_.try_emplace(store, Tracked{{reference, world_.trace}}).first->second;
+}
+
+void SimNode::on_opened(fsm::StoreId store, const raft::CoreStart& start,
+                        const fsm::StateMachine& state) {
+    Durable& durable = durable_.stores[store];
+    world_.observers.on_start(store, id_, start, state, durable);
+    durable.hard_state = start.hard_state;
+    durable.snapshot_index = state.applied_index();
+    durable.entries.clear();
+    for (const raft::Entry& entry : start.entries) {
+        durable.entries[entry.index] = {entry.term, digest_of(entry)};
+    }
+    tracked(store).forget_check.on_start();
+    tracked(store).applied_index = state.applied_index();
+}
+
+void SimNode::observe(const server::Replica& replica) {
+    const fsm::StoreId store = replica.id();
+    Observer& observer = world_.observers.of(store);
+    if (store != fsm::default_store_id) {
+        if (!observer.is_running(id_)) {
+            const raft::Core& core = replica.core();
+            on_opened(store,
+                      {.base = core.log().base(),
+                       .configuration = core.configuration(),
+                       .hard_state = core.hard_state(),
+                       .entries = {}},
+                      replica.state_machine());
+        }
+        // SimRunner sees only the default store's snapshots. The next start checks this claim.
+        durable_.stores[store].snapshot_index = replica.snapshots().last_index();
+    }
+    in_store(store, [&] { observer.on_step(id_, replica, steady_ns()); });
+}
+
+void SimNode::on_applied(fsm::StoreId store, const raft::Entry& entry, const fsm::Output& output,
+                         std::span<const fsm::Event> events) {
+    Tracked& own = tracked(store);
+    require(own.applied_in_turn < world_.swarm.applied_per_turn_max, "node ", id_,
+            " applies too much in one turn");
+    own.applied_in_turn += 1 + events.size();
+    if (entry.index > own.applied_index + 1) {
+        own.skipped.emplace_back(own.applied_index, entry.index - 1);
+    }
+    own.applied_index = entry.index;
+    const fsm::StateMachine& state = replica_of(store)->state_machine();
+    if (state.version() > 1) {
+        world_.trace.sometimes("cluster version raised");
+    }
+    world_.observers.of(store).on_applied(id_, entry, output, events, state);
+}
+
+void SimNode::on_send(const raft::Message& message) {
+    const fsm::StoreId store = raft::header_of(message).group;
+    in_store(store, [&] {
+        require(replica_of(store) != nullptr, "node ", id_, " sends a message after the deletion");
+        world_.observers.of(store).on_send(id_, replica_of(store)->core(), message);
+    });
+}
+
+void SimNode::on_request(const server::AnyRequest& request) {
+    const auto note = [&](const auto& asked) {
+        if constexpr (requires { asked->store; }) {
+            if (const server::Replica* const replica = replica_of(asked->store)) {
+                tracked(asked->store)
+                    .forget_check.on_request(request, replica->state_machine().applied_index());
+            }
+        }
+    };
+    std::visit(note, request);
+}
+
+}  // namespace cairn::sim
