@@ -117,6 +117,13 @@ void Catalog::remove(StoreId id) {
         const std::uint64_t hash = hash_of_store_name(removed.mapped().name);
         former_names_.insert(std::ranges::lower_bound(former_names_, hash), hash);
     }
+    // A founding with this name may have chosen lower indexes than this store has reached. As the
+    // replacement of a store that is gone, it can't be published.
+    for (auto& [other, store] : stores_) {
+        if (removed && removed.mapped().is_published() && store.name == removed.mapped().name) {
+            store.replaces = id;
+        }
+    }
 }
 
 void Catalog::end_changes() {
