@@ -308,7 +308,9 @@ void StoreFounder::elect(Founding& founding, HostedStore& store) {
         store.replica()->node().campaign_now();
     }
     const raft::Core& core = store.replica()->core();
-    if (core.handed_out_commit() <= core.log().base().index || !store.replica()->visible_tokens()) {
+    const bool has_committed = core.log().position_at(core.handed_out_commit()).term >
+                               founding.first->meta().last_included_term;
+    if (!has_committed || !store.replica()->visible_tokens()) {
         return;
     }
     founding.committed_ns = founding.committed_ns == 0 ? now_ns_ : founding.committed_ns;
