@@ -72,6 +72,11 @@ void StoreFounder::advance(const Shared& founding) {
                                "The cluster has lost contact with this node, and given the new "
                                "store up; try again."});
     }
+    // The store won't have this node as a member, and the removal waits for the store.
+    if (stores_.catalog().leaving_member() == stores_.default_store().core().id()) {
+        return end(*founding,
+                   {StoreRefusal::not_voter, "This node is being removed; use another node."});
+    }
     switch (founding->step) {
         case Step::check:
             return confirm(founding, &StoreFounder::check);
@@ -180,8 +185,7 @@ void StoreFounder::check(const Shared& founding) {
     if (existing != nullptr && !query.replaces) {
         return end(*founding, existing_store(query.name));
     }
-    if (!cluster.configuration().may_campaign(cluster.id()) ||
-        stores_.catalog().leaving_member() == cluster.id()) {
+    if (!cluster.configuration().may_campaign(cluster.id())) {
         return end(*founding,
                    {StoreRefusal::not_voter, "Only a voter can create a store; use another node."});
     }
