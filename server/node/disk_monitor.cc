@@ -69,9 +69,9 @@ void DiskMonitor::begin_check() {
             findings->snapshot_damage = store.check_latest(bytes);
         },
         [this, findings] { on_checked(*findings); });
-    check_next_store();
 }
 
+// The data directory has just proved to be this node's, so a missing folder may be created in it.
 void DiskMonitor::check_next_store() {
     if (stores_.others().empty()) {
         return;
@@ -79,7 +79,12 @@ void DiskMonitor::check_next_store() {
     HostedStore& store = *stores_.others()[check_count_ % stores_.others().size()];
     const auto damage = std::make_shared<std::string>();
     store.runner().run(
-        [damage, bytes = options_.checked_snapshot_bytes](raft::SnapshotStore& snapshots) {
+        [damage, &files = options_.directory->files(),
+         path = store_directory_of(options_.directory->path(), store.id()),
+         bytes = options_.checked_snapshot_bytes](raft::SnapshotStore& snapshots) {
+            if (const raft::IoResult<bool> exists = files.exists(path); exists && !*exists) {
+                static_cast<void>(files.create_directories(path));  // or the next snapshot fails
+            }
             *damage = snapshots.check_latest(bytes);
         },
         [damage, &store] {
@@ -114,6 +119,7 @@ void DiskMonitor::on_checked(const Findings& findings) {
     if (!findings.snapshot_damage.empty()) {
         stores_.default_store().snapshots().on_damaged(findings.snapshot_damage);
     }
+    check_next_store();
     is_rewrite_due_ = is_log_damaged_;
 }
 
