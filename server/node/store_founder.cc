@@ -367,6 +367,9 @@ void StoreFounder::end(Founding& founding, StoreOutcome outcome, Failure failure
 
 void StoreFounder::tick(std::int64_t now_ns) {
     now_ns_ = now_ns;
+    leads_since_ns_ = stores_.default_store().leads()
+                          ? std::optional(leads_since_ns_.value_or(now_ns))
+                          : std::nullopt;
     for (const Shared& founding : foundings_) {
         // The others may not have opened the store at the last attempt.
         if (Replica* const replica = stores_.replica_of(founding->entry.id)) {
@@ -395,11 +398,9 @@ bool StoreFounder::is_abandoned(const fsm::StoreEntry& entry) const {
                    return each->entry.founding_id == entry.founding_id;
                });
     }
-    const bool has_led_long =
-        catalog.leads() &&
-        node_.clock.utc_ns() - catalog.leader_since_utc_ns() > founder_silence_ns_max;
-    return has_led_long &&
-           now_ns_ - catalog.node().last_heard_ns(entry.founder) > founder_silence_ns_max;
+    const std::int64_t heard_ns = catalog.node().last_heard_ns(entry.founder);
+    return leads_since_ns_ &&
+           now_ns_ - std::max(*leads_since_ns_, heard_ns) > founder_silence_ns_max;
 }
 
 void StoreFounder::stop() {

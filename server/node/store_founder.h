@@ -85,6 +85,7 @@ class StoreFounder {
     raft::Random random_;
     std::list<Shared> foundings_;
     std::int64_t now_ns_ = 0;
+    std::optional<std::int64_t> leads_since_ns_;  // the default store; steady time
     bool is_abandoning_ = false;
 };
 
