@@ -52,6 +52,7 @@ void lease_trouble(Swarm& swarm) {
     swarm.ttl_of_10000 = 0;
     // Hardly anything is written, or the log of who was cut off is too old for a vote.
     swarm.uses_history = swarm.forgets = false;
+    swarm.store_names = 0;
     swarm.clients = 2;
     swarm.think_ns = 50 * ms;
     for (int* weight :
@@ -79,6 +80,7 @@ void little_room(Swarm& swarm) {
     swarm.grant_bytes = 300;
     swarm.versions_bytes = 3000;
     swarm.outcomes = 10;
+    swarm.store_names = 0;
     swarm.uses_history = swarm.forgets = false;
 }
 
@@ -142,7 +144,7 @@ TEST_CASE("sim: drawing in one stream doesn't shift another") {
     CHECK(random.stream("a").next() != random.stream("b").next());
 }
 
-TEST_CASE("sim: fixed seeds pass, and use the history in every way") {
+TEST_CASE("sim: fixed seeds pass, and use the history and stores in every way") {
     std::map<std::string, std::uint64_t> seen;
     for (std::uint64_t seed = 1; seed <= 50; ++seed) {
         Report report = run(seed);
@@ -155,7 +157,8 @@ TEST_CASE("sim: fixed seeds pass, and use the history in every way") {
          {"changes listed from the disk", "changes listed over several pages", "changes gone",
           "folder reverted", "revert left a value out", "restored across a failover",
           "forgotten past refused", "read at the forgotten moment",
-          "forget checked on a node that was down"}) {
+          "forget checked on a node that was down", "store created", "store deleted",
+          "store abandoned", "store's name used again", "store replaced from a backup"}) {
         CAPTURE(what);
         CHECK(seen.contains(what));
     }
