@@ -162,20 +162,23 @@ void NodeHost::on_persisted(raft::GroupId group, raft::Sequence sequence) {
 // The connections to a member end with its removal, and the stores may still need its vote for
 // theirs. So they go first, which the catalog tells them to.
 bool NodeHost::leaves_stores(raft::NodeId member) {
-    const Replica& catalog = default_store();
+    Replica& catalog = default_store();
     const raft::NodeId leaving = stores_.catalog().leaving_member();
-    if (!catalog.may_propose()) {
+    const bool is_marking = marked_term_ == catalog.core().term() && marked_member_ != leaving;
+    if (!catalog.may_propose() || is_marking ||
+        (leaving != member && catalog.core().configuration().contains(leaving))) {
         return false;
     }
     if (leaving == member || stores_.catalog().stores().empty()) {
         return has_left_stores(stores_, member);
     }
-    if (!catalog.core().configuration().contains(leaving) &&
-        !std::exchange(is_marking_leaver_, true)) {
-        v1::StoreCommand command;
-        command.set_leaving_member(member);
-        catalog_.change(command, 0, steady_ns_ + 60 * ns_per_s,
-                        [this](const Asked<Write>& /*write*/) { is_marking_leaver_ = false; });
+    // A queued write could reach a later leader, and replace a member that is still leaving.
+    v1::Command command;
+    command.mutable_store()->set_leaving_member(member);
+    if (catalog.writes().propose_internal(command.SerializeAsString(), node_.clock.steady_ns())) {
+        marked_member_ = member;
+        marked_term_ = catalog.core().term();
+        catalog.request_turn();
     }
     return false;
 }

@@ -115,9 +115,11 @@ class NodeHost final : public raft::TransportReceiver {
     std::vector<ReplyChannel*> channels_;
     v1::PeerNote note_;
     std::map<raft::NodeId, bool> receiving_;  // since the last tick; see on_receiving()
+    // The last leaving member that this node proposed, and in which term.
+    raft::NodeId marked_member_ = 0;
+    raft::Term marked_term_ = 0;
     bool leads_any_ = false;
     bool have_stores_caught_up_ = false;  // once, since the start
-    bool is_marking_leaver_ = false;
     bool is_stopping_ = false;
     bool removal_told_ = false;
     bool stopped_ = false;

@@ -158,6 +158,7 @@ class Replica final : public raft::NodeHandler {
     const HistoryReads& history_reads() const { return history_reads_; }
     const BackupService& backups() const { return backups_; }
     const WriteQueue& writes() const { return writes_; }
+    WriteQueue& writes() { return writes_; }
     const ReadService& reads() const { return reads_; }
     const SnapshotService& snapshots() const { return snapshots_; }
     SnapshotService& snapshots() { return snapshots_; }

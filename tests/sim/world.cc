@@ -120,6 +120,9 @@ void World::follow_catalog() {
         return;
     }
     const fsm::SharedCatalog before = std::exchange(catalog_, cluster_.machine().catalog());
+    const raft::NodeId leaving = before->leaving_member();
+    require(leaving == catalog_->leaving_member() || !cluster_.configuration().contains(leaving),
+            "another member begins to leave before node ", leaving, " has left");
     for (const auto& [id, entry] : before->stores()) {
         if (catalog_->find(id) == nullptr) {
             trace_.note(0, "store gone", id);
