@@ -340,6 +340,13 @@ void StoreFounder::publish(const Shared& founding) {
                                "The store's tokens have changed during the restore; nothing was "
                                "replaced, try again."});
     }
+    // A removal that began while the catalog was empty doesn't wait for this store, which could
+    // lose its majority.
+    const raft::Configuration& cluster = stores_.default_store().core().configuration();
+    const auto stays = [&](raft::NodeId id) { return std::ranges::count(cluster.voters, id) > 0; };
+    if (!raft::has_quorum(stores_.replica_of(entry.id)->core().configuration(), stays)) {
+        return end(*founding, {StoreRefusal::changed, "The cluster's members have changed meanwhile; try again."});
+    }
     v1::StoreCommand command;
     command.set_publish(entry.id);
     change(founding, command, [this, founding](fsm::Index index) {

@@ -47,6 +47,10 @@ TEST_CASE("catalog: the first founding that is published gets the name") {
     CHECK(rig.run(&StoreCommand::set_publish, slow) == Status::already_exists);
     CHECK(rig.enter("a") == Status::already_exists);
     CHECK(rig.catalog.find("a") == rig.catalog.find(fast));
+
+    // The slow one has lower indexes than clients have seen under this name.
+    CHECK(rig.run(&StoreCommand::set_remove, fast) == Status::ok);
+    CHECK(rig.run(&StoreCommand::set_publish, slow) == Status::not_found);
 }
 
 TEST_CASE("catalog: a store is either published or abandoned, whichever comes first") {
