@@ -138,7 +138,8 @@ Json heaviest_first(const std::map<Key, Json>& entries, Weight weight_of) {
 }
 
 // What --json prints.
-Json combined_report(const Survey& survey) {
+// With a `store`, it leaves out the others.
+Json combined_report(const Survey& survey, const std::string& store) {
     Json all = {{"nodes", Json::array()}, {"missing", Json::array()}};
     std::map<std::pair<std::string, std::string>, Json> clients;
     std::map<std::tuple<std::string, std::string, bool>, Json> names;
@@ -154,6 +155,12 @@ Json combined_report(const Survey& survey) {
                                member_of(name, "truncated") == true}]);
         }
     }
+    const auto is_of_other_store = [&store](const auto& entry) {
+        const std::string& own = std::get<0>(entry.first);
+        return !store.empty() && store != (own.empty() ? "default" : own);
+    };
+    std::erase_if(clients, is_of_other_store);
+    std::erase_if(names, is_of_other_store);
     for (const auto& [node, failure] : survey.failures) {
         all["missing"].push_back({{"node", node}, {"detail", failure.reason}});
     }
@@ -205,7 +212,7 @@ int show_top(const Options& options, Endpoints& endpoints) {
                 return failure.exit_status;
             }
         }
-        const Json report = combined_report(survey);
+        const Json report = combined_report(survey, options.store);
         const std::string text =
             options.json   ? json_line(report.dump(-1, ' ', false, Json::error_handler_t::replace))
             : options.once ? top_text(report, SIZE_MAX)

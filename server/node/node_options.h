@@ -14,6 +14,8 @@ namespace cairn::server {
 
 // As ReplicaOptions they are the default store's; those of the other stores follow from them.
 struct NodeOptions : ReplicaOptions {
+    const ReplicaOptions& of_replica() const { return *this; }
+
     std::string http_address;
     std::string etcd_url;  // empty: this node doesn't serve the etcd API
     std::string raft_address;

@@ -262,7 +262,7 @@ std::optional<StoreOutcome> StoreFounder::refusal_of_tokens(const fsm::TokenTabl
     return is_taken
                ? std::optional(StoreOutcome{
                      StoreRefusal::changed,
-                     "The backup's tokens can't be kept, because another store has some of them."})
+                     "The backup's tokens can't be kept, because another store has some of them; delete that store, or restore without the tokens."})
                : std::nullopt;
 }
 

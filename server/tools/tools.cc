@@ -17,6 +17,7 @@
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
+#include "server/base/shell_word.h"
 #include "server/tools/piped_file.h"
 #include "server/tools/point_in_time.h"
 #include "server/tools/restore.h"
@@ -88,8 +89,12 @@ int verify_backup(const VerifyOptions& options) {
     if (!backup && !is_damaged) {
         return print_refusal(error);
     }
+    const std::vector<std::string> others = backup ? store_names(*backup->state.catalog()) : std::vector<std::string>();
     if (!options.json) {
         print(backup ? backup_line(options.file, *backup) : "");
+        if (!others.empty()) {
+            print(fmt::format("It has only the default store; also verify the backups of {}.\n", fmt::join(others, ", ")));
+        }
         return backup ? finish(0) : print_refusal(error, 1);
     }
     nlohmann::ordered_json report{{"file", options.file}, {"sound", backup.has_value()}};
@@ -98,6 +103,9 @@ int verify_backup(const VerifyOptions& options) {
         report["cluster_id"] = fmt::format("{:016x}", backup->meta.cluster_id);
         report["index"] = backup->meta.last_included_index;
         describe_usage(backup->state, report);
+if (!others.empty()) {
+report["other_stores"] = others;
+}
     } else {
         report["problem"] = error;
     }
@@ -144,15 +152,17 @@ ReadBackup read_continuous_backup(const std::string& path, const std::optional<M
     return read;
 }
 
-std::string left_stores_text(const fsm::Catalog& catalog) {
-    const std::vector<std::string> names = store_names(catalog);
-    if (names.empty()) {
-        return {};
+// Only the catalog has the quotas, and knows which files are those of deleted stores.
+std::string left_stores_text(const fsm::Catalog& catalog, const RestoreOptions& options) {
+    std::string commands;
+    for (const std::string& name : store_names(catalog)) {
+        const std::uint64_t max_bytes = catalog.find(name)->max_bytes;
+        const std::string file = fmt::format("{}.stores/{}.backup", is_piped(options.file) ? "FILE" : options.file, name);
+        commands += fmt::format("    cairn store restore {} {}{}{}\n", name, shell_word(file),
+                                max_bytes == 0 ? "" : fmt::format(" --max-bytes {}", max_bytes),
+                                options.keep_tokens ? " --keep-tokens" : "");
     }
-    return fmt::format(
-        "This backup has only the default store. Stores that were not restored: {}.\n"
-        "Once the cluster runs, restore each from its own backup: cairn store restore NAME FILE\n",
-        fmt::join(names, ", "));
+    return commands.empty() ? "" : "This backup has only the default store. Once the cluster runs, restore the others, with the paths of their own backups:\n" + commands;
 }
 
 }  // namespace
@@ -292,7 +302,7 @@ int run_restore(const RestoreOptions& options) {
                     : "The access tokens of the backup were not restored: until you create the "
                       "first token, clients need none.\n";
     }
-    text += left_stores_text(*backup->state.catalog());
+    text += left_stores_text(*backup->state.catalog(), options);
     error = restore_backup(files, options.data_dir, *std::move(backup), options.id,
                            options.founders, {random_number(), random_number(), random_number()});
     if (!error.empty()) {

@@ -71,7 +71,7 @@ struct Verification {
 
     raft::FileSystem& files;
     std::string directory;
-    std::optional<raft::Identity> identity = {};
+    std::optional<raft::Identity> identity;
     Json damages = Json::array();
     Json notes = Json::array();
 };
@@ -273,7 +273,7 @@ void StoreVerifier::describe(Json& report) const {
 
 class Verifier {
  public:
-    Verifier(raft::FileSystem& files, const std::string& directory) : shared_{files, directory} {}
+    Verifier(raft::FileSystem& files, const std::string& directory) : shared_{.files = files, .directory = directory} {}
 
     VerifyResult run();
 

@@ -102,13 +102,15 @@ def test_an_unknown_store_is_never_a_missing_value(cluster, directory):
                   ["backup", "--follow", f"{directory}/follow"], ["run", "a/", "--", "touch", ran],
                   ["lock", "a", "--wait", "1h", "--", "touch", ran], ["elect", "a", "b", "--", "touch", ran]):
         result = shell.run(*words, stdin=b'{"name":"a","value":"b"}\n', CAIRN_STORE="nowhere", EDITOR=f"touch {ran}")
-        assert result.returncode in (1, 125) and re.search(rb"(no|such) store|store .*(not|n't) exist", result.stderr), result
+        assert result.returncode in (1, 125), result
+        assert re.search(rb"(no|such) store|store .*(not|n't) exist", result.stderr), result
     assert not os.path.exists(ran) and (folder / "file").read_text() == "kept"
 
 
 def test_a_deleted_store_ends_its_locks_and_streams(cluster):
     shell = Shell(cluster).fill("short")
-    with in_background(cluster, "lock", "lock", "--store", "short", "--ttl", "1h", "--", "sh", "-c", "echo; sleep 99") as lock, \
+    command = ("sh", "-c", "echo; sleep 99")
+    with in_background(cluster, "lock", "lock", "--store", "short", "--ttl", "1h", "--", *command) as lock, \
             in_background(cluster, "watch", "who", "--store", "short") as watch:
         try:
             assert lock.stdout.readline() and watch.stdout.readline()
@@ -144,7 +146,8 @@ def test_command_lines():
 
 def test_status_top_and_tokens(make_cluster):
     shell = Shell(make_cluster(1).require_tokens())
-    assert "NAME" not in shell("status") and "stores" not in shell.json("status")[0] and "STORE" not in shell("top", "--once")
+    assert "NAME" not in shell("status") and "stores" not in shell.json("status")[0]
+    assert "STORE" not in shell("top", "--once")
     shell.fill("a", "b")
     token = shell("token", "create", "user", "--store", "a", "--write", "").strip()
     reader = shell("token", "create", "reader", "--read", "").strip()
@@ -161,6 +164,8 @@ def test_status_top_and_tokens(make_cluster):
                10 * harness.slowness, "the same name has a row in each store")
     top = shell("top", "--once")
     assert re.search(r"^STORE +TOKEN.*^a +user .*^STORE +READS.*^b .* who$", top, re.MULTILINE | re.DOTALL), top
+    [only] = shell.json("top", "--once", "--store", "a")
+    assert {row["store"] for row in only["clients"] + only["names"]} == {"a"}
 
 
 def test_a_backup_leaves_no_store_out_in_silence(make_cluster, directory):
@@ -180,20 +185,23 @@ def test_a_backup_leaves_no_store_out_in_silence(make_cluster, directory):
     shell("backup", f"{directory}/own", token=shell("token", "create", "own", "--admin", "--store", "a").strip())
     assert not list(pathlib.Path(directory).glob("*.stores"))
 
+    shell("store", "update", "a", "--max-bytes", "5000")
     files = [f"{file}", f"{file}.stores/a.backup", f"{file}.stores/b.backup"]
     assert [line["file"] for line in shell.json("backup", file)] == files
     assert all(os.stat(path).st_mode & 0o077 == 0 for path in (*files, f"{file}.stores"))
+    assert "also verify the backups of a, b." in offline("verify", file)
 
     new = make_cluster(1, start=False)
     [node] = new.nodes
-    assert "Stores that were not restored: a, b." in offline("restore", file, "--data-dir", node.data_dir, "--keep-tokens",
-                                                             "--raft", node.raft_address)
+    advice = offline("restore", file, "--data-dir", node.data_dir, "--keep-tokens", "--raft", node.raft_address)
+    commands = re.findall(r"^ +cairn (store restore .*)", advice, re.MULTILINE)
     new.token = cluster.token
     node.start(told_the_cluster=False)
     new.wait_ready()
     restored = Shell(new)
     assert restored.stores() == ["default"]
-    assert restored("store", "restore", "a", files[1], "--keep-tokens") == "restored store a with 1 value\n"
+    assert [restored(*command.split()) for command in commands] == [f"restored store {name} with 1 value\n" for name in "ab"]
+    assert restored.json("store", "list")[0]["max_bytes"] == 5000
     assert [token["name"] for token in restored.json("token", "list", "--store", "a")] == ["own"]
     assert restored.index_of("a", "later") > shell.index_of("a", "old cluster")
 
@@ -228,7 +236,8 @@ def test_restore_from_files_and_pipes(make_cluster, directory):
     assert shell("get", "29", "--store", "copy") == "x" * 19000
     shell("set", "later", "", "--store", "copy")
     refused(shell.run("store", "restore", "copy", file), "--replace")
-    assert shell("store", "restore", "copy", "-", "--replace", stdin=file.read_bytes()) == "replaced store copy with 30 values\n"
+    replaced = shell("store", "restore", "copy", "-", "--replace", stdin=file.read_bytes())
+    assert replaced == "replaced store copy with 30 values\n"
     refused(shell.run("get", "later", "--store", "copy"), status=3)
 
     refused(shell.run("store", "restore", "bad", file, "--max-bytes", "1KiB"), "quota")
@@ -240,7 +249,8 @@ def test_restore_from_files_and_pipes(make_cluster, directory):
     cluster.wait_for_etcd()
     assert etcdctl(cluster.nodes[0], "snapshot", "save", f"{directory}/saved").returncode == 0
     saved = shell.run("store", "restore", "saved", f"{directory}/saved")
-    assert saved.stdout == b"restored store saved with 30 values\n" and b"doesn't contain the stores copy" in saved.stderr, saved
+    assert saved.stdout == b"restored store saved with 30 values\n", saved
+    assert b"doesn't contain the stores copy" in saved.stderr, saved
 
 
 def test_restore_from_etcd(cluster):

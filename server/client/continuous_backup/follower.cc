@@ -257,7 +257,7 @@ BackupAttempt BackupFollower::check_cluster(std::uint64_t founding_id) const {
     }
     if (known != 0 && known != founding_id) {
         return {Kind::refused, server::in_quotes(options_.output, 1000) +
-                                   " has the backup of another cluster; check --endpoint, or use "
+                                   " has the backup of another cluster or store; check --endpoint and --store, or use "
                                    "a new directory after a restore or recovery"};
     }
     return {};
