@@ -121,6 +121,9 @@ class Account {
         }
     }
     bool is_light() const { return balance.transient() <= pool->limits.bytes_max / 16; }
+    // Its size when the largest accounts are cut. Watches and connections can't be cut, so they
+    // count only while it has much else to give up.
+    std::size_t ranked_bytes() const { return is_light() ? balance.transient() : bytes(); }
 
     const User user;
     const std::shared_ptr<PoolState> pool;

@@ -77,7 +77,9 @@ bool ChargeQueue::serve(std::chrono::steady_clock::time_point now) {
         if (first != nullptr && first->use() != Use::write && first->account()->is_light()) {
             wanted_bytes = std::max(wanted_bytes, first->wanted_bytes_);
             reserve(std::max(wanted_bytes, reserved_bytes_));
-            pool_->urgent_denials += now - *first->since_ >= Pressure::patience ? 1 : 0;
+            // A user whose watches and connections fill the pool gets no client cut that reads.
+            const bool is_small = first->account()->bytes() <= pool_->limits.bytes_max / 3;
+            pool_->urgent_denials += is_small && now - *first->since_ >= Pressure::patience ? 1 : 0;
         }
     }
     reserve(wanted_bytes);

@@ -73,7 +73,7 @@ std::optional<Pressure> Pool::pressure(Seen& seen,
     Pressure pressure{
         .now = now, .bytes_min = 1, .is_urgent = seen.urgent_denials != before.urgent_denials};
     for (const SharedAccount& account : accounts()) {
-        pressure.bytes_min = std::max(pressure.bytes_min, account->balance.transient() / 2);
+        pressure.bytes_min = std::max(pressure.bytes_min, account->ranked_bytes() / 2);
     }
     return pressure;
 }

@@ -27,7 +27,7 @@ struct Pressure {
     // The latest time means that the node doesn't wait for the client.
     bool cuts(const Account& account, std::chrono::steady_clock::time_point waiting_since) const {
         return waiting_since != std::chrono::steady_clock::time_point::max() &&
-               account.balance.transient() >= bytes_min &&
+               account.ranked_bytes() >= bytes_min &&
                (now - waiting_since >= patience || (is_urgent && !account.is_light()));
     }
 

@@ -338,6 +338,28 @@ TEST_CASE("budget: pressure cuts stalled clients of large accounts, and then the
     CHECK((urgent && !urgent->cuts(large, std::chrono::steady_clock::time_point::max())));
 }
 
+TEST_CASE("budget: one large response is not cut for a user whose watches fill the pool") {
+    WaitingBench bench;
+    bench.filler.set(0);
+    const Charge watches = held_charge(bench.pool, 1, Use::watch, 1000);
+    Charge unread = held_charge(bench.pool, 1, Use::response, 300);
+    const Charge single = held_charge(bench.pool, 2, Use::response, 350);
+    const auto later = budget_epoch + Pressure::patience;
+    Pool::Seen seen;
+    bench.wait("heavy", 1, 400);
+    bench.queue.serve(budget_epoch);
+    const std::optional<Pressure> first = bench.pool.pressure(seen, later);
+    CHECK((first && first->cuts(*unread.account(), budget_epoch)));
+    CHECK((first && !first->cuts(*single.account(), budget_epoch)));
+
+    // When only its watches are left, the other user is cut only if it has stalled.
+    unread.set(0);
+    bench.queue.serve(later);
+    const std::optional<Pressure> second = bench.pool.pressure(seen, later);
+    CHECK((second && !second->cuts(*single.account(), later)));
+    CHECK((second && second->cuts(*single.account(), budget_epoch)));
+}
+
 TEST_CASE("connection slot: a user gets 7/8 of what the others leave, and strangers half") {
     using Owner = ConnectionSlot::Owner;
     Pool pool({.connections_max = 640});
