@@ -137,11 +137,15 @@ void NodeHost::answer_status(const Replica& store, AskedPointer<GetStatus> asked
     status.not_ready_reason = why_not_ready(store, failure);
     status.ready = failure == Failure::none && (linearizable || status.ready) &&
                    status.not_ready_reason.empty();
-    if (status.ready && &store == &default_store() &&
-        (is_about_to_begin() || !have_stores_caught_up())) {
-        status.ready = false;
-        status.not_ready_reason = is_about_to_begin() ? "The new cluster is setting its limits."
-                                                      : "This node is still catching up.";
+    if (status.ready && &store == &default_store()) {
+        // A rolling upgrade waits for all stores. Later, one store's trouble must not take the node
+        // from the others. Only a confirmed read shows that this node knows all of them.
+        const bool has_stores = has_been_ready_ || have_stores_caught_up();
+        has_been_ready_ = has_been_ready_ || (has_stores && linearizable);
+        if (is_about_to_begin() || !has_stores) {
+            status.ready = false;
+            status.not_ready_reason = has_stores ? "The new cluster is setting its limits." : "This node is still catching up.";
+        }
     }
     // "Not ready" is a valid answer to this question.
     const bool answered = failure == Failure::timeout || failure == Failure::no_leader;
@@ -180,19 +184,13 @@ bool NodeHost::is_about_to_begin() const {
                                [&](raft::NodeId member) { return limits_.of(member) != nullptr; });
 }
 
-// A rolling upgrade waits for this. Later, one store's trouble must not take the node from the
-// others.
-bool NodeHost::have_stores_caught_up() {
-    const auto has_caught_up = [](const Replica* replica) {
-        return replica != nullptr && replica->has_caught_up();
-    };
-    const auto is_settled = [&](const auto& entry) {
-        return !entry.second.is_published() || has_caught_up(stores_.replica_of(entry.first));
-    };
-    have_stores_caught_up_ =
-        have_stores_caught_up_ || (has_caught_up(&default_store()) &&
-                                   std::ranges::all_of(stores_.catalog().stores(), is_settled));
-    return have_stores_caught_up_ || stores_.catalog().stores().empty();
+// Within the default store's turn, its catalog is newer than the StoreSet's.
+bool NodeHost::have_stores_caught_up() const {
+    const fsm::Catalog& catalog = *default_store().state_machine().catalog();
+    return std::ranges::all_of(catalog.stores(), [this](const auto& entry) {
+        const Replica* const replica = stores_.replica_of(entry.first);
+        return !entry.second.is_published() || (replica != nullptr && replica->has_caught_up());
+    });
 }
 
 // The gateways accept browser requests from pages that other members serve.

@@ -87,7 +87,7 @@ class NodeHost final : public raft::TransportReceiver {
     void answer_status(const Replica& store, AskedPointer<GetStatus> asked, Failure failure);
     std::string why_not_ready(const Replica& store, Failure failure) const;
     bool is_about_to_begin() const;
-    bool have_stores_caught_up();
+    bool have_stores_caught_up() const;
     MemberStatus member_status(const Replica& store, raft::NodeId id,
                                const std::vector<raft::PeerStatus>& peers,
                                raft::Index last_index) const;
@@ -120,6 +120,7 @@ class NodeHost final : public raft::TransportReceiver {
     raft::Term marked_term_ = 0;
     bool leads_any_ = false;
     bool have_stores_caught_up_ = false;  // once, since the start
+    bool has_been_ready_ = false;
     bool is_stopping_ = false;
     bool removal_told_ = false;
     bool stopped_ = false;

@@ -338,4 +338,5 @@ def test_recover(make_cluster):
     shell.fill("c")
     joined = cluster.join(4)
     for store in indexes:
-        assert joined.client().get("who", f"?store={store}").json["value"] == "recovered"
+        answer = joined.client().get("who", f"?store={store}")
+        assert answer.json.get("value") == "recovered", answer
