@@ -152,7 +152,7 @@ def check_stores(cluster, version):
 def check_data_directories(make_cluster, versions):
     for version in versions:
         cluster = open_recorded(make_cluster, version, serves_etcd=True)
-        start(cluster, cluster.nodes)
+        start(cluster, cluster.nodes, "--history", "3650d")  # the recorded changes get older every day
         cluster.wait_ready()
         for node in cluster.nodes:
             assert values_of(node) == recorded_values(version)
@@ -221,6 +221,8 @@ def check_data_beyond_the_limit(make_cluster, versions):
         assert client.delete("binary").status == 200
         for prefix in ("many/", "/", ".etcd-leases/") if int(version) >= 10 else ("many/",):
             assert client.request("DELETE", f"/v1/values?prefix={prefix}").status == 200
+        for name in set(stores.listed(client)) - {"default"}:
+            stores.Store(cluster, name).delete()
         assert client.put("new", "value").status == 201
         cluster.stop()
 

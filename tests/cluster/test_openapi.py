@@ -180,8 +180,9 @@ def last_event_id(cluster, operation, path, _right, name):
 def cairn_store(cluster, operation, path, right, name):
     body, headers, end = right.get(operation["operationId"], (None, {}, name if path.endswith("/") and path != "/" else ""))
     answer = ask(cluster.leader(), operation["method"], path + end, body, {**headers, "Cairn-Store": "missing"})
-    if operation["operationId"] == "endSession":  # a browser can always sign out
-        assert answer.status == 204, answer
+    if operation["operationId"] in ("endSession", "getLivez", "getOpenApi", "getDashboardFile",
+                                    "getJavaScriptClient"):  # they are the same for all stores
+        assert answer.status in (200, 204), (operation["operationId"], answer)
         return
     assert answer.status == 404 and answer.json["reason"] == "no_such_store", (operation["operationId"], answer)
 
