@@ -156,6 +156,8 @@ class Grpc(Connection):
         return ended
 
     def _control(self, kind, flags, stream, payload):
+        if kind == self.RESET and payload == bytes(4):  # NO_ERROR, after a complete response (RFC 9113, 8.1)
+            return
         assert kind not in (self.RESET, self.GOAWAY), f"the server ended a stream or the connection: {payload}"
         if kind == self.WINDOW_UPDATE and stream == 0:
             self.window_bytes += int.from_bytes(payload, "big")
