@@ -127,6 +127,7 @@ scenario("without any node the last state is shown as old", async (browser) => {
   for (const node of cluster.ids) await ask({ do: "kill", node });
   await page.locator("a.incident", { hasText: "No node is responding" }).click();
   await incident(page, "No node is responding").getByText("This page shows the last known state.").waitFor();
+  await page.locator(".card").first().waitFor();
   equal(await page.locator(".card").count(), 3, "the last known members");
   for (const node of cluster.ids) await ask({ do: "start", node });
   await page.getByText(/Connected to node/).waitFor();

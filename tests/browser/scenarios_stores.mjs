@@ -90,7 +90,7 @@ scenario("the dashboard chooses, creates, limits and deletes stores", async (bro
   await inStore("shop").set("live", "x");
   await row(page, "live").waitFor();
   const copied = await watchCopies(page);
-  await choose(page, "Actions for this list", "Export folder…");
+  await choose(page, "Actions for this list", "Export all values…");
   await page.getByRole("button", { name: "Copy as command" }).click();
   good((await copied()).includes(" --store shop "), await copied());
   await page.keyboard.press("Escape");

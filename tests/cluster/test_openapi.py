@@ -182,7 +182,7 @@ def cairn_store(cluster, operation, path, right, name):
     answer = ask(cluster.leader(), operation["method"], path + end, body, {**headers, "Cairn-Store": "missing"})
     if operation["operationId"] in ("endSession", "getLivez", "getOpenApi", "getDashboardFile",
                                     "getJavaScriptClient"):  # they are the same for all stores
-        assert answer.status in (200, 204), (operation["operationId"], answer)
+        assert answer.status == ask(cluster.leader(), operation["method"], path + end, body, headers).status, answer
         return
     assert answer.status == 404 and answer.json["reason"] == "no_such_store", (operation["operationId"], answer)
 
