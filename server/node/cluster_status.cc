@@ -144,7 +144,8 @@ void NodeHost::answer_status(const Replica& store, AskedPointer<GetStatus> asked
         has_been_ready_ = has_been_ready_ || (has_stores && linearizable);
         if (is_about_to_begin() || !has_stores) {
             status.ready = false;
-            status.not_ready_reason = has_stores ? "The new cluster is setting its limits." : "This node is still catching up.";
+            status.not_ready_reason = has_stores ? "The new cluster is setting its limits."
+                                                 : "This node is still catching up.";
         }
     }
     // "Not ready" is a valid answer to this question.

@@ -141,7 +141,8 @@ void NodeHost::tick() {
 }
 
 void NodeHost::tend_stores() {
-    have_stores_caught_up_ = have_stores_caught_up_ || (default_store().has_caught_up() && have_stores_caught_up());
+    have_stores_caught_up_ =
+        have_stores_caught_up_ || (default_store().has_caught_up() && have_stores_caught_up());
     leads_any_ = std::ranges::any_of(
         stores_.others(), [](const HostedStore* store) { return store->replica()->leads(); });
     founder_.tick(steady_ns_);

@@ -62,8 +62,9 @@ void StoreAdmin::change(AskedPointer<ChangeStore> asked,
         if (const std::uint64_t values = status_of(stores_, store).usage.values; values > 0) {
             asked->answer = {
                 StoreOutcome::Refusal::not_empty,
-                fmt::format("The store \"{}\" has {} value{}; to delete it anyway, add ?force=true.",
-                            query.name, values, values == 1 ? "" : "s")};
+                fmt::format(
+                    "The store \"{}\" has {} value{}; to delete it anyway, add ?force=true.",
+                    query.name, values, values == 1 ? "" : "s")};
             return answer(asked);
         }
     }

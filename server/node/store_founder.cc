@@ -259,11 +259,11 @@ std::optional<StoreOutcome> StoreFounder::refusal_of_tokens(const fsm::TokenTabl
                         others.find_by_certificate(token->certificate) != nullptr;
              }));
     });
-    return is_taken
-               ? std::optional(StoreOutcome{
-                     StoreRefusal::changed,
-                     "The backup's tokens can't be kept, because another store has some of them; delete that store, or restore without the tokens."})
-               : std::nullopt;
+    return is_taken ? std::optional(StoreOutcome{
+                          StoreRefusal::changed,
+                          "The backup's tokens can't be kept, because another store has some of "
+                          "them; delete that store, or restore without the tokens."})
+                    : std::nullopt;
 }
 
 void StoreFounder::plan(Founding& founding) {
@@ -345,7 +345,8 @@ void StoreFounder::publish(const Shared& founding) {
     const raft::Configuration& cluster = stores_.default_store().core().configuration();
     const auto stays = [&](raft::NodeId id) { return std::ranges::count(cluster.voters, id) > 0; };
     if (!raft::has_quorum(stores_.replica_of(entry.id)->core().configuration(), stays)) {
-        return end(*founding, {StoreRefusal::changed, "The cluster's members have changed meanwhile; try again."});
+        return end(*founding, {StoreRefusal::changed,
+                               "The cluster's members have changed meanwhile; try again."});
     }
     v1::StoreCommand command;
     command.set_publish(entry.id);

@@ -21,7 +21,8 @@ StoreSet::StoreSet(raft::Core core, StoredData data, const NodeOptions& options,
       shown_tokens_(node.view.tokens.get()) {
     node.view.node = core_options_.id;
     node.view.cluster_id = options.cluster_id;
-    default_.start(std::move(core), std::move(data.state), options.of_replica(), state, options.disk.stall_ns);
+    default_.start(std::move(core), std::move(data.state), options.of_replica(), state,
+                   options.disk.stall_ns);
     for (auto& [id, stored] : data.stores) {
         if (stored.log.log_replaced) {
             node.storage.reset_log(id, stored.log.start.base.index + 1);

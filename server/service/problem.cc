@@ -158,9 +158,10 @@ Problem problem_of(const fsm::Output& output, std::string_view idempotency_key) 
         case fsm::Status::forbidden:
             return {Cause::forbidden, "Your token doesn't allow this."};
         case fsm::Status::store_full:
-            return {Cause::quota_exceeded,
-                    "The store is full. Delete values, or ask an operator to raise "
-                    "its quota or --max-data-bytes; cairn usage and GET /v1/usage show what fills it."};
+            return {
+                Cause::quota_exceeded,
+                "The store is full. Delete values, or ask an operator to raise "
+                "its quota or --max-data-bytes; cairn usage and GET /v1/usage show what fills it."};
         case fsm::Status::grant_full:
             return {Cause::quota_exceeded,
                     "The write would exceed the max_bytes of your token's grant.",

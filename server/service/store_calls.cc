@@ -85,7 +85,9 @@ Result<ChangeStore> query_of(ChangeStore& call, const Terms& /*terms*/) {
     if (call.name == fsm::default_store_name) {
         return Problem{
             Cause::conflict,
-            call.remove ? "The store \"default\" can't be deleted." : "The store \"default\" has no quota of its own; its limit is --max-data-bytes."};
+            call.remove
+                ? "The store \"default\" can't be deleted."
+                : "The store \"default\" has no quota of its own; its limit is --max-data-bytes."};
     }
     return call;
 }

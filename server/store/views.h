@@ -40,7 +40,7 @@ struct VisibleStore {
     fsm::SharedTokens tokens;  // null: not known yet
 };
 
-// Who may use which store. Immutable.
+// The stores and their tokens. It never changes once it is shared.
 struct AccessState {
     // The default store's tokens. Null: not known yet, so nobody can be served who might need one.
     fsm::SharedTokens tokens = std::make_shared<const fsm::TokenTable>();

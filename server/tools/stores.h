@@ -22,7 +22,7 @@ inline constexpr std::size_t backup_head_bytes = 2 * fsm::catalog_bytes_max;
 // before stores and for something that is no backup. None if it can't be read.
 std::optional<fsm::Catalog> catalog_in_head(std::string_view head);
 
-// Of the published stores, sorted.
+// Returns the names of the published stores, sorted.
 std::vector<std::string> store_names(const fsm::Catalog& catalog);
 
 // The id of the store that has this entry of DIR/stores; 0 if it is something else.

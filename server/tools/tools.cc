@@ -89,11 +89,13 @@ int verify_backup(const VerifyOptions& options) {
     if (!backup && !is_damaged) {
         return print_refusal(error);
     }
-    const std::vector<std::string> others = backup ? store_names(*backup->state.catalog()) : std::vector<std::string>();
+    const std::vector<std::string> others =
+        backup ? store_names(*backup->state.catalog()) : std::vector<std::string>();
     if (!options.json) {
         print(backup ? backup_line(options.file, *backup) : "");
         if (!others.empty()) {
-            print(fmt::format("It has only the default store; also verify the backups of {}.\n", fmt::join(others, ", ")));
+            print(fmt::format("It has only the default store; also verify the backups of {}.\n",
+                              fmt::join(others, ", ")));
         }
         return backup ? finish(0) : print_refusal(error, 1);
     }
@@ -103,9 +105,9 @@ int verify_backup(const VerifyOptions& options) {
         report["cluster_id"] = fmt::format("{:016x}", backup->meta.cluster_id);
         report["index"] = backup->meta.last_included_index;
         describe_usage(backup->state, report);
-if (!others.empty()) {
-report["other_stores"] = others;
-}
+        if (!others.empty()) {
+            report["other_stores"] = others;
+        }
     } else {
         report["problem"] = error;
     }
@@ -157,12 +159,16 @@ std::string left_stores_text(const fsm::Catalog& catalog, const RestoreOptions& 
     std::string commands;
     for (const std::string& name : store_names(catalog)) {
         const std::uint64_t max_bytes = catalog.find(name)->max_bytes;
-        const std::string file = fmt::format("{}.stores/{}.backup", is_piped(options.file) ? "FILE" : options.file, name);
+        const std::string file = fmt::format("{}.stores/{}.backup",
+                                             is_piped(options.file) ? "FILE" : options.file, name);
         commands += fmt::format("    cairn store restore {} {}{}{}\n", name, shell_word(file),
                                 max_bytes == 0 ? "" : fmt::format(" --max-bytes {}", max_bytes),
                                 options.keep_tokens ? " --keep-tokens" : "");
     }
-    return commands.empty() ? "" : "This backup has only the default store. Once the cluster runs, restore the others, with the paths of their own backups:\n" + commands;
+    return commands.empty() ? ""
+                            : "This backup has only the default store. Once the cluster runs, "
+                              "restore the others, with the paths of their own backups:\n" +
+                                  commands;
 }
 
 }  // namespace

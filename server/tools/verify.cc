@@ -273,7 +273,7 @@ void StoreVerifier::describe(Json& report) const {
 
 class Verifier {
  public:
-    Verifier(raft::FileSystem& files, const std::string& directory) : shared_{.files = files, .directory = directory} {}
+    Verifier(raft::FileSystem& files, const std::string& path) : shared_{files, path, {}} {}
 
     VerifyResult run();
 

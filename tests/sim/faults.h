@@ -66,7 +66,7 @@ class Faults {
     void ask(Query query, const char* success, fsm::StoreId store = fsm::default_store_id);
     // The default store and those of the catalog.
     std::vector<fsm::StoreId> stores() const;
-    // Of those that have a first state.
+    // Returns those of the stores that have a first state.
     std::vector<raft::Configuration> committed_configurations() const;
     bool may_stores_change_voters() const;
 

@@ -83,7 +83,7 @@ class SimNode final : public Host,
     // Ended because its cluster removed it.
     bool is_retired() const { return retired_; }
     std::uint64_t disk_id() const { return identity_.disk_id; }
-    // Of the default store.
+    // Returns the default store's replica.
     const server::Replica& replica() const { return *replica_; }
     // Null if the node is down, hasn't opened the store or has deleted it.
     const server::Replica* replica_of(fsm::StoreId store) const {

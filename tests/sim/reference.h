@@ -72,7 +72,7 @@ class Reference {
                      const raft::Configuration& configuration);
     // The index of that state; 0: there is none.
     raft::Index origin_index() const { return origin_index_; }
-    // Of the store's own entries, which have no gaps. Beyond last_index() while there are none.
+    // The store's own entries begin here, and have no gaps. Without any, it exceeds last_index().
     raft::Index first_index() const { return first_index_; }
     raft::Index last_index() const { return machine_.applied_index(); }
     // The last entry up to `index`.

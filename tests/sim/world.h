@@ -30,7 +30,7 @@ struct Report {
     std::vector<std::string> last_events;  // as the next: with a violation only
     std::vector<std::string> nodes;
     checker::LinearizabilityReport verdict;  // of the first store that fails, if any
-    // Of the default store, as is `entries`.
+    // These and `entries` are the default store's.
     std::vector<fsm::Event> agreed_events;
     std::vector<StreamRecord> streams;
     std::vector<checker::KeyedCommand> keyed;

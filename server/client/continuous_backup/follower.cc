@@ -256,9 +256,11 @@ BackupAttempt BackupFollower::check_cluster(std::uint64_t founding_id) const {
         return {Kind::unavailable, "the cluster is still starting"};
     }
     if (known != 0 && known != founding_id) {
-        return {Kind::refused, server::in_quotes(options_.output, 1000) +
-                                   " has the backup of another cluster or store; check --endpoint and --store, or use "
-                                   "a new directory after a restore or recovery"};
+        return {
+            Kind::refused,
+            server::in_quotes(options_.output, 1000) +
+                " has the backup of another cluster or store; check --endpoint and --store, or use "
+                "a new directory after a restore or recovery"};
     }
     return {};
 }
