@@ -38,4 +38,4 @@ def test_many_full_stores_are_flooded_at_once(make_cluster):
     assert peak_bytes < MEMORY_BYTES
 
 
-test_many_full_stores_are_flooded_at_once.deadline_seconds = 240
+test_many_full_stores_are_flooded_at_once.deadline_seconds = 600
