@@ -270,7 +270,8 @@ void StoreSet::remove_deleted() {
     const fsm::Index snapshot_index = default_store().snapshots().last_index();
     for (auto next = deleted_.begin(); next != deleted_.end();) {
         const auto& [id, store] = *next;
-        if (store && (store->deleted_at > snapshot_index || store->has_jobs())) {
+        if (store ? store->deleted_at > snapshot_index || store->has_jobs()
+                  : chores_ns_ < retry_removal_ns_) {
             ++next;
             continue;
         }
@@ -283,16 +284,21 @@ void StoreSet::remove_deleted() {
 void StoreSet::remove_files(fsm::StoreId id, std::unique_ptr<HostedStore> store) {
     const raft::DataDirectory& directory = *options_.disk.directory;
     const auto owner = std::make_shared<std::unique_ptr<HostedStore>>(std::move(store));
-    const auto remove =
-        [owner, &files = directory.files(),
-         path = store_directory_of(directory.path(), id)](raft::SnapshotStore& /*of_default*/) {
-            owner->reset();
-            if (const raft::IoResult<void> removed = files.remove_tree(path); !removed) {
-                spdlog::warn("can't delete {}: {}; the next start tries again", path,
-                             removed.error().message());
-            }
-        };
-    if (node_.runner.run(remove, [] {})) {
+    const std::string path = store_directory_of(directory.path(), id);
+    const auto removed = std::make_shared<raft::IoResult<void>>();
+    const auto remove = [owner, &files = directory.files(), path,
+                         removed](raft::SnapshotStore& /*of_default*/) {
+        owner->reset();
+        *removed = files.remove_tree(path);
+    };
+    const auto on_done = [this, id, path, removed] {
+        if (!*removed) {
+            spdlog::warn("can't delete {}: {}; retrying", path, removed->error().message());
+            deleted_[id] = nullptr;
+            retry_removal_ns_ = chores_ns_ + options_.snapshots.retry_ns;
+        }
+    };
+    if (node_.runner.run(remove, on_done)) {
         node_.storage.release(id, raft::release_all);
     } else {
         deleted_[id] = std::move(*owner);

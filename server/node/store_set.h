@@ -91,6 +91,7 @@ class StoreSet final : private StoreScheduler {
     bool is_shown_ = false;
     bool has_missing_ = false;  // a store of the catalog has no replica
     std::int64_t chores_ns_ = 0;
+    std::int64_t retry_removal_ns_ = 0;  // when files that couldn't be deleted are tried again
 };
 
 }  // namespace cairn::server
