@@ -110,6 +110,8 @@ def test_a_damaged_snapshot_stops_neither_members_nor_backups(make_cluster, name
     cluster.wait_caught_up()
     check_values(cluster, name, 300)
 
+    # If the member got an older snapshot, only the periodic check finds the damage.
+    leader.wait_for_log("replaced the damaged snapshot")
     take_snapshot(leader)
     os.unlink(newest(leader, "snapshot/snapshot-*"))
     assert leader.client().request("GET", "/v1/cluster/backup").status == 200
