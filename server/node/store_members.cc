@@ -28,7 +28,7 @@ raft::PlannedChange plan_for(const raft::Member& member, const raft::Configurati
     if (known == nullptr || known->disk_id == 0) {
         return raft::plan_notes(store, {&wanted, 1});
     }
-    // Of two data directories, the one that replies is the newer.
+    // The data directory that replies is the newer of the two.
     const auto found = std::ranges::find(progress, member.id, &raft::Progress::id);
     const bool has_new_disk = known->disk_id != member.disk_id && found != progress.end() &&
                               found->heard_disk_id == member.disk_id;

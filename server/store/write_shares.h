@@ -94,7 +94,7 @@ class WriteBudget {
         return part;
     }
 
-    // What is held already stays, also beyond it.
+    // Existing parts stay, even if they exceed the new limit.
     void set_max(std::size_t max) { max_ = max; }
     std::size_t used() const { return used_; }
 

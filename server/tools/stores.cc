@@ -31,7 +31,7 @@ std::optional<fsm::Catalog> catalog_in_head(std::string_view head) {
     namespace format = fsm::snapshot;
     std::string content = content_in_head(head);
     std::size_t at = 0;
-    // What is missing reads as zeros.
+    // Missing bytes read as zeros.
     const auto take = [&](std::size_t bytes) {
         at += bytes;
         content.resize(std::max(content.size(), at));
