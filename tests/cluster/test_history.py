@@ -281,7 +281,9 @@ def test_the_history_gives_way_on_a_full_disk(make_cluster):
         for _ in range(4):
             displace(node)
         assert disk_bytes(node) > 70 * MEBIBYTE
+        node.pause()  # or the filler would also take the room that the node makes
         disk.fill()
+        node.resume()
         node.wait_for_log("of the oldest history")
         wait_until(lambda: node.client().put("large", LARGE).status == 200, 10, "writes work")
         displace(node)
