@@ -159,7 +159,7 @@ std::optional<Problem> take_body(std::string_view body, fsm::Token& token) {
     return std::nullopt;
 }
 
-Result<CreateToken> parse_token(const ApiRequest& request) {
+Result<CreateToken> parse_new_token(const ApiRequest& request) {
     CreateToken call;
     if (auto problem = take_body(request.http.body, call.wanted.token)) {
         return std::move(*problem);
@@ -171,7 +171,7 @@ Awaitable<HttpResponse> post_token(ApiRequest& request) {
     if (!request.has_content_type(json_type)) {
         co_return unsupported_media_type();
     }
-    Result<CreateToken> wanted = co_await request.parse(parse_token);
+    Result<CreateToken> wanted = co_await request.parse(parse_new_token);
     if (!wanted) {
         co_return wanted.error();
     }
