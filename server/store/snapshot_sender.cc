@@ -1,6 +1,7 @@
 #include "server/store/snapshot_sender.h"
 
 #include <algorithm>
+#include <string_view>
 
 #include <spdlog/spdlog.h>
 
@@ -79,55 +80,59 @@ void SnapshotSender::open(const std::shared_ptr<Sending>& sending) {
 }
 
 void SnapshotSender::pump(const std::shared_ptr<Sending>& sending) {
-    // A resend can begin before the acknowledged offset.
-    const bool window_full =
-        sending->sent_offset >= sending->acknowledged_offset + limits_.window_bytes;
-    if (sending->over || sending->failed || sending->reading || window_full ||
-        sending->sent_offset >= sending->content.bytes) {
-        return;
+    const std::uint64_t window_end =
+        std::min(sending->acknowledged_offset + limits_.window_bytes, sending->content.bytes);
+    while (!sending->over && !sending->failed && !sending->reading &&
+           sending->sent_offset < window_end && node_.core().is_leader()) {
+        if (sending->sent_offset < sending->buffer_offset ||
+            sending->sent_offset >= sending->buffer_offset + sending->buffer.size()) {
+            return read_ahead(sending);
+        }
+        send_chunk(*sending);
     }
-    const std::uint64_t offset = sending->sent_offset;
+}
+
+// A read waits behind the unwritten part of a snapshot that this node takes meanwhile. It is as
+// large as that part, so that the transfer gets an equal share of the snapshot thread.
+void SnapshotSender::read_ahead(const std::shared_ptr<Sending>& sending) {
+    const std::size_t bytes = std::max(limits_.unwritten_bytes_max, limits_.chunk_bytes);
     sending->reading = runner_.run(
-        [sending, offset, size = limits_.chunk_bytes](raft::SnapshotStore&) {
+        [sending, offset = sending->sent_offset, bytes](raft::SnapshotStore&) {
+            sending->buffer_offset = offset;
             sending->error =
-                error_text(sending->reader->read(offset, size, sending->chunk), *sending->reader);
+                error_text(sending->reader->read(offset, bytes, sending->buffer), *sending->reader);
         },
-        [this, sending, offset] {
+        [this, sending] {
             sending->reading = false;
-            if (!sending->error.empty() || sending->chunk.empty()) {
+            if (!sending->error.empty() || sending->buffer.empty()) {
                 spdlog::error("{}can't read the snapshot for node {}: {}", source_.log_prefix,
                               sending->peer, sending->error);
                 sending->failed = true;
                 source_.on_damaged(sending->error);
                 return;
             }
-            send_chunk(sending, offset);
+            pump(sending);
         });
 }
 
-void SnapshotSender::send_chunk(const std::shared_ptr<Sending>& sending, std::uint64_t offset) {
-    if (sending->over || sending->failed || !node_.core().is_leader()) {
-        return;
-    }
-    if (offset != sending->sent_offset) {
-        pump(sending);  // a reply has moved it meanwhile
-        return;
-    }
+void SnapshotSender::send_chunk(Sending& sending) {
+    const std::string_view data =
+        std::string_view(sending.buffer)
+            .substr(sending.sent_offset - sending.buffer_offset, limits_.chunk_bytes);
     raft::InstallSnapshot chunk;
-    chunk.last_included = {sending->meta.last_included_index, sending->meta.last_included_term,
-                           sending->meta.last_included_stamp_ns};
-    chunk.configuration = sending->meta.configuration;
-    chunk.content_bytes = sending->content.bytes;
-    chunk.content_crc = sending->content.crc;
-    chunk.offset = offset;
-    chunk.data = raft::Payload::copy_of(sending->chunk);
-    if (!node_.send_snapshot_chunk(sending->peer, std::move(chunk))) {
-        sending->failed = true;  // it isn't needed any more
+    chunk.last_included = {sending.meta.last_included_index, sending.meta.last_included_term,
+                           sending.meta.last_included_stamp_ns};
+    chunk.configuration = sending.meta.configuration;
+    chunk.content_bytes = sending.content.bytes;
+    chunk.content_crc = sending.content.crc;
+    chunk.offset = sending.sent_offset;
+    chunk.data = raft::Payload::copy_of(data);
+    if (!node_.send_snapshot_chunk(sending.peer, std::move(chunk))) {
+        sending.failed = true;  // it isn't needed any more
         return;
     }
-    sending->sent_offset += sending->chunk.size();
-    sending->sent_all = sending->sent_all || sending->sent_offset == sending->content.bytes;
-    pump(sending);
+    sending.sent_offset += data.size();
+    sending.sent_all = sending.sent_all || sending.sent_offset == sending.content.bytes;
     source_.request_turn();  // flushes
 }
 

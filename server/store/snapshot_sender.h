@@ -69,14 +69,16 @@ class SnapshotSender {
         // While a job is reading, the rest belongs to it.
         bool reading = false;
         std::unique_ptr<raft::SnapshotReader> reader;
-        std::string chunk;
+        std::string buffer;  // the content from buffer_offset on
+        std::uint64_t buffer_offset = 0;
         std::string error;
     };
 
     void open_in_turn(const std::shared_ptr<Sending>& sending);
     void open(const std::shared_ptr<Sending>& sending);
     void pump(const std::shared_ptr<Sending>& sending);
-    void send_chunk(const std::shared_ptr<Sending>& sending, std::uint64_t offset);
+    void read_ahead(const std::shared_ptr<Sending>& sending);
+    void send_chunk(Sending& sending);
     bool remove_ended();
 
     raft::Node& node_;

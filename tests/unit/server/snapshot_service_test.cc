@@ -228,6 +228,27 @@ TEST_CASE("snapshots: sent in a window; what gets lost comes again, also after t
     CHECK(last[0].offset == bytes - 1);
 }
 
+TEST_CASE("snapshots: a transfer waits for the snapshot thread only once for many chunks") {
+    SnapshotLimits limits = small_limits();
+    limits.unwritten_bytes_max = 5 * limits.chunk_bytes;
+    Rig rig({1, 2, 3}, limits);
+    rig.lead_far_ahead();
+    const raft::InstallSnapshot first = rig.sent_chunks().at(0);
+    rig.runner.jobs_max = 0;
+    rig.acknowledge(first, 128);
+    CHECK(rig.sent_chunks().size() == 2);
+    rig.acknowledge(first, 256);
+    CHECK(rig.sent_chunks().size() == 1);
+    rig.runner.jobs_max = 1024;
+    rig.acknowledge(first, 320);
+    CHECK(rig.sent_chunks().at(0).offset == 320);
+
+    // A member that starts over needs what is no longer in memory.
+    rig.acknowledge(first, 0);
+    rig.pass(limits.resend_ns + 1);
+    CHECK(rig.sent_chunks().at(0).data.view() == first.data.view());
+}
+
 TEST_CASE("snapshots: a member that begins anew for ever doesn't count as getting on") {
     Rig rig({1, 2, 3}, small_limits());
     rig.lead_far_ahead();
