@@ -95,11 +95,9 @@ class SharedBytes {
 
     explicit SharedBytes(std::size_t bytes) : bytes_(bytes) {}
 
-    // It has a holder.
-    void add(std::size_t bytes) {
-        holders_.front().pay(0, bytes);
-        bytes_ += bytes;
-    }
+    std::size_t size() const { return bytes_; }
+    // It must have a holder.
+    void resize(std::size_t bytes) { holders_.front().pay(std::exchange(bytes_, bytes), bytes); }
 
  private:
     AutoUnlinkList<Holder> holders_;

@@ -44,6 +44,26 @@ SharedMessage charged_message(SharedMessage message, const SharedAccount& accoun
     return held_by(std::make_shared<QueuedEvent::LargeMessage>(std::move(message)), account);
 }
 
+void MessageCache::add(QueuedEvent& event, std::size_t message_bytes) {
+    added_bytes_ += message_bytes;
+    while (!events_.empty() && added_bytes_ - events_.front().cached_at_bytes_ > bytes_max) {
+        events_.front().drop_small_messages();
+        events_.pop_front();
+    }
+    if (!event.is_linked()) {
+        event.cached_at_bytes_ = added_bytes_ - message_bytes;
+        events_.push_back(event);
+    }
+    event.bytes.resize(event.bytes.size() + message_bytes);
+}
+
+void QueuedEvent::drop_small_messages() {
+    for (Formatted& formatted : formatted_) {
+        formatted.small = nullptr;
+    }
+    bytes.resize(sizeof(QueuedEvent) + content_bytes_of(event));
+}
+
 std::size_t QueuedEvent::place_of(const StreamRequest& request) const {
     const auto found = std::ranges::find_if(formatted_, [&request](const Formatted& each) {
         return each.format == request.format && each.kind == request.kind;
@@ -57,7 +77,8 @@ bool QueuedEvent::has_message_for(const StreamRequest& request) const {
            (formatted_[place].small || !formatted_[place].large.expired());
 }
 
-SharedMessage QueuedEvent::message_for(const StreamRequest& request, const SharedAccount& account) {
+SharedMessage QueuedEvent::message_for(const StreamRequest& request, const SharedAccount& account,
+                                       MessageCache& cache) {
     const std::size_t place = place_of(request);
     if (place == formatted_.size()) {
         formatted_.push_back({request.format, request.kind});
@@ -71,7 +92,7 @@ SharedMessage QueuedEvent::message_for(const StreamRequest& request, const Share
         SharedMessage message =
             request.format->event(event, request.kind, utc_offset_ns_, fsm::Cursor::after(event));
         if (message->size() <= small_buffer_bytes_max) {
-            bytes.add(sizeof(std::string) + message->capacity());
+            cache.add(*this, sizeof(std::string) + message->capacity());
             return formatted.small = std::move(message);
         }
         formatted.large = large = std::make_shared<LargeMessage>(std::move(message));

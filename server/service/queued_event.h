@@ -22,7 +22,23 @@ std::size_t content_bytes_of(const fsm::Event& event);
 // with the connection that they wait in.
 SharedMessage charged_message(SharedMessage message, const SharedAccount& account);
 
-class QueuedEvent {
+class QueuedEvent;
+
+// The events that keep their small messages for other readers. Only the newest do: otherwise a fast
+// reader would multiply what a slow one has to hold, even one that needs no such messages.
+class MessageCache {
+ public:
+    static constexpr std::size_t bytes_max = std::size_t{1} << 20;
+
+    // The event is about to keep a message of this size. Older events may lose theirs.
+    void add(QueuedEvent& event, std::size_t message_bytes);
+
+ private:
+    AutoUnlinkList<QueuedEvent> events_;  // the oldest first
+    std::uint64_t added_bytes_ = 0;
+};
+
+class QueuedEvent : public AutoUnlinkHook {
  public:
     QueuedEvent(const fsm::Event& happened, std::int64_t utc_offset_ns, std::int64_t steady_ns)
         : event(happened),
@@ -33,7 +49,8 @@ class QueuedEvent {
     // Whether message_for() needs no new memory.
     bool has_message_for(const StreamRequest& request) const;
     // Like charged_message(). `bytes` has a holder.
-    SharedMessage message_for(const StreamRequest& request, const SharedAccount& account);
+    SharedMessage message_for(const StreamRequest& request, const SharedAccount& account,
+                              MessageCache& cache);
 
     const fsm::Event event;
     const std::int64_t applied_ns;
@@ -42,6 +59,8 @@ class QueuedEvent {
     struct LargeMessage;
 
  private:
+    friend class MessageCache;
+
     struct Formatted {
         const StreamFormat* format;
         StreamKind kind;
@@ -50,8 +69,10 @@ class QueuedEvent {
     };
 
     std::size_t place_of(const StreamRequest& request) const;
+    void drop_small_messages();
 
     const std::int64_t utc_offset_ns_;
+    std::uint64_t cached_at_bytes_ = 0;  // MessageCache::added_bytes_ when it entered the cache
     boost::container::small_vector<Formatted, 1> formatted_;
 };
 

@@ -119,6 +119,7 @@ class StreamHub : public EventListener {
     std::unordered_set<Subscription*> awaiting_progress_;  // order-free: each is treated alike
     std::array<Topics, 2> topics_;                         // by StreamKind
     fsm::Index applied_index_ = 0;                         // of the newest batch
+    MessageCache messages_;
     AutoUnlinkList<NeedsLeader> needing_leader_;
     AutoUnlinkList<Backlog> backlogs_;  // the longest inactive first
     std::size_t reviewed_bytes_ = 0;    // of events, the least since drop_backlogs()

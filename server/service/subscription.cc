@@ -214,7 +214,7 @@ SharedMessage Subscription::format_next() {
     }
     QueuedEvent& queued = *next->queued;
     return queued.has_message_for(request_) || has_room_for(content_bytes_of(queued.event))
-               ? queued.message_for(request_, account())
+               ? queued.message_for(request_, account(), hub_->messages_)
                : nullptr;
 }
 

@@ -230,7 +230,7 @@ TEST_CASE("budget: shared bytes count once, for the oldest holder") {
     holders.emplace_back(shared, first);
     holders.emplace_back(shared, second);
     holders.emplace_back(shared, first);
-    shared.add(20);
+    shared.resize(120);
     holders.pop_back();
     CHECK((first.bytes() == 125 && second.bytes() == 0));
     holders.pop_front();

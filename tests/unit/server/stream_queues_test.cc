@@ -59,6 +59,22 @@ TEST_CASE("stream queues: an event and its message count once, until the last re
     CHECK(balance.total() == 0);
 }
 
+TEST_CASE("stream queues: a slow reader doesn't hold all messages that were made for a fast one") {
+    StreamBench bench;
+    const auto slow = bench.subscribe(Kind::events, "a");
+    const auto fast = bench.subscribe_many(2, Kind::events, "a");
+    bench.publish(std::vector<std::string>(1000, "a"), 4000);
+    const std::size_t events_bytes = bench.queued_bytes();
+    for (int i = 0; i < 1000; ++i) {
+        const SharedMessage message = fast[0]->next();
+        REQUIRE(message.get() == fast[1]->next().get());
+    }
+    CHECK(bench.queued_bytes() > events_bytes);
+    CHECK(bench.queued_bytes() <= events_bytes + MessageCache::bytes_max);
+    CHECK(take(*slow).size() == 1000);
+    CHECK(bench.pool.balance().transient() == 0);
+}
+
 TEST_CASE("stream queues: slow readers keep only their cursors, and miss nothing") {
     StreamBench bench({.events_bytes_max = 100'000});
     const auto slow = bench.subscribe_many(20, Kind::events, "a");
