@@ -400,7 +400,9 @@ TEST_CASE("snapshots: a member that was down gets one that the log continues") {
 }
 
 TEST_CASE("snapshots: wanted anew, the old one is not sent any more") {
-    Rig rig({1, 2, 3}, small_limits());
+    SnapshotLimits limits = small_limits();
+    limits.unwritten_bytes_max = limits.chunk_bytes;  // each chunk needs a read
+    Rig rig({1, 2, 3}, limits);
     rig.lead_far_ahead();
     const auto first = rig.sent_chunks();
     REQUIRE(first.size() == 2);
