@@ -165,7 +165,7 @@ class HeavyTeam(greedy.Greedy):
     def hold(self, connect, requests, connections, *, messages=0, step_bytes=0, is_answered=True, seconds=HOLD_SECONDS):
         """Connections send the requests, or requests(node). They read that many messages, and then step_bytes at a time.
 
-        It opens no more of them once a message was a refusal.
+        It opens no more of them once a message or a handshake was refused.
         """
         def session(worker):
             made = requests(worker.node) if callable(requests) else requests
@@ -179,11 +179,11 @@ class HeavyTeam(greedy.Greedy):
                         channel.send(request)
                     if {worker.count(channel.take()) for _ in range(messages)} - {200}:
                         break
-                except channels.CUT:
+                except channels.CUT as error:
                     if not worker.channels:  # the node is down, or takes none
                         raise
                     worker.count(None)
-                    if worker.stopping.is_set() or messages:
+                    if worker.stopping.is_set() or messages or isinstance(error, ConnectionRefusedError):
                         break
             worker.is_strong = True
             worker.read_slowly(step_bytes, seconds)
