@@ -194,8 +194,8 @@ Awaitable<bool> RequestReader::wait_for_node() {
     // For the value in it, and the command for the log.
     const bool has_room = co_await wait_for(write_charge_, 2 * head_.request.body.size());
     if (!has_room) {
-        co_return refuse(
-            no_room("This node has too many large requests (--max-buffered-bytes); retry later."));
+        co_return refuse(no_room(
+            "This node has no room for more large requests of this client; send fewer at once."));
     }
     co_return true;
 }

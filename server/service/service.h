@@ -31,8 +31,8 @@
 namespace cairn::server {
 
 inline constexpr std::string_view too_much_buffered =
-    "This node has too many large requests and unread responses (--max-buffered-bytes); retry "
-    "later.";
+    "This node has no room for more large requests and unread responses of this client; send fewer "
+    "at once.";
 
 struct ServiceOptions {
     std::size_t max_value_bytes = std::size_t{1} << 20;

@@ -198,8 +198,8 @@ Task WebSocketSession::grow_message() {
         const bool has_room = co_await message_charge_.take(bytes);
         if (!has_room) {
             end(close_frame({close_code::try_again_later,
-                             "this node has too many large requests and unread responses "
-                             "(--max-buffered-bytes); reconnect later"}),
+                             "this node has no room for more large requests and unread responses "
+                             "of this client; reconnect later"}),
                 true);
             co_return;
         }
