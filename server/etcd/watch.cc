@@ -8,7 +8,7 @@
 namespace cairn::server::etcd {
 namespace {
 
-// One poll passes over this many events that the client doesn't want.
+// One poll passes over this many events that it doesn't send.
 constexpr std::size_t skipped_events_max = 1000;
 // Revisions share a response up to these sizes. Most gRPC libraries refuse a message over 4 MiB by
 // default, so only a single revision makes a larger one. As in etcd, old events get large
@@ -70,6 +70,9 @@ std::size_t Watch::append(const fsm::Event& event, std::string* out) const {
 }
 
 Watch::Next Watch::poll() {
+    if (large_ && !large_->is_measured && subscription_->state() == Subscription::State::open) {
+        return measure_large_revision();
+    }
     const fsm::Event* event = subscription_->peek();
     for (std::size_t skipped = 0; event != nullptr && append(*event, nullptr) == 0; ++skipped) {
         if (skipped == skipped_events_max) {
@@ -81,8 +84,14 @@ Watch::Next Watch::poll() {
     if (subscription_->state() > Subscription::State::open) {
         return subscription_->state() == Subscription::State::lost ? Next::compacted : Next::failed;
     }
-    if (event != nullptr && event->at_index <= subscription_->received_index()) {
+    // The size of a response that has begun is known, like that of a measured revision.
+    if (event != nullptr &&
+        (large_ || event->at_index <= std::max(sent_index_, subscription_->received_index()))) {
         return Next::events;
+    }
+    if (event != nullptr && subscription_->has_large_entry()) {
+        large_ = std::make_unique<LargeRevision>(fsm::Cursor::before(*event));
+        return Next::later;
     }
     if (event != nullptr) {
         subscription_->signal_progress();
@@ -92,6 +101,32 @@ Watch::Next Watch::poll() {
     return std::exchange(owes_progress_, false) && has_sent_all ? Next::progress : Next::nothing;
 }
 
+Watch::Next Watch::measure_large_revision() {
+    const fsm::Index index = large_->begin.index;
+    for (std::size_t count = 0; count < skipped_events_max; ++count) {
+        const fsm::Event* const event = subscription_->peek();
+        if (subscription_->state() != Subscription::State::open) {
+            break;  // the next poll reports it
+        }
+        if (event != nullptr ? event->at_index > index : subscription_->received_index() >= index) {
+            large_->is_measured = true;
+            subscription_->rewind(large_->begin);
+            break;
+        }
+        if (event == nullptr) {
+            subscription_->signal_progress();
+            return Next::nothing;
+        }
+        large_->bytes += append(*event, nullptr);
+        subscription_->pop();
+    }
+    return Next::later;
+}
+
+fsm::Index Watch::complete_index() const {
+    return large_ ? large_->begin.index - 1 : subscription_->complete_index();
+}
+
 // As in etcd, only events that the client gets put off progress.
 bool Watch::end_interval() {
     owes_progress_ = std::exchange(is_quiet_, true) && wants_progress_;
@@ -99,6 +134,11 @@ bool Watch::end_interval() {
 }
 
 Watch::Rest Watch::choose_events(fsm::Index newest) {
+    is_quiet_ = owes_progress_ = false;
+    if (const std::unique_ptr<LargeRevision> large = std::exchange(large_, nullptr)) {
+        sent_index_ = large->begin.index;
+        return {large->bytes};
+    }
     const fsm::Index received = subscription_->received_index();
     const std::size_t bytes_max = !is_replaying_      ? new_events_bytes_max
                                   : allows_fragments_ ? fragmented_bytes_max
@@ -131,7 +171,6 @@ Watch::Rest Watch::choose_events(fsm::Index newest) {
         sent_index_ =
             is_replaying_ ? std::max(sent_index_, std::min(received, newest)) : sent_index_;
     }
-    is_quiet_ = owes_progress_ = false;
     return chosen;
 }
 

@@ -3,6 +3,8 @@
 // Owned by its stream, on the gateway thread. It subscribes to the longest prefix of its range and
 // leaves the rest out. It keeps no events itself. If the client is too slow, the subscription goes
 // on from the node's history; when that doesn't reach back far enough, the watch ends as compacted.
+// A response begins with its size, so a large revision is read twice from the history: once to
+// measure it, and once to send it.
 //
 // Some clients resume after the revision in a response's header, so the watch has no unsent event
 // up to that revision, except in the response's later fragments.
@@ -56,7 +58,7 @@ class Watch {
     bool end_interval();
 
     // It has sent everything up to this entry, and nothing after sent_index().
-    fsm::Index complete_index() const { return subscription_->complete_index(); }
+    fsm::Index complete_index() const;
     fsm::Index sent_index() const { return sent_index_; }
     // Calls on_ready when complete_index() may have grown.
     void signal_progress() { subscription_->signal_progress(); }
@@ -64,6 +66,13 @@ class Watch {
     fsm::Index start_revision() const { return start_revision_; }
 
  private:
+    struct LargeRevision {
+        fsm::Cursor begin;  // the place before the first event that the client wants
+        std::size_t bytes = 0;
+        bool is_measured = false;
+    };
+
+    Next measure_large_revision();
     // Like the functions of key_value.h; 0 if the client doesn't want the event.
     std::size_t append(const fsm::Event& event, std::string* out) const;
     std::size_t next_fragment_bytes(std::size_t bytes_max) const;
@@ -72,6 +81,7 @@ class Watch {
     std::string end_;
     fsm::Index start_revision_;
     std::unique_ptr<Subscription> subscription_;
+    std::unique_ptr<LargeRevision> large_;  // null once its response has begun
     fsm::Index sent_index_ = 0;
     bool wants_puts_ = true;
     bool wants_deletes_ = true;

@@ -18,8 +18,6 @@ class Backlog : public AutoUnlinkHook {
     virtual ~Backlog() = default;
     // It is in the account of the slowest reader.
     virtual const Charge& charge() const = 0;
-    // It has waited for all the room that it needs, and keeps that unless its client stalls.
-    virtual bool has_reserved_room() const { return false; }
     // Lets go of what only the slowest readers need. May destroy this object.
     virtual void drop() = 0;
 

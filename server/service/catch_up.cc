@@ -44,28 +44,18 @@ bool CatchUp::starts_with_part_of_entry() const {
            unsent().front().cursor.index > last_whole_entry(*end_.seen);
 }
 
-// Memory's history is smaller than that, so only an entry from the disk can be too large.
-bool CatchUp::has_too_large_entry() const {
-    return has_large_entry_ && bytes_ > owner_.hub_->pool_.limits().bytes_max / 4;
-}
-
 bool CatchUp::wants_part() const {
     return !is_complete_ && !question_ && !charge_.is_waiting() &&
-           (unsent().empty() || starts_with_part_of_entry());
+           (unsent().empty() || (starts_with_part_of_entry() && !has_large_entry_));
 }
 
 void CatchUp::ask() {
     // Readers that kept their parts while they waited for more room could wait for each other.
-    if (!unsent().empty() && !has_large_entry_) {
-        const bool fills_a_part = taken_ == 0;
+    if (!unsent().empty()) {
         drop();
-        has_large_entry_ = fills_a_part;
     }
     // A new stream has nothing to get.
-    const StreamHub& hub = *owner_.hub_;
-    const std::size_t bytes = has_large_entry_           ? hub.pool_.limits().events_bytes_max / 2
-                              : end_.seen || end_.listed ? hub.limits_.part_bytes_max
-                                                         : 0;
+    const std::size_t bytes = end_.seen || end_.listed ? owner_.hub_->limits_.part_bytes_max : 0;
     const auto on_done = [this, bytes] {
         charge_.bytes() >= bytes ? submit() : owner_.give_up_waiting();
     };
@@ -132,8 +122,8 @@ void CatchUp::take(StreamOpen& part) {
                                              : hub.limits_.part_bytes_max;
     is_complete_ = add_events(part, bytes_max) && add_values(part, bytes_max) && !is_undecided_;
 
-    has_large_entry_ = has_large_entry_ && starts_with_part_of_entry();
-    charge_.set(has_large_entry_ ? std::max(bytes_, charge_.bytes()) : bytes_);
+    has_large_entry_ = !is_complete_ && starts_with_part_of_entry();
+    charge_.set(bytes_);
     if (unsent().empty()) {
         resumed_ = end_;
     } else {
@@ -153,8 +143,7 @@ bool CatchUp::add_events(StreamOpen& part, std::size_t bytes_max) {
         // Names that come later will come with their current values.
         if (!end_.listed || event.name <= *end_.listed) {
             const bool has_event = !unsent().empty() && unsent_.back().content_bytes > 0;
-            if (has_event && bytes_ > bytes_max &&
-                !(has_large_entry_ && place.index == unsent().front().cursor.index)) {
+            if (has_event && bytes_ > bytes_max) {
                 if (place.index > end_.seen->index) {  // the entries before it are whole
                     end_.seen = fsm::Cursor{place.index - 1};
                 }
@@ -226,7 +215,7 @@ void CatchUp::pop() {
         resumed_ = {fsm::Cursor{applied_index_}, std::move(item->name)};
     }
     bytes_ -= sizeof first + first.content_bytes;
-    charge_.set(has_large_entry_ ? charge_.bytes() : bytes_);
+    charge_.set(bytes_);
     if (unsent().empty()) {
         unsent_ = std::vector<Unsent>();
         taken_ = 0;

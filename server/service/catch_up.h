@@ -48,7 +48,8 @@ class CatchUp final : public Backlog {
     CatchUp(const CatchUp&) = delete;
     CatchUp& operator=(const CatchUp&) = delete;
 
-    // A reader without a format gets whole entries: it also asks if only a part of one is left.
+    // A reader without a format prefers whole entries: it also asks if only the beginning of one is
+    // left, unless that fills the part.
     bool wants_part() const;
     // The answer goes to the owner, perhaps within this call.
     void ask();
@@ -59,8 +60,8 @@ class CatchUp final : public Backlog {
     bool is_complete() const { return is_complete_; }
     // The topic has lost what comes after `seen`.
     void continue_after(const fsm::Cursor& seen);
-    // The reader needs a whole entry, and the pool has no room for one of this size.
-    bool has_too_large_entry() const;
+    // The last part has events of only one entry, and more of them may follow.
+    bool has_large_entry() const { return has_large_entry_; }
     bool is_undecided() const { return is_undecided_; }  // see StreamOpen
 
     std::span<const Unsent> unsent() const { return std::span(unsent_).subspan(taken_); }
@@ -70,7 +71,6 @@ class CatchUp final : public Backlog {
     const Position& end() const { return end_; }
 
     const Charge& charge() const override { return charge_; }
-    bool has_reserved_room() const override { return has_large_entry_; }
     void drop() override;
 
  private:
@@ -86,17 +86,17 @@ class CatchUp final : public Backlog {
     WaitingCharge charge_;
     std::shared_ptr<StreamOpen> question_;  // until it is answered
     std::vector<Unsent> unsent_;
-    std::size_t taken_ = 0;  // of those
-    std::size_t bytes_ = 0;  // of the rest
+    std::size_t taken_ = 0;  // how many of unsent_ the reader has taken
+    std::size_t bytes_ = 0;  // the size of the others
     Position end_;
     Position resumed_;  // after the last event or value that was taken
-    // Of the part.
+    // These describe the last part.
     fsm::Index applied_index_ = 0;
     std::int64_t utc_offset_ns_ = 0;
     StreamKind kind_ = StreamKind::events;
     bool is_complete_ = false;
     bool is_undecided_ = false;
-    bool has_large_entry_ = false;  // one that needs several parts, which are kept together
+    bool has_large_entry_ = false;
 };
 
 }  // namespace cairn::server

@@ -180,7 +180,6 @@ void StreamHub::drop_backlogs(const std::optional<Pressure>& pressure) {
         Backlog& backlog = backlogs_.front();
         const Account& account = *backlog.charge().account();
         const bool is_excess =
-            !backlog.has_reserved_room() &&
             (backlog.charge().bytes() > usual_bytes_max || pool_.is_overdrawn()) &&
             account.is_over(Use::events) &&
             (!account.is_light() || account.balance.transient() >= largest_bytes / 2);

@@ -55,10 +55,6 @@ void Subscription::take_part(StreamOpen& part) {
         return;
     }
     catch_up_->take(part);
-    if (catch_up_->has_too_large_entry()) {
-        end(State::lost, Failure::none);
-        return;
-    }
     const CatchUp::Position& reached = catch_up_->end();
     if (is_first && request_.format != nullptr && caught_up().empty() && !reached.listed) {
         catch_up_->add_mark(StreamMark::progress, *reached.seen);
@@ -123,6 +119,12 @@ void Subscription::fall_behind(const fsm::Cursor& place) {
         cursor_ = request_.format == nullptr ? seen : cursor_;
     }
     signal();
+}
+
+void Subscription::rewind(const fsm::Cursor& place) {
+    catch_up_.reset();
+    seen_ = place;
+    fall_behind(place);
 }
 
 void Subscription::leave_topic() {

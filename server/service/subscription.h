@@ -86,10 +86,15 @@ class Subscription : public AutoUnlinkHook {
     }
     // All events of the entries up to this one have come. An entry's events can arrive in steps.
     fsm::Index received_index() const;
+    // The entry of the next event doesn't fit into one part. The rest of it comes only after the
+    // reader has taken what is there.
+    bool has_large_entry() const { return catch_up_ && catch_up_->has_large_entry(); }
+    // Makes the events after `place` come again, from the history. The subscription must be open.
+    void rewind(const fsm::Cursor& place);
     // More of what happened before now is on its way.
     bool is_catching_up() const { return catch_up_ && !catch_up_->is_undecided(); }
 
-    // Of a stream of events: all events of the entries up to this one have been taken.
+    // The reader of a stream of events has taken all those of the entries up to this one.
     fsm::Index complete_index() const;
     // Calls on_ready once more when that may have grown without a message.
     void signal_progress();

@@ -59,9 +59,9 @@ def test_watches_from_the_past_that_do_not_read(make_cluster):
 class EtcdWatcher:
     """It only collects bytes while the node sends, because a client that pauses may be cut."""
 
-    def __init__(self, node, token, transport, start, fragment):
+    def __init__(self, node, token, transport, start, fragment, **fields):
         self.transport, self.start, self.fragment = transport, start, fragment
-        request = {"create_request": {**prefix(start), "prev_kv": True, "fragment": fragment}}
+        request = {"create_request": {**prefix(start), "prev_kv": True, "fragment": fragment, **fields}}
         text = json.dumps(etcd.to_json(request)).encode()
         if transport == "grpc":
             self.channel = channels.Grpc(node, token, False)
@@ -121,13 +121,18 @@ class EventWatcher:
                 for event in events[:-1]]
 
 
-def check_deletion(client, values, watchers):
+def delete_all(client):
+    revision = client.call("DeleteRange", **prefix("data/"))["header"]["revision"]
+    client.call("Txn", success=[{"request_put": {"key": f"data/{part}/last", "value": LAST_VALUE}} for part in "ab"])
+    return revision
+
+
+def check_deletion(client, values, watchers, past_revision=None):
     with contextlib.ExitStack() as stack:
         for watcher in watchers:
             stack.callback(watcher.channel.close)
         finishers = [harness.in_background(watcher.collect) for watcher in watchers]
-        revision = client.call("DeleteRange", **prefix("data/"))["header"]["revision"]
-        client.call("Txn", success=[{"request_put": {"key": f"data/{part}/last", "value": LAST_VALUE}} for part in "ab"])
+        revision = past_revision or delete_all(client)
         for finish in finishers:
             finish()
     for number, watcher in enumerate(watchers):
@@ -138,6 +143,14 @@ def check_deletion(client, values, watchers):
 def test_four_watchers_get_the_deletion_of_32_mb(make_cluster):
     with small_node(make_cluster, 320, 100_000) as (node, client, values):
         check_deletion(client, values, [EtcdWatcher(node, node.cluster.token, "grpc", "data/", False) for _ in range(4)])
+
+
+def test_watchers_from_the_past_get_a_revision_that_exceeds_the_pool(make_cluster):
+    with small_node(make_cluster, 2500, 20_000) as (node, client, values):
+        revision = delete_all(client)
+        kinds = ("grpc", "data/", False), ("grpc", "data/a/", True), ("json", "data/b/", False)
+        watchers = [EtcdWatcher(node, node.cluster.token, *kind, start_revision=revision) for kind in kinds]
+        check_deletion(client, values, watchers, revision)
 
 
 def check_deletion_on_all_transports(make_cluster, count, value_bytes):

@@ -316,7 +316,8 @@ bool Watchers::take_message(Watcher& watcher) {
 // It makes the messages itself, so that the same checker judges them.
 bool Watchers::take_event(Watcher& watcher) {
     const fsm::Event* const event = watcher.stream->peek();
-    if (event == nullptr || event->at_index > watcher.stream->received_index()) {
+    if (event == nullptr || (event->at_index > watcher.stream->received_index() &&
+                             !watcher.stream->has_large_entry())) {
         return false;
     }
     check_unread_events(watcher);

@@ -269,9 +269,9 @@ std::string random_write(std::mt19937_64& random) {
 std::uint64_t watch_at_random(std::uint64_t seed) {
     CAPTURE(seed);
     std::mt19937_64 random(seed);
-    // Half of the pool has room for the largest revision, or the watch would end.
+    // Some revisions are larger than a part, and than the pool.
     WatchBench bench({.streams = {.part_items_max = 1 + random() % 6},
-                      .pool = events_pool(9000 + random() % 2000)});
+                      .pool = events_pool(3000 + random() % 8000)});
     WatchJudge judge(bench);
     const std::pair<std::string, std::string> ranges[] = {
         {"a", "b"}, {zero_byte, zero_byte}, {"b00002", ""}, {"a00003", "c00001"}};
@@ -473,6 +473,23 @@ TEST_CASE("etcd watch: one that falls behind the history is compacted, without h
     CHECK(bench.lines() == Texts{"0 at 3 canceled compacted 4"});
     bench.write(txn_of({put_op("a")}));
     CHECK(bench.lines().empty());
+}
+
+TEST_CASE("etcd watch: a large revision that leaves the history while it is measured isn't sent") {
+    for (int parts = 1; parts <= 3; ++parts) {
+        WatchBench bench({.streams = {.part_items_max = 2}});
+        bench.write(many_puts("a", 0, 5));
+        bench.create(watch_of("a", "b", 2));
+        REQUIRE(bench.take().size() == 1);
+        bench.ask_for_progress();
+        for (int part = 0; part < parts; ++part) {
+            REQUIRE(bench.answer_part());
+            CHECK(bench.take().empty());
+        }
+        bench.machine.limit_history({.events_max = 1});
+        bench.write(txn_of({put_op("other")}));
+        CHECK(bench.lines() == Texts{"0 at 3 canceled compacted 3"});
+    }
 }
 
 TEST_CASE("etcd watch: ids are counted or chosen, and a refused or canceled watch sends nothing") {
