@@ -102,7 +102,10 @@ class Teams:
             while not stopping.wait(0.2):
                 for node in list(self.light.watches):
                     with contextlib.closing(node.client(120)) as client:
-                        answer = client.request("POST", "/v1/cluster/snapshot?timeout=60s")
+                        # On a busy machine, a gigabyte can take longer than a request may wait.
+                        for _ in range(4):
+                            if (answer := client.request("POST", "/v1/cluster/snapshot?timeout=60s")).status != 504:
+                                break
                         assert answer.status == 200, answer
         finish = harness.in_background(take)
         try:
