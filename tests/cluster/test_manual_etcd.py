@@ -129,6 +129,11 @@ def check_controllers(lab):
     wait_for_output(lab, "kubectl get events 2>&1 | cat", "No resources found")  # their leases have expired
 
 
+def watch_config_maps(lab, file_name):
+    lab.reader.run(f"kubectl get configmaps --watch --output-watch-events > {file_name} 2>&1 &")
+    wait_for_output(lab, f"cat {file_name}", "greeting")
+
+
 def run_kubernetes(directory, options):
     programs = ("kube-apiserver", "kube-controller-manager", "kubectl")
     needs(*programs)
@@ -138,12 +143,15 @@ def run_kubernetes(directory, options):
             lab.reader.run("export KUBE_WATCHCACHE_CONSISTENCY_CHECKER=true")
             lab.follow("etcd-kubernetes.md", edit=lambda text: text.replace("kube-apiserver", f"kube-apiserver {options}"))
             early = json.loads(lab.reader.run("kubectl get --raw /api/v1/configmaps"))["metadata"]["resourceVersion"]
-            lab.reader.run("kubectl get configmaps --watch --output-watch-events > watched 2>&1 &")
-            wait_for_output(lab, "cat watched", "greeting")
+            watch_config_maps(lab, "earlier")
             lab.reader.run("head -c 1048576 /dev/urandom > large && kubectl create secret generic large --from-file=large")
             check_controllers(lab)
+            watch_config_maps(lab, "later")
             lab.reader.run("kubectl delete configmap greeting")
-            wait_for_output(lab, "cat watched", "DELETED")
+            wait_for_output(lab, "cat later", "DELETED")
+            # Without the cache, a quiet watch whose node was killed resumes at a revision that may be compacted by then.
+            endings = "DELETED|Expired" if "--watch-cache=false" in options else "DELETED"
+            wait_for_output(lab, f"grep -Eq '{endings}' earlier && echo found", "found")
             exact = f"/api/v1/configmaps?resourceVersionMatch=Exact&resourceVersion={early}"
             wait_for_output(lab, f"kubectl get --raw '{exact}' 2>&1 | cat", "Expired")
             complaints = "PrevKv=nil|consistency check failed|^panic|RequestWatchProgress feature is not supported"
