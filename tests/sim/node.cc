@@ -211,11 +211,12 @@ server::NodeOptions SimNode::replica_options() {
     options.snapshots.entries_between = swarm.snapshot_entries;
     options.snapshots.entries_kept = swarm.snapshot_entries / 10;
     options.snapshots.trimmed_per_turn_max = swarm.snapshot_entries / 4 + 1;
-    // Smaller ones take minutes where the disk is slow.
+    // Smaller chunks and slices take minutes where the disk is slow.
     options.snapshots.chunk_bytes = std::max<std::size_t>(swarm.snapshot_chunk_bytes, 1024);
     options.snapshots.window_bytes =
         std::max<std::uint64_t>(swarm.snapshot_window_bytes, options.snapshots.chunk_bytes);
-    options.snapshots.slice_bytes = swarm.snapshot_chunk_bytes;
+    options.snapshots.slice_bytes =
+        swarm.write_ns >= 10 * ms ? options.snapshots.chunk_bytes : swarm.snapshot_chunk_bytes;
     // As many pieces at a time as a real node has: one that took its snapshots in small pieces
     // would keep its disk from everything else.
     options.snapshots.unwritten_bytes_max = 64 * options.snapshots.slice_bytes;
