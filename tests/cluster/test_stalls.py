@@ -52,7 +52,8 @@ def test_deletes_of_large_values_through_a_follower(cluster, name):
     paths = [f"/v1/raw/{name}/{i}" for i in range(64)]
     for path in paths:
         assert client.request("PUT", path, b"x" * (1 << 20)).status == 201
-    answers = all_at_once([lambda p=path: follower.client().request("DELETE", p) for path in paths])
+    query = f"?timeout={min(60, int(5 * harness.slowness))}s"
+    answers = all_at_once([lambda p=path: follower.client().request("DELETE", p + query) for path in paths])
     failed = [a for a in answers if a.status != 200]
     assert not failed, f"{len(failed)} of {len(answers)} got no answer, such as {failed[0]}"
 

@@ -79,6 +79,7 @@ class WatchBench {
     ~WatchBench() {
         stream->close();
         CHECK(service_->pool().balance().total() == 0);
+        stream.reset();  // it shares the service, whose timers must not outlive the loop
         service_->stop();
         run_ready(loop_);
     }
