@@ -98,7 +98,7 @@ Awaitable<std::optional<Problem>> KeyChanges::follow(Call call, std::string name
 std::optional<KeyChanges::Change> KeyChanges::next() {
     const fsm::Event* event = subscription_->peek();
     for (; event != nullptr && fsm::is_reserved(event->name); event = subscription_->peek()) {
-        subscription_->pop();
+        subscription_->skip();
     }
     if (event == nullptr) {
         const bool is_over = subscription_->state() > Subscription::State::open;

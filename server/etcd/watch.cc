@@ -78,7 +78,7 @@ Watch::Next Watch::poll() {
         if (skipped == skipped_events_max) {
             return Next::later;
         }
-        subscription_->pop();
+        subscription_->skip();
         event = subscription_->peek();
     }
     if (subscription_->state() > Subscription::State::open) {
@@ -118,7 +118,7 @@ Watch::Next Watch::measure_large_revision() {
             return Next::nothing;
         }
         large_->bytes += append(*event, nullptr);
-        subscription_->pop();
+        subscription_->skip();
     }
     return Next::later;
 }
@@ -203,7 +203,7 @@ void Watch::append_piece(etcdserverpb::WatchResponse response, Rest& rest, std::
             break;  // they have to come again
         }
         const std::size_t event_bytes = append(*event, &out);
-        subscription_->pop();
+        event_bytes > 0 ? subscription_->pop() : subscription_->skip();
         bytes += event_bytes;
         rest.bytes -= event_bytes;
         rest.message_bytes -= event_bytes;

@@ -184,8 +184,7 @@ Problem Service::no_room(bool may_be_applied) {
     Problem problem = passing(Cause::overloaded, too_much_buffered);
     if (may_be_applied) {
         problem.detail =
-            "This node had no memory for the large result. The write may "
-            "have been applied.";
+            "This node had no memory for the large result. The write may have been applied.";
         problem.outcome = Outcome::unknown;
     }
     return problem;

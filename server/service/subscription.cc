@@ -164,6 +164,10 @@ const fsm::Event* Subscription::peek() {
 
 void Subscription::pop() {
     hub_->statistics_.messages.add();
+    skip();
+}
+
+void Subscription::skip() {
     if (!caught_up().empty()) {
         cursor_ = caught_up().front().cursor;
         catch_up_->pop();

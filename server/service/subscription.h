@@ -70,7 +70,9 @@ class Subscription : public AutoUnlinkHook {
     // Without a format: the next event; null like next(). It is valid until pop(), or until the
     // thread does something else.
     const fsm::Event* peek();
+    // Both take that event. Only pop() counts it as a message that was sent.
     void pop();
+    void skip();
     // Calls `use` for the events that have come and weren't taken, until it returns false. Later
     // they may have to come again.
     template <class UseEvent>

@@ -11,6 +11,7 @@ import etcd
 import etcd_grpc
 import greedy
 import greedy_channels as channels
+import metrics
 import raw_grpc
 from etcd import prefix
 from etcd_grpc import Grpc
@@ -151,6 +152,7 @@ def test_watchers_from_the_past_get_a_revision_that_exceeds_the_pool(make_cluste
         kinds = ("grpc", "data/", False), ("grpc", "data/a/", True), ("json", "data/b/", False)
         watchers = [EtcdWatcher(node, node.cluster.token, *kind, start_revision=revision) for kind in kinds]
         check_deletion(client, values, watchers, revision)
+        assert metrics.of(node)["cairn_stream_messages_total"].value() == 2 * (len(values) + 2)
 
 
 def check_deletion_on_all_transports(make_cluster, count, value_bytes):
