@@ -30,7 +30,7 @@ class Activity {
     // A few of the latest. Those that send many requests are the most likely to be there.
     std::vector<std::string> addresses() const;
 
-    // A request counts in one of these three.
+    // A request counts in one of these three. An eviction adds to `refused`, too.
     MinuteCounter reads;
     MinuteCounter writes;
     MinuteCounter refused;

@@ -30,6 +30,15 @@ struct Pressure {
                account.ranked_bytes() >= bytes_min &&
                (now - waiting_since >= patience || (is_urgent && !account.is_light()));
     }
+    // Like cuts(), for a connection or call that the caller then ends. Its client gets no response,
+    // so this counts the refusal.
+    bool evicts(Account& account, std::chrono::steady_clock::time_point waiting_since) const {
+        const bool is_cut = cuts(account, waiting_since);
+        if (is_cut) {
+            account.activity.refused.add(1, current_period());
+        }
+        return is_cut;
+    }
 
     std::chrono::steady_clock::time_point now;
     std::size_t bytes_min = 0;  // half of the largest account

@@ -96,7 +96,7 @@ class Connection {
     virtual void turn_away() { close(); }
     // Memory is short.
     virtual void evict(const Pressure& pressure) {
-        if (!is_closed_ && pressure.cuts(*account(), waiting_since_)) {
+        if (!is_closed_ && pressure.evicts(*account(), waiting_since_)) {
             close();
         }
     }

@@ -284,9 +284,12 @@ void Http2Stream::set_deadline(TimePoint& deadline, TimePoint time) {
 }
 
 void Http2Stream::evict(const Pressure& pressure) {
+    if (!has_client_ || is_reset_ || session_.is_closed()) {
+        return;
+    }
     const bool waits_for_input = input_.deadline != TimePoint::max() && input_.charge.bytes() > 0;
-    if (pressure.cuts(*output_.charge.account(), output_.waiting_since) ||
-        (waits_for_input && pressure.cuts(*input_.charge.account(), input_.waiting_since))) {
+    if (pressure.evicts(*output_.charge.account(), output_.waiting_since) ||
+        (waits_for_input && pressure.evicts(*input_.charge.account(), input_.waiting_since))) {
         reset();
     }
 }

@@ -13,6 +13,8 @@ import time
 
 import cluster as harness
 import etcd
+import greedy_channels as channels
+import raw_grpc
 import transports
 from audit_log import AuditLog
 from client import Client, parse_time, wait_until
@@ -128,6 +130,27 @@ def test_the_etcd_api_counts(etcd_cluster):
                 node.client().put(name, LARGE)
                 watch.events(1)
                 wait_for_figures(node, token_id, lambda it: it["watches"] == 1 and it["bytes_out"] >= 2 * len(LARGE))
+
+
+def test_an_upload_that_is_cut_counts_as_refused(make_cluster):
+    options = ("--max-buffered-bytes", str(2 << 20), "--client-timeout-ms", "600000", "--default-timeout-ms", "60000")
+    cluster = make_cluster(1, etcd=True, options=options)
+    node, value = cluster.leader(), "x" * 1_000_000
+
+    def check(name, connect, request):
+        token, token_id = create_token(cluster, name)
+        with contextlib.closing(connect(token)) as stalled, contextlib.closing(Client(node.http_port, token=token)) as other:
+            stalled.send(request, lambda send_part, data: send_part(data[:-1]))
+            wait_for_figures(node, token_id, lambda it: it["memory_bytes"] >= len(value))
+            assert other.put(name, value).status == 201
+            assert figures_of(node, token_id)["refused"] == 1, name
+
+    address = "127.0.0.1", node.http_port
+    check("http", lambda token: channels.Http(*address, f"Bearer {token}", False), ("PUT", "/v1/raw/cut", value.encode()))
+    check("websocket", lambda token: channels.WebSocket(*address, f"Bearer {token}", False, "/v1/stream"),
+          channels.commands({"op": "set", "name": "cut", "value": value}))
+    check("grpc", lambda token: channels.Grpc(node, token, False),
+          ("Put", raw_grpc.framed("Put", key="cut", value=value), True))
 
 
 def test_a_range_of_many_pages_is_one_read(etcd_cluster):

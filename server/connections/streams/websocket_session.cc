@@ -312,7 +312,7 @@ void WebSocketSession::close() {
 void WebSocketSession::evict(const Pressure& pressure) {
     const bool waits_for_message =
         is_reading_ && message_charge_.bytes() > 0 && !message_charge_.is_waiting();
-    if (waits_for_message && pressure.cuts(*account(), heard_at_)) {
+    if (waits_for_message && !is_closed() && pressure.evicts(*account(), heard_at_)) {
         close();
     }
     StreamSession::evict(pressure);
