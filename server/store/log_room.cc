@@ -41,6 +41,7 @@ void LogRoom::start_turn(std::int64_t now_ns, std::size_t excess_bytes, std::siz
     }
     if (!is_pacing_) {
         paced_bytes_.clear();
+        heaviest_bytes_ = 0;
     }
 }
 
@@ -76,17 +77,24 @@ bool LogRoom::has_part_for(const Writer& writer, std::string_view command) const
     const std::size_t bytes = command.size() + entry_memory_bytes;
     // If snapshots fail for lack of disk space, deletes can make them fit.
     const std::size_t reserved_bytes = stores ? tightest_.bytes_max / 32 : 0;
+    if (bytes + reserved_bytes > tightest_.free_bytes) {
+        return false;
+    }
     const auto taken = taken_bytes_.find({writer, stores});
-    return bytes + reserved_bytes <= tightest_.free_bytes &&
-           (taken == taken_bytes_.end() || taken->second + bytes <= tightest_.free_bytes / 4 ||
-            (!has_plenty_ && paced_bytes_.at(writer.owner) + bytes <= tightest_.free_bytes));
+    if (taken == taken_bytes_.end()) {
+        return true;
+    }
+    // A log can stay tight through many snapshots, in which even a light user's bytes add up.
+    const bool is_light = paced_bytes_.at(writer.owner) + bytes <=
+                          std::max(tightest_.free_bytes, heaviest_bytes_ / 2);
+    return taken->second + bytes <= tightest_.free_bytes / (is_light && !has_plenty_ ? 1 : 4);
 }
 
 void LogRoom::take(const Writer& writer, std::string_view command) {
     if (is_pacing_) {
         const std::size_t bytes = command.size() + entry_memory_bytes;
         taken_bytes_[{writer, fsm::needs_room(command)}] += bytes;
-        paced_bytes_[writer.owner] += bytes;
+        heaviest_bytes_ = std::max(heaviest_bytes_, paced_bytes_[writer.owner] += bytes);
         tightest_.free_bytes -= std::min(tightest_.free_bytes, bytes);
     }
 }

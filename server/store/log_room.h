@@ -26,14 +26,15 @@ namespace cairn::server {
 // Memory for an entry of the log besides its payload, estimated.
 inline constexpr std::size_t entry_memory_bytes = 128;
 
-// Of the entries after `after` up to `last`, as far as the log has them.
+// The memory of the entries after `after` up to `last`, as far as the log has them.
 std::size_t log_memory_bytes(const raft::Log& log, raft::Index after = 0,
                              raft::Index last = raft::index_max);
 
 class LogRoom {
  public:
     // Users get a new part of the room this often, until only a fifth of the limit is left. That is
-    // for those who have taken less than it since the log got tight.
+    // for those who, since the log got tight, have taken less than it or than half as much as the
+    // heaviest user.
     static constexpr std::int64_t period_ns = 1'000'000'000;
     // One member slows the writers of the others for at most this long at a time.
     static constexpr std::int64_t patience_ns = 30'000'000'000;
@@ -90,10 +91,11 @@ class LogRoom {
     bool may_apply_ = true;
     Room tightest_;
     std::int64_t period_began_ns_ = 0;
-    // In this period. Commands that store nothing (second: false) count apart, so that deletes and
-    // renewals go on.
+    // What each writer took in this period. Commands that store nothing (second: false) count
+    // apart, so that deletes and renewals go on.
     std::map<std::pair<Writer, bool>, std::size_t> taken_bytes_;
     std::map<fsm::TokenId, std::size_t> paced_bytes_;  // by owner, since the log got tight
+    std::size_t heaviest_bytes_ = 0;                   // the largest of those
 };
 
 }  // namespace cairn::server

@@ -94,7 +94,7 @@ TEST_CASE("log room: the last fifth is for the users who didn't fill the rest") 
     Loaded group;
     LogRoom room(group.leader()->core(), group.leader()->transport, bytes_max);
     const std::string command = set_command("a", std::string(value_bytes, 'x'));
-    std::size_t used_bytes = bytes_max / 2;
+    std::size_t used_bytes = 0;
     std::int64_t now_ns = 0;
     const auto writes_in_next_period = [&](fsm::TokenId owner) {
         room.start_turn(now_ns += LogRoom::period_ns, used_bytes);
@@ -105,12 +105,17 @@ TEST_CASE("log room: the last fifth is for the users who didn't fill the rest") 
         }
         return count;
     };
-    while (writes_in_next_period(1) > 0) {
+    // Under a lasting load, one snapshot follows the other and some member's log is always tight.
+    for (int snapshot = 0; snapshot < 10; ++snapshot) {
+        CAPTURE(snapshot);
+        used_bytes = bytes_max / 2;
+        while (writes_in_next_period(1) > 0) {
+        }
+        CHECK(used_bytes < bytes_max * 85 / 100);
+        CHECK(writes_in_next_period(2) >= 3);
+        CHECK(writes_in_next_period(2) == 0);
+        CHECK(writes_in_next_period(3) >= 1);
     }
-    CHECK(used_bytes < bytes_max * 85 / 100);
-    CHECK(writes_in_next_period(2) >= 3);
-    CHECK(writes_in_next_period(2) == 0);
-    CHECK(writes_in_next_period(3) >= 1);
 }
 
 TEST_CASE("log room: a member that was away catches up under load, with one snapshot") {
