@@ -164,7 +164,10 @@ void SimStorage::gather_parts() {
 void SimStorage::work() {
     busy_ = false;
     if (std::exchange(check_wanted_, false)) {
-        wal_->check(swarm_.segment_bytes / 2);
+        // A step ends with its segment, and a long log has hundreds of these tiny ones.
+        for (std::uint64_t step = 0; step <= wal_->figures().segments / 32; ++step) {
+            wal_->check(swarm_.segment_bytes / 2);
+        }
         old_entries_ = wal_->old_entries();
         ++check_count_;
     }
