@@ -120,6 +120,7 @@ def crash_during_removal(make_cluster, size, victims_of):
         node.start()
     finish()
     wait_until_ended(leaving)
+    cluster.wait_ready([cluster.node(each) for each in ids], 40)
     check_voters(cluster, made, *ids)
     check_stores(made)
 
