@@ -4,6 +4,7 @@
 - A block runs on the reader's machine, unless its first line is `# On ADDRESS, as root`. Every command must succeed.
 - Lines that begin with `#> ` must occur in the output of the commands before them, in their order. `…` matches any text.
   JSON must have the same members and values, but indexes and ids only need to be consistent within a page.
+- A command takes an index, ETag or cursor from a variable, because these differ between clusters. Only 0 is the same.
 - JavaScript prints what the comments after console.log() say. A block without `import` continues the one before it.
 - So do Python and Go, after print() and Println(). They are in sections of their own, and need etcd-libraries.md.
 - A command that never ends, such as `curl -N`, is ended when it has printed its lines.
@@ -34,6 +35,9 @@ ENDLESS = re.compile(r"^(curl -N|cairn watch|cairn serve|exec) ", re.MULTILINE)
 REPEATED = re.compile(r"^.*(cairn status|promtool query)", re.MULTILINE)
 LANGUAGES = ("sh", "js", "python", "go")
 NUMBERED = {"index", "cursor", "current_index", "id"}
+LITERAL_INDEX = re.compile(r"""(\bundo|--(to|from|before|restore)|\b(at|after|since|until|before|compact(ion)?)
+                               |index|cursor|etag|rev(ision)?|-match|last-event-id)
+                               [ =:("'\\]+ [1-9]\d* (?![\w:/-])""", re.IGNORECASE | re.VERBOSE)
 
 followed = set()  # the blocks that this process has run
 
@@ -51,6 +55,10 @@ class Block:
     def machine(self):
         found = re.match(r"# On (\S+), as root\n", self.text)
         return found[1] if found else None
+
+    def literal_indexes(self):
+        commands = re.sub(r"(^| )(#|//).*", "", self.text, flags=re.MULTILINE)
+        return [found[0] for found in LITERAL_INDEX.finditer(commands)]
 
     def steps(self):
         """Pairs of a shell script and the lines that it prints."""

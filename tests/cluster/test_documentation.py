@@ -8,6 +8,7 @@ import importlib
 import json
 import os
 import re
+import shutil
 import urllib.parse
 
 import cluster as harness
@@ -18,6 +19,7 @@ REFERENCE = ["http.md", "errors.md", "transactions.md", "streams.md", "websocket
              "command-line.md", "files.md", "import.md", "lock-and-exec.md", "javascript.md"]
 STORES = [f"stores.md#{heading}" for heading in ("Create and use a store", "Back up and restore a store", "Delete a store")]
 LOCAL = "examples.md#On your machine"
+QUICK_START_TOOLS = ("bash", "awk", "curl")  # Debian always has the first two, and deploy/up installs curl
 
 
 def test_every_command_is_run_by_a_test():
@@ -35,6 +37,16 @@ def test_every_command_is_run_by_a_test():
             else:
                 assert block.language in ("text", "json"), f"{where}: write commands in one of {manual.LANGUAGES}"
                 assert not re.search(r"^(cairn|curl|ssh|systemctl) ", block.text, re.MULTILINE), f"{where} has commands"
+
+
+def test_no_command_has_an_index_that_the_reader_cannot_know():
+    for wrong in ("cairn undo 7", "cairn revert a --to 12", "curl -H 'If-Match: \"5\"'", "curl $BASE/v1/watch/a?cursor=4.1",
+                  '{"prev_index":5}', "{ at: 3 }", "etcdctl get a --rev=4"):
+        assert manual.Block("page", 1, "", "sh", wrong, "").literal_indexes(), wrong
+    for page in manual.PAGES:
+        for block in manual.blocks(page):
+            if block.language in manual.LANGUAGES:
+                assert not block.literal_indexes(), f"{page}:{block.line}: use a variable in {block.literal_indexes()}"
 
 
 def test_wrong_pages_are_noticed(directory):
@@ -100,30 +112,33 @@ def install_client(directory, module):
             file.write(text)
 
 
-def follow_locally(cluster, directory, pages):
-    """The directory is like the repository after deploy/up, but the nodes have other ports."""
-    cluster.wait_for_transactions()
+def follow_locally(cluster, directory, pages, **variables):
+    """The directory is like the repository after deploy/up, but the nodes have other ports. Nothing else is adapted."""
     served = cluster.nodes[0].client().request("GET", "/cairn.js")
     assert served.status == 200, "the program was built without the dashboard"
     install_client(directory, served.body.decode())
     os.makedirs(os.path.join(directory, "build", "server"))
     os.symlink(harness.binary, os.path.join(directory, "build", "server", "cairn"))
 
-    def adapted(script):
-        if "cairn undo 7" in script:  # in the README, the index of the write before it
-            script = script.replace("undo 7", "undo $(build/server/cairn get greeting --json | jq .index)")
+    def with_ports(script):
         return re.sub(r":808(\d)", lambda port: f":{cluster.nodes[int(port[1])].http_port}", script)
 
     for page in pages:
-        environment = harness.clean_environment(LC_ALL="C.UTF-8", CAIRN_ENDPOINT=adapted("127.0.0.1:8080"))
+        environment = harness.clean_environment(LC_ALL="C.UTF-8", CAIRN_ENDPOINT=with_ports("127.0.0.1:8080"), **variables)
         with manual.Shell(directory, environment=environment) as shell:
             preparation = [] if page in (manual.README, manual.NPM_README) else manual.runnable(LOCAL)
-            manual.follow(preparation + manual.runnable(page), shell, adapted)
+            manual.follow(preparation + manual.runnable(page), shell, with_ports)
 
 
 @manual.covers(manual.README, manual.NPM_README)
-def test_readme(cluster, directory):
-    follow_locally(cluster, directory, [manual.README])
+def test_readme(make_cluster, directory):
+    """The reader has a new cluster, and hasn't installed the tools of examples.md."""
+    tools = os.path.join(directory, "bin")
+    os.mkdir(tools)
+    for tool in QUICK_START_TOOLS:
+        os.symlink(shutil.which(tool), os.path.join(tools, tool))
+    cluster = make_cluster()
+    follow_locally(cluster, directory, [manual.README], PATH=tools)
     assert cluster.nodes[0].client().get("greeting").json["value"] == "hello again"
     follow_locally(cluster, os.path.join(directory, "npm"), [manual.NPM_README])
 
