@@ -6,6 +6,8 @@ import time
 
 import websocket
 
+from cluster import in_store
+
 _WINDOW = 127  # commands on their way on one WebSocket; a node allows 128
 _SOCKETS = 8
 
@@ -45,7 +47,7 @@ def _receive_outputs(connection, count):
 def write(node, names, expire_at=math.inf):
     """Sets each to "x". With `expire_at`, in time.monotonic(), all expire then."""
     names = iter(names)
-    sockets = [websocket.create_connection(f"ws://{node.host}:{node.http_port}/v1/stream", timeout=30,
+    sockets = [websocket.create_connection(in_store(f"ws://{node.host}:{node.http_port}/v1/stream"), timeout=30,
                                            subprotocols=["cairn.v1.proto"]) for _ in range(_SOCKETS)]
     expected = dict.fromkeys(sockets, 0)
     try:

@@ -40,6 +40,11 @@ def bearer(token):
     return {"Authorization": f"Bearer {token}"} if token else {}
 
 
+def store_header(store):
+    """The headers that choose a store, if there is one."""
+    return {"Cairn-Store": store} if store else {}
+
+
 def quoted(name):
     return urllib.parse.quote(name, safe="/")
 
@@ -47,8 +52,9 @@ def quoted(name):
 class Client:
     """One keep-alive connection to one node, opened again when it broke. Use it from one thread."""
 
-    def __init__(self, port, timeout=15.0, host="127.0.0.1", token=None):
+    def __init__(self, port, timeout=15.0, host="127.0.0.1", token=None, store=None):
         self.token = token
+        self.store = store
         self.host = host
         self.port = port
         self.timeout = timeout
@@ -66,7 +72,7 @@ class Client:
             headers = {"Content-Type": "application/json", **(headers or {})}
         elif isinstance(body, str):
             body = body.encode()
-        headers = {**bearer(self.token), **(headers or {})}
+        headers = {**bearer(self.token), **store_header(self.store), **(headers or {})}
         if self.connection is None:
             self.connection = http.client.HTTPConnection(self.host, self.port, timeout=self.timeout)
         try:

@@ -7,6 +7,7 @@ deadline.
 import ctypes
 import fcntl
 import functools
+import glob
 import http.client
 import os
 import random
@@ -19,11 +20,12 @@ import tempfile
 import threading
 import time
 
-from client import Client, bearer, open_stream, quoted, wait_until
+from client import Client, bearer, open_stream, quoted, store_header, wait_until
 
 binary = None  # set by run.py
 slowness = 1.0  # how much slower than a release build things may be (sanitizers)
 is_long_run = False  # --long
+store = None  # the store of the running test, set by run.py; None: `default`
 varies_threads = True  # False: all nodes have the default number of threads, for benchmarks
 
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -45,6 +47,27 @@ def long_for(*transports):
         test.is_long = transports.__contains__
         return test
     return mark
+
+
+def store_variant(test):
+    """A decorator for a test that, with --long or --filter, runs again on a store other than `default`.
+
+    Its clusters create that store once they are ready. Clients, streams, status(), leader(), store_dir and the command line
+    then refer to it. The test fails if it leaves values in `default`.
+    """
+    test.store_variant = "long"
+    return test
+
+
+def quick_store_variant(test):
+    """The same for a variant that runs whenever the test does."""
+    test.store_variant = "quick"
+    return test
+
+
+def in_store(target):
+    """Adds the test's store to a URL or path, for requests that don't go through Node."""
+    return f"{target}{'&' if '?' in target else '?'}store={store}" if store else target
 
 
 def check_time(seconds, seconds_max, what):
@@ -93,9 +116,9 @@ def free_port():
 
 
 def clean_environment(**more):
-    """This environment without CAIRN_… variables, which are options of the program."""
+    """This environment without CAIRN_… variables, which are options of the program, but with the test's store."""
     kept = {k: v for k, v in os.environ.items() if not k.startswith("CAIRN_")}
-    return {**kept, **more}
+    return {**kept, **({"CAIRN_STORE": store} if store else {}), **more}
 
 
 def is_etcd_healthy(port, host="127.0.0.1"):
@@ -144,7 +167,9 @@ class Node:
             variables["CAIRN_GATEWAY_THREADS"] = "0" if self.id == 1 else "2"
         if not self.host.startswith("127."):
             variables["CAIRN_INSECURE"] = "true"  # not an argument: older versions don't know it
-        self.run(command, clean_environment(**{**variables, **self.environment}))
+        environment = clean_environment(**variables)
+        environment.pop("CAIRN_STORE", None)  # only for clients
+        self.run(command, {**environment, **self.environment})
 
     def run(self, command, environment):
         assert self.process is None, f"node {self.id} runs already"
@@ -169,6 +194,14 @@ class Node:
     @property
     def etcd_address(self):
         return f"{self.host}:{self.etcd_port}"
+
+    @property
+    def store_dir(self):
+        """The directory with `snapshot` and `history` of the test's store."""
+        if not store:
+            return self.data_dir
+        (found,) = glob.glob(os.path.join(self.data_dir, "stores", "[0-9]*"))
+        return found
 
     @property
     def running(self):
@@ -213,14 +246,20 @@ class Node:
         self.process.send_signal(signal.SIGCONT)
 
     def client(self, timeout=15.0):
-        return Client(self.http_port, timeout, self.host, self.cluster.token)
+        return Client(self.http_port, timeout, self.host, self.cluster.token, store)
+
+    def default_client(self, timeout=15.0):
+        """A client of `default`, also in a store variant."""
+        client = self.client(timeout)
+        client.store = None
+        return client
 
     def stream(self, path, headers=None, **options):
-        headers = {**bearer(self.cluster.token), **(headers or {})}
+        headers = {**bearer(self.cluster.token), **store_header(store), **(headers or {})}
         return open_stream(self.http_port, path, host=self.host, headers=headers, **options)
 
     def ready(self):
-        client = self.client(2.0)
+        client = self.default_client(2.0) if store and self.cluster.lacks_store else self.client(2.0)
         try:
             return client.request("GET", "/readyz").status == 200
         finally:
@@ -280,6 +319,8 @@ class Cluster:
         self.token = None  # that all clients of this cluster send
         self.started = set()  # nodes that ever ran, also those that are in `nodes` no more
         self.crashes = []
+        self.lacks_store = True  # wait_ready() creates the store of a variant; set it again when the nodes start over
+        self.store_backup = None  # arguments of `cairn store restore`, if the store of a variant isn't to start empty
         self.nodes = [Node(self, i + 1) for i in range(size)]
         self.initial_cluster = ",".join(f"{n.id}={n.raft_address}" for n in self.nodes)
 
@@ -305,7 +346,7 @@ class Cluster:
         return os.path.join(self.directory, "token")
 
     def _create_first_token(self, grants):
-        answer = self.nodes[0].client().request("POST", "/v1/tokens", {"name": "tests", "grants": grants})
+        answer = self.nodes[0].default_client().request("POST", "/v1/tokens", {"name": "tests", "grants": grants})
         return answer.json if answer.status == 201 else None
 
     def create_token(self, *grants, ttl=None, node=None):
@@ -319,6 +360,30 @@ class Cluster:
     def wait_ready(self, nodes=None, timeout=15.0):
         for node in nodes or self.nodes:
             wait_until(lambda n=node: self._alive(n) and n.ready(), timeout * slowness, f"node {node.id} is ready")
+        if store and self.lacks_store:
+            self._create_store(nodes or self.nodes)
+
+    def _create_store(self, nodes):
+        self.lacks_store = False
+        command = ["restore", store, *self.store_backup] if self.store_backup else ["create", store]
+        environment = clean_environment(CAIRN_ENDPOINT=f"{nodes[0].host}:{nodes[0].http_port}", CAIRN_TOKEN=self.token or "")
+        created = subprocess.run([binary, "store", *command, "--timeout", f"{int(20 * slowness)}s"], env=environment,
+                                 capture_output=True, check=False)
+        assert created.returncode == 0, created
+        wait_until(lambda: all(node.status() for node in nodes), 15.0 * slowness, "the nodes have the store")
+        # With one leader for both, a node that confuses the two stores would pass.
+        leader = self.leader(nodes)
+        if other := next((node for node in nodes if node is not leader), None):
+            wait_until(lambda: other.default_client().request("POST", "/v1/cluster/leader", {"id": other.id}).status == 200,
+                       15.0 * slowness, "another node leads `default`")
+        self.wait_ready(nodes)
+
+    def check_default_is_empty(self):
+        for node in self.nodes:
+            if node.running:
+                node.resume()
+                answer = wait_until(lambda n=node: n.default_client().request("GET", "/v1/cluster"), 15.0 * slowness, "status")
+                assert not answer.json.get("usage", {}).get("values"), "the store variant has written to `default`"
 
     @staticmethod
     def _alive(node):

@@ -13,7 +13,7 @@ import tempfile
 import unittest
 
 import cluster as harness
-from client import wait_until
+from client import store_header, wait_until
 
 # Method: its gRPC service, and its JSON path after /v3/.
 METHODS = {
@@ -147,7 +147,7 @@ class Json(Calls):
         self.port = port
         self.host = host
         self.tls = tls
-        self.headers = {**({"Authorization": token} if token else {}),
+        self.headers = {**({"Authorization": token} if token else {}), **store_header(harness.store),
                         **({"Grpc-Metadata-hasleader": "true"} if needs_leader else {})}
         self.connection = self._connect()
 

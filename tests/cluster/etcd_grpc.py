@@ -79,6 +79,7 @@ class Grpc(etcd.Calls):
         else:
             self.channel = grpc.insecure_channel(f"ipv4:{host}:{port}", options)
         self.metadata = ([("token", token)] if token else []) + ([("hasleader", "true")] if needs_leader else [])
+        self.metadata += [("cairn-store", harness.store)] if harness.store else []
 
     def close(self):
         self.channel.close()

@@ -10,6 +10,7 @@ A test asks for what it needs by the names of its parameters:
   transport     each transport of streams: the test runs once for each
 A test also fails when one of its nodes crashes, or does what its OpenAPI document doesn't say (contract.py). It can
 raise unittest.SkipTest. A test with the decorator @harness.long runs only with --long or --filter.
+One with @harness.store_variant runs again on a store other than `default`; --filter other-store selects these variants.
 
 A test that hangs or ends its process fails, and the rest of its file runs in a new process (watchdog.py).
 Several files run at the same time. Ends with a line "N passed, N failed".
@@ -40,6 +41,7 @@ from client import TRANSPORTS  # noqa: E402
 from results import Results  # noqa: E402
 from watchdog import Watchdog, end_with_parent  # noqa: E402
 
+OTHER_STORE = "other-store"  # the hyphen keeps it apart from the names of tests
 DEADLINE_SECONDS = 60
 CLEAN_UP_SECONDS = 30  # after a test's deadline, or as long again if that is shorter; then the watchdog kills it
 LANES = min(max(5, os.cpu_count()), 8)  # files at the same time: they wait more than they compute
@@ -133,7 +135,10 @@ def on_terminate(_signal, _frame):
     sys.exit("ended by a signal")
 
 
-def variants(test, label):
+def variants(test, label, store):
+    if store and not hasattr(test, "store_variant"):
+        return []
+    label += f"[{store}]" if store else ""
     if "transport" not in inspect.signature(test).parameters:
         return [(label, None)]
     return [(f"{label}[{transport}]", transport) for transport in TRANSPORTS]
@@ -156,6 +161,8 @@ def try_test(test, transport, label, fixtures, watch, limit):
     signal.setitimer(signal.ITIMER_REAL, limit)
     try:
         test(**fixtures.give(test, transport))
+        for used in fixtures.clusters() if harness.store else ():
+            used.check_default_is_empty()
     except unittest.SkipTest as reason:
         skipped = reason
     except DeadlineExceeded:
@@ -190,24 +197,30 @@ def test_files():
     return [os.path.basename(path)[:-3] for path in sorted(glob.glob(os.path.join(HERE, "test_*.py")))]
 
 
-def is_wanted(test, transport, label, pattern):
+def is_wanted(test, transport, store, label, pattern):
     if pattern or harness.is_long_run:
         return pattern in label
+    if store and test.store_variant == "long":
+        return False
     return not (hasattr(test, "is_long") and test.is_long(transport))
 
 
 def wanted_tests(file_name, pattern):
     module = importlib.import_module(file_name)
-    return [(label, test, transport) for name, test in vars(module).items()
+    return [(label, test, transport, store) for store in (None, OTHER_STORE) for name, test in vars(module).items()
             if name.startswith("test_") and inspect.isfunction(test)
-            for label, transport in variants(test, f"{file_name}::{name}") if is_wanted(test, transport, label, pattern)]
+            for label, transport in variants(test, f"{file_name}::{name}", store)
+            if is_wanted(test, transport, store, label, pattern)]
 
 
 def run_file(file_name, pattern, watch, watchdog):
     sys.stdout.reconfigure(line_buffering=True)  # the process may be killed
     fixtures = Fixtures()
     try:
-        for label, test, transport in wanted_tests(file_name, pattern)[watchdog.begun:]:
+        for label, test, transport, store in wanted_tests(file_name, pattern)[watchdog.begun:]:
+            if store != harness.store:
+                fixtures.end_file()  # the variants share a new cluster
+                harness.store = store
             run_test(test, transport, label, fixtures, watch, watchdog)
         fixtures.end_file()
     except AssertionError as error:

@@ -29,6 +29,13 @@ def crc32c(data):
     return crc ^ 0xffffffff
 
 
+def back_up_default(node, path, query=""):
+    """In a store variant, restore() needs a backup of `default` beside that of the store."""
+    if harness.store:
+        with open(f"{path}.default", "wb") as file:
+            file.write(node.default_client(60.0).request("GET", "/v1/cluster/backup" + query).body)
+
+
 def take_backup(node, path, query=""):
     answer = node.client(60.0).request("GET", "/v1/cluster/backup" + query)
     assert answer.status == 200, answer
@@ -36,10 +43,15 @@ def take_backup(node, path, query=""):
     assert int(answer.headers["Content-Length"]) == len(answer.body)
     with open(path, "wb") as file:
         file.write(answer.body)
+    back_up_default(node, path, query)
     return answer
 
 
 def restore(file, node, *where, status=0):
+    if harness.store and status == 0:
+        # As in backup.md: `default` comes first, and the store when the cluster runs.
+        node.cluster.lacks_store, node.cluster.store_backup = True, [file]
+        file = f"{file}.default"
     result = run("restore", file, "--data-dir", node.data_dir, "--id", str(node.id), *where, timeout=60.0)
     assert result.returncode == status, result
     return result
@@ -66,6 +78,7 @@ def new_cluster(make_cluster, file, size):
     return cluster.start()
 
 
+@harness.store_variant
 def test_all_that_was_acknowledged_before_is_in_the_restored_cluster(make_cluster, name, directory):
     cluster = make_cluster()
     client = cluster.leader().client()
@@ -121,6 +134,7 @@ def test_all_that_was_acknowledged_before_is_in_the_restored_cluster(make_cluste
 test_all_that_was_acknowledged_before_is_in_the_restored_cluster.deadline_seconds = 120
 
 
+@harness.quick_store_variant
 def test_a_stream_of_the_old_cluster_hears_of_the_gap(make_cluster, name, directory):
     cluster = make_cluster(size=1)
     node = cluster.nodes[0]
@@ -138,6 +152,7 @@ def test_a_stream_of_the_old_cluster_hears_of_the_gap(make_cluster, name, direct
     assert resumed.next()["value"] == "in the backup"
 
 
+@harness.store_variant
 def test_a_damaged_backup_is_refused_before_anything_is_written(make_cluster, name, directory):
     cluster = make_cluster(size=1)
     node = cluster.nodes[0]
@@ -189,6 +204,7 @@ def test_restored_nodes_agree_and_differ_from_all_others(make_cluster, name, dir
     assert restored_id(files[0], one) == ids[0]
 
 
+@harness.quick_store_variant
 def test_a_backup_without_a_majority(make_cluster, name, directory):
     """Only of what the node has itself, and only if that is asked for."""
     cluster = make_cluster()
@@ -231,7 +247,8 @@ def begin_download(port):
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
     connection.settimeout(30.0 * harness.slowness)
     connection.connect(("127.0.0.1", port))
-    connection.sendall(b"GET /v1/cluster/backup?timeout=30s HTTP/1.1\r\nHost: localhost\r\n\r\n")
+    target = harness.in_store("/v1/cluster/backup?timeout=30s")
+    connection.sendall(f"GET {target} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
     received = connection.recv(4096)
     assert received.startswith(b"HTTP/1.1 200"), received
     return connection
@@ -249,6 +266,7 @@ def open_snapshots(node):
 
 
 @harness.long
+@harness.store_variant
 def test_a_large_state_is_streamed(make_cluster, name, directory):
     cluster = make_cluster(size=1)
     node = cluster.nodes[0]
@@ -258,7 +276,7 @@ def test_a_large_state_is_streamed(make_cluster, name, directory):
     before = node.resident_bytes()
     peak = [0]
     finish = harness.in_background(lambda: subprocess.run(
-        ["curl", "-sS", "--fail", "-o", file, f"http://127.0.0.1:{node.http_port}/v1/cluster/backup"],
+        ["curl", "-sS", "--fail", "-o", file, harness.in_store(f"http://127.0.0.1:{node.http_port}/v1/cluster/backup")],
         check=True, timeout=60 * harness.slowness))
     while not os.path.exists(file) or os.path.getsize(file) < 96 << 20:
         peak[0] = max(peak[0], node.resident_bytes())
@@ -267,12 +285,14 @@ def test_a_large_state_is_streamed(make_cluster, name, directory):
     print(f"    {os.path.getsize(file) >> 20} MiB; resident {before >> 20} MiB before, at most {peak[0] >> 20} MiB during")
     # A sanitizer keeps what was freed for a while.
     assert peak[0] - before < (24 << 20) * (8 if harness.slowness >= 4 else 1), (before, peak[0])
+    back_up_default(node, file)
     restored = new_cluster(make_cluster, file, 1)
     for i in (0, 95):
         target = f"/v1/raw/{name}/{i}"
         assert restored.nodes[0].client().request("GET", target).body == node.client().request("GET", target).body
 
 
+@harness.store_variant
 def test_aborted_downloads_free_everything_and_their_number_is_bounded(make_cluster, name):
     cluster = make_cluster(size=1, options=("--gateway-threads", "2"))
     node = cluster.nodes[0]
@@ -299,6 +319,7 @@ def test_aborted_downloads_free_everything_and_their_number_is_bounded(make_clus
     assert client.request("GET", "/v1/cluster/backup").status == 200
 
 
+@harness.store_variant
 def test_a_node_that_stops_ends_the_download(make_cluster, name):
     cluster = make_cluster(size=1)
     node = cluster.nodes[0]
@@ -314,6 +335,7 @@ def test_a_node_that_stops_ends_the_download(make_cluster, name):
     assert total < 16 << 20
 
 
+@harness.store_variant
 def test_a_survivor_becomes_a_new_cluster(make_cluster, name):
     cluster = make_cluster()
     writers = harness.Writers(cluster, name, count=4)
@@ -339,7 +361,7 @@ def test_a_survivor_becomes_a_new_cluster(make_cluster, name):
     assert "Done." in result.stdout, result
     sound(survivor)
     aside = os.path.join(survivor.data_dir, "before-recovery-1")
-    assert sorted(os.listdir(aside)) == ["identity", "snapshot", "wal"]
+    assert sorted(os.listdir(aside)) == ["identity", "snapshot", *(["stores"] if harness.store else []), "wal"]
     old_content = {path.replace(aside, survivor.data_dir): digest for path, digest in content(aside).items()}
     # The node may have been killed while it replaced its identity.
     stays = [os.path.join(survivor.data_dir, file) for file in ("lock", "identity.tmp", "history")]
@@ -390,6 +412,7 @@ class Only:
             wait_until(lambda n=node: n.applied() >= goal, 20 * harness.slowness, f"node {node.id} has applied {goal}")
 
 
+@harness.store_variant
 def test_recovering_what_can_not_be_recovered(make_cluster, name, directory):
     refused(run("recover", "--data-dir", os.path.join(directory, "none")), "none")
     refused(run("recover", "--data-dir", directory), "not a data directory")
@@ -412,6 +435,7 @@ def test_recovering_what_can_not_be_recovered(make_cluster, name, directory):
     assert content(node.data_dir) == before
 
 
+@harness.quick_store_variant
 def test_recovering_twice(make_cluster, name):
     """Also with another address; each time the indexes leap, and nothing is lost."""
     cluster = make_cluster(size=1)

@@ -18,8 +18,16 @@ def figure(node, name):
     return metrics.of(node)[name].value()
 
 
-def newest(node, pattern):
-    return max(glob.glob(os.path.join(node.data_dir, pattern)))
+def has_trimmed(leader, stopped, index):
+    if not harness.store:
+        return figure(leader, "cairn_raft_first_index") > index
+    # No metric has the first index of a store.
+    status = leader.status()
+    return status["snapshot_index"] > 5 * index and status["members"][stopped.id - 1]["state"] == "unreachable"
+
+
+def newest(directory, pattern):
+    return max(glob.glob(os.path.join(directory, pattern)))
 
 
 def overwrite(path, offset):
@@ -51,10 +59,12 @@ def is_intact(node):
     copy = node.data_dir + ".copy"
     shutil.rmtree(copy, ignore_errors=True)
     copied = subprocess.run(["cp", "-a", "--sparse=always", node.data_dir, copy], capture_output=True, check=False)
-    return (copied.returncode == 0 and figure(node, "cairn_disk_failing") == 0 and glob.glob(copy + "/snapshot/snap*")
+    return (copied.returncode == 0 and figure(node, "cairn_disk_failing") == 0
+            and glob.glob(copy + ("/stores/*" if harness.store else "") + "/snapshot/snap*")
             and subprocess.run([harness.binary, "verify", copy], capture_output=True, check=False).returncode == 0)
 
 
+@harness.store_variant
 def test_a_leader_with_a_full_disk_hands_over(make_cluster, name):
     cluster = make_cluster(start=False)
     node = cluster.nodes[0]
@@ -74,11 +84,12 @@ def test_a_leader_with_a_full_disk_hands_over(make_cluster, name):
         cluster.wait_caught_up()
 
 
+@harness.store_variant
 def test_a_leader_that_can_take_no_snapshots_hands_over(make_cluster, name):
     cluster = make_cluster(options=SMALL)
     node = cluster.leader()
-    directory = os.path.join(node.data_dir, "snapshot")
-    os.rmdir(directory)
+    directory = os.path.join(node.store_dir, "snapshot")
+    shutil.rmtree(directory)
     with open(directory, "w", encoding="utf-8"):
         pass
     others = cluster.followers()
@@ -93,9 +104,10 @@ def test_a_leader_that_can_take_no_snapshots_hands_over(make_cluster, name):
     assert others[0].client().request("POST", "/v1/cluster/leader", {"id": node.id}).status == 409
     os.unlink(directory)
     take_snapshot(node)
-    assert figure(node, "cairn_disk_failing") == 0
+    wait_until(lambda: figure(node, "cairn_disk_failing") == 0, 5 * harness.slowness, "the disk counts as healthy")
 
 
+@harness.store_variant
 def test_a_damaged_snapshot_stops_neither_members_nor_backups(make_cluster, name):
     cluster = make_cluster(options=SMALL)
     leader, behind = cluster.leader(), cluster.followers()[0]
@@ -103,8 +115,8 @@ def test_a_damaged_snapshot_stops_neither_members_nor_backups(make_cluster, name
     fill(cluster, name, 300)
     # The log is kept for a while for a member that has stopped.
     wait_until(lambda: fill(cluster, name, 300) or take_snapshot(leader)
-               or figure(leader, "cairn_raft_first_index") > 300, 30 * harness.slowness, "the log is trimmed")
-    overwrite(newest(leader, "snapshot/snapshot-*"), 1000)
+               or has_trimmed(leader, behind, 300), 30 * harness.slowness, "the log is trimmed")
+    overwrite(newest(leader.store_dir, "snapshot/snapshot-*"), 1000)
     behind.start()
     behind.wait_for_log("installed the leader's snapshot")
     cluster.wait_caught_up()
@@ -113,19 +125,20 @@ def test_a_damaged_snapshot_stops_neither_members_nor_backups(make_cluster, name
     # If the member got an older snapshot, only the periodic check finds the damage.
     leader.wait_for_log("replaced the damaged snapshot")
     take_snapshot(leader)
-    os.unlink(newest(leader, "snapshot/snapshot-*"))
+    os.unlink(newest(leader.store_dir, "snapshot/snapshot-*"))
     assert leader.client().request("GET", "/v1/cluster/backup").status == 200
     assert figure(leader, "cairn_disk_damage_total") == 2
 
 
+@harness.store_variant
 def test_a_single_node_repairs_its_files_from_memory(make_cluster, name):
     cluster = make_cluster(size=1)
     node = cluster.nodes[0]
     fill(cluster, name, 250)
     take_snapshot(node)
     fill(cluster, name, 25, start=250)
-    for damage in (lambda: overwrite(newest(node, "wal/segment-*"), 5000),
-                   lambda: overwrite(newest(node, "snapshot/snapshot-*"), 1000),
+    for damage in (lambda: overwrite(newest(node.data_dir, "wal/segment-*"), 5000),
+                   lambda: overwrite(newest(node.store_dir, "snapshot/snapshot-*"), 1000),
                    lambda: overwrite(os.path.join(node.data_dir, "identity"), 20),
                    lambda: shutil.rmtree(node.data_dir, ignore_errors=True)):
         wait_for_repair(node, damage)
@@ -138,6 +151,7 @@ def test_a_single_node_repairs_its_files_from_memory(make_cluster, name):
     check_values(cluster, name, 300)
 
 
+@harness.store_variant
 def test_a_leader_loses_its_directory_under_load(make_cluster, name):
     cluster = make_cluster(options=SMALL)
     node = cluster.leader()
@@ -158,6 +172,7 @@ def test_a_leader_loses_its_directory_under_load(make_cluster, name):
     assert disk_id in (None, node.status()["members"][node.id - 1]["disk_id"])
 
 
+@harness.store_variant
 def test_a_node_stops_rather_than_overwrite_other_data(make_cluster):
     node, other = make_cluster(size=1).nodes[0], make_cluster(size=1).nodes[0]
     other.terminate()

@@ -20,6 +20,7 @@ def script(cluster, directory, line):
                 f'cairn() {{ {os.path.abspath(harness.binary)} "$@"; }}; {line}')
 
 
+@harness.store_variant
 def test_a_backup_is_streamed_and_replaces_only_regular_files(cluster, directory):
     result = script(cluster, directory, """
         cairn backup - | cat > dash

@@ -65,7 +65,8 @@ def verify(path, status=0):
 
 def restore(directory, backup, *options):
     target = tempfile.mkdtemp(dir=directory)
-    return run("restore", backup, "--data-dir", target, "--keep-tokens", *options), target
+    tokens = [] if harness.store else ["--keep-tokens"]  # a store's tokens can't be those of a cluster
+    return run("restore", backup, "--data-dir", target, *tokens, *options), target
 
 
 def restored(directory, backup, *options):
@@ -82,6 +83,19 @@ def not_restored(directory, backup, status, text, *options):
     return result.stderr
 
 
+def start_copy(make_cluster, original, *backup):
+    """`backup` has the arguments for restoring it."""
+    copy = make_cluster(1, start=False)
+    copy.token = original.token
+    if harness.store:
+        copy.options += ["--admin-token-file", original.token_path]
+        copy.store_backup = backup
+    else:
+        result = run("restore", *backup, "--data-dir", copy.nodes[0].data_dir, "--initial-cluster", copy.initial_cluster)
+        assert result.returncode == 0, result
+    return copy.start()
+
+
 def ok(answer):
     assert answer.status in (200, 201, 204), answer
     return answer
@@ -91,6 +105,7 @@ def write(node, name, value, **fields):
     return int(ok(node.client().put(name, value, **fields)).headers["ETag"].strip('"'))
 
 
+@harness.store_variant
 def test_every_moment_is_restored_exactly(make_cluster, directory):
     cluster = make_cluster(1, etcd=True).require_tokens()
     node = cluster.nodes[0]
@@ -144,12 +159,8 @@ def test_every_moment_is_restored_exactly(make_cluster, directory):
             directory, follower.path, "--to", printed[2])[0]
     not_restored(directory, f"{directory}/single-0", 2, "--to: needs the directory", "--to", "5")
 
-    copy = make_cluster(1, start=False)
-    copy.token = cluster.token
-    result = run("restore", follower.path, "--to", str(moments[2][0]), "--data-dir", copy.nodes[0].data_dir,
-                 "--initial-cluster", copy.initial_cluster, "--keep-tokens")
-    assert result.returncode == 0, result
-    reader = copy.start().nodes[0].client()
+    copy = start_copy(make_cluster, cluster, follower.path, "--to", str(moments[2][0]), "--keep-tokens")
+    reader = copy.nodes[0].client()
     assert [reader.get("tied", headers=bearer(each)).status for each in (new_token, old_token)] == [200, 401]
     ok(reader.delete("lease"))
     assert list(copy.nodes[0].values()) == ["before"]
@@ -159,6 +170,7 @@ def test_every_moment_is_restored_exactly(make_cluster, directory):
     assert other.returncode == 1 and "another cluster" in other.stderr and content(follower.path) == before, other
 
 
+@harness.store_variant
 def test_the_backup_survives_a_failover_and_a_crash(make_cluster, directory):
     cluster = make_cluster()
     leader, others = cluster.leader(), cluster.followers()
@@ -182,6 +194,7 @@ def test_the_backup_survives_a_failover_and_a_crash(make_cluster, directory):
     assert f"5 values, index {last} " in result.stdout, result
 
 
+@harness.store_variant
 def test_holes_and_damage_are_reported(make_cluster, directory):
     node = make_cluster(1, etcd=True).nodes[0]
     with Follower(directory, [node]) as follower:
@@ -227,6 +240,7 @@ def test_holes_and_damage_are_reported(make_cluster, directory):
     assert restored(directory, follower.path)[0] >= last and restored(directory, follower.path, "--to", str(third)) == newest
 
 
+@harness.store_variant
 def test_small_files_are_merged_and_old_ones_deleted(make_cluster, directory):
     node = make_cluster(1, etcd=True).nodes[0]
     follower = Follower(directory, [node])
@@ -276,6 +290,7 @@ def fail_and_resume(node, directory, run_failing, cause):
         check_whole(directory, follower, last)
 
 
+@harness.store_variant
 def test_a_failed_write_is_an_error_and_leaves_no_hole(make_cluster, directory):
     def run_limited(arguments):
         return subprocess.run(["prlimit", "--fsize=100000", harness.binary, *arguments], capture_output=True, text=True,
@@ -285,6 +300,7 @@ def test_a_failed_write_is_an_error_and_leaves_no_hole(make_cluster, directory):
 
 
 @harness.long
+@harness.store_variant
 def test_a_full_disk_is_an_error_and_leaves_no_hole(make_cluster, directory):
     def run_on_full_disk(arguments):
         disk.fill()
@@ -298,6 +314,7 @@ def test_a_full_disk_is_an_error_and_leaves_no_hole(make_cluster, directory):
 
 
 @harness.long
+@harness.store_variant
 def test_large_changes_begin_a_new_base(make_cluster, directory):
     node = make_cluster(1, etcd=True).nodes[0]
     with Follower(directory, [node]) as follower:
@@ -343,6 +360,7 @@ def refusing(*statuses):
     return before
 
 
+@harness.store_variant
 def test_a_node_that_has_the_history_is_used(make_cluster, directory):
     node = make_cluster(1, etcd=True).nodes[0]
     with proxy(node, refusing(*[410] * 1000)) as without, proxy(node, refusing(503)) as starting:
@@ -350,6 +368,7 @@ def test_a_node_that_has_the_history_is_used(make_cluster, directory):
 
 
 @harness.long
+@harness.store_variant
 def test_an_outage_of_all_nodes_starts_the_wait_for_the_history_again(make_cluster, directory):
     node = make_cluster(1, etcd=True).nodes[0]
     with proxy(node, refusing(410, 503, 503, 410)) as first, StandIn(lambda request: request.answer(503, {})) as down:

@@ -57,6 +57,7 @@ def test_etcdctl_saves_a_backup_that_cairn_restores(make_cluster, directory):
             assert not call.is_over and slow.call("Status").status[0] == 0, call.headers
 
 
+@harness.store_variant
 def test_rights_and_probes(make_cluster, directory):
     cluster = make_cluster(1, start=False, etcd=True)
     (node,) = cluster.nodes

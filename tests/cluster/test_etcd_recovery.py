@@ -43,6 +43,7 @@ class Written:
             assert self.read_history(client) == self.history
 
 
+@harness.store_variant
 def test_restarts_and_snapshots_keep_keys_leases_and_history(make_cluster):
     cluster = make_cluster(etcd=True)
     leader, (restarted, _) = cluster.leader(), cluster.followers()
@@ -58,6 +59,7 @@ def test_restarts_and_snapshots_keep_keys_leases_and_history(make_cluster):
 
 
 @harness.long
+@harness.store_variant
 def test_a_new_member_gets_the_history_with_its_snapshot(make_cluster):
     cluster = make_cluster(etcd=True, options=["--snapshot-entries", "20"])
     leader = cluster.leader()
@@ -75,6 +77,7 @@ def test_a_new_member_gets_the_history_with_its_snapshot(make_cluster):
         assert client.call("MemberList")["members"][3]["clientURLs"] == [f"http://{joined.etcd_address}"]
 
 
+@harness.store_variant
 def test_a_restored_cluster_continues_with_higher_revisions(make_cluster, directory):
     (old,) = make_cluster(1, etcd=True).nodes
     written, file = Written(old), os.path.join(directory, "backup")
@@ -94,6 +97,7 @@ def test_a_restored_cluster_continues_with_higher_revisions(make_cluster, direct
         assert not client.values("/k/")
 
 
+@harness.store_variant
 def test_without_a_majority(make_cluster):
     cluster = make_cluster(etcd=True)
     left = cluster.followers()[0]

@@ -12,6 +12,7 @@ def check_gap(gap):
     harness.check_time(gap, GAP_SECONDS_MAX * harness.slowness, "no write succeeded")
 
 
+@harness.store_variant
 def test_kill_the_leader_under_load(make_cluster, name):
     cluster = make_cluster()
     writers = harness.Writers(cluster, name)
@@ -37,6 +38,7 @@ test_kill_the_leader_under_load.deadline_seconds = 120
 
 
 @harness.long
+@harness.store_variant
 def test_a_counter_survives_its_leader(make_cluster, name):
     """Increments by compare-and-set from six threads while the leader is killed: none is lost or counted twice."""
     cluster = make_cluster()
@@ -91,6 +93,7 @@ def test_a_counter_survives_its_leader(make_cluster, name):
     harness.check_same_everywhere(cluster, [name])
 
 
+@harness.quick_store_variant
 def test_kill_all_and_restart(make_cluster, name):
     cluster = make_cluster()
     client = cluster.followers()[0].client()
@@ -116,6 +119,7 @@ def test_kill_all_and_restart(make_cluster, name):
     assert -0.1 <= moved <= time.monotonic() - began, f"the deadline moved by {moved:.1f} s"
 
 
+@harness.store_variant
 def test_a_ttl_runs_on_over_a_restart(make_cluster, name):
     cluster = make_cluster()
     sent = time.monotonic()
@@ -133,6 +137,7 @@ def test_a_ttl_runs_on_over_a_restart(make_cluster, name):
     harness.check_time(gone - acknowledged, 3.0 + 1.0 + restart * harness.slowness, "a TTL of 3 s")
 
 
+@harness.store_variant
 def test_a_stopped_follower_catches_up(make_cluster, name):
     cluster = make_cluster()
     follower = cluster.followers()[0]
@@ -145,6 +150,7 @@ def test_a_stopped_follower_catches_up(make_cluster, name):
     recorder.check(cluster)
 
 
+@harness.store_variant
 def test_a_paused_follower_catches_up_and_disturbs_nobody(make_cluster, name):
     cluster = make_cluster()
     leader, (paused, other) = cluster.leader(), cluster.followers()
@@ -162,6 +168,7 @@ def test_a_paused_follower_catches_up_and_disturbs_nobody(make_cluster, name):
     assert (after["leader"], after["term"]) == (leader.id, term), after
 
 
+@harness.store_variant
 def test_a_paused_leader_is_replaced_and_reads_nothing_stale(make_cluster, name):
     cluster = make_cluster()
     for round_number in range(3):
@@ -185,6 +192,7 @@ def test_a_paused_leader_is_replaced_and_reads_nothing_stale(make_cluster, name)
         cluster.wait_ready()
 
 
+@harness.store_variant
 def test_stopping_the_leader_hands_over(make_cluster, name):
     cluster = make_cluster()
     writers = harness.Writers(cluster, name)
@@ -200,6 +208,7 @@ def test_stopping_the_leader_hands_over(make_cluster, name):
     check_gap(gap)
 
 
+@harness.store_variant
 def test_without_a_quorum_it_says_so_and_recovers(make_cluster, name):
     cluster = make_cluster()
     survivor, (first, second) = cluster.leader(), cluster.followers()
@@ -233,6 +242,7 @@ def test_without_a_quorum_it_says_so_and_recovers(make_cluster, name):
         assert client.get(f"{name}/{i}").status == 404, f"write {i} was refused and is there"
 
 
+@harness.store_variant
 def test_two_of_three_are_enough_to_start(make_cluster, name):
     cluster = make_cluster(start=False)
     cluster.nodes[0].start()
@@ -245,6 +255,7 @@ def test_two_of_three_are_enough_to_start(make_cluster, name):
 
 
 @harness.long
+@harness.store_variant
 def test_five_nodes_survive_two(make_cluster, name):
     cluster = make_cluster(size=5)
     writers = harness.Writers(cluster, name)

@@ -78,12 +78,14 @@ def small_disk(node, kind):
         disk.unmount()
 
 
+@harness.store_variant
 def test_scenario_7_a_full_disk_refuses_writes_and_nothing_else(make_cluster, name):
     cluster = make_cluster(size=1, start=False)
     with small_disk(cluster.nodes[0], "tmpfs") as disk:
         check_full_disk(cluster, cluster.nodes[0], disk, name)
 
 
+@harness.store_variant
 def test_scenario_7_a_full_btrfs_disk_is_like_any_other(make_cluster, name):
     cluster = make_cluster(size=1, start=False)
     node = cluster.nodes[0]
@@ -98,6 +100,7 @@ def test_scenario_7_a_full_btrfs_disk_is_like_any_other(make_cluster, name):
 
 
 @harness.long
+@harness.store_variant
 def test_scenario_7_a_log_that_is_copied_on_write_gets_room_from_its_reserve(make_cluster, name):
     cluster = make_cluster(size=1, start=False)
     node = cluster.nodes[0]

@@ -51,7 +51,8 @@ def check_stays_apart(survivor, name, value):
     client = survivor.client()
     assert client.get(name, "?timeout=300ms").status in (503, 504)
     assert client.put(f"{name}/more", "x", query="?timeout=300ms").status in (503, 504)
-    assert client.get(name, "?consistency=local").json["value"] == value
+    local = client.get(name, "?consistency=local")
+    assert local.json.get("value") == value, local
 
 
 def check_recovers(cluster, survivor, name, value):
@@ -69,6 +70,7 @@ def test_a_survivor_never_joins_a_majority_that_was_deleted(make_cluster, name):
         node.kill()
         shutil.rmtree(node.data_dir)
     wait_until(lambda: survivor.status()["leader"] == 0, 15 * harness.slowness, "there is no leader")
+    cluster.lacks_store = True
     start_all(cluster, others)
     assert others[0].client().put(name, "new").status == 201
     check_stays_apart(survivor, name, "old")
@@ -106,7 +108,7 @@ def test_a_survivor_never_joins_a_majority_that_was_rolled_back(make_cluster, na
 def check_says(node, text):
     wait_until(lambda: text in node.client().request("GET", "/readyz").json.get("detail", ""), 15 * harness.slowness,
                f"node {node.id} says: {text}")
-    assert not node.status()["ready"]
+    assert not node.default_client().request("GET", "/v1/cluster").json["ready"]  # it may have no other store
 
 
 def test_one_node_with_an_old_copy_catches_up_and_one_without_data_says_why_it_cannot(make_cluster, name, directory):
@@ -139,6 +141,7 @@ def test_the_deleted_founder_of_a_grown_cluster_serves_no_second_one(make_cluste
     assert founder.client().put(name, "old").status == 201
     stop(cluster.nodes)
     shutil.rmtree(founder.data_dir)
+    cluster.lacks_store = True
     start_all(cluster, [founder])  # it can't know better yet
     start_all(cluster, others)
     check_says(founder, "started a second cluster")
@@ -151,6 +154,7 @@ def test_the_deleted_founder_of_a_grown_cluster_serves_no_second_one(make_cluste
     check_says(founder, "a new id")
 
 
+@harness.store_variant
 def test_a_lock_holder_notices_a_new_cluster_that_gave_its_index_to_another(make_cluster, name):
     cluster = make_cluster(size=1)
     node = cluster.nodes[0]
@@ -164,6 +168,7 @@ def test_a_lock_holder_notices_a_new_cluster_that_gave_its_index_to_another(make
             holder.send_signal(signal.SIGSTOP)
             node.terminate()
             shutil.rmtree(node.data_dir)
+            cluster.lacks_store = True
             start_all(cluster, [node])
             wait_founded(cluster)
             client = node.client()
@@ -175,6 +180,7 @@ def test_a_lock_holder_notices_a_new_cluster_that_gave_its_index_to_another(make
             holder.kill()
 
 
+@harness.store_variant
 def test_a_copy_of_a_running_member_is_refused(make_cluster, name):
     cluster = cluster_with(make_cluster, name, "x")
     original = cluster.followers()[0]
@@ -217,6 +223,7 @@ def test_nodes_that_were_started_alone_refuse_to_be_one_cluster(make_cluster, na
     assert first.client().get(name).json["value"] == "mine"
 
 
+@harness.store_variant
 def test_every_restore_and_recovery_has_higher_indexes(make_cluster, name, directory):
     cluster = make_cluster(size=1)
     node = cluster.nodes[0]
@@ -294,6 +301,7 @@ def test_a_new_cluster_has_every_feature_as_soon_as_it_is_ready(make_cluster, na
         cluster.stop()
 
 
+@harness.store_variant
 def test_what_root_writes_belongs_to_the_service(make_cluster, name, directory):
     if os.geteuid() != 0:
         raise unittest.SkipTest("needs root")
@@ -327,6 +335,7 @@ def test_what_root_writes_belongs_to_the_service(make_cluster, name, directory):
     check_service_starts()
 
 
+@harness.store_variant
 def test_a_recovery_keeps_tokens_leases_and_the_time_that_is_left(make_cluster, name):
     cluster = make_cluster().require_tokens()
     survivor = cluster.nodes[0]
@@ -343,6 +352,7 @@ def test_a_recovery_keeps_tokens_leases_and_the_time_that_is_left(make_cluster, 
     assert client.get(f"{name}/tied").status == 404
 
 
+@harness.store_variant
 def test_time_without_a_leader_counts_but_nothing_expires(make_cluster, name):
     cluster = make_cluster()
     node, *others = cluster.nodes

@@ -1,4 +1,5 @@
 """Idempotency-Key: one request, sent again anywhere and any time, is applied once and gets its first answer."""
+import cluster as harness
 
 
 def put(client, name, value, key, headers=None):
@@ -64,6 +65,7 @@ def test_bad_keys(cluster, name):
         assert answer.status == 400 and answer.json["code"] == "INVALID", answer
 
 
+@harness.store_variant
 def test_keys_survive_leaders_restarts_and_snapshots(make_cluster, name):
     cluster = make_cluster(options=("--snapshot-entries", "100"))
     first = put(cluster.leader().client(), name, "once", f"{name}-1")

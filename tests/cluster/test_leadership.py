@@ -7,6 +7,7 @@ def transfer(node, target):
                                  {"Content-Type": "application/json"})
 
 
+@harness.quick_store_variant
 def test_leadership_goes_where_it_is_sent(make_cluster, name):
     cluster = make_cluster()
     writers = harness.Writers(cluster, name, count=4)
@@ -20,6 +21,7 @@ def test_leadership_goes_where_it_is_sent(make_cluster, name):
     assert not recorder.unknown, "an orderly transfer leaves no write in doubt"
 
 
+@harness.store_variant
 def test_a_stranger_cant_lead(cluster):
     answer = transfer(cluster.nodes[0], 9)
     assert answer.status == 404 and answer.json["code"] == "NOT_FOUND", answer

@@ -22,12 +22,14 @@ def wait_leased(leader, name):
                "the leader has a lease")
 
 
+@harness.store_variant
 def test_linearizable_where_it_is_not_enabled(cluster, name):
     cluster.leader().client().put(name, "x")
     for node in cluster.nodes:
         assert consistency(lease_get(node.client(), name)) == "linearizable"
 
 
+@harness.store_variant
 def test_the_answer_says_what_it_was(make_cluster, name):
     cluster = make_cluster(options=["--lease-reads"])
     leader = cluster.leader()
@@ -51,12 +53,14 @@ def test_the_answer_says_what_it_was(make_cluster, name):
     wait_leased(cluster.leader(), name)
 
 
+@harness.store_variant
 def test_a_single_node(make_cluster, name):
     node = make_cluster(1, options=["--lease-reads"]).nodes[0]
     node.client().put(name, "x")
     assert consistency(lease_get(node.client(), name)) == "lease"
 
 
+@harness.store_variant
 def test_a_paused_leader_reads_nothing_stale(make_cluster, name):
     """It stands still for longer than any lease, others elect and write; reads wait in its socket meanwhile.
 
@@ -102,6 +106,7 @@ def test_a_paused_leader_reads_nothing_stale(make_cluster, name):
 
 
 @harness.long
+@harness.store_variant
 def test_reads_never_go_back_while_leadership_moves(make_cluster, name):
     """One writer counts up; lease reads on all nodes see at least what was acknowledged before they began."""
     cluster = make_cluster(options=["--lease-reads"])

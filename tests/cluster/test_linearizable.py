@@ -92,6 +92,7 @@ def torment(cluster, history):
     return rounds
 
 
+@harness.store_variant
 def test_histories_are_linearizable(make_cluster, name):
     cluster = make_cluster()
     names = [f"{name}/{i}" for i in range(NAMES)]

@@ -62,6 +62,7 @@ def damage(path, offset):
         file.write(bytes([byte[0] ^ 0xff]))
 
 
+@harness.store_variant
 def test_one_two_three_five_three_one_under_load(make_cluster, name):
     cluster = make_cluster(size=1)
     writers = harness.Writers(cluster, name, count=4)
@@ -102,6 +103,7 @@ def test_sigterm_while_a_removed_node_ends(make_cluster, name):
         wait_until_ended(node)
 
 
+@harness.quick_store_variant
 def test_the_leader_removes_itself_when_asked(make_cluster, name):
     """It hands over first: writes go on almost at once."""
     cluster = make_cluster()
@@ -118,6 +120,7 @@ def test_the_leader_removes_itself_when_asked(make_cluster, name):
     harness.check_time(gap, 2.0 * harness.slowness, "no write succeeded")
 
 
+@harness.store_variant
 def test_a_node_removed_while_it_was_down_learns_it_and_can_not_disturb(make_cluster, name):
     cluster = make_cluster()
     leader = cluster.leader()
@@ -139,6 +142,7 @@ def test_a_node_removed_while_it_was_down_learns_it_and_can_not_disturb(make_clu
     assert (refused.status, refused.json["code"]) == (409, "CONFLICT"), refused
 
 
+@harness.store_variant
 def test_an_id_does_not_return_with_an_empty_disk(make_cluster, name):
     """A voter whose disk was wiped has promised things that it can't remember: nobody listens to it."""
     cluster = make_cluster()
@@ -163,6 +167,7 @@ def test_an_id_does_not_return_with_an_empty_disk(make_cluster, name):
     assert other.client().get(name).json["value"] == "x"
 
 
+@harness.store_variant
 def test_a_member_that_can_not_be_reached_costs_no_quorum(make_cluster, name):
     cluster = make_cluster(size=1)
     node = cluster.nodes[0]
@@ -176,6 +181,7 @@ def test_a_member_that_can_not_be_reached_costs_no_quorum(make_cluster, name):
     assert members(node) == {1: "voter"}
 
 
+@harness.store_variant
 def test_what_would_cost_the_quorum_is_refused(make_cluster):
     cluster = make_cluster()
     leader = cluster.leader()
@@ -197,12 +203,14 @@ def test_what_would_cost_the_quorum_is_refused(make_cluster):
     assert leader.client().request("DELETE", "/v1/cluster/members/77").status == 404
 
 
+@harness.store_variant
 def test_the_last_voter_stays(make_cluster):
     cluster = make_cluster(size=1)
     answer = cluster.nodes[0].client().request("DELETE", "/v1/cluster/members/1")
     assert (answer.status, answer.json["code"]) == (409, "CONFLICT"), answer
 
 
+@harness.store_variant
 def test_a_learner_that_is_to_stay_one_stays_one(make_cluster, name):
     cluster = make_cluster(size=1)
     node = cluster.nodes[0]
@@ -247,6 +255,7 @@ def check_repaired(cluster, node, written):
                20.0 * harness.slowness, "the repaired node makes a majority")
 
 
+@harness.store_variant
 def test_members_that_moved_are_found_by_new_ones(make_cluster, name):
     """One says so with --initial-cluster, the other with --raft alone."""
     cluster = make_cluster()
@@ -311,16 +320,19 @@ def spoil_log(node):
         damage(path, 4096 + 3000)  # within records that others follow
 
 
+@harness.store_variant
 def test_a_damaged_log_is_repaired_from_the_others(make_cluster, name):
     damaged_run(make_cluster, name, (), spoil_log, of_leader=False)
 
 
 @harness.long
+@harness.store_variant
 def test_a_leader_with_a_damaged_log_is_repaired_from_the_others(make_cluster, name):
     damaged_run(make_cluster, name, (), spoil_log, of_leader=True)
 
 
 @harness.long
+@harness.store_variant
 def test_a_log_that_is_gone_is_repaired_from_the_others(make_cluster, name):
     damaged_run(make_cluster, name, (), lambda node: shutil.rmtree(os.path.join(node.data_dir, "wal")),
                 of_leader=False)
@@ -328,7 +340,7 @@ def test_a_log_that_is_gone_is_repaired_from_the_others(make_cluster, name):
 
 def test_a_damaged_snapshot_is_repaired_from_the_others(make_cluster, name):
     def spoil(node):
-        newest = sorted(glob.glob(os.path.join(node.data_dir, "snapshot", "snapshot-*")))[-1]
+        newest = sorted(glob.glob(os.path.join(node.store_dir, "snapshot", "snapshot-*")))[-1]
         damage(newest, os.path.getsize(newest) // 2)
 
     damaged_run(make_cluster, name, ("--snapshot-entries", "200"), spoil, of_leader=False)

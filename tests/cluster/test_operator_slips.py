@@ -82,6 +82,7 @@ def test_a_token_that_is_redirected_to_a_file_can_be_used(make_cluster, director
     assert modes == [0o600, 0o644]
 
 
+@harness.store_variant
 def test_without_a_majority_commands_blame_the_missing_leader(make_cluster, directory):
     cluster = make_cluster()
     assert cluster.leader().client().put("a", "b").status == 201

@@ -53,6 +53,7 @@ def check_cut_off(node, name):
     assert client.request("GET", "/livez").status == 200
 
 
+@harness.store_variant
 def test_the_end_of_a_chain_unseats_nobody(make_cluster, name):
     """As at Cloudflare on 2020-11-02: two nodes can't see each other, the third sees both."""
     cluster = make_cluster(start=False)
@@ -74,6 +75,7 @@ def test_the_end_of_a_chain_unseats_nobody(make_cluster, name):
 
 
 @harness.long
+@harness.store_variant
 def test_a_one_way_link_unseats_nobody(make_cluster, name):
     cluster = make_cluster(start=False)
     with Relay(cluster) as relay:
@@ -101,6 +103,7 @@ def test_a_one_way_link_unseats_nobody(make_cluster, name):
         harness.check_same_everywhere(cluster, [name])
 
 
+@harness.store_variant
 def test_a_leader_that_hears_nobody_makes_way(make_cluster, name):
     """All hear it and believe that they have a leader; it hears none."""
     cluster = make_cluster(start=False)
@@ -123,6 +126,7 @@ def test_a_leader_that_hears_nobody_makes_way(make_cluster, name):
 
 
 @harness.long
+@harness.store_variant
 def test_five_nodes_with_nothing_but_a_hub(make_cluster, name):
     """Nobody but the hub has a quorum, and the leader is another."""
     cluster = make_cluster(size=5, start=False)
@@ -144,6 +148,7 @@ def test_five_nodes_with_nothing_but_a_hub(make_cluster, name):
 
 
 @harness.long
+@harness.store_variant
 def test_a_one_way_ring_serves_nobody_and_heals(make_cluster, name):
     cluster = make_cluster(start=False)
     with Relay(cluster) as relay:

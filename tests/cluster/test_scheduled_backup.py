@@ -12,6 +12,7 @@ from test_compatibility import VERSIONS, open_recorded, recorded, start
 from test_operator_slips import at
 
 
+@harness.store_variant
 def test_a_token_for_backups_can_do_nothing_else(make_cluster, directory):
     audit, file = pathlib.Path(directory, "audit"), pathlib.Path(directory, "backup")
     cluster = make_cluster(1, ("--audit-log", str(audit))).require_tokens()

@@ -12,7 +12,7 @@ SMALL = ("--snapshot-entries", "500")
 
 
 def snapshots_of(node):
-    directory = os.path.join(node.data_dir, "snapshot")
+    directory = os.path.join(node.store_dir, "snapshot")
     return sorted(name for name in os.listdir(directory) if name.startswith("snapshot-"))
 
 
@@ -21,7 +21,7 @@ def fill(cluster, name, count, start=0):
     leader = cluster.leader()
     with contextlib.closing(http.client.HTTPConnection(leader.host, leader.http_port, timeout=15)) as connection:
         for i in range(start, start + count):
-            connection.request("PUT", f"/v1/raw/{name}/{i % 300}", f"value {i}")
+            connection.request("PUT", harness.in_store(f"/v1/raw/{name}/{i % 300}"), f"value {i}")
             answer = connection.getresponse()
             body = answer.read()
             assert answer.status in (200, 201), body
@@ -34,6 +34,7 @@ def check_values(cluster, name, last):
         assert {value["name"]: value["value"] for value in listed} == expected, node.id
 
 
+@harness.store_variant
 def test_a_member_that_is_far_behind_gets_a_snapshot(make_cluster, name):
     cluster = make_cluster(options=SMALL)
     fill(cluster, name, 100)
@@ -52,6 +53,7 @@ def test_a_member_that_is_far_behind_gets_a_snapshot(make_cluster, name):
     check_values(cluster, name, 2150)
 
 
+@harness.store_variant
 def test_all_restart_from_snapshots(make_cluster, name):
     cluster = make_cluster(options=SMALL)
     fill(cluster, name, 1700)
@@ -77,6 +79,7 @@ def test_all_restart_from_snapshots(make_cluster, name):
     assert again.json["index"] > kept.json["index"]
 
 
+@harness.store_variant
 def test_a_stream_resumes_at_a_member_that_came_back_by_snapshot(make_cluster, name):
     cluster = make_cluster(options=SMALL)
     cluster.wait_for_transactions()  # since then, snapshots have the recent events
@@ -99,6 +102,7 @@ def test_a_stream_resumes_at_a_member_that_came_back_by_snapshot(make_cluster, n
 
 
 @harness.long
+@harness.store_variant
 def test_writing_goes_on_while_members_come_back_by_snapshot(make_cluster, name):
     cluster = make_cluster(options=("--snapshot-entries", "200"))
     writers = harness.Writers(cluster, name)

@@ -193,6 +193,7 @@ def test_a_slow_watcher_gets_the_newest_and_slows_nobody(cluster, name, transpor
     slow.close()
 
 
+@harness.store_variant
 def test_events_resume_on_each_node(cluster, name, transport):
     client = cluster.leader().client()
     for origin in cluster.nodes:
@@ -213,6 +214,7 @@ def test_events_resume_on_each_node(cluster, name, transport):
             resumed.close()
 
 
+@harness.store_variant
 def test_a_watch_resumes_on_each_node(cluster, name, transport):
     client = cluster.leader().client()
     client.put(name, "one")
@@ -258,6 +260,7 @@ def test_refusals_are_ordinary_answers(cluster, name, transport):
 
 
 @harness.long
+@harness.store_variant
 def test_scenario_26_a_resume_after_more_than_history_keeps(make_cluster, name, transport):
     """Of a value that nobody touched there is nothing to tell, so there is no gap; otherwise the gap is told."""
     cluster = make_cluster(options=("--history", "0"))  # the disk would keep everything
@@ -300,6 +303,7 @@ def test_scenario_26_a_resume_after_more_than_history_keeps(make_cluster, name, 
         deleted.close()
 
 
+@harness.store_variant
 def test_over_killed_nodes_and_leaders(make_cluster, name, transport):
     """One reader, moved from node to node with its cursor while they are killed, sees each event once."""
     cluster = make_cluster()
@@ -354,6 +358,7 @@ def test_over_killed_nodes_and_leaders(make_cluster, name, transport):
 
 
 @harness.long_for("websocket", "ndjson")
+@harness.store_variant
 def test_exactly_where_the_log_was_trimmed(make_cluster, name, transport):
     cluster = make_cluster()
     cluster.wait_for_transactions()  # since then, snapshots have the recent events
@@ -385,6 +390,7 @@ def test_exactly_where_the_log_was_trimmed(make_cluster, name, transport):
 
 
 @harness.long
+@harness.store_variant
 def test_over_an_installed_snapshot(make_cluster, name, transport):
     """The serving node gets a snapshot while it is far behind: no reader is left without being told."""
     cluster = make_cluster(options=("--snapshot-entries", "200"))

@@ -20,7 +20,7 @@ class Subscription:
     """One subscription on /v1/stream, read like the other streams."""
 
     def __init__(self, node, **subscribe):
-        self.socket = websocket.create_connection(f"ws://{node.host}:{node.http_port}/v1/stream")
+        self.socket = websocket.create_connection(harness.in_store(f"ws://{node.host}:{node.http_port}/v1/stream"))
         self.request = {"id": 1, "subscribe": {"kind": "watch", **subscribe}}
         self.socket.send(json.dumps(self.request))
         self.end = None
@@ -94,6 +94,7 @@ def check_streams_end(nodes, name, index, cut):
     return staying, local_poll
 
 
+@harness.store_variant
 def test_a_leader_and_its_follower_in_a_minority_end_their_streams(make_cluster, name):
     cluster = make_cluster(5, start=False)
     with Relay(cluster) as relay:
@@ -118,6 +119,7 @@ def test_a_leader_and_its_follower_in_a_minority_end_their_streams(make_cluster,
         assert leader.stream(f"/v1/watch/{name}", transport="sse").next()["value"] == "new"
 
 
+@harness.store_variant
 def test_a_learner_without_a_leader_ends_its_streams(make_cluster, name):
     cluster = make_cluster(1)
     leader, learner = cluster.nodes[0], harness.Node(cluster, 2)
@@ -131,6 +133,7 @@ def test_a_learner_without_a_leader_ends_its_streams(make_cluster, name):
     check_streams_end([learner], name, client.put(name, "old").json["index"], leader.pause)
 
 
+@harness.store_variant
 def test_nodes_that_are_cut_off_one_way_end_their_streams(make_cluster, name):
     cluster = make_cluster(5, start=False)
     with Relay(cluster) as relay:
@@ -150,6 +153,7 @@ def test_nodes_that_are_cut_off_one_way_end_their_streams(make_cluster, name):
             until_value(stream, "new")
 
 
+@harness.store_variant
 def test_a_node_that_was_paused_and_cut_off_sends_no_progress(make_cluster, name):
     cluster = make_cluster(start=False)
     with Relay(cluster) as relay:
@@ -170,6 +174,7 @@ def test_a_node_that_was_paused_and_cut_off_sends_no_progress(make_cluster, name
         assert poll().status == 503
 
 
+@harness.store_variant
 def test_a_node_that_lags_waits_for_a_cursor(make_cluster, name):
     cluster = make_cluster(start=False)
     with Relay(cluster) as relay:
@@ -206,6 +211,7 @@ def test_heartbeats(cluster, name):
         assert subscription.receive() is None and subscription.end["error"]["detail"].startswith(f"{parameter} must be")
 
 
+@harness.store_variant
 def test_a_cursor_that_the_cluster_never_gave_out(cluster, name):
     client = cluster.leader().client()
     index = client.put(name, "x").json["index"]
@@ -222,12 +228,14 @@ def test_a_cursor_that_the_cluster_never_gave_out(cluster, name):
     assert events.next()["type"] == "updated"
 
 
+@harness.store_variant
 def test_a_watch_follows_a_cluster_that_is_set_up_anew(make_cluster, name):
     cluster = make_cluster(1)
     node = cluster.nodes[0]
     cursor = str(max(node.client().put(name, "old").json["index"] for _ in range(20)))
     node.kill()
     shutil.rmtree(node.data_dir)
+    cluster.lacks_store = True
     node.start()
     cluster.wait_ready()
     for stream in watches(node, name, cursor=cursor):
@@ -235,6 +243,7 @@ def test_a_watch_follows_a_cluster_that_is_set_up_anew(make_cluster, name):
         assert messages[-2]["type"] == "gap" and messages[-1]["value"] is None, messages
 
 
+@harness.store_variant
 def test_a_stream_names_its_cluster_if_it_is_asked_to(cluster, name):
     node = cluster.followers()[0]
     cursor = str(node.client().put(name, "x").json["index"])
@@ -255,7 +264,8 @@ def test_a_stream_names_its_cluster_if_it_is_asked_to(cluster, name):
     assert [events.receive()["type"] for _ in range(3)] == ["gap", "subscribed", "value"]
     for stream in watches(node, name, cursor=cursor):
         assert "cluster" not in stream.receive()
-    binary = websocket.create_connection(f"ws://{node.host}:{node.http_port}/v1/stream", subprotocols=["cairn.v1.proto"])
+    binary = websocket.create_connection(harness.in_store(f"ws://{node.host}:{node.http_port}/v1/stream"),
+                                         subprotocols=["cairn.v1.proto"])
     subscribe = b"\x0a\x01a\x10\x01\x2a\x05local\x32\x02" + b"1s\x3a\x010"  # stream.proto
     binary.send_binary(b"\x08\x01\x12" + bytes([len(subscribe)]) + subscribe)
     assert b"\x82\x01\x10" + own.encode() in binary.recv()

@@ -39,6 +39,9 @@ def verify(directory, *more):
     assert not text.stderr and not as_json.stderr, (text, as_json)
     report = json.loads(as_json.stdout)
     assert report["sound"] == (text.returncode == 0), report
+    if harness.store and report.get("stores"):
+        report |= report["stores"][0]
+        report["snapshots"] = [each for each in report["snapshots"] if each.get("index") != 1]  # a store begins with one
     return text.returncode, text.stdout, report
 
 
@@ -58,6 +61,7 @@ def flip(path, offset):
         file.write(bytes([byte ^ 0x10]))
 
 
+@harness.store_variant
 def test_a_stopped_cluster_is_sound_and_its_nodes_agree(make_cluster, name):
     _, cluster = stopped_node(make_cluster, name)
     digests = set()
@@ -77,11 +81,13 @@ def test_a_stopped_cluster_is_sound_and_its_nodes_agree(make_cluster, name):
     assert cluster.leader().client().get(f"{name}/29").json["value"] == "value 29"
 
 
+@harness.store_variant
 def test_a_damaged_history_is_only_a_warning(make_cluster, name):
     node, _ = stopped_node(make_cluster, name, size=1)
-    files = sorted(glob.glob(f"{node.data_dir}/history/*.changes"))
+    files = sorted(glob.glob(f"{node.store_dir}/history/*.changes"))
     _, text, report = verify(node.data_dir)
-    assert report["history_files"] == len(files) > 0 and report["warnings"] == [] and "\nhistory: " in text, report
+    assert report["history_files"] == len(files) > 0 and report["warnings"] == [], report
+    assert (" history file" if harness.store else "\nhistory: ") in text, text
     file = max(files, key=os.path.getsize)
     with open(file, "rb") as opened:
         data = opened.read()
@@ -94,6 +100,7 @@ def test_a_damaged_history_is_only_a_warning(make_cluster, name):
         flip(file, offset)
 
 
+@harness.store_variant
 def test_a_flipped_byte_is_found_and_named(make_cluster, name):
     node, _ = stopped_node(make_cluster, name)
     entries = [r for r in dump(node.data_dir) if r["record"] == "entry"]
@@ -126,6 +133,7 @@ def test_a_flipped_byte_is_found_and_named(make_cluster, name):
     assert verify(node.data_dir)[0] == 0
 
 
+@harness.store_variant
 def test_a_torn_tail_is_sound(make_cluster, name):
     cluster = make_cluster(size=1)
     node = cluster.nodes[0]
@@ -187,13 +195,15 @@ def test_dump_shows_what_was_written(make_cluster, name):
     shown = [r for r in dump(node.data_dir, "--values") if r.get("name", "").startswith(name)]
     assert shown[0]["value"] == "a secret" and shown[1]["value_base64"] == "/wD+", shown
     only = dump(node.data_dir, "--from", str(first), "--to", str(first))
-    assert [r["index"] for r in only if r["record"] == "entry"] == [first], only
+    assert [r["index"] for r in only if r["record"] == "entry" and r.get("store") == harness.store] == [first], only
     values = dump(node.data_dir, "--snapshot", "--values")
+    values = values[[r.get("store") for r in values].index(harness.store):]
     assert values[0]["record"] == "snapshot" and values[0]["configuration"]["voters"] == [1], values
     assert [(v["name"], v["index"], v["value"]) for v in values[1:]] == [(f"{name}/ä", first, "a secret")], values
     assert values[1]["deadline_ns"] > 0
 
 
+@harness.store_variant
 def test_a_directory_that_nothing_may_be_written_to(make_cluster, name):
     node, _ = stopped_node(make_cluster, name, snapshot=False)
     paths = [node.data_dir] + [os.path.join(folder, entry) for folder, folders, files in os.walk(node.data_dir)
@@ -215,6 +225,7 @@ def test_a_directory_that_nothing_may_be_written_to(make_cluster, name):
                 os.chmod(path, kept[path])
 
 
+@harness.store_variant
 def test_damage_that_a_node_would_refuse_is_damage(make_cluster, name):
     """The two agree: what verify calls damaged doesn't start, where nobody else has it."""
     node, _ = stopped_node(make_cluster, name, size=1)
@@ -228,6 +239,7 @@ def test_damage_that_a_node_would_refuse_is_damage(make_cluster, name):
     assert report["damage"][0]["what"] in started.stderr, (started, report)
 
 
+@harness.store_variant
 def test_a_log_that_can_not_be_read_is_not_damaged(make_cluster, name):
     """Another version wrote it, or the disk fails: the node doesn't start, and leaves it where it is."""
     node, _ = stopped_node(make_cluster, name)

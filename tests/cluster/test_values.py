@@ -85,6 +85,7 @@ def test_update_by_if_match(cluster, name):
         assert updated.headers["ETag"] == f'"{new_index}"' and new_index > index, updated
 
 
+@harness.store_variant
 def test_failed_update_changes_nothing(cluster, name):
     for i, client in enumerate(clients(cluster)):
         key = f"{name}/{i}"
@@ -317,6 +318,7 @@ def test_list(cluster, name):
         assert some.request("GET", f"/v1/values?prefix={name}/nothing").json["values"] == []
 
 
+@harness.store_variant
 def test_local_reads_and_min_index(cluster, name):
     writer = cluster.leader().client()
     for follower in cluster.followers():
@@ -331,6 +333,7 @@ def test_local_reads_and_min_index(cluster, name):
         check_problem(late, 504, "TIMEOUT")
 
 
+@harness.store_variant
 def test_linearizable_reads_see_what_was_acknowledged(cluster, name):
     writer = cluster.followers()[0].client()
     readers = [n.client() for n in cluster.nodes]
@@ -339,6 +342,7 @@ def test_linearizable_reads_see_what_was_acknowledged(cluster, name):
         assert readers[i % 3].get(name).json["value"] == str(i)
 
 
+@harness.store_variant
 def test_ttl(cluster, name):
     for i, client in enumerate(clients(cluster)):
         key = f"{name}/{i}"
@@ -398,6 +402,7 @@ def test_an_expired_value_can_be_created_again(cluster, name):
     check_problem(client.put(name, "z", headers={"If-Match": f'"{index}"'}), 412, "CONFLICT")
 
 
+@harness.store_variant
 def test_counting_by_compare_and_set(cluster, name):
     """Six writers, two on each node: every increment that was acknowledged counts once."""
     cluster.leader().client().put(name, "0")
