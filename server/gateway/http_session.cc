@@ -138,8 +138,10 @@ Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
     }
     const std::int64_t received_ns = system_clock().steady_ns();
     std::optional<HttpResponse> response;
-    if (!is_whole) {
-        response = surplus ? HttpResponse(*surplus) : refuse_body(request);
+    if (surplus) {
+        response = HttpResponse(*surplus);
+    } else if (!is_whole) {
+        response = co_await refuse_body(request);
     } else if (http.body.size() > small_buffer_bytes_max || needs_confirmation(request)) {
         response = co_await wait_for_node(request);
     }
@@ -173,12 +175,18 @@ Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
     co_return response;
 }
 
-HttpResponse HttpSession::refuse_body(ApiRequest& request) {
+Awaitable<HttpResponse> HttpSession::refuse_body(ApiRequest& request) {
     if (reader_.refusal()) {
-        return *reader_.refusal();
+        co_return HttpResponse(*reader_.refusal());
     }
     request.is_write = true;
-    return refuse_stranger(request);
+    if (needs_confirmation(request)) {
+        std::optional<Problem> problem = co_await request.service.confirm(context_);
+        if (problem || context_.caller.is_admitted()) {
+            co_return HttpResponse(problem.value_or(unknown_store_tokens()));
+        }
+    }
+    co_return refuse_stranger(request);
 }
 
 Awaitable<std::optional<HttpResponse>> HttpSession::wait_for_node(const ApiRequest& request) {

@@ -20,7 +20,7 @@ void add_standard_headers(const ApiRequest& request, HttpResponse& response) {
     add_node_headers(request.service.view(request.context),
                      receipt.served ? receipt.served->index : 0, response);
     add_cors_headers(request.http, request.options.origins, response);
-    if (!request.context.caller.access().stores.empty()) {
+    if (request.context.caller.access().stores.size() > 1) {
         // Two stores can have the same ETag for a name.
         response.add_header("Vary", "Authorization, Cairn-Store");
     }

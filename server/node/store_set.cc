@@ -246,7 +246,8 @@ void StoreSet::share_limits() {
 void StoreSet::show_stores() {
     is_shown_ = true;
     shown_tokens_ = default_store().visible_tokens();
-    std::vector<std::shared_ptr<const VisibleStore>> shown;
+    std::vector<std::shared_ptr<const VisibleStore>> shown{std::make_shared<const VisibleStore>(
+        std::string(fsm::default_store_name), unowned<StoreView>(node_.view), shown_tokens_)};
     for (const auto& [id, store] : stores_) {
         const fsm::StoreEntry* const entry = catalog_->find(id);
         if (entry == nullptr || !entry->is_published()) {

@@ -11,13 +11,10 @@ namespace cairn::server {
 
 namespace {
 
-// The first result of `find` in the tokens of any store, and that store; null for the default one.
+// The first result of `find` in the tokens of any store, and that store.
 template <class Find>
 std::pair<const fsm::Token*, const VisibleStore*> find_in_stores(const AccessState& access,
                                                                  const Find& find) {
-    if (const fsm::Token* const token = access.tokens ? find(*access.tokens) : nullptr) {
-        return {token, nullptr};
-    }
     for (const std::shared_ptr<const VisibleStore>& store : access.stores) {
         if (const fsm::Token* const token = store->tokens ? find(*store->tokens) : nullptr) {
             return {token, store.get()};
@@ -26,12 +23,15 @@ std::pair<const fsm::Token*, const VisibleStore*> find_in_stores(const AccessSta
     return {};
 }
 
+bool lacks_tokens(const AccessState& access) {
+    return std::ranges::any_of(access.stores, [](const auto& store) { return !store->tokens; });
+}
+
 }  // namespace
 
 void Caller::identify(std::optional<std::string_view> credentials, const TokenView& tokens) {
     if (credentials != credentials_ || tokens.version() != version_ || has_wrong_store()) {
         credentials_ = credentials;
-        store_ = nullptr;
         has_store_ = false;
         look_up(tokens);
     }
@@ -44,14 +44,16 @@ void Caller::look_up(const TokenView& tokens) {
     if (is_admitted()) {
         find_store();
     }
+    if (!has_store_) {
+        set_store(access_->find(fsm::default_store_name));
+    }
 }
 
 void Caller::authenticate() {
-    tokens_ = access_->tokens;
     token_ = nullptr;
-    home_ = fsm::default_store_id;
-    if (!tokens_ || tokens_->empty()) {
-        state_ = tokens_ ? State::anyone : State::unready;
+    home_ = nullptr;
+    if (const fsm::SharedTokens& tokens = access_->cluster_tokens; !tokens || tokens->empty()) {
+        state_ = tokens ? State::anyone : State::unready;
         return;
     }
     if (!credentials_ && certificate_.empty()) {
@@ -66,34 +68,42 @@ void Caller::authenticate() {
     });
     token_ = token != nullptr && token->kind != fsm::Token::Kind::login ? token : nullptr;
     state_ = token_ != nullptr ? State::known : State::unknown;
-    if (token_ != nullptr && store != nullptr) {
-        home_ = store->view->id;
-        tokens_ = store->tokens;
-    }
+    home_ = token_ != nullptr ? store : nullptr;
 }
 
 void Caller::find_store() {
-    const auto& stores = access_->stores;
-    const bool may_choose = is_cluster_administrator();
-    auto found = stores.end();
-    if (is_tenant()) {
-        found = std::ranges::find(stores, home_, [](const auto& each) { return each->view->id; });
-    } else if (chosen_ && may_choose) {
-        found = std::ranges::lower_bound(stores, *chosen_, {}, &VisibleStore::name);
-        found = found != stores.end() && (*found)->name == *chosen_ ? found : stores.end();
-    }
-    std::shared_ptr<const VisibleStore> store = found == stores.end() ? nullptr : *found;
-    const bool is_other =
-        chosen_ && *chosen_ != (store ? std::string_view(store->name) : fsm::default_store_name);
-    if (is_other && may_choose) {
+    const std::string_view own = home_ != nullptr ? home_->name : fsm::default_store_name;
+    std::shared_ptr<const VisibleStore> store =
+        access_->find(chosen_ && is_cluster_administrator() ? *chosen_ : own);
+    if (!store) {
         state_ = State::no_store;
-    } else if (std::exchange(has_store_, true) &&
-               store_id() != (store ? store->view->id : fsm::default_store_id)) {
+    } else if (std::exchange(has_store_, true) && store_id_ != store->view->id) {
         state_ = State::replaced;
     } else {
-        state_ = is_other ? State::other_store : state_;
-        store_ = std::move(store);
+        state_ = chosen_ && *chosen_ != store->name ? State::other_store : state_;
+        set_store(std::move(store));
     }
+}
+
+void Caller::set_store(std::shared_ptr<const VisibleStore> store) {
+    store_id_ = store->view->id;
+    store_ = std::move(store);
+}
+
+bool Caller::is_void(std::string_view secret) const {
+    const auto has_revoked = [id = fsm::token_id_of(token_hash(secret))](const auto& store) {
+        return store->tokens && store->tokens->is_revoked(id);
+    };
+    return !is_token_text(secret) || std::ranges::any_of(access_->stores, has_revoked);
+}
+
+bool Caller::may_be_in_unknown_store(std::string_view secret) const {
+    return lacks_tokens(*access_) && !is_void(secret);
+}
+
+bool Caller::is_undecided() const {
+    return state_ == State::unready ||
+           (state_ == State::unknown && lacks_tokens(*access_) && !has_void_token());
 }
 
 const fsm::Token* Caller::find(std::string_view secret) const {
@@ -110,11 +120,9 @@ const fsm::Token* Caller::find(std::string_view secret) const {
     return is_same ? token : nullptr;
 }
 
-fsm::StoreId Caller::home_of(fsm::TokenId id) const {
-    const VisibleStore* const store = find_in_stores(*access_, [id](const fsm::TokenTable& table) {
-                                          return table.find(id);
-                                      }).second;
-    return store != nullptr ? store->view->id : fsm::default_store_id;
+const VisibleStore& Caller::home_of(const fsm::Token& token) const {
+    const auto find_it = [&token](const fsm::TokenTable& table) { return table.find(token.id); };
+    return *find_in_stores(*access_, find_it).second;
 }
 
 std::optional<Problem> Caller::refusal() const {
@@ -124,6 +132,9 @@ std::optional<Problem> Caller::refusal() const {
                            "This cluster requires a token; send it as Authorization: Bearer TOKEN.",
                            Reason::token_required};
         case State::unknown:
+            if (is_undecided()) {
+                return unknown_store_tokens();
+            }
             return credentials_ ? invalid_token()
                                 : Problem{Cause::unauthorized,
                                           "No token is for the certificate " + shown(certificate_) +
@@ -151,7 +162,7 @@ std::optional<Problem> Caller::refusal() const {
 const fsm::Token* Caller::owner() const {
     const fsm::Token* token = token_;
     while (token != nullptr && token->parent != 0) {
-        token = tokens_->find(token->parent);
+        token = home_->tokens->find(token->parent);
     }
     return token;
 }

@@ -63,24 +63,36 @@ class Caller {
     bool needs_confirmation() const {
         return state_ == State::unknown || state_ == State::no_store;
     }
+    // This node can't tell whether it is admitted, because it lacks the tokens of some store.
+    bool is_undecided() const;
+    // Whether a store whose tokens this node lacks could have this token or login.
+    bool may_be_in_unknown_store(std::string_view secret) const;
+    // Its token is wrong, however far this node is behind.
+    bool has_void_token() const {
+        return state_ == State::unknown && credentials_ && is_void(*credentials_);
+    }
     bool has_wrong_store() const { return state_ >= State::no_store; }
     bool is_cluster_administrator() const { return !is_tenant() && allows(fsm::Access::admin, {}); }
     // Its token is of another store than the default one.
-    bool is_tenant() const { return home_ != fsm::default_store_id; }
+    bool is_tenant() const { return home_ != nullptr && home_->view->id != fsm::default_store_id; }
     // It administers the cluster, and has chosen another store than the default one.
-    bool is_visitor() const { return store_ && !is_tenant(); }
+    bool is_visitor() const { return store_id() != fsm::default_store_id && !is_tenant(); }
 
-    fsm::StoreId store_id() const { return store_ ? store_->view->id : fsm::default_store_id; }
+    fsm::StoreId store_id() const { return store_id_; }
     const std::optional<std::string>& chosen_store() const { return chosen_; }
-    // Null: the default store.
-    const VisibleStore* store() const { return store_.get(); }
+    // For logs, which leave out `default`.
     std::string_view store_name() const {
-        return store_ ? std::string_view(store_->name) : std::string_view();
+        return store_id_ == fsm::default_store_id ? std::string_view() : store_->name;
     }
-    // After identify() or refresh().
+
+    // The next three need an identify() or refresh() first.
+
+    // A caller that was never admitted to a store gets its responses from `default`.
+    const VisibleStore& store() const { return *store_; }
     const AccessState& access() const { return *access_; }
-    // The store that has this token or login.
-    fsm::StoreId home_of(fsm::TokenId id) const;
+    // The store that has this token or login, which must be from token() or find_login().
+    const VisibleStore& home_of(const fsm::Token& token) const;
+
     // Why it isn't admitted; none if it is.
     std::optional<Problem> refusal() const;
     bool allows(fsm::Access access, std::string_view name) const {
@@ -100,13 +112,14 @@ class Caller {
     User user(std::uint64_t address_key) const;
     // The login with this secret, or null: see SignIn.
     const fsm::Token* find_login(std::string_view secret) const;
-    // Its store's. Null while they aren't known.
-    const fsm::SharedTokens& tokens() const { return store_ ? store_->tokens : tokens_; }
 
  private:
     void look_up(const TokenView& tokens);
     void authenticate();
     void find_store();
+    void set_store(std::shared_ptr<const VisibleStore> store);
+    // It is malformed or revoked.
+    bool is_void(std::string_view secret) const;
     const fsm::Token* find(std::string_view secret) const;
 
     State state_ = State::unready;
@@ -114,10 +127,11 @@ class Caller {
     std::shared_ptr<const AccessState> access_;
     std::optional<std::string> chosen_;
     std::shared_ptr<const VisibleStore> store_;
-    bool has_store_ = false;  // store_ was found since identify(), and stays
-    fsm::StoreId home_ = fsm::default_store_id;
-    fsm::SharedTokens tokens_;                // of home_
-    const fsm::Token* token_ = nullptr;       // in tokens_
+    // A copy, because the Raft thread keeps writing to the cache line of the view.
+    fsm::StoreId store_id_ = fsm::default_store_id;
+    bool has_store_ = false;                  // store_ was found since identify(), and stays
+    const VisibleStore* home_ = nullptr;      // in access_; null without a valid token
+    const fsm::Token* token_ = nullptr;       // in home_
     std::optional<std::string> credentials_;  // as sent
     std::string certificate_;                 // empty: none
 };

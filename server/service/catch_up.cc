@@ -68,7 +68,7 @@ void CatchUp::submit() {
     const StreamRequest& request = owner_.request_;
     question_ = std::make_shared<StreamOpen>();
     question_->user = owner_.account()->user;
-    question_->store = owner_.hub_->store_.id;
+    question_->store = owner_.hub_->store_->id;
     question_->name = request.name;
     question_->prefix = request.prefix;
     question_->listed = end_.listed;

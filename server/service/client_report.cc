@@ -57,9 +57,6 @@ ClientReport make_client_report(const Pool& pool, const AllBusyNames& names, con
     ClientReport report;
     report.period = current_period();
     std::map<fsm::StoreId, fsm::SharedTokens> tokens;  // of the stores that the caller may see
-    if (!caller.is_tenant()) {
-        tokens[fsm::default_store_id] = caller.access().tokens;
-    }
     for (const auto& store : caller.access().stores) {
         if (store->tokens && (!caller.is_tenant() || store->view->id == caller.store_id())) {
             tokens[store->view->id] = store->tokens;

@@ -29,7 +29,7 @@ struct ClientReport {
     Period period = 0;            // in which it was made
     std::vector<Client> clients;  // the heaviest first
     std::vector<NameFigures> names;
-    std::map<fsm::StoreId, std::string> store_names;   // without the default store
+    std::map<fsm::StoreId, std::string> store_names;
     std::map<fsm::TokenId, std::int64_t> last_used_s;  // of valid tokens; seconds since 1970
 };
 

@@ -120,7 +120,7 @@ void GatewayPort::finished(std::shared_ptr<Request> request) {
 void GatewayPort::set_listener(fsm::StoreId store, EventListener* listener) {
     if (listener != nullptr) {
         listeners_[store] = listener;
-    } else if (listeners_.erase(store) > 0 && store != fsm::default_store_id) {
+    } else if (listeners_.erase(store) > 0) {
         submit(EndStreams{store});
     }
 }

@@ -116,6 +116,12 @@ Problem passing(Cause cause, std::string_view detail, Reason reason) {
     return {.cause = cause, .detail = std::string(detail), .reason = reason, .retry_after_s = 1};
 }
 
+Problem unknown_store_tokens() {
+    return passing(
+        Cause::unavailable,
+        "This node doesn't know the access tokens of every store yet; retry, or use another node.");
+}
+
 Problem invalid_token() {
     return {Cause::unauthorized,
             "The token is not valid; it may have been revoked or have expired."};

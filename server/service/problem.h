@@ -89,6 +89,8 @@ Problem invalid(std::string_view detail, Reason reason = Reason::none);
 // Something that passes: the client should retry after a second.
 Problem passing(Cause cause, std::string_view detail, Reason reason = Reason::none);
 Problem invalid_token();
+// For a token that may be valid.
+Problem unknown_store_tokens();
 Problem missing_value(std::string_view name);
 Problem wrong_index(fsm::Index current_index);
 

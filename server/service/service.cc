@@ -54,6 +54,7 @@ Task Service::sweep(std::shared_ptr<Service> self) {
         const auto now = std::chrono::steady_clock::now();
         if (now >= sweep_at) {
             sweep_at = now + std::chrono::milliseconds(service.options_.sweep_interval_ms);
+            service.pool().set_freed_bytes(service.view_.freed_bytes);
             service.hubs_.tick(now);
         } else {
             service.hubs_.beat(now);
@@ -264,30 +265,40 @@ Awaitable<Result<ClientReport>> Service::report_clients(Context& context) {
 }
 
 Awaitable<std::optional<Problem>> Service::confirm(Context& context) {
-    const bool has_wrong_token = context.caller.state() != Caller::State::no_store;
-    statistics_->wrong_tokens.add(has_wrong_token ? 1 : 0);
-    if (has_wrong_token &&
-        !options_.wrong_tokens->admits(context.address_key, std::chrono::steady_clock::now())) {
-        Problem problem =
-            passing(Cause::too_many_attempts,
-                    "There were too many requests with an invalid token from your address.");
-        problem.outcome = Outcome::not_applied;
-        co_return problem;
-    }
+    Caller& caller = context.caller;
     if (is_stopped_) {
         co_return problem_of(Failure::draining, {}, view_.leader.load(), false);
     }
-    const auto asked = std::make_shared<Asked<ConfirmTokens>>(ConfirmTokens{has_wrong_token});
+    const auto asked = std::make_shared<Asked<ConfirmTokens>>(
+        ConfirmTokens{.of_all_stores = caller.state() != Caller::State::no_store});
     NodeWait wait(executor_, context, asked);
     submit(asked, wait);
     co_await wait.done.wait();
-    context.caller.refresh(view_.tokens);
-    const Failure failure = wait.is_answered ? asked->failure : Failure::draining;
+    caller.refresh(view_.tokens);
     // One store without a leader must not hold up a new token of another.
-    if (failure == Failure::none || !context.caller.needs_confirmation()) {
+    if (!caller.needs_confirmation()) {
         co_return std::nullopt;
     }
-    co_return problem_of(failure, {}, view_.leader.load(), false);
+    if (caller.is_undecided()) {
+        co_return caller.refusal();
+    }
+    const Failure failure = wait.is_answered ? asked->failure : Failure::draining;
+    if (failure != Failure::none && !caller.has_void_token()) {
+        co_return problem_of(failure, {}, view_.leader.load(), false);
+    }
+    co_return caller.has_wrong_store() ? std::nullopt : count_wrong_token(context);
+}
+
+std::optional<Problem> Service::count_wrong_token(const Context& context) const {
+    statistics_->wrong_tokens.add();
+    if (options_.wrong_tokens->admits(context.address_key, std::chrono::steady_clock::now())) {
+        return std::nullopt;
+    }
+    Problem problem =
+        passing(Cause::too_many_attempts,
+                "There were too many requests with an invalid token from your address.");
+    problem.outcome = Outcome::not_applied;
+    return problem;
 }
 
 Awaitable<std::optional<Problem>> Service::settle(Context& context, std::string_view name,

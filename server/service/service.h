@@ -108,8 +108,8 @@ class Service : public std::enable_shared_from_this<Service> {
     ChargeQueue& charges() { return charges_; }
 
     // For a caller in the state `unknown`, whose token may be newer than this node's state: asks
-    // the cluster, and refreshes the caller. A problem if that failed, or may not be tried again
-    // yet.
+    // the cluster, and refreshes the caller. Returns a problem if the token remains in doubt, or
+    // if its address has sent too many wrong ones.
     Awaitable<std::optional<Problem>> confirm(Context& context);
 
     // For a request that the front end answers without a call, unless context.receipt is settled.
@@ -131,15 +131,15 @@ class Service : public std::enable_shared_from_this<Service> {
     const ServiceOptions& options() const { return options_; }
     const NodeView& view() const { return view_; }
     // Returns the view of the caller's store, which is valid until the caller changes.
-    const StoreView& view(const Context& context) const {
-        return context.caller.store() != nullptr ? *context.caller.store()->view : view_;
-    }
+    const StoreView& view(const Context& context) const { return *context.caller.store().view; }
     const Executor& executor() const { return executor_; }
     Worker& worker() { return worker_; }
     const std::shared_ptr<GatewayStatistics>& statistics() const { return statistics_; }
     // See StreamHub::require_leader().
     void require_leader(const Context& context, NeedsLeader& stream) {
-        hubs_.of(context.caller).require_leader(stream);
+        if (!is_stopped_) {
+            hubs_.of(context.caller).require_leader(stream);
+        }
     }
     std::size_t stream_count() const { return hubs_.size(); }
 
@@ -148,6 +148,8 @@ class Service : public std::enable_shared_from_this<Service> {
     static Task serve_charges(std::shared_ptr<Service> self);
 
     void count(Context& context, const Claim& claim, int status) const;
+    // Returns a problem if there were too many.
+    std::optional<Problem> count_wrong_token(const Context& context) const;
     std::optional<Problem> authorize(Context& context, const Claim& claim) const;
     // Also checks that the call can be audited, and that the node is still there.
     std::optional<Problem> admit(Context& context, const Claim& claim) const;

@@ -20,14 +20,13 @@ StreamHub::StreamHub(Backend& backend, const StreamLimits& limits, Pool& pool, C
                      std::shared_ptr<const StoreView> store)
     : backend_(&backend),
       view_(backend.view()),
-      other_store_(std::move(store)),
-      store_(other_store_ ? *other_store_ : view_),
+      store_(std::move(store)),
       node_clock_(node_clock),
       limits_(limits),
       pool_(pool),
       charges_(charges),
       statistics_(statistics) {
-    backend.set_listener(store_.id, this);
+    backend.set_listener(store_->id, this);
 }
 
 template <class Visit>
@@ -44,7 +43,7 @@ StreamHub::~StreamHub() {
 
 void StreamHub::stop() {
     if (backend_ != nullptr) {
-        std::exchange(backend_, nullptr)->set_listener(store_.id, nullptr);
+        std::exchange(backend_, nullptr)->set_listener(store_->id, nullptr);
         for_each_subscription([](Subscription& subscription) {
             subscription.end(Subscription::State::failed, Failure::draining);
         });
@@ -201,7 +200,6 @@ void StreamHub::tick(std::chrono::steady_clock::time_point now) {
         discard(std::move(backlog), event_count);
     }
     beat(now);
-    pool_.set_freed_bytes(view_.freed_bytes);
     if (const std::optional<Pressure> pressure = pool_.pressure(seen_denials_, now)) {
         drop_backlogs(pressure);
     }
@@ -210,9 +208,9 @@ void StreamHub::tick(std::chrono::steady_clock::time_point now) {
 void StreamHub::beat(std::chrono::steady_clock::time_point now) {
     const Subscription::Beat beat{.now = now,
                                   .before = std::exchange(beaten_at_, now).value_or(now),
-                                  .founding_id = store_.founding_id,
-                                  .is_current = node_clock_.steady_ns() < store_.current_until_ns,
-                                  .is_cut_off = store_.is_cut_off};
+                                  .founding_id = store_->founding_id,
+                                  .is_current = node_clock_.steady_ns() < store_->current_until_ns,
+                                  .is_cut_off = store_->is_cut_off};
     beat_interval_ = Subscription::beat_interval_max;
     for (Subscription& subscription : formatted_) {
         subscription.beat(beat);
@@ -227,7 +225,7 @@ void StreamHub::beat(std::chrono::steady_clock::time_point now) {
     while (beat.is_cut_off && !needing_leader_.empty()) {
         NeedsLeader& stream = needing_leader_.front();
         needing_leader_.pop_front();
-        stream.end_without_leader(problem_of(Failure::no_leader, {}, store_.leader.load(), false));
+        stream.end_without_leader(problem_of(Failure::no_leader, {}, store_->leader.load(), false));
     }
 }
 

@@ -43,8 +43,8 @@ class StreamHub : public EventListener {
     // Registers itself as the backend's listener until it is stopped or destroyed. The pool and the
     // queue outlive it.
     StreamHub(Backend& backend, const StreamLimits& limits, Pool& pool, ChargeQueue& charges,
-              StreamStatistics& statistics, Clock& node_clock = system_clock(),
-              std::shared_ptr<const StoreView> store = nullptr);
+              StreamStatistics& statistics, Clock& node_clock,
+              std::shared_ptr<const StoreView> store);
     // Subscriptions may outlive the hub, but not be used any more.
     ~StreamHub() override;
     StreamHub(const StreamHub&) = delete;
@@ -106,8 +106,7 @@ class StreamHub : public EventListener {
 
     Backend* backend_;  // null after stop()
     const NodeView& view_;
-    const std::shared_ptr<const StoreView> other_store_;  // null: the default one
-    const StoreView& store_;
+    const std::shared_ptr<const StoreView> store_;
     Clock& node_clock_;
     const StreamLimits limits_;
     Pool& pool_;

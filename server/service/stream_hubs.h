@@ -1,5 +1,5 @@
-// The stream hubs of one gateway thread: the default store's, and one for each other store that
-// has streams. Used on that thread; the functions are those of StreamHub.
+// The stream hubs of one gateway thread: one for each store that has streams. Used on that thread;
+// the functions are those of StreamHub.
 #pragma once
 
 #include <algorithm>
@@ -19,27 +19,25 @@ class StreamHubs {
           limits_(limits),
           pool_(pool),
           charges_(charges),
-          statistics_(statistics) {
-        of(Caller());
-    }
+          statistics_(statistics) {}
 
     // The hub of the caller's store. Valid until the next tick() in which it is unused.
+    // Not after stop().
     StreamHub& of(const Caller& caller) {
-        auto store = caller.store() != nullptr ? caller.store()->view : nullptr;
-        // A stopped service has no backend, and its streams end anyway.
-        return hubs_
-            .try_emplace(is_stopped_ ? fsm::default_store_id : caller.store_id(), backend_, limits_,
-                         pool_, charges_, statistics_, system_clock(), std::move(store))
-            .first->second;
+        const auto [found, is_new] =
+            hubs_.try_emplace(caller.store_id(), backend_, limits_, pool_, charges_, statistics_,
+                              system_clock(), caller.store().view);
+        if (is_new) {
+            found->second.beat(std::chrono::steady_clock::now());  // sets the hub's time
+        }
+        return found->second;
     }
     void tick(std::chrono::steady_clock::time_point now) {
         for (auto& [store, hub] : hubs_) {
             hub.tick(now);
         }
         // A store without listeners needs no reads that show its freshness.
-        std::erase_if(hubs_, [](const auto& each) {
-            return each.first != fsm::default_store_id && each.second.is_unused();
-        });
+        std::erase_if(hubs_, [](const auto& each) { return each.second.is_unused(); });
     }
     void beat(std::chrono::steady_clock::time_point now) {
         for (auto& [store, hub] : hubs_) {
@@ -47,13 +45,12 @@ class StreamHubs {
         }
     }
     void stop() {
-        is_stopped_ = true;
         for (auto& [store, hub] : hubs_) {
             hub.stop();
         }
     }
     std::chrono::milliseconds beat_interval() const {
-        auto interval = std::chrono::milliseconds::max();
+        auto interval = Subscription::beat_interval_max;
         for (const auto& [store, hub] : hubs_) {
             interval = std::min(interval, hub.beat_interval());
         }
@@ -74,7 +71,6 @@ class StreamHubs {
     ChargeQueue& charges_;
     StreamStatistics& statistics_;
     std::map<fsm::StoreId, StreamHub> hubs_;
-    bool is_stopped_ = false;
 };
 
 }  // namespace cairn::server

@@ -318,9 +318,10 @@ void Subscription::end(State state, Failure failure) {
 
 Problem Subscription::problem() const {
     if (failure_ == Failure::none) {
-        return caller_->refusal().value_or(invalid_token());
+        // The node may have learned the tokens since it ended the subscription.
+        return caller_->refusal().value_or(unknown_store_tokens());
     }
-    return problem_of(failure_, {}, hub_->store_.leader.load(), false);
+    return problem_of(failure_, {}, hub_->store_->leader.load(), false);
 }
 
 }  // namespace cairn::server

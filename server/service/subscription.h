@@ -106,6 +106,8 @@ class Subscription : public AutoUnlinkHook {
     std::function<void()> on_ready;
     void signal();
 
+    static constexpr std::chrono::milliseconds beat_interval_max{250};
+
  private:
     friend class CatchUp;
     friend class StreamHub;
@@ -120,7 +122,6 @@ class Subscription : public AutoUnlinkHook {
         bool is_current = false;
         bool is_cut_off = false;
     };
-    static constexpr std::chrono::milliseconds beat_interval_max{250};
 
     Subscription(StreamHub& hub, StreamRequest request, std::shared_ptr<Caller> caller,
                  Charge charge);

@@ -48,7 +48,7 @@ std::string token_fault(const fsm::Token& token) {
 
 // What no single store can check. All share one CA, so a certificate must lead to one of them.
 std::optional<Problem> refusal_by_stores(const fsm::Token& token, const Caller& caller) {
-    if (caller.store() != nullptr && caller.state() == Caller::State::anyone) {
+    if (caller.is_visitor() && caller.state() == Caller::State::anyone) {
         return Problem{Cause::conflict,
                        "This cluster has no tokens, so everybody can use every store. Create a "
                        "token for an administrator of the cluster first."};
@@ -61,11 +61,10 @@ std::optional<Problem> refusal_by_stores(const fsm::Token& token, const Caller& 
                        "Only the cluster's administrators can give a token a certificate."};
     }
     const auto has_it = [&](const fsm::SharedTokens& tokens) {
-        return tokens && tokens != caller.tokens() &&
+        return tokens && tokens != caller.store().tokens &&
                tokens->find_by_certificate(token.certificate) != nullptr;
     };
-    if (has_it(caller.access().tokens) ||
-        std::ranges::any_of(caller.access().stores, has_it, &VisibleStore::tokens)) {
+    if (std::ranges::any_of(caller.access().stores, has_it, &VisibleStore::tokens)) {
         return Problem{Cause::conflict,
                        "A token of another store is for the certificate " +
                            shown(token.certificate) + "; use another common name.",
@@ -159,10 +158,10 @@ Claim claim_of(const ListTokens& /*call*/) {
 // The service has refreshed the caller after the answer.
 Result<fsm::SharedTokens> result_of(const ListTokens& /*call*/, ConfirmTokens::Answer& /*answer*/,
                                     const Context& context) {
-    if (!context.caller.tokens()) {
+    if (!context.caller.store().tokens) {
         return passing(Cause::unavailable, "This node doesn't know the store's tokens yet; retry.");
     }
-    return context.caller.tokens();
+    return context.caller.store().tokens;
 }
 
 Result<Write> query_of(SignIn& call, const Terms& terms) {
@@ -175,19 +174,22 @@ Result<Write> query_of(SignIn& call, const Terms& terms) {
                                          ? caller.find_login(call.login_secret)
                                          : caller.token();
     if (parent == nullptr) {
-        return *caller.refusal();
+        return caller.state() == Caller::State::missing &&
+                       caller.may_be_in_unknown_store(call.login_secret)
+                   ? unknown_store_tokens()
+                   : *caller.refusal();
     }
     fsm::Token session{.kind = fsm::Token::Kind::session,
                        .parent = parent->id,
                        .name = parent->name,
                        .grants = parent->grants,
                        .deadline_ns = session_ttl_ns};
-    call.store = caller.home_of(parent->id);
-    for (const auto& store : caller.access().stores) {
-        call.created.store = store->view->id == call.store ? store->name : call.created.store;
-    }
-    if (!call.created.store.empty() &&
-        caller.chosen_store().value_or(call.created.store) != call.created.store) {
+    const VisibleStore& home = caller.home_of(*parent);
+    call.store = home.view->id;
+    call.created.store = home.name;
+    // The cluster's administrators may choose any store.
+    if (call.store != fsm::default_store_id &&
+        caller.chosen_store().value_or(home.name) != home.name) {
         return Problem{Cause::forbidden, "Your token is only for its own store."};
     }
     std::vector<fsm::Token> tokens;
@@ -220,9 +222,10 @@ int success_status(const SignedIn& /*created*/) {
 Result<Write> query_of(SignOut& call, const Terms& terms) {
     const fsm::Token* const login = terms.caller.find_login(call.login_secret);
     if (login == nullptr) {
-        return invalid_token();
+        return terms.caller.may_be_in_unknown_store(call.login_secret) ? unknown_store_tokens()
+                                                                       : invalid_token();
     }
-    call.store = terms.caller.home_of(login->id);
+    call.store = terms.caller.home_of(*login).view->id;
     Write write = revocation_of(login->id);
     fsm::append_sender(login->id, write.command);
     return write;

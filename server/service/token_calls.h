@@ -49,7 +49,7 @@ inline constexpr std::int64_t login_ttl_ns = 12 * 3600 * ns_per_s;
 struct SignedIn {
     NewToken session;               // has the rights of the token that signed in
     std::optional<NewToken> login;  // can only create sessions; none if the call had one
-    std::string store = {};         // of the token; empty: the default one
+    std::string store = {};         // of the token
 };
 
 // Creates a session for the caller's token or, if it sent none, for a login.

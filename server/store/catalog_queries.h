@@ -16,6 +16,8 @@ struct StoreStatus {
     std::uint64_t leader = 0;  // 0: none is known
     fsm::Usage usage = {};
     std::optional<std::uint64_t> max_bytes = {};  // its quota, or else the cluster's limit
+    std::vector<std::uint64_t> damaged_on = {};   // the members whose copy of it can't be read
+    bool is_full = false;  // it has just refused a write, and has got no more capacity since
 };
 
 struct ListStores {

@@ -157,6 +157,7 @@ struct MemberStatus {
     std::optional<bool> reaches;                  // messages from here arrive at the member
     std::optional<std::uint64_t> max_data_bytes;  // its own limit, if it has told this node
     std::string disk_problem;                     // "full" or "failing"; empty: none is known
+    bool is_catching_up = false;                  // in some store, since its start
 };
 
 struct ClusterStatus {

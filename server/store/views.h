@@ -9,6 +9,7 @@
 #include <memory>
 #include <mutex>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -33,7 +34,13 @@ struct StoreView {
     std::atomic<std::int64_t> current_until_ns{INT64_MAX};
 };
 
-// A store that clients can use, other than the default one. Immutable.
+// `object` must outlive all copies of the result.
+template <class T>
+std::shared_ptr<const T> unowned(const T& object) {
+    return {std::shared_ptr<void>(), &object};
+}
+
+// A store that clients can use. Immutable.
 struct VisibleStore {
     std::string name;
     std::shared_ptr<const StoreView> view;
@@ -42,17 +49,34 @@ struct VisibleStore {
 
 // The stores and their tokens. It never changes once it is shared.
 struct AccessState {
-    // The default store's tokens. Null: not known yet, so nobody can be served who might need one.
-    fsm::SharedTokens tokens = std::make_shared<const fsm::TokenTable>();
-    std::vector<std::shared_ptr<const VisibleStore>> stores = {};  // by name
+    // Returns null if no store has this name.
+    std::shared_ptr<const VisibleStore> find(std::string_view name) const {
+        const auto found = std::ranges::lower_bound(stores, name, {}, &VisibleStore::name);
+        return found != stores.end() && (*found)->name == name ? *found : nullptr;
+    }
+
+    // These turn authentication on, and include the cluster's administrators. Null: not known yet,
+    // so nobody can be served who might need one.
+    fsm::SharedTokens cluster_tokens;
+    std::vector<std::shared_ptr<const VisibleStore>> stores;  // by name; always has `default`
 };
 
 // The access tokens and the stores, as far as this node has applied the logs.
 class TokenView {
  public:
-    void set(fsm::SharedTokens tokens,
-             std::vector<std::shared_ptr<const VisibleStore>> stores = {}) {
-        auto state = std::make_shared<const AccessState>(std::move(tokens), std::move(stores));
+    // Starts like a new cluster: without tokens, and with the store `default`, which has `view`.
+    explicit TokenView(std::shared_ptr<const StoreView> view = std::make_shared<StoreView>()) {
+        set_single_store(std::make_shared<const fsm::TokenTable>(), std::move(view));
+    }
+
+    void set_single_store(const fsm::SharedTokens& tokens, std::shared_ptr<const StoreView> view) {
+        set(tokens, {std::make_shared<const VisibleStore>(std::string(fsm::default_store_name),
+                                                          std::move(view), tokens)});
+    }
+    void set(fsm::SharedTokens cluster_tokens,
+             std::vector<std::shared_ptr<const VisibleStore>> stores) {
+        auto state =
+            std::make_shared<const AccessState>(std::move(cluster_tokens), std::move(stores));
         const std::lock_guard lock(mutex_);
         state_.swap(state);
         version_.fetch_add(1, std::memory_order_release);
@@ -62,14 +86,14 @@ class TokenView {
         const std::lock_guard lock(mutex_);
         return state_;
     }
-    fsm::SharedTokens get() const { return state()->tokens; }
+    fsm::SharedTokens get() const { return state()->cluster_tokens; }
     // Another one after each set().
     std::uint64_t version() const { return version_.load(std::memory_order_acquire); }
 
  private:
     mutable std::mutex mutex_;
-    std::shared_ptr<const AccessState> state_ = std::make_shared<const AccessState>();
-    std::atomic<std::uint64_t> version_{1};
+    std::shared_ptr<const AccessState> state_;
+    std::atomic<std::uint64_t> version_{0};
 };
 
 // The members' HTTP addresses, so that the dashboard of one node can use the others.
@@ -97,7 +121,7 @@ struct NodeView : StoreView {
     std::atomic<std::uint64_t> freed_bytes{0};  // what the data has shrunk by in the last minute
     std::atomic<bool> draining{false};
     MemberAddresses http_addresses;  // of the members, as far as known
-    TokenView tokens;
+    TokenView tokens{unowned<StoreView>(*this)};
 };
 
 }  // namespace cairn::server

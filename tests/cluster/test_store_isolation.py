@@ -231,6 +231,27 @@ def test_sessions(etcd_cluster):
     expect(StoreClient(etcd_cluster.nodes[1], session["token"]).get(SECRET, f"?store={other.name}"), 200)
 
 
+def test_a_valid_token_on_a_node_that_missed_a_replacement(make_cluster):
+    cluster = make_cluster().require_tokens()
+    shop = create(cluster, "shop").with_token()
+    shop.write("k", "x")
+    shop.wait_caught_up()
+    backup, late = shop.backup(), cluster.followers()[0]
+    late.terminate()
+    shop.write("k", "y")
+    expect(restore(admin(cluster), "shop", backup, replace=True), 200)
+    late.start()
+
+    def read():
+        answer = shop.on(late).client().get("k")
+        assert answer.status in (200, 503, 504), answer
+        return answer.status == 200
+
+    for finish in [harness.in_background(lambda: eventually(read, "the token works")) for _ in range(30)]:
+        finish()
+    assert metrics.of(late)["cairn_http_wrong_tokens_total"].value() == 0
+
+
 def test_tokens_of_restored_and_deleted_stores(etcd_cluster):
     own, other = tenants(etcd_cluster, "restored")
     client, backup = admin(etcd_cluster), other.backup()

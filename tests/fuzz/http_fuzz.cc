@@ -171,7 +171,7 @@ void check_stranger(const HttpRequest& request) {
                  .name = "root",
                  .grants = {{"", fsm::Access::admin}}});
     TokenView guarded;
-    guarded.set(std::move(tokens));
+    guarded.set_single_store(std::move(tokens), std::make_shared<StoreView>());
     Caller stranger;
     stranger.identify(credentials_of(request), guarded);
     require(!stranger.is_admitted(), "nobody guesses a token");

@@ -151,7 +151,8 @@ Watchers::Gateway::Gateway(SimNode& node, fsm::StoreId store, Trace& trace, Rand
     : node_(node),
       trace_(trace),
       pool_(draw_pool_limits(random.stream("pool"))),
-      hub_(*this, draw_limits(random), pool_, charges_, statistics_, node) {
+      hub_(*this, draw_limits(random), pool_, charges_, statistics_, node,
+           server::unowned<server::StoreView>(view_)) {
     view_.id = store;
 }
 

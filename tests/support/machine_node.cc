@@ -67,7 +67,7 @@ void MachineNode::carry_out(Asked<Write>& write) {
     write.answer.output =
         machine.apply(machine.applied_index() + 1, now_ns, write.query.command, events);
     if (machine.tokens() != before) {
-        node_view.tokens.set(machine.tokens());
+        show_tokens(machine.tokens());
     }
 }
 

@@ -25,6 +25,9 @@ class MachineNode : public Backend {
     const NodeView& view() const override { return node_view; }
     // False if no answer was waiting.
     bool deliver();
+    void show_tokens(const fsm::SharedTokens& tokens) {
+        node_view.tokens.set_single_store(tokens, unowned<StoreView>(node_view));
+    }
 
     // Throws unless the last request was of this type.
     template <class Query>

@@ -51,12 +51,19 @@ std::optional<std::string> store_of(const HttpRequest& request) {
 }
 
 std::string_view login_of(const HttpRequest& request, const Caller& caller) {
+    std::string_view undecided;
     for (std::string_view cookie : request.elements("Cookie", ';')) {
-        if (take_part(cookie, '=') == login_cookie && caller.find_login(cookie) != nullptr) {
+        if (take_part(cookie, '=') != login_cookie) {
+            continue;
+        }
+        if (caller.find_login(cookie) != nullptr) {
             return cookie;
         }
+        if (undecided.empty() && caller.may_be_in_unknown_store(cookie)) {
+            undecided = cookie;
+        }
     }
-    return {};
+    return undecided;
 }
 
 void ClientCertificate::apply(const HttpRequest& request, Caller& caller) {

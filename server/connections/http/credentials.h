@@ -23,6 +23,7 @@ std::optional<std::string_view> credentials_of(const HttpRequest& request);
 std::optional<std::string> store_of(const HttpRequest& request);
 
 // The cookie of POST /v1/session, if it is a login that the caller's node knows; otherwise empty.
+// While the node lacks the tokens of a store, it can also return a login that may be valid.
 std::string_view login_of(const HttpRequest& request, const Caller& caller);
 
 // The certificate of a connection. A browser presents it for whatever page makes the request, like

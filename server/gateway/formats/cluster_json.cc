@@ -32,6 +32,9 @@ Json member_json(const MemberStatus& member) {
     if (!member.disk_problem.empty()) {
         json["disk_problem"] = member.disk_problem;
     }
+    if (member.is_catching_up) {
+        json["catching_up"] = true;
+    }
     if (member.match_index) {
         json["match_index"] = *member.match_index;
     }

@@ -54,7 +54,8 @@ HttpResponse clients_response(const ClientReport& report, std::uint64_t node) {
     nlohmann::ordered_json json = {
         {"node", node}, {"clients", none}, {"names", none}, {"tokens", none}};
     const auto with_store = [&report](nlohmann::ordered_json row, fsm::StoreId store) {
-        if (const auto name = report.store_names.find(store); name != report.store_names.end()) {
+        if (const auto name = report.store_names.find(store);
+            name != report.store_names.end() && name->second != fsm::default_store_name) {
             row["store"] = name->second;
         }
         return row;

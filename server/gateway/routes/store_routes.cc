@@ -20,6 +20,12 @@ nlohmann::ordered_json store_json(const StoreStatus& store) {
     if (store.max_bytes) {
         json["max_bytes"] = *store.max_bytes;
     }
+    if (!store.damaged_on.empty()) {
+        json["damaged_on"] = store.damaged_on;
+    }
+    if (store.is_full) {
+        json["full"] = true;
+    }
     return json;
 }
 

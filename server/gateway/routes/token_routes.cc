@@ -268,7 +268,7 @@ Awaitable<HttpResponse> post_session(ApiRequest& request) {
                  {"expire", rfc3339_text(system_clock().utc_ns() + session_ttl_ns)},
                  {"name", token.name},
                  {"grants", grants_json(token)}};
-    if (!created->store.empty()) {
+    if (created->store != fsm::default_store_name) {
         json["store"] = created->store;
     }
     HttpResponse response = token_response(success_status(*created), json);

@@ -24,6 +24,9 @@ std::optional<CloseReason> SingleStream::end_reason() const {
     if (!subscription_ || subscription_->state() == Subscription::State::open) {
         return std::nullopt;
     }
+    if (subscription_->caller().is_undecided()) {
+        return undecided_access;
+    }
     if (!subscription_->caller().is_admitted()) {
         return subscription_->caller().has_wrong_store() ? lost_store : lost_access;
     }

@@ -319,6 +319,9 @@ std::optional<CloseReason> StreamMultiplexer::end_reason() const {
     if (context_.caller.has_wrong_store()) {
         return channels_.empty() && answers_.empty() ? std::optional(lost_store) : std::nullopt;
     }
+    if (context_.caller.is_undecided()) {
+        return undecided_access;
+    }
     return context_.caller.is_admitted() ? std::nullopt : std::optional(lost_access);
 }
 

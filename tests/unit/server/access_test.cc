@@ -4,6 +4,7 @@
 
 #include <doctest/doctest.h>
 
+#include "server/connections/http/credentials.h"
 #include "server/gateway/routes/router.h"
 #include "tests/unit/server/api_harness.h"
 
@@ -174,15 +175,39 @@ TEST_CASE("access: the state machine decides about writes, also if the node know
     const fsm::SharedTokens old = cluster.api.machine.tokens();
     CHECK(cluster.status(cluster.admin, "DELETE", "/v1/tokens/" + id) == 200);
     CHECK(cluster.status(token, "PUT", "/v1/values/a", put_x) == 401);
-    cluster.api.node_view.tokens.set(old);
+    cluster.api.show_tokens(old);
     CHECK(cluster.status(token, "PUT", "/v1/values/a", put_x) == 401);
     CHECK(cluster.api.stored("a") == "(none)");
     CHECK(cluster.api.header("WWW-Authenticate") == "Bearer");
 }
 
+TEST_CASE("access: a token may be of a store whose tokens aren't known") {
+    Guarded cluster;
+    const std::string revoked = cluster.create(R"({"name":"t","grants":[{"access":"admin"}]})");
+    CHECK(cluster.status(cluster.admin, "DELETE", "/v1/tokens/" + cluster.id) == 200);
+    AccessState access = *cluster.api.node_view.tokens.state();
+    const auto shop = std::make_shared<StoreView>();
+    shop->id = 7;
+    access.stores.push_back(std::make_shared<const VisibleStore>("shop", shop, nullptr));
+    cluster.api.node_view.tokens.set(access.cluster_tokens, access.stores);
+
+    const std::string secret(40, 'x');
+    for (const Failure failure : {Failure::none, Failure::no_leader, Failure::timeout}) {
+        cluster.api.failure = failure;
+        CHECK(cluster.status("Bearer " + secret, "GET", "/v1/values/a") == 503);
+        CHECK(cluster.status("Bearer " + secret, "POST", "/v1/session") == 503);
+        const std::string cookie = std::string(login_cookie) + "=" + secret;
+        CHECK(cluster.api.status("POST", "/v1/session", {{"Cookie", cookie}}) == 503);
+        CHECK(cluster.api.status("DELETE", "/v1/session", {{"Cookie", cookie}}) == 503);
+        CHECK(cluster.status("", "POST", "/v1/session") == 401);
+        CHECK(cluster.status(revoked, "GET", "/v1/values/a") == 401);
+    }
+    CHECK(cluster.api.statistics().wrong_tokens.value() == 3);
+}
+
 TEST_CASE("access: nobody is served before the tokens are known") {
     Guarded cluster;
-    cluster.api.node_view.tokens.set(nullptr);
+    cluster.api.show_tokens(nullptr);
     CHECK(cluster.status(cluster.admin, "GET", "/v1/values/a") == 503);
     CHECK(cluster.status("", "GET", "/v1/values/a") == 503);
     CHECK(cluster.status("", "GET", "/livez") == 200);

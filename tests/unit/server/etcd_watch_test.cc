@@ -72,7 +72,7 @@ class WatchBench {
         node_.on_submit = [this](const AnyRequest& request) { read(as<ReadRanges>(request)); };
         const auto methods = etcd::methods();
         const auto watch = std::ranges::find(methods, "/watch", &etcd::Method::json_path);
-        Context context{.caller = anyone()};
+        Context context{.caller = anyone(node_.view().tokens)};
         stream = watch->open({*service_, context}, service_);
         stream->on_ready = [this] { is_ready_ = true; };
     }

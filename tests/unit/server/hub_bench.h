@@ -39,7 +39,9 @@ inline fsm::Event deleted(const std::string& name, fsm::Index at_index) {
 // Streams are opened when the test says so.
 struct Bench {
     explicit Bench(const StreamLimits& limits = {}, const PoolLimits& pool_limits = {})
-        : pool(pool_limits), hub(backend, limits, pool, charges, statistics) {}
+        : pool(pool_limits),
+          hub(backend, limits, pool, charges, statistics, system_clock(),
+              unowned<StoreView>(backend.view())) {}
 
     std::shared_ptr<Subscription> subscribe(Kind kind, std::string name, bool prefix = false,
                                             std::optional<fsm::Cursor> cursor = std::nullopt) {

@@ -46,9 +46,9 @@ inline StreamRequest stream_request(StreamKind kind, std::string name, bool pref
 }
 
 // Of a stream while authentication is off.
-inline Caller anyone() {
+inline Caller anyone(const TokenView& tokens = TokenView()) {
     Caller caller;
-    caller.refresh(TokenView());
+    caller.refresh(tokens);
     return caller;
 }
 
@@ -119,7 +119,9 @@ class PlayedNode : public Backend {
         batch->events = std::move(events);
         batch->applied_index = applied_index;
         batch->applied_ns = system_clock().steady_ns();
-        listener->on_events(batch);
+        if (listener != nullptr) {
+            listener->on_events(batch);
+        }
     }
     void publish(const std::string& name, const std::string& bytes, fsm::Index index) {
         publish({created_event(name, index, bytes)}, index);

@@ -20,7 +20,9 @@ using Indexes = std::vector<fsm::Index>;
 // Streams get every part at once.
 struct StreamBench {
     explicit StreamBench(const PoolLimits& pool_limits = {}, const StreamLimits& limits = {})
-        : pool(pool_limits), hub(node, limits, pool, charges, statistics) {
+        : pool(pool_limits),
+          hub(node, limits, pool, charges, statistics, system_clock(),
+              unowned<StoreView>(node.view())) {
         node.on_open = [this](StreamOpen& open) {
             answer(open);
             open.on_done();

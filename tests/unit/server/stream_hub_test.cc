@@ -406,7 +406,8 @@ TEST_CASE("stream hub: a hub that ends leaves nobody pointing at it") {
     std::unique_ptr<Subscription> watch;
     {
         ChargeQueue charges;
-        StreamHub hub(backend, {}, pool, charges, statistics);
+        StreamHub hub(backend, {}, pool, charges, statistics, system_clock(),
+                      unowned<StoreView>(backend.view()));
         CHECK(backend.listener == &hub);
         watch = hub.subscribe(stream_request(Kind::watch, "a"), std::make_shared<Caller>(anyone()),
                               pool.account_of(0));
