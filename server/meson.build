@@ -107,6 +107,7 @@ observe_sources = files(
   'observe/node_metrics.cc',
   'observe/process_metrics.cc',
   'observe/store_metrics.cc',
+  'observe/store_totals.cc',
 )
 
 # the memory for clients, with an account for each user

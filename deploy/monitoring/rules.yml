@@ -3,7 +3,12 @@ groups:
   - name: cairn
     rules:
       - record: instance:cairn_raft_lag
-        expr: max by (job) (cairn_raft_commit_index) - on (job) group_right () cairn_raft_applied_index
+        # In the store where a node is furthest behind. The last term is the leaders' view, which any token gets.
+        expr: |
+          max without (store, peer) (
+            (max by (job) (cairn_raft_commit_index) - on (job) group_right () cairn_raft_applied_index)
+            or (max by (job, store) (cairn_store_applied_index) - on (job, store) group_right () cairn_store_applied_index)
+            or (max by (job, peer) (cairn_peer_lag_entries) * on (job, peer) group_right () count_values without () ("peer", cairn_node_id)))
       - record: instance:cairn_disk_append_duration_seconds:p99
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(cairn_disk_append_duration_seconds_bucket[5m])))
       - record: job:cairn_commit_duration_seconds:p99
@@ -36,10 +41,13 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} is {{ $value }} log entries behind"}
       - alert: CairnLeaderUnstable
-        expr: increase(cairn_raft_leader_changes_total[15m]) > 5
+        expr: |
+          increase(cairn_raft_leader_changes_total[15m]) > 5
+          or increase(cairn_store_leader_changes_total{store!="default"}[15m]) > 5
+          or (cairn_recent_leader_changes > 5 unless cairn_stores)
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} saw more than 5 leader changes in 15 minutes"}
+        annotations: {summary: "{{ $labels.instance }} saw more than 5 leader changes in 15 minutes{{ with $labels.store }} in the store {{ . }}{{ end }}"}
       - alert: CairnStoreAlmostFull
         expr: max by (job) (cairn_data_bytes / cairn_data_limit_bytes) >= 0.8
         for: 1m
@@ -116,18 +124,33 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has streams that clients read too slowly"}
 
-      # Only an administrator's token gets the metrics of stores. The alerts above cover the default store.
+      # Only an administrator's token gets cairn_stores and the series of each store. With another token,
+      # these alerts use the node's summary, and can't name the store.
       - alert: CairnStoreNoLeader
         # A node that is cut off would otherwise alert once for each store.
-        expr: cairn_store_has_leader{store!="default"} == 0 unless on (job, instance) cairn_raft_has_leader == 0
+        expr: |
+          (cairn_store_has_leader{store!="default"} == 0 or (cairn_leaderless_stores > 0 unless cairn_stores))
+          unless on (job, instance) cairn_raft_has_leader == 0
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "{{ $labels.instance }} has no leader for the store {{ $labels.store }}"}
-      - alert: CairnStoreNearQuota
-        expr: max by (job, store) (cairn_store_data_bytes{store!="default"} / cairn_store_data_limit_bytes) >= 0.8
+        annotations: {summary: "{{ $labels.instance }} has no leader for {{ with $labels.store }}the store {{ . }}{{ else }}a store{{ end }}"}
+      - alert: CairnStoreDamaged
+        expr: cairn_store_damaged == 1 or (cairn_damaged_stores > 0 unless cairn_stores)
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ with $labels.store }}The store {{ . }}{{ else }}A store{{ end }} is damaged on {{ $labels.instance }}"}
+      - alert: CairnStoreFull
+        expr: max by (job, store) (cairn_store_full == 1 or (cairn_full_stores > 0 unless cairn_stores))
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "The store {{ $labels.store }} of {{ $labels.job }} takes {{ $value | humanizePercentage }} of its quota"}
+        annotations: {summary: "{{ with $labels.store }}The store {{ . }}{{ else }}A store{{ end }} of {{ $labels.job }} is full and refuses writes"}
+      - alert: CairnStoreNearQuota
+        expr: |
+          max by (job, store) (cairn_store_data_bytes{store!="default"} / cairn_store_data_limit_bytes
+            or (cairn_fullest_quota_ratio unless cairn_stores)) >= 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "{{ with $labels.store }}The store {{ . }}{{ else }}A store{{ end }} of {{ $labels.job }} takes {{ $value | humanizePercentage }} of its quota"}
       - alert: CairnAllStoresAlmostFull
         expr: max by (job) (cairn_stores_data_bytes / cairn_data_limit_bytes) >= 0.8
         for: 1m

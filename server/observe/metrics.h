@@ -10,18 +10,22 @@
 #include "server/node/node_host.h"
 #include "server/observe/gateway_statistics.h"
 #include "server/observe/metrics_builder.h"
+#include "server/observe/store_totals.h"
 
 namespace cairn::server {
 
 using GatewayStatisticsList = std::vector<std::shared_ptr<const GatewayStatistics>>;
 
 // On the Raft thread.
-void add_node_metrics(const NodeHost& node, const raft::DiskStatistics& disk,
+void add_node_metrics(const NodeHost& node, StoreTotals& totals, const raft::DiskStatistics& disk,
                       const std::vector<raft::PeerStatus>& peers, MetricsBuilder& out);
 
 // On the Raft thread, too. Without `only`, for all stores, if there are others than the default
 // one.
 void add_store_metrics(const NodeHost& node, std::optional<fsm::StoreId> only, MetricsBuilder& out);
+
+// Part of the node's metrics. It names no store, so that a token without rights can raise alerts.
+void add_store_summary(const NodeHost& node, MetricsBuilder& out);
 
 // On any thread.
 void add_gateway_metrics(const GatewayStatisticsList& gateways, MetricsBuilder& out);

@@ -1,4 +1,6 @@
+#include <algorithm>
 #include <array>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -15,10 +17,57 @@ static_assert(failure_names.size() == failure_count);
 constexpr auto consistency_names =
     std::to_array<std::string_view>({"linearizable", "lease", "local"});
 
-void add_raft_metrics(const Replica& replica, const ClusterStatus& status, MetricsBuilder& out) {
+// The sum and the maximum of a gauge over all stores.
+struct StoreGauge {
+    void add(std::uint64_t value) {
+        sum += value;
+        max = std::max(max, value);
+    }
+
+    std::uint64_t sum = 0;
+    std::uint64_t max = 0;
+};
+
+struct StoreGauges {
+    void add(const Replica& replica) {
+        const fsm::StateMachine& state = replica.state_machine();
+        const raft::Core& core = replica.core();
+        log_bytes.add(core.log().bytes());
+        queued.add(replica.writes().queued());
+        committing.add(replica.writes().committing());
+        forwarded.add(replica.writes().forwarded());
+        held_bytes.add(replica.writes().held_bytes());
+        reply_bytes.add(replica.writes().reply_bytes());
+        waiting_reads.add(replica.reads().waiting());
+        history_events.add(replica.history().size());
+        history_bytes.add(replica.history().bytes());
+        history_disk_bytes.add(replica.disk_history().status().bytes);
+        values.add(state.size());
+        values_bytes.add(state.bytes());
+        data_bytes.add(state.usage().bytes);
+        outcomes.add(state.kept().outcomes().size());
+        outcome_bytes.add(state.kept().bytes());
+        snapshot_bytes.add(replica.snapshots().statistics().last_bytes);
+        snapshot_ns = std::max(snapshot_ns, replica.snapshots().statistics().last_duration_ns);
+        for (const raft::Progress& peer : core.progress()) {
+            lag[peer.id].add(core.commit_index() - std::min(core.commit_index(), peer.match_index));
+        }
+    }
+
+    StoreGauge log_bytes;
+    StoreGauge queued, committing, forwarded, held_bytes, reply_bytes, waiting_reads;
+    StoreGauge history_events, history_bytes, history_disk_bytes;
+    StoreGauge values, values_bytes, data_bytes, outcomes, outcome_bytes;
+    StoreGauge snapshot_bytes;
+    std::int64_t snapshot_ns = 0;            // the longest
+    std::map<raft::NodeId, StoreGauge> lag;  // in the stores that this node leads
+};
+
+void add_raft_metrics(const Replica& replica, const ClusterStatus& status,
+                      const StoreGauges& gauges, const StoreCounts& counts, MetricsBuilder& out) {
     const raft::Core& core = replica.node().core();
 
-    const std::uint64_t voters = core.configuration().voters.size();
+    const auto voters = std::ranges::count_if(status.members, &MemberStatus::voter);
     out.gauge("cairn_node_id", "Id of this node.", status.node);
     out.gauge("cairn_raft_role", "1 for the current Raft role of this node, 0 for the others.");
     for (const raft::RoleName role : {raft::RoleName::follower, raft::RoleName::pre_candidate,
@@ -37,7 +86,7 @@ void add_raft_metrics(const Replica& replica, const ClusterStatus& status, Metri
     out.gauge("cairn_raft_term", "Current Raft term.", status.term);
     out.gauge("cairn_raft_voters", "Number of voters.", voters);
     out.gauge("cairn_raft_learners", "Number of learners, which have no vote.",
-              core.configuration().members().size() - voters);
+              std::ssize(status.members) - voters);
     out.gauge("cairn_raft_commit_index", "Last log index known to be committed.",
               status.commit_index);
     out.gauge("cairn_raft_applied_index", "Last log index applied on this node.",
@@ -46,7 +95,7 @@ void add_raft_metrics(const Replica& replica, const ClusterStatus& status, Metri
     out.gauge("cairn_raft_first_index", "First index that is still in the log of this node.",
               core.log().first_index());
     out.gauge("cairn_raft_log_memory_bytes", "Payload size of the log entries in memory.",
-              core.log().bytes());
+              gauges.log_bytes.sum);
     out.gauge("cairn_started_timestamp_seconds",
               "Unix time at which this node had loaded its data.", seconds(status.started_utc_ns));
     out.counter("cairn_raft_elections_total", "Elections started by this node.",
@@ -60,29 +109,29 @@ void add_raft_metrics(const Replica& replica, const ClusterStatus& status, Metri
                 core.statistics().quorum_losses);
     out.counter("cairn_raft_rejected_messages_total",
                 "Messages from members that were ignored because they break the protocol.",
-                core.statistics().rejected_messages);
+                counts.rejected_messages);
     out.counter("cairn_raft_truncations_total",
                 "Times that uncommitted log entries were replaced by those of a new leader.",
-                core.statistics().truncations);
+                counts.truncations);
     out.counter("cairn_raft_applied_entries_total", "Log entries applied by this node.",
-                replica.statistics().applied_entries);
+                counts.applied_entries);
 }
 
-void add_queue_metrics(const Replica& replica, MetricsBuilder& out) {
-    const WriteQueue& writes = replica.writes();
-    const WriteLimits& limits = writes.limits();
+// If each store has the whole limit of a queue, the fullest one counts.
+void add_queue_metrics(const Replica& replica, const StoreGauges& gauges, MetricsBuilder& out) {
+    const WriteLimits& limits = replica.writes().limits();
     struct Queue {
         std::string name;
         std::size_t depth;
         std::optional<std::size_t> limit;
     };
     const std::array<Queue, 6> queues{{
-        {"writes_queued", writes.queued(), limits.held_max},
-        {"writes_committing", writes.committing(), {}},
-        {"writes_forwarded", writes.forwarded(), limits.forwarded_max},
-        {"writes_held_bytes", writes.held_bytes(), limits.held_bytes_max},
-        {"replies_held_bytes", writes.reply_bytes(), limits.reply_bytes_max},
-        {"reads_waiting", replica.reads().waiting(), replica.reads().limits().waiting_max},
+        {"writes_queued", gauges.queued.sum, limits.held_max},
+        {"writes_committing", gauges.committing.sum, {}},
+        {"writes_forwarded", gauges.forwarded.max, limits.forwarded_max},
+        {"writes_held_bytes", gauges.held_bytes.sum, limits.held_bytes_max},
+        {"replies_held_bytes", gauges.reply_bytes.max, limits.reply_bytes_max},
+        {"reads_waiting", gauges.waiting_reads.max, replica.reads().limits().waiting_max},
     }};
     out.gauge("cairn_queue_depth", "Requests or bytes waiting in an internal queue.");
     for (const Queue& queue : queues) {
@@ -94,36 +143,34 @@ void add_queue_metrics(const Replica& replica, MetricsBuilder& out) {
     }
 }
 
-void add_request_metrics(const Replica& replica, MetricsBuilder& out) {
-    const WriteQueue::Statistics& writes = replica.writes().statistics();
-    const ReadService::Statistics& reads = replica.reads().statistics();
+void add_request_metrics(const StoreCounts& counts, MetricsBuilder& out) {
     out.histogram("cairn_commit_duration_seconds",
-                  "Time to commit a write, measured on the leader.", writes.commit.figures());
+                  "Time to commit a write, measured on the leader.", counts.commit);
     out.histogram("cairn_apply_duration_seconds",
-                  "Time to apply one batch of committed log entries.",
-                  replica.statistics().apply.figures());
+                  "Time to apply one batch of committed log entries.", counts.apply);
     out.counter("cairn_writes_total", "Finished writes of this node's clients, by result.");
     for (std::size_t i = 0; i < failure_count; ++i) {
-        out.add(writes.finished[i], {{"result", std::string(failure_names[i])}});
+        out.add(counts.writes[i], {{"result", std::string(failure_names[i])}});
     }
     out.counter("cairn_forwarded_writes_total",
-                "Finished writes that other nodes forwarded to this one.", writes.for_peers);
+                "Finished writes that other nodes forwarded to this one.", counts.forwarded_writes);
     out.counter("cairn_reads_total", "Completed reads of values and lists, by consistency.");
     for (std::size_t i = 0; i < consistency_names.size(); ++i) {
-        out.add(reads.served[i], {{"consistency", std::string(consistency_names[i])}});
+        out.add(counts.reads.served[i], {{"consistency", std::string(consistency_names[i])}});
     }
-    out.counter("cairn_failed_reads_total", "Failed reads of values and lists.", reads.failed);
+    out.counter("cairn_failed_reads_total", "Failed reads of values and lists.",
+                counts.reads.failed);
 }
 
-void add_history_metrics(const Replica& replica, MetricsBuilder& out) {
+void add_history_metrics(const Replica& replica, const StoreGauges& gauges, MetricsBuilder& out) {
     const auto seconds = [](std::optional<std::int64_t> ns) {
         return ns ? std::optional(static_cast<std::uint64_t>(*ns / 1'000'000'000)) : std::nullopt;
     };
-    out.gauge("cairn_history_events", "Past changes in memory.", replica.history().size());
+    out.gauge("cairn_history_events", "Past changes in memory.", gauges.history_events.sum);
     out.gauge("cairn_history_bytes", "Size of the past changes in memory.",
-              replica.history().bytes());
+              gauges.history_bytes.sum);
     out.gauge("cairn_history_disk_bytes", "Size of the history on disk.",
-              replica.disk_history().status().bytes);
+              gauges.history_disk_bytes.sum);
     const std::int64_t oldest_ns = replica.history_reads().oldest().time_ns;
     out.gauge("cairn_history_oldest_timestamp_seconds",
               "Time of the oldest moment that this node can read; missing if it isn't known.");
@@ -134,38 +181,39 @@ void add_history_metrics(const Replica& replica, MetricsBuilder& out) {
     out.add(seconds(replica.backups().age_ns()), {});
 }
 
-void add_state_metrics(const Replica& replica, MetricsBuilder& out) {
-    const fsm::StateMachine& state = replica.state_machine();
-    const SnapshotService::Statistics& snapshots = replica.snapshots().statistics();
-    out.gauge("cairn_values", "Number of values.", state.size());
-    out.gauge("cairn_values_bytes", "Size of all names and values.", state.bytes());
-    const GetUsage::Answer data = usage_of(state, {});
+void add_state_metrics(const Replica& replica, const StoreGauges& gauges, const StoreCounts& counts,
+                       MetricsBuilder& out) {
+    out.gauge("cairn_values", "Number of values.", gauges.values.sum);
+    out.gauge("cairn_values_bytes", "Size of all names and values.", gauges.values_bytes.sum);
     out.gauge("cairn_data_bytes",
               "Size of all values with their bookkeeping, as the limit counts it.",
-              data.usage.bytes);
+              gauges.data_bytes.sum);
     out.gauge("cairn_data_limit_bytes",
               "Smallest --max-data-bytes of the voters; missing until all members support it.");
-    out.add(data.max_bytes, {});
+    out.add(usage_of(replica.state_machine(), {}).max_bytes, {});
     out.gauge("cairn_idempotency_keys", "Idempotency keys whose outcome is kept.",
-              state.kept().outcomes().size());
+              gauges.outcomes.sum);
     out.gauge("cairn_idempotency_bytes", "Memory used by the outcomes of idempotency keys.",
-              state.kept().bytes());
-    add_history_metrics(replica, out);
-    out.counter("cairn_snapshots_taken_total", "Snapshots taken by this node.", snapshots.taken);
+              gauges.outcome_bytes.sum);
+    add_history_metrics(replica, gauges, out);
+    out.counter("cairn_snapshots_taken_total", "Snapshots taken by this node.",
+                counts.snapshots_taken);
     out.counter("cairn_snapshots_failed_total",
-                "Snapshots that this node failed to take or install.", snapshots.failed);
+                "Snapshots that this node failed to take or install.", counts.snapshots_failed);
     out.counter("cairn_snapshots_sent_total",
-                "Snapshots that this node started to send to other members.", snapshots.sent);
+                "Snapshots that this node started to send to other members.",
+                counts.snapshots_sent);
     out.counter("cairn_snapshots_installed_total",
                 "Snapshots received from a leader and installed on this node.",
-                snapshots.installed);
+                counts.snapshots_installed);
     out.gauge("cairn_snapshot_index", "Log index of the newest snapshot; 0 if there is none.",
               replica.snapshots().last_index());
-    out.gauge("cairn_snapshot_bytes", "Size of the last snapshot taken by this node.",
-              snapshots.last_bytes);
+    out.gauge("cairn_snapshot_bytes",
+              "Size of the last snapshots that this node took of all stores.",
+              gauges.snapshot_bytes.sum);
     out.gauge("cairn_snapshot_duration_seconds",
-              "Duration of the last snapshot taken by this node.",
-              seconds(snapshots.last_duration_ns));
+              "Duration of the last snapshot taken by this node, in the slowest store.",
+              seconds(gauges.snapshot_ns));
 }
 
 void add_disk_metrics(const raft::DiskStatistics& disk, const DiskMonitor& monitor,
@@ -191,8 +239,8 @@ void add_disk_metrics(const raft::DiskStatistics& disk, const DiskMonitor& monit
                 monitor.damage_count());
 }
 
-void add_peer_metrics(const ClusterStatus& status, const std::vector<raft::PeerStatus>& peers,
-                      MetricsBuilder& out) {
+void add_peer_metrics(const ClusterStatus& status, const StoreGauges& gauges,
+                      const std::vector<raft::PeerStatus>& peers, MetricsBuilder& out) {
     const auto labels = [](raft::NodeId id) {
         return MetricsBuilder::Labels{{"peer", std::to_string(id)}};
     };
@@ -219,6 +267,11 @@ void add_peer_metrics(const ClusterStatus& status, const std::vector<raft::PeerS
     member("cairn_peer_reached",
            "1 if messages from this node arrive at a member, otherwise 0; missing while unknown.",
            [](const MemberStatus& each) { return each.reaches; });
+    member("cairn_peer_lag_entries",
+           "Most committed log entries that a member lacks in a store that this node leads.",
+           [&](const MemberStatus& each) {
+               return gauges.lag.contains(each.id) ? gauges.lag.at(each.id).max : 0;
+           });
     const auto add = [&](auto field) {
         for (const raft::PeerStatus& peer : peers) {
             out.add(peer.*field, labels(peer.id));
@@ -241,16 +294,23 @@ void add_peer_metrics(const ClusterStatus& status, const std::vector<raft::PeerS
 
 }  // namespace
 
-void add_node_metrics(const NodeHost& node, const raft::DiskStatistics& disk,
+void add_node_metrics(const NodeHost& node, StoreTotals& totals, const raft::DiskStatistics& disk,
                       const std::vector<raft::PeerStatus>& peers, MetricsBuilder& out) {
     const Replica& replica = node.default_store();
     const ClusterStatus status = node.cluster_status(replica);
-    add_raft_metrics(replica, status, out);
-    add_request_metrics(replica, out);
-    add_queue_metrics(replica, out);
-    add_state_metrics(replica, out);
+    const StoreCounts counts = totals.update(node.stores(), std::chrono::steady_clock::now());
+    StoreGauges gauges;
+    node.stores().for_each([&gauges](const Replica& store) { gauges.add(store); });
+    add_raft_metrics(replica, status, gauges, counts, out);
+    out.gauge("cairn_recent_leader_changes",
+              "Most leader changes in one store, between the scrapes of the last 15 minutes.",
+              totals.recent_leader_changes());
+    add_store_summary(node, out);
+    add_request_metrics(counts, out);
+    add_queue_metrics(replica, gauges, out);
+    add_state_metrics(replica, gauges, counts, out);
     add_disk_metrics(disk, node.disk(), out);
-    add_peer_metrics(status, peers, out);
+    add_peer_metrics(status, gauges, peers, out);
 }
 
 }  // namespace cairn::server

@@ -1,4 +1,5 @@
 // The metrics of each store.
+#include <algorithm>
 #include <numeric>
 
 #include "server/observe/metrics.h"
@@ -6,15 +7,50 @@
 namespace cairn::server {
 namespace {
 
-void add_metrics_of_store(const StoreSet& stores, const fsm::StoreEntry& store,
-                          const Replica& replica, MetricsBuilder& out) {
-    const MetricsBuilder::Labels labels{{"store", store.name}};
+struct MeasuredStore {
+    StoreStatus status;
+    const Replica* replica;  // null: this node hasn't opened the store
+    bool has_quota;
+    bool is_damaged;  // on this node
+};
+
+std::vector<MeasuredStore> measure_stores(const NodeHost& node, std::optional<fsm::StoreId> only) {
+    const StoreSet& stores = node.stores();
+    const raft::NodeId self = node.default_store().core().id();
+    std::vector<MeasuredStore> measured;
+    const auto measure = [&](const fsm::StoreEntry& store) {
+        if (only.value_or(store.id) == store.id) {
+            StoreStatus status = status_of(stores, store);
+            const bool is_damaged = std::ranges::count(status.damaged_on, self) > 0;
+            measured.push_back(
+                {std::move(status), stores.replica_of(store.id), store.max_bytes != 0, is_damaged});
+        }
+    };
+    for (const auto& [id, store] : stores.catalog().stores()) {
+        if (store.is_published()) {
+            measure(store);
+        }
+    }
+    measure({.id = fsm::default_store_id, .name = std::string(fsm::default_store_name)});
+    return measured;
+}
+
+void add_metrics_of_store(const MeasuredStore& store, MetricsBuilder& out) {
+    const MetricsBuilder::Labels labels{{"store", store.status.name}};
+    out.gauge("cairn_store_has_leader", "1 if this node knows a leader of the store, otherwise 0.");
+    out.add(store.status.leader != 0, labels);
+    out.gauge("cairn_store_damaged", "1 if the store's data on this node is damaged, otherwise 0.");
+    out.add(store.is_damaged, labels);
+    out.gauge("cairn_store_full", "1 if the store refuses writes for lack of space, otherwise 0.");
+    out.add(store.status.is_full, labels);
+    if (store.replica == nullptr) {
+        return;
+    }
+    const Replica& replica = *store.replica;
     const auto sum_of = [](const auto& counts) {
         return std::reduce(counts.begin(), counts.end());
     };
     const std::optional<std::int64_t> age_ns = replica.backups().age_ns();
-    out.gauge("cairn_store_has_leader", "1 if this node knows a leader of the store, otherwise 0.");
-    out.add(replica.core().leader_id() != 0, labels);
     out.gauge("cairn_store_is_leader", "1 if this node is the leader of the store, otherwise 0.");
     out.add(replica.leads(), labels);
     out.counter("cairn_store_leader_changes_total",
@@ -27,7 +63,7 @@ void add_metrics_of_store(const StoreSet& stores, const fsm::StoreEntry& store,
     out.gauge("cairn_store_data_bytes", "Size of the store's values, as the limit counts it.");
     out.add(replica.state_machine().usage().bytes, labels);
     out.gauge("cairn_store_data_limit_bytes", "Quota of the store, or else the cluster's limit.");
-    out.add(status_of(stores, store).max_bytes, labels);
+    out.add(store.status.max_bytes, labels);
     out.counter("cairn_store_writes_total", "Finished writes of this node's clients in the store.");
     out.add(sum_of(replica.writes().statistics().finished), labels);
     out.counter("cairn_store_reads_total", "Completed reads of this node's clients in the store.");
@@ -42,24 +78,39 @@ void add_metrics_of_store(const StoreSet& stores, const fsm::StoreEntry& store,
 
 }  // namespace
 
-void add_store_metrics(const NodeHost& node, std::optional<fsm::StoreId> only,
-                       MetricsBuilder& out) {
-    const StoreSet& stores = node.stores();
-    std::size_t count = 0;
-    for (const auto& [id, store] : stores.catalog().stores()) {
-        const Replica* const replica = stores.replica_of(id);
-        count += store.is_published() ? 1 : 0;
-        if (store.is_published() && replica != nullptr && only.value_or(id) == id) {
-            add_metrics_of_store(stores, store, *replica, out);
+void add_store_summary(const NodeHost& node, MetricsBuilder& out) {
+    const std::vector<MeasuredStore> stores = measure_stores(node, std::nullopt);
+    out.gauge(
+        "cairn_leaderless_stores", "Stores of which this node knows no leader.",
+        std::ranges::count_if(stores, [](const auto& each) { return each.status.leader == 0; }));
+    out.gauge("cairn_damaged_stores", "Stores whose data on this node is damaged.",
+              std::ranges::count_if(stores, &MeasuredStore::is_damaged));
+    out.gauge("cairn_full_stores", "Stores that refuse writes for lack of space.",
+              std::ranges::count_if(stores, [](const auto& each) { return each.status.is_full; }));
+    double ratio = 0;
+    for (const MeasuredStore& store : stores) {
+        if (store.has_quota && store.status.max_bytes) {
+            ratio = std::max(ratio, static_cast<double>(store.status.usage.bytes) /
+                                        static_cast<double>(*store.status.max_bytes));
         }
     }
-    if (only || count == 0) {
+    out.gauge("cairn_fullest_quota_ratio",
+              "Largest share of its quota that a store takes; 0 without quotas.", ratio);
+}
+
+void add_store_metrics(const NodeHost& node, std::optional<fsm::StoreId> only,
+                       MetricsBuilder& out) {
+    const std::vector<MeasuredStore> stores = measure_stores(node, only);
+    if (!only && stores.size() == 1) {
         return;
     }
-    add_metrics_of_store(
-        stores, {.id = fsm::default_store_id, .name = std::string(fsm::default_store_name)},
-        node.default_store(), out);
-    out.gauge("cairn_stores", "Number of stores besides the default one.", count);
+    for (const MeasuredStore& store : stores) {
+        add_metrics_of_store(store, out);
+    }
+    if (only) {
+        return;
+    }
+    out.gauge("cairn_stores", "Number of stores besides the default one.", stores.size() - 1);
     out.gauge("cairn_stores_data_bytes",
               "Size of the values of all stores, as the limit counts it.",
               node.state().used.data_bytes);

@@ -188,7 +188,7 @@ void RaftThread::make_metrics(AskedPointer<GetMetrics> asked) {
         asked->answer = metrics.text();
         return answer(asked);
     }
-    add_node_metrics(*node_, disk_->statistics(), transport_->peers(), metrics);
+    add_node_metrics(*node_, store_totals_, disk_->statistics(), transport_->peers(), metrics);
     if (asked->query.scope == GetMetrics::Scope::all) {
         add_store_metrics(*node_, std::nullopt, metrics);
     }

@@ -82,6 +82,7 @@ class RaftThread {
     std::unique_ptr<NodeHost> node_;
     // How late the ticks were because the thread was busy.
     raft::DurationHistogram delays_;
+    StoreTotals store_totals_;
     std::int64_t cpu_ns_ = 0;  // that the thread had used at the last tick
     bool turn_requested_ = false;
     bool stopped_ = false;

@@ -7,6 +7,7 @@ import time
 
 import cluster as harness
 import metrics
+import stores
 from client import wait_until
 
 PAGE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "server", "docs", "metrics.md")
@@ -55,6 +56,31 @@ def test_the_format_and_the_table(make_cluster, name):
         if family.type == "histogram":
             assert family.name.endswith("_seconds"), family.name
         assert family.help.endswith("."), family.help
+
+
+def test_the_metrics_of_the_node_cover_all_stores(make_cluster):
+    cluster = make_cluster(1).require_tokens()
+    shop = stores.create(cluster, "shop", max_bytes=10000)
+    [scraped] = stores.Store(cluster, "default").with_token({"access": "read", "prefix": "none/"}).nodes
+
+    def counters():
+        families = metrics.of(scraped)
+        return [families["cairn_writes_total"].value(result="ok"), families["cairn_reads_total"].total(),
+                families["cairn_commit_duration_seconds"].value("_count"), families["cairn_snapshots_taken_total"].value()]
+
+    before = counters()
+    for _ in range(5):
+        shop.write("k", "x" * 8799)
+        stores.expect(shop.client().get("k"), 200)
+        stores.expect(shop.client().request("POST", "/v1/cluster/snapshot"), 200)
+    used = counters()
+    assert all(now >= then + 5 for then, now in zip(before, used)), (before, used)
+    families = metrics.of(scraped)
+    assert [families[f"cairn_{name}"].value() for name in (
+        "values", "data_bytes", "fullest_quota_ratio", "leaderless_stores", "raft_voters")] == [1, 9000, 0.9, 0, 1]
+    shop.delete()
+    assert all(now >= then for then, now in zip(used, counters()))
+    assert metrics.of(scraped)["cairn_data_bytes"].value() == 0
 
 
 def test_responses_are_compressed_on_request(cluster):

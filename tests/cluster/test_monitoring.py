@@ -44,7 +44,7 @@ def test_metrics_and_alerts_are_documented():
         assert used and used <= known.keys(), used - known.keys()
     alerts = re.findall(r"- alert: (\w+)", read(FILES, "rules.yml"))
     assert alerts == re.findall(r"^\| `(Cairn\w+)` \|", read(MANUAL, "alerts.md"), re.MULTILINE)
-    assert alerts == re.findall(r'alertname="(\w+)"', read(RULES_TEST))
+    assert alerts == list(dict.fromkeys(re.findall(r'alertname="(\w+)"', read(RULES_TEST))))
 
 
 def test_alerts():

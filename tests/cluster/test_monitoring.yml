@@ -44,6 +44,11 @@ tests:
       - {series: 'cairn_store_data_limit_bytes{job="cairn", instance="a", store="red"}', values: "100x80"}
       - {series: 'cairn_store_backup_age_seconds{job="cairn", instance="a", store="red"}', values: "0+15x80"}
       - {series: 'cairn_store_backup_age_seconds{job="cairn", instance="c", store="red"}', values: "1x80"}
+      - {series: 'cairn_store_damaged{job="cairn", instance="a", store="red"}', values: "1 1 0x79"}
+      - {series: 'cairn_store_full{job="cairn", instance="a", store="red"}', values: "0x80"}
+      - {series: 'cairn_leaderless_stores{job="cairn", instance="a"}', values: "0 9 0x79"}
+      - {series: 'cairn_recent_leader_changes{job="cairn", instance="a"}', values: "5x80"}
+      - {series: 'cairn_fullest_quota_ratio{job="cairn", instance="a"}', values: "0.79x80"}
       # A store that was deleted, and one that never had a backup.
       - {series: 'cairn_store_has_leader{job="cairn", instance="a", store="gone"}', values: "1x20 stale"}
       - {series: 'cairn_store_backup_age_seconds{job="cairn", instance="a", store="gone"}', values: "1x20 stale"}
@@ -85,6 +90,12 @@ tests:
       - {series: 'cairn_http_wrong_tokens_total{job="cairn", instance="a"}', values: "0+10x80"}
       - {series: 'cairn_stream_overflows_total{job="cairn", instance="a"}', values: "0+1x80"}
       - {series: 'cairn_stores_data_bytes{job="cairn", instance="a"}', values: "800x80"}
+      - {series: 'cairn_store_damaged{job="cairn", instance="a", store="red"}', values: "1x80"}
+      - {series: 'cairn_store_full{job="cairn", instance="a", store="red"}', values: "1x80"}
+      # The summary causes no second alert.
+      - {series: 'cairn_stores{job="cairn", instance="a"}', values: "2x80"}
+      - {series: 'cairn_damaged_stores{job="cairn", instance="a"}', values: "1x80"}
+      - {series: 'cairn_full_stores{job="cairn", instance="a"}', values: "1x80"}
       # CairnNoLeader covers node a, and the other alerts cover the default store.
       - {series: 'cairn_store_has_leader{job="cairn", instance="a", store="red"}', values: "0x80"}
       - {series: 'cairn_raft_has_leader{job="cairn", instance="b"}', values: "1x80"}
@@ -123,6 +134,42 @@ tests:
           - {labels: '{alertname="CairnInvalidTokens"}', value: 1}
           - {labels: '{alertname="CairnStreamsInterrupted"}', value: 1}
           - {labels: '{alertname="CairnStoreNoLeader"}', value: 1}
+          - {labels: '{alertname="CairnStoreDamaged"}', value: 1}
+          - {labels: '{alertname="CairnStoreFull"}', value: 1}
           - {labels: '{alertname="CairnStoreNearQuota"}', value: 1}
           - {labels: '{alertname="CairnAllStoresAlmostFull"}', value: 1}
           - {labels: '{alertname="CairnStoreBackupOld"}', value: 2}
+  - name: only another store than default is behind and unstable
+    interval: 15s
+    input_series:
+      - {series: 'cairn_store_applied_index{job="cairn", instance="a", store="red"}', values: "5x20"}
+      - {series: 'cairn_store_applied_index{job="cairn", instance="b", store="red"}', values: "20000x20"}
+      - {series: 'cairn_store_leader_changes_total{job="cairn", instance="a", store="red"}', values: "0+1x20"}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="CairnNodeBehind"}', value: 1}
+          - {labels: '{alertname="CairnLeaderUnstable"}', value: 1}
+  - name: the token isn't an administrator's
+    interval: 15s
+    input_series:
+      - {series: 'cairn_node_id{job="cairn", instance="b"}', values: "2x20"}
+      - {series: 'cairn_peer_lag_entries{job="cairn", instance="a", peer="2"}', values: "20000x20"}
+      # Node 3 is down.
+      - {series: 'cairn_peer_lag_entries{job="cairn", instance="a", peer="3"}', values: "20000x20"}
+      - {series: 'cairn_recent_leader_changes{job="cairn", instance="a"}', values: "6x20"}
+      - {series: 'cairn_leaderless_stores{job="cairn", instance="a"}', values: "1x20"}
+      - {series: 'cairn_damaged_stores{job="cairn", instance="a"}', values: "1x20"}
+      - {series: 'cairn_full_stores{job="cairn", instance="a"}', values: "1x20"}
+      - {series: 'cairn_fullest_quota_ratio{job="cairn", instance="a"}', values: "0.8x20"}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="CairnNodeBehind"}', value: 1}
+          - {labels: '{alertname="CairnLeaderUnstable"}', value: 1}
+          - {labels: '{alertname="CairnStoreNoLeader"}', value: 1}
+          - {labels: '{alertname="CairnStoreDamaged"}', value: 1}
+          - {labels: '{alertname="CairnStoreFull"}', value: 1}
+          - {labels: '{alertname="CairnStoreNearQuota"}', value: 1}
