@@ -31,6 +31,7 @@
 #include "server/client/output.h"
 #include "server/client/reason.h"
 #include "server/client/request.h"
+#include "server/client/stores.h"
 #include "server/client/text.h"
 #include "server/store/new_cluster.h"
 #include "server/tools/stores.h"
@@ -297,6 +298,26 @@ int save_other_stores(Options options, Endpoints& endpoints,
     return left_out.empty() ? exit_done : report_left_out(left_out, status);
 }
 
+// The failed backup of the default store would have named the others. Stores without a leader
+// aren't tried, because each would take the whole timeout.
+void save_stores_after_failure(const Options& options, Endpoints& endpoints, const Asked& failed) {
+    std::vector<std::string> available;
+    std::vector<std::string> left_out;
+    for (const Json& store : stores_for_status(failed, endpoints)) {
+        const std::string name = string_of(store, "name");
+        const bool is_readable = number_of(store, "leader") != 0 || options.consistency == "local";
+        if (fsm::is_store_name(name)) {
+            (is_readable && name != fsm::default_store_name ? available : left_out).push_back(name);
+        }
+    }
+    if (!available.empty()) {
+        save_other_stores(options, endpoints, available);
+    }
+    if (!left_out.empty()) {
+        report_left_out(left_out, exit_unavailable);
+    }
+}
+
 }  // namespace
 
 Downloaded download_backup(const Options& options, int file, Endpoints& endpoints) {
@@ -385,6 +406,10 @@ int save_backup(const Options& options, Endpoints& endpoints) {
     }
     Downloaded got;
     const int status = save_one_store(options, endpoints, got);
+    if (got.asked.reply.status >= 500 && options.store.empty() &&
+        replaceable_file(options.output)) {
+        save_stores_after_failure(options, endpoints, got.asked);
+    }
     if (status != exit_done || options.from_etcd || !options.store.empty()) {
         return status;
     }

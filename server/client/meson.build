@@ -44,6 +44,7 @@ client_sources = continuous_backup_sources + files(
   'import/tally.cc',
   'import/target.cc',
   'import/writer.cc',
+  'json_members.cc',
   'listing.cc',
   'lock.cc',
   'name_hints.cc',

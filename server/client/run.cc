@@ -300,6 +300,11 @@ void add_versions(Json& cluster, Endpoints& endpoints) {
         const Json& own = is_asked ? cluster : seen;
         member["version"] = string_of(own, "version");
         member["ready"] = member_of(own, "ready") == true;
+        for (const Json& self : member_of(seen, "members")) {
+            if (number_of(self, "id") == number_of(member, "id") && self.contains("catching_up")) {
+                member["catching_up"] = self["catching_up"];
+            }
+        }
     }
 }
 
@@ -312,8 +317,11 @@ int run_status(const Options& options, Endpoints& endpoints) {
     if (number_of(cluster, "node") == 0 || !member_of(cluster, "members").is_array()) {
         return foreign_answer(asked);
     }
-    const int status = number_of(cluster, "leader") == 0 ? exit_unavailable : exit_done;
     const Json stores = options.verb == Verb::status ? stores_for_status(asked, endpoints) : Json();
+    const auto has_leader = [](const Json& store) { return number_of(store, "leader") != 0; };
+    const int status = has_leader(cluster) && std::all_of(stores.begin(), stores.end(), has_leader)
+                           ? exit_done
+                           : exit_unavailable;
     if (options.json) {
         Json all = cluster;
         all["stores"] = stores;

@@ -8,7 +8,6 @@
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
-#include "server/base/base64.h"
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
 
@@ -125,13 +124,20 @@ std::string restart_text(const Json& cluster) {
     }
     bool is_mixed = false;
     for (const Json& member : members) {
-        if (member_of(member, "ready") != true || number_of(member, "lag") > lag_max) {
+        if (member_of(member, "ready") != true || member_of(member, "catching_up") == true ||
+            number_of(member, "lag") > lag_max) {
             return fmt::format("wait until node {} is ready", shown(member, "id"));
         }
         is_mixed = is_mixed || member_of(member, "version") != members[0]["version"];
         voters += string_of(member, "role") == "voter" ? 1 : 0;
         if (next == nullptr || is_before(member, *next)) {
             next = &member;
+        }
+    }
+    for (const Json& store : member_of(cluster, "stores")) {
+        if (number_of(store, "leader") == 0 || store.contains("damaged_on")) {
+            return fmt::format("wait until the store {} {}", shown(store, "name"),
+                               store.contains("damaged_on") ? "is repaired" : "has a leader");
         }
     }
     return next == nullptr
@@ -168,9 +174,37 @@ std::string limit_origin_text(const Json& members, std::uint64_t max_bytes) {
     return is_mixed && !ids.empty() ? fmt::format("; the limit is that of {} {}", node, ids) : "";
 }
 
+// The cluster's limit is for all stores together.
+Json total_usage(const Json& cluster) {
+    Json usage = member_of(cluster, "usage");
+    const Json& stores = member_of(cluster, "stores");
+    if (usage.is_object() && stores.is_array()) {
+        for (const char* const key : {"values", "bytes"}) {
+            std::uint64_t sum = 0;
+            for (const Json& store : stores) {
+                sum += number_of(store, key);
+            }
+            usage[key] = sum;
+        }
+    }
+    return usage;
+}
+
+// A line of the status from 80 % of the limit on, where the alerts begin, too.
+std::string capacity_text(const std::string& subject, const Json& usage) {
+    const std::uint64_t bytes = number_of(usage, "bytes");
+    const std::uint64_t max_bytes = number_of(usage, "max_bytes");
+    const bool refuses_writes = member_of(usage, "full") == true;
+    if (!refuses_writes && (max_bytes == 0 || bytes < max_bytes - max_bytes / 5)) {
+        return {};
+    }
+    return fmt::format("problem  The {} is {}full: it takes {}.\n", subject,
+                       refuses_writes || bytes >= max_bytes ? "" : "nearly ", use_text(usage));
+}
+
 // A line of the status; none if the node is too old to count.
 std::string data_text(const Json& cluster) {
-    const Json& usage = member_of(cluster, "usage");
+    const Json usage = total_usage(cluster);
     if (!usage.is_object()) {
         return {};
     }
@@ -188,6 +222,25 @@ std::string comma_list(const Json& list) {
     for (const Json& each : list) {
         text += (text.empty() ? "" : ", ") +
                 printable(each.is_string() ? each.get<std::string>() : each.dump());
+    }
+    return text;
+}
+
+std::string store_problems_text(const Json& cluster) {
+    std::string text =
+        capacity_text(cluster.contains("store") ? "store " + shown(cluster, "store") : "cluster",
+                      total_usage(cluster));
+    for (const Json& store : member_of(cluster, "stores")) {
+        const std::string subject = "store " + shown(store, "name");
+        if (number_of(store, "leader") == 0) {
+            text += fmt::format("problem  The {} has no leader.\n", subject);
+        }
+        if (const Json& nodes = member_of(store, "damaged_on"); !nodes.empty()) {
+            text +=
+                fmt::format("problem  The {} is damaged on node{} {}; the log there says more.\n",
+                            subject, nodes.size() == 1 ? "" : "s", comma_list(nodes));
+        }
+        text += capacity_text(subject, store);
     }
     return text;
 }
@@ -242,63 +295,6 @@ bool has_any_store(const Json& entries) {
 }
 
 }  // namespace
-
-Json parse_json(std::string_view text) {
-    return Json::parse(text, nullptr, false);
-}
-
-const Json& member_of(const Json& object, const char* key) {
-    static const Json none;
-    const auto found = object.is_object() ? object.find(key) : object.end();
-    return found == object.end() ? none : *found;
-}
-
-std::string string_of(const Json& object, const char* key) {
-    const Json& member = member_of(object, key);
-    return member.is_string() ? member.get<std::string>() : "";
-}
-
-std::uint64_t number_of(const Json& object, const char* key) {
-    const Json& member = member_of(object, key);
-    return member.is_number_unsigned() ? member.get<std::uint64_t>() : 0;
-}
-
-std::optional<std::string> bytes_of(const Json& object, const std::string& key) {
-    if (const Json& text = member_of(object, key.c_str()); text.is_string()) {
-        return text.get<std::string>();
-    }
-    const std::string base64_key = key + "_base64";
-    const Json& base64 = member_of(object, base64_key.c_str());
-    std::string bytes;
-    if (base64.is_string() && server::decode_base64(base64.get_ref<const std::string&>(), bytes)) {
-        return bytes;
-    }
-    return std::nullopt;
-}
-
-std::string name_of(const Json& object, const std::string& key) {
-    return bytes_of(object, key).value_or("");
-}
-
-void set_bytes(Json& object, const std::string& key, std::string_view bytes) {
-    if (fsm::is_valid_utf8(bytes)) {
-        object[key] = bytes;
-        return;
-    }
-    std::string base64;
-    server::append_base64(bytes, base64);
-    object[key + "_base64"] = std::move(base64);
-}
-
-Json with_bytes(const std::string& key, std::string_view bytes) {
-    Json object;
-    set_bytes(object, key, bytes);
-    return object;
-}
-
-std::optional<std::string> value_bytes(const Json& holder) {
-    return bytes_of(holder, "value");
-}
 
 bool is_plain_text(std::string_view text, std::string_view allowed) {
     while (!text.empty()) {
@@ -453,7 +449,8 @@ std::string tokens_text(const Json& list) {
     return table(rows);
 }
 
-// Lines of the status: why the answering node isn't ready, and whose disk has a problem.
+// Lines of the status: why the answering node isn't ready, and which disks and stores have
+// problems.
 std::string problems_text(const Json& cluster) {
     const std::string reason = string_of(cluster, "not_ready_reason");
     std::string text = reason.empty() ? "" : "problem  " + server::printable(reason) + "\n";
@@ -463,7 +460,7 @@ std::string problems_text(const Json& cluster) {
                                 shown(member, "id"), shown(member, "disk_problem"));
         }
     }
-    return text;
+    return text + store_problems_text(cluster);
 }
 
 std::string status_text(const Json& cluster) {

@@ -10,5 +10,6 @@ tools_sources = files(
   'stores.cc',
   'tools.cc',
   'verify.cc',
+  'verify_history.cc',
   'verify_text.cc',
 )

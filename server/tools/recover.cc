@@ -75,7 +75,6 @@ class Recovery {
     bool is_interrupted();
     void read_data(std::string& text);
     void read_configuration();
-    bool has_data(const fsm::StoreEntry& store) const;
     std::string stores_plan() const;
     std::string plan() const;
     void discard_leftovers();
@@ -151,13 +150,12 @@ void Recovery::read_data(std::string& text) {
     std::optional<VerifyResult> result = verify_data_directory(files_, path_, refusal);
     check(refusal);
     old_ = *std::move(result);
-    if (!old_.is_sound()) {
-        const nlohmann::ordered_json& damages = old_.report["damage"];
-        for (std::size_t i = 0; i < std::min(damages.size(), damages_shown_max); ++i) {
-            text += fmt::format("problem: {}: {}\n",
-                                printable(damages[i]["file"].get_ref<const std::string&>()),
-                                printable(damages[i]["what"].get_ref<const std::string&>()));
-        }
+    const nlohmann::ordered_json& damages = old_.report["damage"];
+    for (std::size_t i = 0; i < std::min(damages.size(), damages_shown_max); ++i) {
+        text += damage_line(damages[i]);
+    }
+    if (!std::all_of(damages.begin(), damages.end(),
+                     [](const auto& damage) { return damage.contains("store"); })) {
         throw RecoverRefusal(
             path_ +
                 ": the data is corrupt; nothing was changed. Recover another node whose "
@@ -209,12 +207,6 @@ void Recovery::read_configuration() {
     }
 }
 
-// A store that this node has opened is empty until its first snapshot arrives.
-bool Recovery::has_data(const fsm::StoreEntry& store) const {
-    const auto found = old_.stores.find(store.id);
-    return found != old_.stores.end() && found->second.state.tokens()->is_of_store();
-}
-
 std::string Recovery::stores_plan() const {
     const fsm::Catalog& catalog = *old_.state.catalog();
     std::string text;
@@ -222,11 +214,14 @@ std::string Recovery::stores_plan() const {
         if (!store.is_published()) {
             text +=
                 fmt::format("Lost: the unfinished creation or restore of store {}.\n", store.name);
-        } else if (!has_data(store)) {
+        } else if (!old_.has_data_of(id)) {
             text += fmt::format(
-                "Lost: store {}, because this node has none of its data. Restore it from a "
-                "backup.\n",
-                store.name);
+                "Lost: store {0} with its tokens, because its data on this node is damaged or "
+                "missing.\n"
+                "Restore it from a backup once the node runs:\n"
+                "    cairn store restore {0} FILE{1}\n",
+                store.name,
+                store.max_bytes == 0 ? "" : fmt::format(" --max-bytes {}", store.max_bytes));
         } else {
             const VerifiedStore& data = old_.stores.at(id);
             text += fmt::format("Store {} has {} value{}. Its log ends at index {}, term {}.\n",
@@ -302,7 +297,8 @@ ClusterBeginning Recovery::beginning_of(fsm::StoreId id, const VerifiedStore& st
 
 // Writes the first snapshot of each store that remains.
 std::vector<ClusterBeginning> Recovery::prepare_stores() {
-    old_.state.remove_stores([this](const fsm::StoreEntry& store) { return !has_data(store); });
+    old_.state.remove_stores(
+        [this](const fsm::StoreEntry& store) { return !old_.has_data_of(store.id); });
     const std::string directory = aside_ + "/new-stores";
     if (exists(raft::stores_directory_of(path_))) {
         check(directory, files_.create_directories(directory));
@@ -384,7 +380,7 @@ RecoverOutcome Recovery::run(std::string& text) {
     }
     read_data(text);
     read_configuration();
-    text = plan();
+    text += plan();
     if (!options_.confirmed) {
         return RecoverOutcome::planned;
     }

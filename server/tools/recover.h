@@ -5,7 +5,7 @@
 // its log, committed or not, because no other node can tell. Acknowledged writes that aren't in
 // this log are lost. The new cluster has another id, so that the old members and this node refuse
 // each other, and the old ids can't be used again. All stores are recovered, except those of which
-// this node has no data.
+// this node has no intact data.
 //
 // Nothing is deleted: the old data goes to DIR/before-recovery-N, a complete data directory. The
 // new data is first written there too:
@@ -50,7 +50,7 @@ enum class RecoverOutcome : std::uint8_t {
     done,
     finished,  // an earlier recovery that was interrupted
     planned,   // not confirmed; nothing was changed
-    damaged,   // the data is corrupt; nothing was changed
+    damaged,   // data that all stores need is corrupt; nothing was changed
     refused,   // impossible, or something failed
 };
 

@@ -12,7 +12,6 @@
 #include "raft/disk/recovered_log.h"
 #include "raft/disk/wal_reader.h"
 #include "server/base/printable.h"
-#include "server/history/change_file.h"
 #include "server/node/stored_data.h"
 #include "server/store/apply_entry.h"
 #include "server/store/state_loader.h"
@@ -124,7 +123,6 @@ class StoreVerifier {
     raft::Index last_index_ = 0;
     raft::Index snapshot_index_ = 0;
     bool log_replaced_ = false;
-    bool fits_ = false;
 
     bool has_snapshot_files_ = false;
     bool newest_snapshot_sound_ = true;
@@ -231,7 +229,7 @@ void StoreVerifier::check_fit(raft::WalGroupState logged, bool is_log_sound) {
         log_damage(wrong);
         return;
     }
-    fits_ = true;
+    result_.fits = true;
     apply_log(log->start);
 }
 
@@ -250,7 +248,7 @@ void StoreVerifier::apply_log(const raft::CoreStart& start) {
         if (entry.kind == raft::EntryKind::configuration &&
             !raft::decode_configuration(entry.payload.view(), result_.configuration)) {
             log_damage(fmt::format("entry {} has an invalid list of members", entry.index));
-            fits_ = false;
+            result_.fits = false;
             return;
         }
     }
@@ -262,9 +260,9 @@ void StoreVerifier::describe(Json& report) const {
     report["first_index"] = first_index_;
     report["last_index"] = last_index_;
     report["snapshot_index"] = snapshot_index_;
-    report["fits"] = fits_;
+    report["fits"] = result_.fits;
     report["log_replaced"] = log_replaced_;
-    if (fits_) {
+    if (result_.fits) {
         describe_usage(result_.state, report);
         report["access_tokens"] = count_access_tokens(result_.state);
         report["digest"] = hexadecimal(result_.state.digest());
@@ -284,6 +282,8 @@ class Verifier {
     std::set<fsm::StoreId> list_stores();
     // Both are of the default store's newest snapshot. Returns the report of each store.
     Json check_stores(const fsm::SharedCatalog& catalog, raft::Index snapshot_index);
+    // Returns the names of the stores that have neither data nor damaged files.
+    Json check_absent_stores();
 
     Verification shared_;
     VerifyResult result_;
@@ -427,6 +427,7 @@ Json Verifier::check_stores(const fsm::SharedCatalog& catalog, raft::Index snaps
             }
             continue;
         }
+        const std::size_t earlier_damages = shared_.damages.size();
         if (!on_disk.contains(id)) {
             shared_.damage(directory, std::nullopt, "missing, but the log has this store");
         }
@@ -440,11 +441,35 @@ Json Verifier::check_stores(const fsm::SharedCatalog& catalog, raft::Index snaps
         store.check_snapshots();
         store.check_fit(std::move(replay_.groups[id]),
                         log_sound_ && catalog && on_disk.contains(id));
+        for (std::size_t i = earlier_damages; i < shared_.damages.size(); ++i) {
+            shared_.damages[i]["store"] = report.value("name", std::to_string(id));
+        }
         store.describe(report);
         report["snapshots"] = store.snapshots();
         reports.push_back(std::move(report));
     }
     return reports;
+}
+
+// A node may have stopped before it received a new store, unless it is the only voter.
+Json Verifier::check_absent_stores() {
+    const raft::Configuration& members = result_.configuration;
+    const bool is_alone = shared_.identity && !members.is_joint() &&
+                          members.voters == std::vector{shared_.identity->node_id};
+    Json names = Json::array();
+    for (const auto& [id, store] : result_.state.catalog()->stores()) {
+        const bool is_damaged = result_.stores.contains(id) && !result_.stores[id].fits;
+        if (!store.is_published() || is_damaged || result_.has_data_of(id)) {
+            continue;
+        }
+        names.push_back(store.name);
+        if (is_alone) {
+            shared_.damage(store_directory_of(shared_.directory, id), std::nullopt,
+                           "the snapshot is missing");
+            shared_.damages.back()["store"] = store.name;
+        }
+    }
+    return names;
 }
 
 VerifyResult Verifier::run() {
@@ -458,6 +483,7 @@ VerifyResult Verifier::run() {
     check_log(first.has_snapshot_files());
     first.check_fit(std::move(replay_.groups[fsm::default_store_id]), log_sound_);
     Json stores = check_stores(catalog, first.snapshot_index());
+    Json absent = check_absent_stores();
 
     Json& report = result_.report;
     report = {{"directory", shared_.directory}, {"sound", shared_.damages.empty()}};
@@ -472,57 +498,15 @@ VerifyResult Verifier::run() {
     if (!stores.empty()) {
         report["stores"] = std::move(stores);
     }
+    if (!absent.empty()) {
+        report["stores_without_data"] = std::move(absent);
+    }
     report["damage"] = shared_.damages;
     report["notes"] = shared_.notes;
     return std::move(result_);
 }
 
-raft::IoResult<void> check_history_file(raft::FileSystem& files, const std::string& path) {
-    const auto file = history::ChangeFile::open(files, path);
-    RAFT_RETURN_IF_FAILED(file);
-    for (int section = 0; section < (*file)->section_count(); ++section) {
-        RAFT_RETURN_IF_FAILED((*file)->read_section(section));
-    }
-    return (*file)->visit_names("", [](std::string_view, const auto&) { return true; });
-}
-
-// Returns the number of files.
-std::size_t check_history(raft::FileSystem& files, const std::string& directory, Json& warnings) {
-    const std::string folder = directory + "/history/";
-    const auto warn = [&](const std::string& file, const boost::system::error_code& error) {
-        const std::string cause =
-            error == history::damage_error() ? "corrupt" : "can't be read: " + error.message();
-        warnings.push_back({{"file", file},
-                            {"what", cause + "; this shortens the history, but no value is lost"}});
-    };
-    const raft::IoResult<std::vector<std::string>> names = files.list(folder);
-    if (!names && !raft::is_missing(names.error())) {
-        warn(folder, names.error());
-    }
-    // The next start writes the unfinished files again, from the log or from other nodes.
-    std::vector<std::string> sealed = names ? *names : std::vector<std::string>();
-    std::erase_if(sealed, [](const std::string& name) { return !name.ends_with(".changes"); });
-    for (const std::string& name : sealed) {
-        if (const raft::IoResult<void> read = check_history_file(files, folder + name); !read) {
-            warn(folder + name, read.error());
-        }
-    }
-    return sealed.size();
-}
-
 }  // namespace
-
-void verify_history(raft::FileSystem& files, const std::string& directory, Json& report) {
-    Json warnings = Json::array();
-    report["history_files"] = check_history(files, directory, warnings);
-    if (report.contains("stores")) {
-        for (Json& store : report["stores"]) {
-            store["history_files"] =
-                check_history(files, store["directory"].get<std::string>(), warnings);
-        }
-    }
-    report["warnings"] = std::move(warnings);
-}
 
 Json describe_limits(const fsm::Limits& limits) {
     return {{"data_bytes", limits.data_bytes_max},

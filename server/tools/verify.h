@@ -5,10 +5,10 @@
 // its start: the log and the state. The caller makes sure that no node uses the directory
 // (raft/disk/shared_lock.h).
 //
-// Damage is everything that keeps a node from starting, and what a node doesn't check: older
-// snapshots, terms and timestamps that go back, a second vote in a term. What a crash can leave
-// behind isn't damage. Only the last write of the newest segment is uncertain: if it is damaged, it
-// looks the same as one that a crash has cut short.
+// Damage is everything that keeps a node or a store from starting, and what a node doesn't check:
+// older snapshots, terms and timestamps that go back, a second vote in a term. What a crash can
+// leave behind isn't damage. Only the last write of the newest segment is uncertain: if it is
+// damaged, it looks the same as one that a crash has cut short.
 #pragma once
 
 #include <cstddef>
@@ -29,6 +29,7 @@ namespace cairn::server {
 
 struct VerifiedStore {
     raft::HardState hard_state;
+    bool fits = false;
 
     // If "fits": what a node would start with, the end of the log included, which may not be
     // committed.
@@ -41,11 +42,18 @@ struct VerifiedStore {
 struct VerifyResult : VerifiedStore {
     // What `cairn verify --json` prints. "sound" is false if there is damage; "fits" says whether
     // log and newest snapshot could be compared and the log applied. "stores" is there only if
-    // there are others.
+    // there are others. Damage that concerns only one of them has "store".
     nlohmann::ordered_json report;
     std::map<fsm::StoreId, VerifiedStore> stores;
 
     bool is_sound() const { return report["sound"] == true; }
+    // For one of `stores`. A store that a node has opened is empty until its first snapshot
+    // arrives.
+    bool has_data_of(fsm::StoreId id) const {
+        const auto found = stores.find(id);
+        return found != stores.end() && found->second.fits &&
+               found->second.state.tokens()->is_of_store();
+    }
 };
 
 // None, and `refusal` in one line, when this isn't a data directory.
@@ -60,6 +68,8 @@ void verify_history(raft::FileSystem& files, const std::string& directory,
 
 // The report for people: a line for each part and each problem, and a summary.
 std::string verify_text(const nlohmann::ordered_json& report);
+// The line for one entry of "damage".
+std::string damage_line(const nlohmann::ordered_json& damage);
 
 nlohmann::ordered_json describe_limits(const fsm::Limits& limits);
 // Adds "values", "data_bytes" and, from cluster version 8 on, "limits".

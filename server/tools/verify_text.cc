@@ -71,6 +71,9 @@ std::string summary_text(const Json& report) {
     if (report["fits"] == true) {
         text += fmt::format(", {}, digest {}", state_text(report), shown(report["digest"]));
     }
+    if (report.contains("stores_without_data")) {
+        text += "; no data of " + counted(report["stores_without_data"].size(), "store");
+    }
     return text + "\n";
 }
 
@@ -105,6 +108,11 @@ std::string verified_store_text(const Json& store) {
 
 }  // namespace
 
+std::string damage_line(const Json& damage) {
+    return fmt::format("problem: {}: {}{}\n", shown(damage["file"]), shown(damage["what"]),
+                       damage.contains("store") ? " (store " + shown(damage["store"]) + ")" : "");
+}
+
 std::string verify_text(const Json& report) {
     std::string text;
     if (report.contains("cluster_id")) {
@@ -136,11 +144,17 @@ std::string verify_text(const Json& report) {
     for (const Json& warning : report.value("warnings", Json::array())) {
         text += fmt::format("warning: {}: {}\n", shown(warning["file"]), shown(warning["what"]));
     }
+    for (const Json& name : report.value("stores_without_data", Json::array())) {
+        text += fmt::format(
+            "warning: this node has no data of store {}; unless another member has it, restore the "
+            "store from a backup\n",
+            shown(name));
+    }
     for (const Json& note : report["notes"]) {
         text += "note: " + shown(note) + "\n";
     }
     for (const Json& damage : report["damage"]) {
-        text += fmt::format("problem: {}: {}\n", shown(damage["file"]), shown(damage["what"]));
+        text += damage_line(damage);
     }
     return text + summary_text(report);
 }

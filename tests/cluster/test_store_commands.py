@@ -206,6 +206,32 @@ def test_a_backup_leaves_no_store_out_in_silence(make_cluster, directory):
     assert restored.index_of("a", "later") > shell.index_of("a", "old cluster")
 
 
+def without_leader(node, store):
+    """A proxy for the node, behind which one store has no leader."""
+    def respond(request):
+        headers = [("Vary", "Cairn-Store")]
+        chosen = re.search(r"store=(\w+)", request.path)
+        if "/backup" in request.path and (chosen[1] if chosen else "default") == store:
+            return request.answer(503, {"detail": "There is no leader."}, headers=headers)
+        answer = node.client().request("GET", request.path)
+        body = re.sub(rb'("name":"%b","leader":)1' % store.encode(), rb"\g<1>0", answer.body)
+        return request.answer(answer.status, body, headers=headers)
+
+    return StandIn(respond)
+
+
+def test_status_and_backup_while_a_store_has_no_leader(make_cluster, directory):
+    cluster = make_cluster(1)
+    Shell(cluster).fill("a", "b")
+    for store, saved in (("a", ["b.backup"]), ("default", ["a.backup", "b.backup"])):
+        with without_leader(cluster.nodes[0], store) as proxy:
+            status = cairn([proxy.port], "status")
+            assert status.returncode == 5 and f"The store {store} has no leader" in status.stdout.decode(), status
+            backup = cairn([proxy.port], "backup", f"{directory}/{store}", "--timeout", f"{int(1000 * harness.slowness)}ms")
+        assert backup.returncode == 5 and f"leaves out these stores: {store};" in backup.stderr.decode(), backup
+        assert sorted(os.listdir(f"{directory}/{store}.stores")) == saved
+
+
 def test_the_backup_of_a_store_becomes_a_cluster(make_cluster, directory):
     shell, file = Shell(make_cluster(1).require_tokens()), f"{directory}/a"
     shell("store", "create", "a", "--max-bytes", "1KiB")
@@ -308,7 +334,32 @@ def test_verify_and_dump(make_cluster):
     shutil.rmtree(b)
     shutil.rmtree(late / "snapshot")
     assert [each["file"] for each in verified(node, 1)["damage"]] == [str(snapshot), str(b), str(late)]
-    offline("recover", "--data-dir", node.data_dir, "--yes", status=1)
+    assert [each["store"] for each in verified(node, 1)["damage"]] == ["a", "b", "late"]
+
+
+def test_recover_loses_only_the_damaged_stores(make_cluster, directory):
+    cluster = make_cluster(1)
+    [node], shell = cluster.nodes, Shell(cluster).fill("cut", "gone", "kept")
+    shell("backup", f"{directory}/all")
+    node.terminate()
+    cut, gone, _ = (pathlib.Path(store["directory"]) for store in verified(node)["stores"])
+    snapshot = max((cut / "snapshot").iterdir())
+    snapshot.write_bytes(snapshot.read_bytes()[:-1])
+    shutil.rmtree(gone)
+    assert "(store cut)" in offline("verify", node.data_dir, status=1)
+    assert re.findall(r"Lost: store (\w+)", offline("recover", "--data-dir", node.data_dir, "--yes")) == ["cut", "gone"]
+    assert pathlib.Path(node.data_dir, "before-recovery-1", snapshot.relative_to(node.data_dir)).exists()
+
+    # The new log has no entries that would show the loss of a snapshot.
+    copy = shutil.copytree(node.data_dir, f"{directory}/copy", ignore=shutil.ignore_patterns("before-recovery-1"))
+    for path in pathlib.Path(copy).glob("stores/*/snapshot/*"):
+        path.unlink()
+    assert "(store kept)" in offline("verify", copy, status=1)
+
+    cluster.start()
+    assert shell.stores() == ["default", "kept"] and shell("get", "who", "--store", "kept") == "kept"
+    shell("store", "restore", "cut", f"{directory}/all.stores/cut.backup")
+    assert shell("get", "who", "--store", "cut") == "cut"
 
 
 def test_recover(make_cluster):

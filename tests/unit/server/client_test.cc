@@ -367,6 +367,26 @@ TEST_CASE("client: the status names the member to restart next") {
           "node 1; requests fail until it is back");
 }
 
+TEST_CASE("client: the status reports the trouble of any store") {
+    Json cluster = parse_json(R"({"leader":1,"usage":{"values":0,"bytes":0,"max_bytes":1000},
+        "members":[{"id":1,"version":"1.0","ready":true}],
+        "stores":[{"name":"a","leader":1,"values":1,"bytes":700,"max_bytes":1000,"full":true},
+                  {"name":"b","leader":0,"values":2,"bytes":80,"max_bytes":100},
+                  {"name":"c","leader":1,"values":3,"bytes":79,"max_bytes":100,"damaged_on":[2]}]
+    })");
+    const std::string text = status_text(cluster);
+    CAPTURE(text);
+    for (const char* const part :
+         {"The cluster is nearly full", "(85 %), 6 values", "store a is full",
+          "store b has no leader", "store b is nearly full", "store c is damaged on node 2",
+          "wait until the store b has a leader"}) {
+        CHECK(text.find(part) != std::string::npos);
+    }
+    CHECK(text.find("store c is nearly full") == std::string::npos);
+    cluster["members"][0]["catching_up"] = true;
+    CHECK(status_text(cluster).find("wait until node 1 is ready") != std::string::npos);
+}
+
 TEST_CASE("client: a list of tokens") {
     CHECK(tokens_text(Json::parse(
               R"({"tokens":[{"id":"ab","name":"ci","grants":[{"prefix":"a/","access":"read"},

@@ -9,6 +9,10 @@ export interface StoreInfo {
   bytes: number;
   /** Its quota, or else the cluster's limit. */
   maxBytes?: number;
+  /** Ids of the nodes whose copy of the store is damaged, if any. */
+  damagedOn?: number[];
+  /** True if it refused a write for lack of space in the last minute, and has gained none since. */
+  full?: boolean;
 }
 
 export interface StoreSettings {
@@ -17,8 +21,8 @@ export interface StoreSettings {
 }
 
 export function storeOf(answer: unknown): StoreInfo {
-  const { name, leader, values, bytes, max_bytes } = answer as StoreInfo & { max_bytes?: number };
-  return { name, leader, values, bytes, maxBytes: max_bytes };
+  const { name, leader, values, bytes, max_bytes, damaged_on, full } = answer as StoreInfo & { max_bytes?: number; damaged_on?: number[] };
+  return { name, leader, values, bytes, maxBytes: max_bytes, ...(damaged_on && { damagedOn: damaged_on }), ...(full && { full }) };
 }
 
 export function createStoreRequest(name: string, maxBytes?: number | null): Request {
