@@ -33,7 +33,7 @@
 #include "server/client/request.h"
 #include "server/client/stores.h"
 #include "server/client/text.h"
-#include "server/store/new_cluster.h"
+#include "server/store/snapshot/new_cluster.h"
 #include "server/tools/stores.h"
 
 namespace cairn::client {

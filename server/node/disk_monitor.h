@@ -14,7 +14,7 @@
 #include "raft/disk/data_directory.h"
 #include "server/node/member_disks.h"
 #include "server/node/stall_detector.h"
-#include "server/store/snapshot_service.h"
+#include "server/store/snapshot/snapshot_service.h"
 
 namespace cairn::server {
 

@@ -62,7 +62,8 @@ void FirstState::prepare(const Plan& plan) {
     meta_.last_included_term = 1;
     meta_.last_included_stamp_ns = now_ns;
     if (is_restored || plan.is_name_used) {
-        // The first leader then continues above all earlier indexes (server/store/new_cluster.h).
+        // The first leader then continues above all earlier indexes
+        // (server/store/snapshot/new_cluster.h).
         state_.forget_history();
         meta_.configuration.inherited_index = meta_.last_included_index;
     }

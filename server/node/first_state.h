@@ -10,7 +10,7 @@
 
 #include "fsm/state_machine.h"
 #include "server/store/catalog_queries.h"
-#include "server/store/state_loader.h"
+#include "server/store/snapshot/state_loader.h"
 
 namespace cairn::server {
 

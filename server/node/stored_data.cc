@@ -9,8 +9,8 @@
 #include <spdlog/spdlog.h>
 
 #include "fsm/catalog.h"
-#include "server/store/snapshot_service.h"
-#include "server/store/state_loader.h"
+#include "server/store/snapshot/snapshot_service.h"
+#include "server/store/snapshot/state_loader.h"
 
 namespace cairn::server {
 

@@ -9,7 +9,7 @@
 #include "server/connections/gateway_options.h"
 #include "server/program/deprecated_options.h"
 #include "server/service/service.h"
-#include "server/store/read_queue.h"
+#include "server/store/read/read_queue.h"
 
 namespace cairn::server {
 namespace {

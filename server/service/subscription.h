@@ -9,8 +9,9 @@
 // it is being sent the current values of a prefix, the cursor is "0", from which it starts over.
 // At the end the client has the state at one index: that of the message `synced` that follows.
 //
-// `progress` also says that the node is in touch with its cluster (server/store/freshness.h). If it
-// is cut off, the subscription fails, unless it is local. It also fails when its token is gone.
+// `progress` also says that the node is in touch with its cluster (server/store/read/freshness.h).
+// If it is cut off, the subscription fails, unless it is local. It also fails when its token is
+// gone.
 #pragma once
 
 #include <chrono>

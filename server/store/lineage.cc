@@ -8,7 +8,7 @@
 #include <spdlog/fmt/ranges.h>
 #include <spdlog/spdlog.h>
 
-#include "server/store/new_cluster.h"
+#include "server/store/snapshot/new_cluster.h"
 
 namespace cairn::server {
 

@@ -12,7 +12,7 @@
 #include "raft/disk/snapshot_reader.h"
 #include "server/base/printable.h"
 #include "server/node/stored_data.h"
-#include "server/store/state_loader.h"
+#include "server/store/snapshot/state_loader.h"
 #include "server/tools/dump.h"
 #include "server/tools/stores.h"
 #include "server/tools/verify.h"

@@ -8,7 +8,7 @@
 
 #include "raft/disk/data_directory.h"
 #include "server/base/backup_trailer.h"
-#include "server/store/new_cluster.h"
+#include "server/store/snapshot/new_cluster.h"
 #include "server/tools/read_only_files.h"
 
 namespace cairn::server {

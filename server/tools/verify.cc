@@ -14,7 +14,7 @@
 #include "server/base/printable.h"
 #include "server/node/stored_data.h"
 #include "server/store/apply_entry.h"
-#include "server/store/state_loader.h"
+#include "server/store/snapshot/state_loader.h"
 #include "server/tools/stores.h"
 
 namespace cairn::server {

@@ -18,7 +18,7 @@
 #include "raft/core/storage.h"
 #include "raft/disk/snapshot_store.h"
 #include "raft/disk/wal.h"
-#include "server/store/snapshot_service.h"
+#include "server/store/snapshot/snapshot_service.h"
 #include "tests/sim/random.h"
 #include "tests/sim/swarm.h"
 #include "tests/sim/trace.h"

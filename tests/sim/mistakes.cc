@@ -11,7 +11,7 @@
 
 #include "fsm/command.h"
 #include "server/store/apply_entry.h"
-#include "server/store/new_cluster.h"
+#include "server/store/snapshot/new_cluster.h"
 #include "tests/sim/node.h"
 
 namespace cairn::sim {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <sstream>
 
-#include "server/store/new_cluster.h"
+#include "server/store/snapshot/new_cluster.h"
 
 namespace cairn::sim {
 

@@ -1,4 +1,4 @@
-#include "server/store/backup_service.h"
+#include "server/store/snapshot/backup_service.h"
 
 #include <algorithm>
 #include <optional>

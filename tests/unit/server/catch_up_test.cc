@@ -12,7 +12,7 @@
 
 #include "fsm/command.h"
 #include "fsm/state_machine.h"
-#include "server/store/stream_part.h"
+#include "server/store/read/stream_part.h"
 #include "tests/unit/server/hub_bench.h"
 
 namespace cairn::server {

@@ -1,4 +1,4 @@
-#include "server/store/etcd_reads.h"
+#include "server/store/read/etcd_reads.h"
 
 #include <cstdint>
 #include <memory>

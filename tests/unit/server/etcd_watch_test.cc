@@ -18,7 +18,7 @@
 #include "fsm/command.h"
 #include "fsm/name_range.h"
 #include "server/etcd/methods.h"
-#include "server/store/stream_part.h"
+#include "server/store/read/stream_part.h"
 #include "tests/support/etcd_requests.h"
 #include "tests/unit/server/event_loop.h"
 #include "tests/unit/server/played_node.h"

@@ -15,7 +15,7 @@
 #include "fsm/redo.h"
 #include "server/history/archive_reads.h"
 #include "server/history/record.h"
-#include "server/store/history_keeper.h"
+#include "server/store/history/history_keeper.h"
 #include "tests/support/memory_file_system.h"
 #include "tests/unit/fsm/teams.h"
 

@@ -1,5 +1,5 @@
 // The log in memory stays within its limit, and members still catch up.
-#include "server/store/log_room.h"
+#include "server/store/write/log_room.h"
 
 #include <algorithm>
 #include <string>

@@ -1,4 +1,4 @@
-#include "server/store/read_queue.h"
+#include "server/store/read/read_queue.h"
 
 #include <algorithm>
 #include <vector>

@@ -1,4 +1,4 @@
-#include "server/store/read_service.h"
+#include "server/store/read/read_service.h"
 
 #include <algorithm>
 #include <memory>
@@ -7,8 +7,8 @@
 
 #include <doctest/doctest.h>
 
-#include "server/store/new_cluster.h"
-#include "server/store/stream_part.h"
+#include "server/store/read/stream_part.h"
+#include "server/store/snapshot/new_cluster.h"
 #include "tests/unit/server/replica_rig.h"
 
 namespace {

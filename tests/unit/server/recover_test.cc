@@ -9,8 +9,8 @@
 #include "cairn/server/v1/command.pb.h"
 #include "raft/disk/recovered_log.h"
 #include "server/base/printable.h"
-#include "server/store/new_cluster.h"
-#include "server/store/snapshot_service.h"
+#include "server/store/snapshot/new_cluster.h"
+#include "server/store/snapshot/snapshot_service.h"
 #include "server/tools/verify.h"
 #include "tests/support/sample_data.h"
 

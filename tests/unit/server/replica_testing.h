@@ -18,7 +18,7 @@
 #include "raft/core/node.h"
 #include "server/base/clock.h"
 #include "server/store/backend.h"
-#include "server/store/snapshot_service.h"
+#include "server/store/snapshot/snapshot_service.h"
 
 namespace cairn::server::test {
 

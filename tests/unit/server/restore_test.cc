@@ -11,7 +11,7 @@
 
 #include "fsm/command.h"
 #include "raft/disk/recovered_log.h"
-#include "server/store/new_cluster.h"
+#include "server/store/snapshot/new_cluster.h"
 #include "server/tools/tools.h"
 #include "server/tools/verify.h"
 #include "tests/support/sample_data.h"

@@ -8,7 +8,7 @@
 
 #include <doctest/doctest.h>
 
-#include "server/store/snapshot_service.h"
+#include "server/store/snapshot/snapshot_service.h"
 #include "tests/support/snapshot_testing.h"
 #include "tests/unit/server/replica_testing.h"
 

@@ -1,4 +1,4 @@
-#include "server/store/snapshot_service.h"
+#include "server/store/snapshot/snapshot_service.h"
 
 #include <optional>
 #include <string>

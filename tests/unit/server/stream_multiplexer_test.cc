@@ -16,7 +16,7 @@
 #include "cairn/server/v1/stream.pb.h"
 #include "fsm/command.h"
 #include "fsm/state_machine.h"
-#include "server/store/stream_part.h"
+#include "server/store/read/stream_part.h"
 #include "tests/unit/server/event_loop.h"
 #include "tests/unit/server/played_node.h"
 

@@ -4,7 +4,7 @@
 
 #include <doctest/doctest.h>
 
-#include "server/store/write_queue.h"
+#include "server/store/write/write_queue.h"
 #include "tests/unit/server/write_rig.h"
 
 namespace {

@@ -1,4 +1,4 @@
-#include "server/store/write_queue.h"
+#include "server/store/write/write_queue.h"
 
 #include <map>
 #include <string>

@@ -7,7 +7,7 @@
 
 #include <doctest/doctest.h>
 
-#include "server/store/write_queue.h"
+#include "server/store/write/write_queue.h"
 #include "tests/unit/server/replica_testing.h"
 
 namespace cairn::server::test {

@@ -1,0 +1,148 @@
+#include "server/store/history/history_copier.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "cairn/server/v1/command.pb.h"
+#include "server/base/duration.h"
+
+namespace cairn::server {
+
+namespace {
+
+constexpr std::size_t copied_part_bytes = std::size_t{256} << 10;
+constexpr std::int64_t copy_timeout_ns = 2 * ns_per_s;
+constexpr std::int64_t copy_retry_ns = 10 * ns_per_s;
+
+// Reads a part for another member. A reply that is lost counts as none.
+class PartForMember final : public HistoryRead {
+ public:
+    PartForMember(raft::Transport& transport, raft::NodeId member, v1::HistoryRequest request,
+                  std::int64_t now_ns)
+        : HistoryRead(UINT64_MAX - member, now_ns + copy_timeout_ns),
+          transport_(transport),
+          member_(member),
+          request_(std::move(request)) {}
+
+    fsm::ScanProgress step(const fsm::StateMachine& /*state_machine*/,
+                           std::size_t& /*work_left*/) override {
+        return note_.history_part().has_after() ? send() : fsm::ScanProgress::needs_disk;
+    }
+    history::Progress read_disk(history::Archive& archive) override {
+        fsm::Cursor after = history::decode_place(request_.after()).place;
+        const fsm::Cursor until = history::decode_place(request_.until()).place;
+        const std::optional<history::Archive::Span> newest = archive.span_before(until);
+        if (!newest || after >= until) {
+            return history::Progress::too_old;
+        }
+        after = request_.may_skip() ? std::max(after, newest->after.place) : after;
+        return history::read_part(archive, after, until, copied_part_bytes,
+                                  *note_.mutable_history_part());
+    }
+    fsm::ScanProgress on_too_old(const fsm::StateMachine& /*state_machine*/,
+                                 const fsm::TimedCursor& /*oldest*/) override {
+        return send();
+    }
+    bool ends_early() override { return send() == fsm::ScanProgress::done; }
+    void fail(Failure /*failure*/, bool /*is_reading*/) override {}
+
+ private:
+    fsm::ScanProgress send() {
+        note_.mutable_history_part()->set_request_id(request_.id());
+        transport_.send_application(member_, note_.SerializeAsString());
+        return fsm::ScanProgress::done;
+    }
+
+    raft::Transport& transport_;
+    const raft::NodeId member_;
+    const v1::HistoryRequest request_;
+    v1::PeerNote note_;
+};
+
+}  // namespace
+
+void HistoryCopier::turn(fsm::Version cluster_version, std::int64_t now_ns) {
+    now_ns_ = now_ns;
+    if (peer_ != 0 && !is_writing_ && now_ns - asked_ns_ > copy_timeout_ns) {
+        give_up();
+    }
+    const history::ArchiveStatus& status = keeper_.status();
+    if (peer_ != 0 || !keeper_.is_on() || !status.missing_after || !keeper_.is_status_current() ||
+        cluster_version < fsm::history_version) {
+        return;
+    }
+    if (std::exchange(until_, status.oldest.place) != until_) {
+        ask_again_ns_.clear();
+    }
+    if (now_ns < next_round_ns_ && !ask_again_ns_.empty()) {
+        return;
+    }
+    for (const raft::NodeId member : node_.core().configuration().members()) {
+        if (member != node_.core().id() && now_ns >= ask_again_ns_[member] &&
+            ask(member, *status.missing_after, true)) {
+            return;
+        }
+    }
+    next_round_ns_ = now_ns + 100 * ns_per_ms;
+}
+
+bool HistoryCopier::ask(raft::NodeId peer, const fsm::Cursor& after, bool may_skip) {
+    v1::PeerNote note;
+    v1::HistoryRequest& request = *note.mutable_history_request();
+    // A reply for an earlier process of this node is harmless: the archive checks what it gets.
+    request.set_id(++request_id_);
+    history::encode_place({after}, *request.mutable_after());
+    history::encode_place({until_}, *request.mutable_until());
+    request.set_may_skip(may_skip);
+    asked_ns_ = now_ns_;
+    peer_ = transport_.send_application(peer, note.SerializeAsString()) ? peer : 0;
+    return peer_ != 0;
+}
+
+void HistoryCopier::give_up() {
+    ask_again_ns_[std::exchange(peer_, 0)] = now_ns_ + copy_retry_ns;
+    next_round_ns_ = 0;
+}
+
+void HistoryCopier::on_request(raft::NodeId from, const v1::HistoryRequest& request,
+                               std::int64_t now_ns) {
+    reads_.start(std::make_shared<PartForMember>(transport_, from, request, now_ns));
+}
+
+void HistoryCopier::on_part(raft::NodeId from, v1::HistoryPart part) {
+    if (from != peer_ || part.request_id() != request_id_ || is_writing_) {
+        return;
+    }
+    if (!part.has_after()) {
+        return give_up();
+    }
+    is_writing_ = true;
+    const fsm::Cursor last = history::decode_place(part.last()).place;
+    const auto is_taken = std::make_shared<bool>(false);
+    keeper_.run([part = std::make_shared<v1::HistoryPart>(std::move(part)), until = until_,
+                 is_taken](history::Archive& archive) { *is_taken = archive.fill(*part, until); },
+                [this, last, is_taken] {
+                    is_writing_ = false;
+                    next_round_ns_ = 0;
+                    if (!*is_taken) {
+                        give_up();
+                    } else if (last == until_) {
+                        peer_ = 0;
+                    } else {
+                        ask(peer_, last, false);
+                    }
+                });
+}
+
+void HistoryCopier::on_receiving(raft::NodeId peer) {
+    asked_ns_ = peer == peer_ ? now_ns_ : asked_ns_;
+}
+
+void HistoryCopier::on_disconnected(raft::NodeId peer) {
+    if (peer == peer_ && !is_writing_) {
+        give_up();
+    }
+}
+
+}  // namespace cairn::server

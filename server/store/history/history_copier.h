@@ -1,0 +1,54 @@
+// Fills the holes in this node's history from the other members, and helps them with theirs. A
+// node has one after it has joined or was away for long, or when a file was damaged.
+//
+// Owned by the replica, on the Raft thread. One part is on its way at a time, and the newest
+// changes come first, so that the history grows backwards.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+
+#include "raft/core/node.h"
+#include "raft/core/transport.h"
+#include "server/store/history/history_reads.h"
+
+namespace cairn::server {
+
+class HistoryCopier {
+ public:
+    HistoryCopier(const raft::Node& node, raft::Transport& transport, HistoryKeeper& keeper,
+                  HistoryReads& reads)
+        : node_(node), transport_(transport), keeper_(keeper), reads_(reads) {}
+
+    void turn(fsm::Version cluster_version, std::int64_t now_ns);
+    // Otherwise no member that can be reached has more for this node.
+    bool is_copying() const { return peer_ != 0 || !keeper_.is_status_current(); }
+
+    void on_request(raft::NodeId from, const v1::HistoryRequest& request, std::int64_t now_ns);
+    void on_part(raft::NodeId from, v1::HistoryPart part);
+    // A large message from it is arriving.
+    void on_receiving(raft::NodeId peer);
+    void on_connected(raft::NodeId peer) { ask_again_ns_.erase(peer); }
+    void on_disconnected(raft::NodeId peer);
+
+ private:
+    bool ask(raft::NodeId peer, const fsm::Cursor& after, bool may_skip);
+    void give_up();
+
+    const raft::Node& node_;
+    raft::Transport& transport_;
+    HistoryKeeper& keeper_;
+    HistoryReads& reads_;
+    fsm::Cursor until_;      // where the hole ends
+    raft::NodeId peer_ = 0;  // that it copies from
+    std::uint64_t request_id_ = 0;
+    bool is_writing_ = false;  // the last part
+    // Steady times.
+    std::int64_t now_ns_ = 0;
+    std::int64_t asked_ns_ = 0;
+    std::int64_t next_round_ns_ = 0;
+    std::map<raft::NodeId, std::int64_t> ask_again_ns_;  // of members that couldn't help
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,177 @@
+#include "server/store/history/history_keeper.h"
+
+#include <algorithm>
+#include <numeric>
+#include <utility>
+
+#include <spdlog/spdlog.h>
+
+#include "fsm/redo.h"
+#include "server/base/duration.h"
+
+namespace cairn::server {
+
+namespace {
+
+constexpr std::size_t history_batch_bytes = std::size_t{512} << 10;
+
+constexpr std::int64_t history_flush_interval_ns = 250 * ns_per_ms;
+constexpr std::int64_t history_stuck_ns = 3 * ns_per_s;
+
+// A new store starts with a snapshot of entry 1, which has no events: its history lacks nothing.
+fsm::TimedCursor beginning_at(fsm::Index index, std::int64_t utc_ns) {
+    return {{index == 1 ? 0 : index}, utc_ns};
+}
+
+}  // namespace
+
+HistoryKeeper::HistoryKeeper(const fsm::StateMachine& state_machine, DiskHistoryOptions options,
+                             Clock& clock, std::function<void()> request_turn)
+    : state_machine_(state_machine),
+      options_(std::move(options)),
+      clock_(clock),
+      request_turn_(std::move(request_turn)),
+      archive_(std::make_shared<history::Archive>(options_.archive)),
+      now_ns_(clock.steady_ns()) {
+    const fsm::TimedCursor state =
+        beginning_at(state_machine.applied_index(), state_machine.utc_ns());
+    status_.oldest = pending_.after = pending_.last = state;
+    retention_.erased_index = state_machine.forgotten_index();
+    if (options_.run) {
+        ++unreported_holes_;
+        submit([state](history::Archive& archive) { archive.open(state); },
+               [this] { --unreported_holes_; });
+    }
+}
+
+void HistoryKeeper::note_entry(std::string_view command) {
+    if (pending_.after.time_ns == 0) {
+        pending_.after.time_ns = state_machine_.utc_ns();
+    }
+    if (state_machine_.has_side_effects()) {
+        const std::size_t bytes = pending_.side_effects.size();
+        const std::int64_t utc_ns =
+            fsm::utc_of(state_machine_.time_ns(), state_machine_.utc_offset_ns());
+        history::append_record(
+            history::record_of_side_effects(state_machine_.applied_index(), utc_ns),
+            fsm::Redo::side_effects_of(state_machine_, command), pending_.side_effects);
+        pending_bytes_ += pending_.side_effects.size() - bytes;
+    }
+}
+
+void HistoryKeeper::append(std::shared_ptr<const std::vector<fsm::Event>> events) {
+    if (!is_on()) {
+        return;
+    }
+    pending_.last = {{state_machine_.applied_index()}, state_machine_.utc_ns()};
+    if (events) {
+        pending_bytes_ += sizeof(fsm::Event) * (events->capacity() - events->size() + 1);
+        for (const fsm::Event& event : *events) {
+            pending_bytes_ += event.memory_bytes();
+        }
+        pending_.events.push_back(std::move(events));
+    }
+}
+
+void HistoryKeeper::skip_to(fsm::Index index, std::int64_t utc_ns) {
+    if (is_on()) {
+        flush();
+        pending_.after = pending_.last = beginning_at(index, utc_ns);
+        flush(true);
+    }
+}
+
+void HistoryKeeper::turn(std::int64_t now_ns, fsm::Index inherited_index, bool is_disk_full) {
+    now_ns_ = now_ns;
+    if (!is_on()) {
+        return;
+    }
+    if (std::exchange(progress_, archive_->progress()) != progress_) {
+        progress_ns_ = now_ns;
+    }
+    const fsm::Index erased_index = std::max(state_machine_.forgotten_index(), inherited_index);
+    const bool erases = std::exchange(retention_.erased_index, erased_index) != erased_index;
+    retention_.is_disk_full = is_disk_full;
+    const bool is_idle = pending_.last.place == pending_.after.place && !is_disk_full;
+    const std::int64_t interval_ns =
+        is_idle ? options_.idle_interval_ns : history_flush_interval_ns;
+    if (is_stuck() && backlog_bytes() > backlog_bytes_max_) {
+        if (!std::exchange(has_dropped_, true)) {
+            spdlog::warn("the history is shorter: its files can't be written fast enough");
+        }
+        pending_ = {pending_.last, pending_.last};
+        pending_bytes_ = 0;
+    } else if (erases || pending_bytes_ >= history_batch_bytes ||
+               (jobs_ == 0 && now_ns - flushed_ns_ >= interval_ns)) {
+        flush();
+    }
+}
+
+void HistoryKeeper::seal() {
+    if (is_on() && !is_stuck()) {
+        pending_.seals = true;
+        flush();
+    }
+}
+
+void HistoryKeeper::run(std::function<void(history::Archive&)> work, std::function<void()> done) {
+    if (pending_.last.place != pending_.after.place || has_dropped_) {
+        flush();
+    }
+    submit(std::move(work), std::move(done));
+}
+
+void HistoryKeeper::flush(bool is_after_hole) {
+    const std::size_t holes = std::exchange(has_dropped_, false) || is_after_hole ? 1 : 0;
+    const std::size_t seals = pending_.seals ? 1 : 0;
+    unreported_holes_ += holes;
+    seals_ += seals;
+    flushed_ns_ = now_ns_;
+    submitted_bytes_.push_back(std::exchange(pending_bytes_, 0));
+    retention_.utc_ns = clock_.utc_ns();
+    retention_.free_bytes_min =
+        options_.log_bytes + state_machine_.usage().bytes + others_data_bytes_;
+    auto applied =
+        std::make_shared<history::Applied>(std::exchange(pending_, {pending_.last, pending_.last}));
+    submit(
+        [applied, retention = retention_](history::Archive& archive) {
+            archive.append(std::exchange(*applied, {}));  // this thread also frees the events
+            archive.retain(retention);
+        },
+        [this, holes, seals] {
+            unreported_holes_ -= holes;
+            seals_ -= seals;
+            submitted_bytes_.pop_front();
+        });
+}
+
+void HistoryKeeper::submit(std::function<void(history::Archive&)> work,
+                           std::function<void()> done) {
+    progress_ns_ = jobs_++ == 0 ? now_ns_ : progress_ns_;
+    const auto status = std::make_shared<history::ArchiveStatus>();
+    options_.run(
+        [archive = archive_, work = std::move(work), status] {
+            work(*archive);
+            *status = archive->status();
+        },
+        [this, done = std::move(done), status] {
+            --jobs_;
+            progress_ns_ = clock_.steady_ns();
+            status_ = *status;
+            done();
+            request_turn_();
+        });
+}
+
+// The job in progress doesn't count, so that small writes go on during one large deletion.
+std::size_t HistoryKeeper::backlog_bytes() const {
+    return submitted_bytes_.empty() ? 0
+                                    : std::accumulate(submitted_bytes_.begin() + 1,
+                                                      submitted_bytes_.end(), pending_bytes_);
+}
+
+bool HistoryKeeper::is_stuck() const {
+    return jobs_ > 0 && now_ns_ - progress_ns_ > history_stuck_ns;
+}
+
+}  // namespace cairn::server

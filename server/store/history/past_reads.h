@@ -1,0 +1,23 @@
+// The queries that may need the history on disk, as reads for HistoryReads. Each answers its
+// request. On the Raft thread.
+#pragma once
+
+#include <functional>
+#include <memory>
+
+#include "server/store/history/history_reads.h"
+
+namespace cairn::server {
+
+// These two have an `at`.
+std::shared_ptr<HistoryRead> read_past(AskedPointer<Get> get);
+std::shared_ptr<HistoryRead> read_past(AskedPointer<List> list);
+std::shared_ptr<HistoryRead> read_past(const AskedPointer<ListChanges>& list);
+// `on_newest` is called if the answer goes up to the present.
+std::shared_ptr<HistoryRead> read_past(const AskedPointer<ReadHistory>& read,
+                                       std::uint64_t founding_id, std::function<void()> on_newest);
+// After fill_stream_part() has found that memory lacks the events.
+std::shared_ptr<HistoryRead> read_past(const std::shared_ptr<StreamOpen>& open,
+                                       fsm::Index inherited_index);
+
+}  // namespace cairn::server

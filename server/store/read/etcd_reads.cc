@@ -1,0 +1,242 @@
+#include "server/store/read/etcd_reads.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/base/duration.h"
+
+namespace cairn::server {
+
+namespace {
+
+// Enough for the usual pages; about a millisecond.
+constexpr std::size_t first_step_work = 2'500;
+constexpr std::size_t later_step_work = 10'000;
+constexpr std::size_t ranges_reading_max = 4;
+constexpr std::size_t ranges_waiting_max = 10'000;
+constexpr std::size_t leases_per_page = 2'500;
+
+}  // namespace
+
+// Lets the history on disk go on with a range, and hands it back.
+class EtcdReads::DiskStep final : public HistoryRead {
+ public:
+    DiskStep(EtcdReads& owner, std::list<Unfinished>::iterator range)
+        : HistoryRead(range->asked->user, range->asked->deadline_ns),
+          owner_(owner),
+          range_(range),
+          txn_(range->asked->query.txn),
+          reader_(range->reader) {}
+
+    fsm::ScanProgress step(const fsm::StateMachine& /*state_machine*/,
+                           std::size_t& /*work_left*/) override {
+        if (!std::exchange(has_asked_, true)) {
+            return fsm::ScanProgress::needs_disk;
+        }
+        owner_.reading_.push_back(std::move(*range_));
+        owner_.on_disk_.erase(range_);
+        return fsm::ScanProgress::done;
+    }
+    history::Progress read_disk(history::Archive& archive) override {
+        return history::follow(archive, *reader_->for_disk());
+    }
+    fsm::ScanProgress on_too_old(const fsm::StateMachine& /*state_machine*/,
+                                 const fsm::TimedCursor& /*oldest*/) override {
+        reader_->refuse(fsm::Refusal::compacted);
+        range_->asked->answer = std::move(reader_->reading());
+        fail(Failure::none, false);
+        return fsm::ScanProgress::done;
+    }
+    void fail(Failure failure, bool /*is_reading*/) override {
+        answer(range_->asked, failure);
+        owner_.on_disk_.erase(range_);
+    }
+
+ private:
+    EtcdReads& owner_;
+    const std::list<Unfinished>::iterator range_;
+    // The history thread may need these after the answer.
+    const std::shared_ptr<const etcdserverpb::TxnRequest> txn_;
+    const std::shared_ptr<fsm::TxnReader> reader_;
+    bool has_asked_ = false;
+};
+
+std::shared_ptr<fsm::TxnReader> EtcdReads::reader_for(const ReadRanges& query) const {
+    return std::make_shared<fsm::TxnReader>(
+        *query.txn, state_machine_, history_ == nullptr ? std::nullopt : history_->oldest_on_disk(),
+        query.is_page);
+}
+
+bool EtcdReads::has_room() {
+    return reading_.size() + on_disk_.size() < ranges_reading_max &&
+           permits_.ranges.try_acquire(next_permit_);
+}
+
+template <class Query>
+bool EtcdReads::is_refused(AskedPointer<Query>& asked) const {
+    if (state_machine_.version() >= fsm::etcd_version) {
+        return false;
+    }
+    asked->error = no_etcd_yet;
+    answer(asked, Failure::unsupported);
+    return true;
+}
+
+std::size_t EtcdReads::serve(AskedPointer<ReadRanges> asked) {
+    if (is_refused(asked)) {
+        return 1;
+    }
+    std::shared_ptr<fsm::TxnReader> reader = reader_for(asked->query);
+    std::size_t work_left = first_step_work;
+    if (reader->step(state_machine_, work_left)) {
+        asked->answer = std::move(reader->reading());
+        answer(asked);
+    } else if (waiting_.empty() && has_room()) {
+        reading_.push_back({std::move(asked), std::move(reader), std::move(next_permit_)});
+    } else if (waiting_.size() + waiting_large_.size() < ranges_waiting_max) {
+        waiting_.push_back(std::move(asked));
+    } else {
+        answer(asked, Failure::overloaded);
+    }
+    return first_step_work - work_left;
+}
+
+bool EtcdReads::turn(std::int64_t now_ns) {
+    for (; state_machine_.is_dropped() && !reading_.empty(); reading_.pop_back()) {
+        waiting_.push_front(std::move(reading_.back().asked));
+    }
+    start_waiting(now_ns);
+    if (reading_.empty()) {
+        return false;
+    }
+    Unfinished next = std::move(reading_.front());
+    reading_.pop_front();
+    if (next.asked->deadline_ns <= now_ns) {
+        answer(next.asked, Failure::timeout);
+    } else {
+        step(std::move(next));
+    }
+    return !is_idle();
+}
+
+void EtcdReads::start_waiting(std::int64_t now_ns) {
+    for (Line* const line : {&waiting_large_, &waiting_}) {
+        for (; !line->empty() && line->front()->deadline_ns <= now_ns; line->pop_front()) {
+            answer(line->front(), Failure::timeout);
+        }
+    }
+    const bool wants_large = !waiting_large_.empty() && !state_machine_.is_dropped();
+    const bool wants_small = !waiting_.empty() && !state_machine_.is_dropped();
+    const bool may_be_large = wants_large && permits_.large_range.try_acquire(next_large_permit_);
+    if (may_be_large && has_room()) {
+        start_first(waiting_large_, std::move(next_large_permit_));
+    }
+    if (wants_small && has_room()) {
+        start_first(waiting_, {});
+    }
+    // Other stores may wait for what this one can't use.
+    if (!wants_large) {
+        next_large_permit_.reset();
+    }
+    if (!wants_small && !may_be_large) {
+        next_permit_.reset();
+    }
+}
+
+void EtcdReads::start_first(Line& line, Semaphore::Permit large_permit) {
+    std::shared_ptr<fsm::TxnReader> reader = reader_for(line.front()->query);
+    reading_.push_back({std::move(line.front()), std::move(reader), std::move(next_permit_),
+                        std::move(large_permit)});
+    line.pop_front();
+}
+
+void EtcdReads::step(Unfinished range) {
+    std::size_t work_left = later_step_work;
+    const bool is_done = range.reader->step(state_machine_, work_left);
+    const std::size_t bytes = range.reader->held_bytes();
+    const bool fits = bytes <= bytes_max_ || bytes - bytes_max_ <= state_machine_.free_bytes();
+    if (is_done || (!fits && range.reader->refuse(fsm::Refusal::result_too_large))) {
+        range.asked->answer = std::move(range.reader->reading());
+        answer(range.asked);
+    } else if (bytes > bytes_max_ / 16 && !permits_.large_range.try_acquire(range.large_permit)) {
+        waiting_large_.push_back(std::move(range.asked));
+    } else if (range.reader->for_disk() != nullptr) {
+        history_->start(
+            std::make_shared<DiskStep>(*this, on_disk_.insert(on_disk_.end(), std::move(range))));
+    } else {
+        reading_.push_back(std::move(range));
+    }
+}
+
+void EtcdReads::stop() {
+    next_permit_.reset();
+    next_large_permit_.reset();
+    for (Unfinished& unfinished : std::exchange(reading_, {})) {
+        answer(unfinished.asked, Failure::draining);
+    }
+    for (Line* const line : {&waiting_, &waiting_large_}) {
+        for (AskedPointer<ReadRanges>& asked : std::exchange(*line, {})) {
+            answer(asked, Failure::draining);
+        }
+    }
+}
+
+std::size_t EtcdReads::serve(AskedPointer<GetLease> asked, std::int64_t log_time_ns) {
+    if (is_refused(asked)) {
+        return 1;
+    }
+    const fsm::TokenTable& tokens = *state_machine_.tokens();
+    const fsm::Token* const sender = tokens.find(asked->query.sender);
+    const fsm::Stored* const lease = state_machine_.values().find(fsm::lease_name(asked->query.id));
+    GetLease::Answer& found = asked->answer;
+    found.is_forbidden = (sender == nullptr && !tokens.trusts(asked->query.sender)) ||
+                         (lease != nullptr && !fsm::may_use_lease(sender, *lease));
+    found.exists = lease != nullptr && !found.is_forbidden;
+    if (found.exists) {
+        found.granted_ttl_s = fsm::granted_ttl_s(*lease);
+        // Like etcd's, whose clock always has moved on, it is rounded down.
+        const std::int64_t now_ns = std::max(log_time_ns, state_machine_.time_ns()) + 1;
+        found.left_s = lease->deadline_ns() == 0
+                           ? found.granted_ttl_s
+                           : std::clamp<std::int64_t>((lease->deadline_ns() - now_ns) / ns_per_s, 0,
+                                                      found.granted_ttl_s);
+    }
+    if (found.exists && asked->query.with_names) {
+        found.names = state_machine_.tied_names(lease->name());
+    }
+    const std::size_t work = 1 + found.names.size();
+    std::erase_if(found.names, [sender](const std::string& name) {
+        return sender != nullptr && !sender->allows(fsm::Access::read, name);
+    });
+    answer(asked);
+    return work;
+}
+
+std::size_t EtcdReads::serve(AskedPointer<ListLeases> asked) {
+    if (is_refused(asked)) {
+        return 1;
+    }
+    const fsm::TokenTable& tokens = *state_machine_.tokens();
+    const fsm::Token* const sender = tokens.find(asked->query.sender);
+    const fsm::StoredValues& values = state_machine_.values();
+    std::size_t work = 0;
+    for (auto lease = values.upper_bound(
+             std::max<std::string_view>(asked->query.after, fsm::reserved_prefix));
+         lease != values.end() && fsm::is_reserved(lease->name()); ++lease) {
+        const fsm::LeaseId id = fsm::lease_id_of(lease->name());
+        if (id != 0 && (sender != nullptr || tokens.trusts(asked->query.sender)) &&
+            fsm::may_use_lease(sender, *lease)) {
+            const std::int64_t deadline_ns = lease->deadline_ns();
+            asked->answer.leases.push_back(
+                {deadline_ns != 0 ? deadline_ns : INT64_MAX, lease->index(), id});
+        }
+        if (++work == leases_per_page) {
+            asked->answer.next = lease->name();
+            break;
+        }
+    }
+    answer(asked);
+    return work + 1;
+}
+
+}  // namespace cairn::server

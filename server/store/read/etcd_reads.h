@@ -1,0 +1,78 @@
+// Answers the queries of etcd_queries.h, once they are confirmed.
+//
+// Owned by the read service, on the Raft thread. A long range is read in many turns. A few of them
+// take turns, so that a very long one doesn't hold up the others. The rest wait without memory, and
+// then start over at a later revision. So do all when the state is dropped.
+//
+// Only one of the node at a time may be large: hold more than a sixteenth of `bytes_max`. It is
+// refused if it needs more than `bytes_max` and what the data leaves of its own limit.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <list>
+#include <memory>
+#include <utility>
+
+#include "fsm/state_machine.h"
+#include "server/store/backend.h"
+#include "server/store/history/history_reads.h"
+
+namespace cairn::server {
+
+class EtcdReads {
+ public:
+    // `history` is stopped first; without it, only memory has the past.
+    explicit EtcdReads(const fsm::StateMachine& state_machine, std::size_t bytes_max = SIZE_MAX,
+                       HistoryReads* history = nullptr, NodePermits permits = {})
+        : state_machine_(state_machine),
+          bytes_max_(bytes_max),
+          history_(history),
+          permits_(std::move(permits)) {}
+
+    // These return their work, in units of the time for one value.
+    std::size_t serve(AskedPointer<ReadRanges> asked);
+    std::size_t serve(AskedPointer<GetLease> asked, std::int64_t log_time_ns);
+    std::size_t serve(AskedPointer<ListLeases> asked);
+
+    // Goes on with a long range. Returns whether it needs another turn. The time is steady.
+    bool turn(std::int64_t now_ns);
+    bool is_idle() const { return reading_.empty() && waiting_.empty() && waiting_large_.empty(); }
+    bool wants_turn() const { return !reading_.empty(); }
+    void stop();
+
+ private:
+    struct Unfinished {
+        AskedPointer<ReadRanges> asked;
+        std::shared_ptr<fsm::TxnReader> reader;
+        Semaphore::Permit permit;
+        Semaphore::Permit large_permit = {};  // null unless it is large
+    };
+    class DiskStep;
+    using Line = std::deque<AskedPointer<ReadRanges>>;
+
+    // Answers it if the cluster's version is too old.
+    template <class Query>
+    bool is_refused(AskedPointer<Query>& asked) const;
+    // Whether another range can begin. It then takes next_permit_.
+    bool has_room();
+    std::shared_ptr<fsm::TxnReader> reader_for(const ReadRanges& query) const;
+    void start_waiting(std::int64_t now_ns);
+    void start_first(Line& line, Semaphore::Permit large_permit);
+    void step(Unfinished range);
+
+    const fsm::StateMachine& state_machine_;
+    const std::size_t bytes_max_;
+    HistoryReads* const history_;
+    NodePermits permits_;
+    // A store has one request of each kind at a time, so that the stores take turns.
+    Semaphore::Permit next_permit_;
+    Semaphore::Permit next_large_permit_;
+    std::deque<Unfinished> reading_;
+    std::list<Unfinished> on_disk_;  // they keep their places
+    Line waiting_;
+    Line waiting_large_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,89 @@
+// ReadService: long polls, which wait for a change of one value.
+#include <functional>
+#include <set>
+#include <string_view>
+#include <utility>
+
+#include "server/store/read/read_service.h"
+
+namespace cairn::server {
+
+// Fills in the current value; returns whether it is another than the client knows.
+bool ReadService::look_up(Asked<Get>& get) const {
+    Get::Answer& found = get.answer;
+    found.value = state_machine_.get(get.query.name);
+    if (get.query.details) {
+        found.notes = found.value ? state_machine_.notes_of(get.query.name, found.value->index)
+                                  : fsm::ValueNotes{};
+        found.tied_count = state_machine_.tied_count(get.query.name);
+        get.served.now_utc_ns = now_utc_ns();
+    }
+    get.served.index = state_machine_.applied_index();
+    get.served.utc_offset_ns = state_machine_.utc_offset_ns();
+    return (found.value ? found.value->index : 0) != get.query.known_index;
+}
+
+void ReadService::answer_changed(const std::vector<fsm::Event>& events) {
+    if (polls_.empty()) {
+        return;
+    }
+    std::set<std::string_view> names;
+    for (const fsm::Event& event : events) {
+        if (polls_.find(event.name) != polls_.end()) {
+            names.insert(event.name);
+        }
+    }
+    for (const std::string_view name : names) {
+        const auto [first, last] = polls_.equal_range(name, std::less<>());
+        answer_changed(first, last);
+    }
+}
+
+void ReadService::answer_changed(LongPolls::iterator first, LongPolls::iterator last) {
+    while (first != last) {
+        if (look_up(**first)) {
+            Poll poll = *first;
+            first = polls_.erase(first);
+            poll->answer.unchanged = false;
+            answer(poll);
+        } else {
+            ++first;
+        }
+    }
+}
+
+void ReadService::end_poll(Poll poll, Failure failure) {
+    poll->answer.unchanged = state_machine_.is_dropped() || !look_up(*poll);
+    answer(poll, failure);
+}
+
+void ReadService::end_wait(const EndWait& end) {
+    auto& polls = polls_.get<by_poll>();
+    if (const auto found = polls.find(end.poll); found != polls.end()) {
+        polls.erase(found);
+        end_poll(end.poll, end.failure);
+    } else if (Read* const read = queue_.find(end.poll)) {
+        read->wait_until_ns = 0;
+        read->deadline_ns = read->doubt_from_ns ? 0 : read->deadline_ns;
+    }
+}
+
+void ReadService::sweep_polls() {
+    auto& polls = polls_.get<by_deadline>();
+    // Once is enough: while the node is cut off, only local polls are added.
+    const bool cuts = !std::exchange(has_cut_polls_, freshness_.is_cut_off()) && has_cut_polls_;
+    for (auto next = polls.begin(); next != polls.end();) {
+        const Poll poll = *next;
+        const bool is_local = poll->served.consistency == Consistency::local;
+        if (poll->deadline_ns <= now_ns_ || (cuts && !is_local)) {
+            next = polls.erase(next);
+            end_poll(poll, is_local || is_current() ? Failure::none : Failure::no_leader);
+        } else if (cuts) {
+            ++next;
+        } else {
+            return;
+        }
+    }
+}
+
+}  // namespace cairn::server

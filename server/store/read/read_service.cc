@@ -1,0 +1,571 @@
+#include "server/store/read/read_service.h"
+
+#include <algorithm>
+#include <functional>
+#include <string_view>
+#include <type_traits>
+#include <utility>
+#include <variant>
+
+#include "fsm/list.h"
+#include "fsm/transaction.h"
+#include "server/base/duration.h"
+#include "server/store/history/past_reads.h"
+#include "server/store/read/stream_part.h"
+
+namespace cairn::server {
+
+namespace {
+
+// Streams get the applied index at least this often, even without events.
+constexpr std::int64_t quiet_publish_interval_ns = 1000 * ns_per_ms;
+// Limits for one turn, which make a few milliseconds: reads, and the values and events that lists
+// and new streams look at. The last of them may exceed it.
+constexpr std::size_t reads_max = 5'000;
+constexpr std::size_t looked_at_max = 5'000;
+// Counting a prefix, and one operation of a transaction, take as long as looking at so many.
+constexpr std::size_t usage_work = 100;
+constexpr std::size_t operation_work = 5;
+constexpr std::size_t reserved_events_max = 256;  // for the next turn, which may be like the last
+// A stream that resumes waits this long for the leader before it opens without an answer.
+constexpr std::int64_t first_part_doubt_ns = 500 * ns_per_ms;
+constexpr std::int64_t later_part_doubt_ns = 3000 * ns_per_ms;
+// A list may ask for an index that is about to be written.
+constexpr std::int64_t coming_index_wait_ns = 1000 * ns_per_ms;
+
+template <class Query>
+Read read_of(AskedPointer<Query> asked, const ReadOptions& options) {
+    asked->served.consistency = options.consistency;
+    return {.request = std::move(asked),
+            .needed_index = options.min_index,
+            .linearizable = options.consistency != Consistency::local,
+            .lease = options.consistency == Consistency::lease};
+}
+
+// Calls `function` with the pointer to the read's request, unless the read is a probe.
+template <class Function>
+void with_request(Read& read, const Function& function) {
+    std::visit(
+        [&]<class Pointer>(Pointer& request) {
+            if constexpr (!std::is_same_v<Pointer, Probe>) {
+                function(request);
+            }
+        },
+        read.request);
+}
+
+// Null if the read is something else.
+StreamOpen* stream_of(const Read& read) {
+    const auto* const open = std::get_if<std::shared_ptr<StreamOpen>>(&read.request);
+    return open == nullptr ? nullptr : open->get();
+}
+
+bool is_long_poll(const Read& read) {
+    const auto* const get = std::get_if<AskedPointer<Get>>(&read.request);
+    return get != nullptr && (*get)->query.wait_ms > 0;
+}
+
+template <class... Queries>
+bool asks(const Read& read) {
+    return (std::holds_alternative<AskedPointer<Queries>>(read.request) || ...);
+}
+
+}  // namespace
+
+ReadService::ReadService(raft::Node& node, const fsm::StateMachine& state_machine,
+                         HistoryReads& history, StoreView& view, Clock& clock,
+                         const ReadLimits& limits, Confirmed confirmed,
+                         std::function<void()> request_turn, const NodePermits& permits)
+    : node_(node),
+      state_machine_(state_machine),
+      history_(history),
+      view_(view),
+      clock_(clock),
+      limits_(limits),
+      confirmed_(std::move(confirmed)),
+      request_turn_(std::move(request_turn)),
+      queue_(node, limits),
+      etcd_(state_machine, limits.range_bytes_max, &history, permits),
+      is_catching_up_(node.core().options().joined && node.core().log().last_index() == 0) {
+    show_freshness();
+}
+
+ReadOptions ReadService::raised_if_catching_up(ReadOptions options) const {
+    if (is_catching_up_) {
+        options.consistency = Consistency::linearizable;
+    }
+    return options;
+}
+
+bool ReadService::is_in_doubt(const Read& read, fsm::Index given, fsm::Index min_index) const {
+    const fsm::Index applied_index = state_machine_.applied_index();
+    return !read.linearizable && given > applied_index && min_index <= applied_index;
+}
+
+void ReadService::submit(AskedPointer<Get> get) {
+    const Get& query = get->query;
+    if (query.at) {
+        return queue_past(std::move(get));
+    }
+    Read read = read_of(std::move(get), raised_if_catching_up(query.read));
+    if (query.wait_ms > 0) {
+        // Not the time of the last turn, which would shorten the wait.
+        const std::int64_t until_ns = clock_.steady_ns() + query.wait_ms * ns_per_ms;
+        read.wait_until_ns = until_ns;
+        if (is_in_doubt(read, query.known_index, query.read.min_index)) {
+            read.needed_index = query.known_index;
+            queue_in_doubt(std::move(read), 0, until_ns);
+            return;
+        }
+    }
+    queue(std::move(read));
+}
+
+void ReadService::submit(AskedPointer<List> list) {
+    const List& query = list->query;
+    query.at ? queue_past(std::move(list))
+             : queue(read_of(std::move(list), raised_if_catching_up(query.read)));
+}
+
+template <class Query>
+void ReadService::queue_past(AskedPointer<Query> asked) {
+    const Query& query = asked->query;
+    const Moment at = query.at.value_or(Moment());
+    if (at.utc_ns) {
+        return queue(read_of(std::move(asked), raised_if_catching_up(query.read)));
+    }
+    const std::int64_t deadline_ns = asked->deadline_ns;
+    // The past is the same on every node.
+    Read read =
+        read_of(std::move(asked), {Consistency::local, std::max(query.read.min_index, at.index)});
+    if (is_in_doubt(read, at.index, query.read.min_index)) {
+        queue_in_doubt(std::move(read), now_ns_ + coming_index_wait_ns, deadline_ns);
+    } else {
+        queue(std::move(read));
+    }
+}
+
+void ReadService::submit(const AskedPointer<ListVersions>& list) {
+    queue(read_of(list, raised_if_catching_up(list->query.read)));
+}
+
+void ReadService::submit(const AskedPointer<GetUsage>& usage) {
+    queue(read_of(usage, raised_if_catching_up(usage->query.read)));
+}
+
+void ReadService::submit(const AskedPointer<ListChanges>& list) {
+    queue(read_of(list, raised_if_catching_up(list->query.read)));
+}
+
+void ReadService::submit(AskedPointer<ReadHistory> read) {
+    if (history_.has_disk()) {
+        queue(read_of(read, raised_if_catching_up(read->query.read)));
+        return;
+    }
+    read->error = "This node runs with --history 0, so it can't serve a continuous backup.";
+    answer(read, Failure::conflict);
+}
+
+void ReadService::submit(const AskedPointer<Write>& transaction) {
+    queue(read_of(transaction, {}));
+}
+
+void ReadService::submit(const AskedPointer<ReadRanges>& ranges, fsm::Index answered_index) {
+    ReadOptions options = raised_if_catching_up(ranges->query.read);
+    options.min_index = node_.core().leader_id() == 0 ? 0 : answered_index;
+    queue(read_of(ranges, options));
+}
+
+void ReadService::submit(const AskedPointer<GetLease>& get) {
+    queue(read_of(get, {}));
+}
+
+void ReadService::submit(const AskedPointer<ListLeases>& list) {
+    queue(read_of(list, {}));
+}
+
+void ReadService::submit(const AskedPointer<ConfirmTokens>& confirm) {
+    queue(read_of(confirm, {}));
+}
+
+// A node that is catching up can say so.
+void ReadService::submit(const AskedPointer<GetStatus>& status) {
+    queue(read_of(status, status->query.read));
+}
+
+void ReadService::submit(const AskedPointer<CreateBackup>& backup) {
+    queue(read_of(backup, raised_if_catching_up(backup->query.read)));
+}
+
+void ReadService::submit(std::shared_ptr<StreamOpen> open) {
+    Read read;
+    // A stream that resumes continues from its cursor; a new one must not start in the past.
+    read.linearizable = is_catching_up_ || (!open->after_index && !open->is_local);
+    const bool needs_leader = open->is_first && !open->is_local && !is_current();
+    const fsm::Index needed_index = needs_leader ? UINT64_MAX : open->after_index.value_or(0);
+    const std::int64_t wait_ns = !open->is_first              ? later_part_doubt_ns
+                                 : freshness_.is_leaderless() ? 0
+                                                              : first_part_doubt_ns;
+    open->served.consistency = read.linearizable ? Consistency::linearizable : Consistency::local;
+    read.request = std::move(open);
+    if (read.linearizable || needed_index <= state_machine_.applied_index()) {
+        queue(std::move(read));
+        return;
+    }
+    read.needed_index = needed_index;
+    queue_in_doubt(std::move(read), 0, clock_.steady_ns() + wait_ns);
+}
+
+void ReadService::queue(Read read) {
+    if (!read.doubt_from_ns) {
+        with_request(read, [&](const auto& request) { read.deadline_ns = request->deadline_ns; });
+    }
+    read.asked_ns = now_ns_;
+    if (!queue_.submit(read)) {
+        fail(read, Failure::overloaded);
+    }
+}
+
+void ReadService::queue_in_doubt(Read read, std::int64_t from_ns, std::int64_t until_ns) {
+    read.doubt_from_ns = from_ns;
+    read.deadline_ns = until_ns;
+    doubts_until_ns_ = std::max(doubts_until_ns_, until_ns);
+    probe_at_ns_ = 0;
+    queue(std::move(read));
+}
+
+void ReadService::give_up_doubt(Read& read) {
+    StreamOpen* const open = stream_of(read);
+    if (open == nullptr) {  // a long poll, whose client knows more than this node
+        Poll& poll = std::get<Poll>(read.request);
+        note_served(*poll, read.lease);
+        poll->answer.unchanged = true;
+        answer(poll);
+    } else if (!open->is_local && freshness_.is_cut_off()) {
+        fail(read, Failure::no_leader);
+    } else {
+        open->is_undecided = true;
+        queue_for_next_turn(std::move(read));
+    }
+}
+
+void ReadService::queue_for_next_turn(Read read) {
+    read.linearizable = false;
+    read.needed_index = 0;
+    read.doubt_from_ns.reset();
+    queue(std::move(read));
+    request_turn_();
+}
+
+bool ReadService::is_probed() const {
+    return !listeners_.empty() || !polls_.empty() || now_ns_ < doubts_until_ns_;
+}
+
+std::int64_t ReadService::next_turn_ns() const {
+    if (!queue_.idle() || !etcd_.is_idle()) {
+        return 0;
+    }
+    const std::int64_t poll_ns =
+        polls_.empty() ? INT64_MAX : (*polls_.get<by_deadline>().begin())->deadline_ns;
+    return is_probed() ? std::min(probe_at_ns_, poll_ns) : INT64_MAX;
+}
+
+void ReadService::start_turn(std::int64_t steady_ns) {
+    if (steady_ns >= probe_at_ns_ && is_probed()) {
+        probe_at_ns_ = steady_ns + Freshness::probe_interval_ns;
+        // If too many reads wait, those prove as much.
+        queue_.submit({.deadline_ns = steady_ns + Freshness::age_ns_max, .asked_ns = steady_ns});
+    }
+    queue_.start_turn(steady_ns);
+}
+
+void ReadService::on_read(const raft::ReadState& read) {
+    if (read.ok) {
+        freshness_.on_confirmed();
+    }
+    queue_.on_read(read);
+}
+
+void ReadService::show_freshness() {
+    view_.is_cut_off.store(freshness_.is_cut_off(), std::memory_order_relaxed);
+    view_.current_until_ns.store(freshness_.current_until_ns(), std::memory_order_relaxed);
+}
+
+void ReadService::serve(std::int64_t now_ns) {
+    now_ns_ = now_ns;
+    if (etcd_.turn(now_ns)) {
+        request_turn_();
+    }
+    if (queue_.idle() || state_machine_.is_dropped()) {
+        return;
+    }
+    ready_.clear();
+    queue_.take_ready(state_machine_.applied_index(), reads_max, ready_);
+    if (ready_.size() == reads_max || queue_.wants_turn()) {
+        request_turn_();  // there may be more to serve, or to confirm
+    }
+    looked_at_ = 0;
+    for (Read& read : ready_) {
+        if (read.linearizable) {
+            is_catching_up_ = false;
+            freshness_.on_current(read.asked_ns);
+        }
+        const StreamOpen* const open = stream_of(read);
+        const bool may_be_long =
+            open != nullptr || asks<List, GetUsage, Write, ReadRanges, GetLease, ListLeases>(read);
+        if (open != nullptr && open->is_cancelled) {
+            fail(read, Failure::dropped);
+        } else if (may_be_long && looked_at_ >= looked_at_max) {
+            queue_for_next_turn(std::move(read));
+        } else {
+            serve(read);
+        }
+    }
+    if (!ready_.empty()) {
+        show_freshness();
+    }
+    ready_.clear();
+}
+
+void ReadService::serve(Read& read) {
+    with_request(read, [&](const auto& request) { note_served(*request, read.lease); });
+    std::visit([&](auto& request) { serve(request, read); }, read.request);
+}
+
+void ReadService::serve(Probe /*probe*/, Read& /*read*/) {
+    if (now_ns_ < doubts_until_ns_) {
+        request_turn_();  // the probe may have settled some
+    }
+}
+
+void ReadService::serve(AskedPointer<Get>& get, Read& read) {
+    count_served(*get);
+    if (get->query.at) {
+        return history_.start(read_past(std::move(get)));
+    }
+    get->answer.unchanged = !look_up(*get) && get->query.wait_ms != 0;
+    if (!get->answer.unchanged || read.wait_until_ns <= now_ns_) {
+        answer(get);
+    } else if (polls_.size() >= limits_.long_polls_max) {
+        fail(read, Failure::overloaded);
+    } else {
+        get->deadline_ns = read.wait_until_ns;
+        get->answer = {};  // it must not keep the value of a dropped state in memory
+        polls_.insert(std::move(get));
+    }
+}
+
+void ReadService::serve(AskedPointer<List>& list, Read& /*read*/) {
+    count_served(*list);
+    const List& query = list->query;
+    list->served.now_utc_ns = query.details ? now_utc_ns() : 0;
+    if (query.at) {
+        return history_.start(read_past(std::move(list)));
+    }
+    list->answer = fsm::list(state_machine_, {.prefix = query.prefix,
+                                              .after = query.after,
+                                              .limit = query.limit,
+                                              .delimiter = query.delimiter,
+                                              .search = query.search,
+                                              .details = query.details,
+                                              .only = query.only,
+                                              .lease = query.lease});
+    looked_at_ += list->answer.work;
+    answer(list);
+}
+
+void ReadService::serve(AskedPointer<ListVersions>& list, Read& /*read*/) {
+    count_served(*list);
+    list->answer = state_machine_.versions(list->query.name);
+    answer(list);
+}
+
+void ReadService::serve(AskedPointer<GetUsage>& usage, Read& /*read*/) {
+    count_served(*usage);
+    usage->answer = usage_of(state_machine_, usage->query.prefix);
+    looked_at_ += usage_work;
+    answer(usage);
+}
+
+void ReadService::serve(AskedPointer<ListChanges>& list, Read& /*read*/) {
+    count_served(*list);
+    history_.start(read_past(list));
+}
+
+void ReadService::serve(AskedPointer<ReadHistory>& asked, Read& /*read*/) {
+    asked->served.now_utc_ns = now_utc_ns();
+    history_.start(read_past(asked, view_.founding_id, confirmed_.on_backed_up));
+}
+
+void ReadService::serve(AskedPointer<Write>& transaction, Read& /*read*/) {
+    count_served(*transaction);
+    fsm::Reading reading = state_machine_.read(transaction->query.command);
+    // A refused one has no values, but was parsed and checked all the same.
+    const std::size_t operations =
+        reading.values.empty() ? fsm::transaction_operations_max : reading.values.size();
+    looked_at_ += operation_work * operations;
+    transaction->answer.output = std::move(reading.output);
+    transaction->answer.read_values = std::move(reading.values);
+    answer(transaction);
+}
+
+void ReadService::serve(AskedPointer<ReadRanges>& ranges, Read& /*read*/) {
+    count_served(*ranges);
+    looked_at_ += etcd_.serve(std::move(ranges));
+    if (!etcd_.is_idle()) {
+        request_turn_();
+    }
+}
+
+void ReadService::serve(AskedPointer<GetLease>& get, Read& /*read*/) {
+    count_served(*get);
+    looked_at_ += etcd_.serve(std::move(get), node_.log_time_ns(now_ns_));
+}
+
+void ReadService::serve(AskedPointer<ListLeases>& list, Read& /*read*/) {
+    count_served(*list);
+    looked_at_ += etcd_.serve(std::move(list));
+}
+
+void ReadService::serve(std::shared_ptr<StreamOpen>& open, Read& /*read*/) {
+    open->founding_id = view_.founding_id;
+    if (std::ranges::find(listeners_, open->channel) == listeners_.end()) {
+        listeners_.push_back(open->channel);
+    }
+    const fsm::Index inherited_index = node_.core().configuration().inherited_index;
+    if (const std::optional<std::size_t> work =
+            fill_stream_part(state_machine_, inherited_index, history_.has_disk(), *open)) {
+        looked_at_ += *work;
+        answer(open);
+    } else {
+        history_.start(read_past(open, inherited_index));
+    }
+}
+
+template <class Query>
+void ReadService::serve(AskedPointer<Query>& asked, Read& /*read*/) {
+    finish(asked, Failure::none);
+}
+
+void ReadService::note_served(Request& request, bool has_lease) const {
+    Served& served = request.served;
+    served.index = state_machine_.applied_index();
+    served.revision = state_machine_.revision();
+    served.utc_offset_ns = state_machine_.utc_offset_ns();
+    if (served.consistency == Consistency::lease && !has_lease) {
+        served.consistency = Consistency::linearizable;
+    }
+}
+
+std::int64_t ReadService::now_utc_ns() const {
+    // A node that has restarted learns the time of the log from the leader.
+    if (node_.core().leader_id() == 0) {
+        return 0;
+    }
+    const std::int64_t log_time_ns =
+        std::max(node_.log_time_ns(clock_.steady_ns()), state_machine_.time_ns());
+    return fsm::utc_of(log_time_ns, state_machine_.utc_offset_ns());
+}
+
+void ReadService::count_served(const Request& request) {
+    ++statistics_.served[static_cast<std::size_t>(request.served.consistency)];
+}
+
+void ReadService::fail(Read& read, Failure failure) {
+    if (asks<Get, List, ListVersions, ListChanges, GetUsage, Write, ReadRanges, GetLease,
+             ListLeases>(read)) {
+        ++statistics_.failed;
+    }
+    with_request(read, [&](auto& request) {
+        note_served(*request, false);
+        finish(request, failure);
+    });
+}
+
+template <class SomeRequest>
+void ReadService::finish(std::shared_ptr<SomeRequest>& request, Failure failure) {
+    answer(request, failure);
+}
+
+void ReadService::finish(AskedPointer<ConfirmTokens>& confirm, Failure failure) {
+    if (failure == Failure::none) {
+        confirmed_.on_tokens();
+    }
+    answer(confirm, failure);
+}
+
+void ReadService::finish(AskedPointer<GetStatus>& status, Failure failure) {
+    confirmed_.status(std::move(status), failure);
+}
+
+void ReadService::finish(AskedPointer<CreateBackup>& backup, Failure failure) {
+    confirmed_.backup(std::move(backup), failure);
+}
+
+std::shared_ptr<const std::vector<fsm::Event>> ReadService::publish(std::vector<fsm::Event>& events,
+                                                                    std::int64_t now_ns) {
+    if (events.empty() &&
+        (listeners_.empty() || now_ns - published_ns_ < quiet_publish_interval_ns)) {
+        return nullptr;
+    }
+    published_ns_ = now_ns;
+    answer_changed(events);
+    const auto batch = std::make_shared<EventBatch>();
+    batch->events.swap(events);
+    batch->applied_index = state_machine_.applied_index();
+    batch->utc_offset_ns = state_machine_.utc_offset_ns();
+    batch->applied_ns = now_ns;
+    batch->store = view_.id;
+    for (ReplyChannel* listener : listeners_) {
+        listener->published(batch);
+    }
+    events.reserve(std::min(batch->events.size(), reserved_events_max));
+    return {batch, batch->events.empty() ? nullptr : &batch->events};
+}
+
+void ReadService::on_installed(fsm::Index last) {
+    answer_changed(polls_.begin(), polls_.end());
+    for (ReplyChannel* listener : listeners_) {
+        listener->installed(view_.id, last);
+    }
+}
+
+void ReadService::sweep(std::int64_t now_ns, std::int64_t leaderless_ns) {
+    freshness_.advance(now_ns, is_probed(), leaderless_ns, state_machine_.applied_index());
+    show_freshness();
+    std::vector<Read> expired;
+    queue_.take_expired(now_ns, leaderless_ns, expired);
+    for (Read& read : expired) {
+        const bool follows = stream_of(read) != nullptr || is_long_poll(read);
+        if (follows && read.doubt_from_ns) {
+            give_up_doubt(read);
+        } else if (leaderless_ns > 0 || (follows && freshness_.is_cut_off())) {
+            fail(read, Failure::no_leader);
+        } else {
+            fail(read, Failure::timeout);
+        }
+    }
+    sweep_polls();
+}
+
+void ReadService::stop() {
+    etcd_.stop();
+    std::vector<Read> all;
+    queue_.take_expired(INT64_MAX, 0, all);
+    for (Read& read : all) {
+        fail(read, Failure::draining);
+    }
+    LongPolls polls;
+    polls.swap(polls_);
+    for (const Poll& poll : polls) {
+        end_poll(poll, Failure::draining);
+    }
+}
+
+GetUsage::Answer usage_of(const fsm::StateMachine& state_machine, std::string_view prefix) {
+    const std::uint64_t max_bytes = state_machine.limits().data_bytes_max;
+    return {prefix.empty() ? state_machine.usage() : state_machine.values().usage_of_prefix(prefix),
+            max_bytes == fsm::Limits::none ? std::nullopt : std::optional(max_bytes)};
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,185 @@
+// Everything that clients read: values, lists, long polls and streams.
+//
+// Owned by the replica, on the Raft thread; it is told the time. A long poll is read once like any
+// other read. If the client knows that value already, it waits for an event of this name and costs
+// nothing until then; it returns the latest value, not each one in between.
+//
+// An index from a client that is ahead of this node is in doubt: the node may lag, or the index may
+// be of another cluster. The next linearizable read decides.
+//
+// While the state is dropped for a snapshot, all reads wait, and nothing changes for long polls.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include <boost/multi_index/hashed_index.hpp>
+#include <boost/multi_index/identity.hpp>
+#include <boost/multi_index/ordered_index.hpp>
+#include <boost/multi_index_container.hpp>
+
+#include "fsm/state_machine.h"
+#include "server/base/clock.h"
+#include "server/store/backend.h"
+#include "server/store/history/history_reads.h"
+#include "server/store/read/etcd_reads.h"
+#include "server/store/read/freshness.h"
+#include "server/store/read/read_queue.h"
+
+namespace cairn::server {
+
+class ReadService {
+ public:
+    // For the reads that the replica answers itself, once they are confirmed or have failed.
+    // Request::served is set.
+    struct Confirmed {
+        std::function<void(AskedPointer<GetStatus>, Failure)> status;
+        std::function<void(AskedPointer<CreateBackup>, Failure)> backup;
+        std::function<void()> on_backed_up;  // a continuous backup has got the newest changes
+        std::function<void()> on_tokens;     // the state has the current tokens
+    };
+
+    ReadService(raft::Node& node, const fsm::StateMachine& state_machine, HistoryReads& history,
+                StoreView& view, Clock& clock, const ReadLimits& limits, Confirmed confirmed,
+                std::function<void()> request_turn, const NodePermits& permits = {});
+
+    void submit(AskedPointer<Get> get);
+    void submit(AskedPointer<List> list);
+    void submit(const AskedPointer<ListVersions>& list);
+    void submit(const AskedPointer<GetUsage>& usage);
+    void submit(const AskedPointer<ListChanges>& list);
+    void submit(AskedPointer<ReadHistory> read);
+    // One with Write::only_reads.
+    void submit(const AskedPointer<Write>& transaction);
+    // `answered_index` is that of the latest write that this node has answered.
+    void submit(const AskedPointer<ReadRanges>& ranges, fsm::Index answered_index);
+    void submit(const AskedPointer<GetLease>& get);
+    void submit(const AskedPointer<ListLeases>& list);
+    void submit(const AskedPointer<ConfirmTokens>& confirm);
+    void submit(const AskedPointer<GetStatus>& status);
+    void submit(const AskedPointer<CreateBackup>& backup);
+    void submit(std::shared_ptr<StreamOpen> open);
+    // The gateway wants the answer of a long poll now. It may already be on its way.
+    void end_wait(const EndWait& end);
+    void end_streams(ReplyChannel& channel) { std::erase(listeners_, &channel); }
+
+    void start_turn(std::int64_t steady_ns);
+    Gathering& gathering() { return queue_.gathering(); }
+    void on_read(const raft::ReadState& read);
+    // Publishes the events of the entries that were applied, and moves them to the result, which
+    // is null if there are none.
+    std::shared_ptr<const std::vector<fsm::Event>> publish(std::vector<fsm::Event>& events,
+                                                           std::int64_t now_ns);
+    // A snapshot replaced the state as it was at entry `last`.
+    void on_installed(fsm::Index last);
+    void serve(std::int64_t now_ns);
+    void sweep(std::int64_t now_ns, std::int64_t leaderless_ns);
+    void stop();
+
+    struct Statistics {
+        std::array<std::uint64_t, 3> served{};  // by Consistency
+        std::uint64_t failed = 0;
+    };
+    const Statistics& statistics() const { return statistics_; }
+    // A range of the etcd API wants another turn.
+    bool has_ranges() const { return etcd_.wants_turn(); }
+    std::size_t waiting() const { return queue_.waiting(); }
+    // The steady time at which it needs a turn although nothing has happened.
+    std::int64_t next_turn_ns() const;
+    const ReadLimits& limits() const { return limits_; }
+
+ private:
+    using Poll = AskedPointer<Get>;
+    struct Name {
+        using result_type = std::string;
+        const std::string& operator()(const Poll& poll) const { return poll->query.name; }
+    };
+    struct Deadline {
+        using result_type = std::int64_t;
+        std::int64_t operator()(const Poll& poll) const { return poll->deadline_ns; }
+    };
+    using LongPolls = boost::multi_index_container<
+        Poll, boost::multi_index::indexed_by<
+                  boost::multi_index::ordered_non_unique<Name>,
+                  boost::multi_index::ordered_non_unique<Deadline>,
+                  boost::multi_index::hashed_unique<boost::multi_index::identity<Poll>>>>;
+    enum Index : std::uint8_t { by_name, by_deadline, by_poll };
+
+    // What a read of the current state needs on this node, now.
+    ReadOptions raised_if_catching_up(ReadOptions options) const;
+    bool is_in_doubt(const Read& read, fsm::Index given, fsm::Index min_index) const;
+    void queue(Read read);
+    // For a Get or a List with `at`.
+    template <class Query>
+    void queue_past(AskedPointer<Query> asked);
+    // Until the read's own deadline at the latest; then it is passed to give_up_doubt().
+    void queue_in_doubt(Read read, std::int64_t from_ns, std::int64_t until_ns);
+    void give_up_doubt(Read& read);
+    void queue_for_next_turn(Read read);
+    bool is_probed() const;
+    bool is_current() const { return now_ns_ < freshness_.current_until_ns(); }
+    void show_freshness();
+    void sweep_polls();
+    void serve(Read& read);
+    void serve(Probe probe, Read& read);
+    void serve(AskedPointer<Get>& get, Read& read);
+    void serve(AskedPointer<List>& list, Read& read);
+    void serve(AskedPointer<ListVersions>& list, Read& read);
+    void serve(AskedPointer<GetUsage>& usage, Read& read);
+    void serve(AskedPointer<ListChanges>& list, Read& read);
+    void serve(AskedPointer<ReadHistory>& asked, Read& read);
+    void serve(AskedPointer<Write>& transaction, Read& read);
+    void serve(AskedPointer<ReadRanges>& ranges, Read& read);
+    void serve(AskedPointer<GetLease>& get, Read& read);
+    void serve(AskedPointer<ListLeases>& list, Read& read);
+    void serve(std::shared_ptr<StreamOpen>& open, Read& read);
+    // The other reads only wait for their confirmation.
+    template <class Query>
+    void serve(AskedPointer<Query>& asked, Read& read);
+    void note_served(Request& request, bool has_lease) const;
+    std::int64_t now_utc_ns() const;
+    void count_served(const Request& request);
+    void fail(Read& read, Failure failure);
+    template <class SomeRequest>
+    void finish(std::shared_ptr<SomeRequest>& request, Failure failure);
+    void finish(AskedPointer<ConfirmTokens>& confirm, Failure failure);
+    void finish(AskedPointer<GetStatus>& status, Failure failure);
+    void finish(AskedPointer<CreateBackup>& backup, Failure failure);
+    bool look_up(Asked<Get>& get) const;
+    void answer_changed(const std::vector<fsm::Event>& events);
+    void answer_changed(LongPolls::iterator first, LongPolls::iterator last);
+    void end_poll(Poll poll, Failure failure);
+
+    raft::Node& node_;
+    const fsm::StateMachine& state_machine_;
+    HistoryReads& history_;
+    StoreView& view_;
+    Clock& clock_;
+    const ReadLimits limits_;
+    Confirmed confirmed_;
+    std::function<void()> request_turn_;
+    ReadQueue queue_;
+    EtcdReads etcd_;
+    Freshness freshness_;
+    std::int64_t probe_at_ns_ = 0;
+    std::int64_t doubts_until_ns_ = 0;  // no read is in doubt after it
+    bool has_cut_polls_ = false;        // since the node was cut off
+    LongPolls polls_;
+    std::vector<ReplyChannel*> listeners_;
+    std::vector<Read> ready_;
+    std::int64_t now_ns_ = 0;
+    std::int64_t published_ns_ = 0;
+    std::size_t looked_at_ = 0;  // values and events, in this turn
+    // The node joined with an empty disk and hasn't caught up yet: nobody must see its state.
+    bool is_catching_up_;
+    Statistics statistics_;
+};
+
+GetUsage::Answer usage_of(const fsm::StateMachine& state_machine, std::string_view prefix);
+
+}  // namespace cairn::server

@@ -1,0 +1,182 @@
+// Snapshots of the state machine: takes them to trim the log, has them sent to members that need
+// trimmed entries, and installs those that the leader sends.
+//
+// Owned by the replica, on the Raft thread; the snapshot thread reads and writes the files. A
+// snapshot is taken in slices between turns, while entries are applied. One is taken and one is
+// received at a time. The log is not trimmed beyond a snapshot that is being sent, or the member
+// would need another one afterwards; but the log may not become too large. Slices and windows limit
+// the memory.
+//
+// A node has no memory for two states. Once a received snapshot is verified and on disk, the log
+// continues after it, the old state is dropped (fsm::StateMachine::drop), and the new one is
+// loaded. The node is then like one that starts with this file, but it takes entries and votes.
+//
+// If a snapshot can't be written, the log grows until a retry succeeds, or up to its limit
+// (server/store/write/log_room.h). A snapshot that turns out to be damaged is replaced with a new
+// one.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "fsm/snapshot.h"
+#include "fsm/state_machine.h"
+#include "raft/core/node.h"
+#include "raft/core/storage.h"
+#include "raft/disk/snapshot_store.h"
+#include "server/store/snapshot/log_trimmer.h"
+#include "server/store/snapshot/snapshot_limits.h"
+#include "server/store/snapshot/snapshot_sender.h"
+#include "server/store/snapshot/state_loader.h"
+
+namespace cairn::server {
+
+class SnapshotService {
+ public:
+    // Replaces the dropped state. Without a new one the node can't go on, and `error` says why.
+    using Install =
+        std::function<void(std::optional<fsm::StateMachine> state, const std::string& error)>;
+
+    SnapshotService(raft::Node& node, raft::Storage& storage, fsm::StateMachine& state_machine,
+                    SnapshotRunner& runner, const SnapshotLimits& limits, std::uint64_t cluster_id,
+                    Install install, std::function<void()> request_turn,
+                    const NodePermits& permits = {});
+
+    // What has to be durable before a snapshot lets the log go. `begin` is called when a snapshot
+    // begins, which is then not finished while `is_running`.
+    struct Preparation {
+        std::function<void()> begin = [] {};
+        std::function<bool()> is_running = [] { return false; };
+    };
+    Preparation preparation;
+    std::string log_prefix;
+
+    // After the turn's entries have been applied.
+    void turn(std::int64_t now_ns);
+    // Takes a snapshot now. `done` gets its index, or 0 and an error. There is no timeout.
+    using Taken = std::function<void(raft::Index index, const std::string& error)>;
+    void take(Taken done);
+
+    // Takes a snapshot that includes this entry, once it is applied, and frees the log on disk up
+    // to there.
+    void release_log_until(raft::Index index);
+    // For a store that is deleted: ends all work. Jobs may still be running.
+    void close();
+    bool is_taking() const { return permit_ != nullptr; }
+    // Whether nothing but time or a message gives it work.
+    bool is_idle() const { return !is_taking() && sender_.is_idle() && !loading_; }
+    void set_share(std::size_t divisor, std::size_t others_log_bytes) {
+        trimmer_.set_share(divisor, others_log_bytes);
+    }
+
+    // The newest snapshot can't be read; `detail` is one line for the log.
+    void on_damaged(const std::string& detail);
+    // Whether the last attempt to write a snapshot, own or received, has failed.
+    bool is_failing() const { return has_failed_ || now_ns_ < receiving_fails_until_ns_; }
+    void set_dispensable(std::vector<raft::NodeId> members) {
+        trimmer_.set_dispensable(std::move(members));
+    }
+
+    void on_wanted(raft::NodeId peer) { sender_.on_wanted(peer); }
+    void on_chunk(const raft::InstallSnapshot& chunk);
+    void on_reply(const raft::InstallSnapshotReply& reply) { sender_.on_reply(reply); }
+
+    raft::Index last_index() const { return last_index_; }
+    // Grows while a snapshot is being taken.
+    std::uint64_t written_slices() const { return written_slices_; }
+
+    struct Statistics {
+        std::uint64_t taken = 0;
+        std::uint64_t failed = 0;  // to be taken or installed
+        std::uint64_t damaged = 0;
+        std::uint64_t sent = 0;  // or at least begun
+        std::uint64_t installed = 0;
+        // Of the last one that was taken.
+        std::uint64_t last_bytes = 0;
+        std::int64_t last_duration_ns = 0;
+    };
+    const Statistics& statistics() const { return statistics_; }
+
+ private:
+    // Shared with jobs, which may still run after the snapshot was abandoned.
+    struct Taking {
+        raft::SnapshotMeta meta;
+        std::int64_t began_ns = 0;
+        std::uint64_t bytes = 0;
+        std::size_t unwritten_bytes = 0;
+        std::string error;
+        bool read_all = false;
+        bool is_committing = false;
+        bool forgets = false;  // it is the first after the past was forgotten
+        bool abandoned = false;
+        std::string job_error;  // used by jobs only: the first error
+    };
+    struct Received {
+        std::uint64_t next_offset = 0;
+        std::string error;
+        std::unique_ptr<raft::SnapshotReader> reader;  // of the complete file
+    };
+    // Belongs to its job once that is queued.
+    struct Loading {
+        std::unique_ptr<raft::SnapshotReader> reader;
+        std::optional<fsm::StateMachine> state;  // first the old one, then the new one
+        std::unique_ptr<StateLoader> loader;     // null before the first step and after the last
+        fsm::LoadFailure failure;
+    };
+
+    // Runs a job of taking_ unless an earlier one failed.
+    bool run_taking(std::function<boost::system::error_code(raft::SnapshotStore&)> work,
+                    std::function<void()> done);
+    void maybe_begin();
+    bool is_log_long() const;
+    void begin();
+    void answer_waiting(raft::Index index, const std::string& error);
+    void write_slices();
+    void commit();
+    void finish_taking(const std::string& error);
+    void note_written(raft::Index index);
+    std::shared_ptr<Taking> end_taking();
+    void abandon_file();
+
+    raft::SnapshotMeta meta_of(const raft::LogPosition& last_included,
+                               const raft::Configuration& configuration) const;
+    static void receive(raft::SnapshotStore& store, const raft::SnapshotMeta& meta,
+                        const raft::InstallSnapshot& chunk, Received& received);
+    void on_received(const raft::InstallSnapshot& chunk, Received& received);
+    void start_loading();
+
+    raft::Node& node_;
+    raft::Storage& storage_;
+    fsm::StateMachine& state_machine_;
+    SnapshotRunner& runner_;
+    const SnapshotLimits limits_;
+    const std::uint64_t cluster_id_;
+    Install install_;
+    std::function<void()> request_turn_;
+
+    std::int64_t now_ns_ = 0;
+    std::int64_t retry_at_ns_ = 0;
+    raft::Index last_index_ = 0;    // of the newest snapshot on disk
+    raft::Index wanted_index_ = 0;  // by release_log_until(); 0: done
+    fsm::Index forgotten_index_;    // of the state when the last one began
+    bool is_damaged_ = false;       // that one
+    bool has_failed_ = false;       // the last one that was taken
+    std::int64_t receiving_fails_until_ns_ = 0;
+    LogTrimmer trimmer_;
+    Statistics statistics_;
+    std::uint64_t written_slices_ = 0;
+    std::shared_ptr<Taking> taking_;
+    std::vector<Taken> waiting_;
+    Semaphore permits_;
+    Semaphore::Permit permit_;  // while a snapshot is due or being taken
+    SnapshotSender sender_;
+    std::size_t receiving_ = 0;  // chunks that jobs are writing
+    std::shared_ptr<Loading> loading_;
+    bool is_loading_queued_ = false;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,128 @@
+#include "server/store/write/version_keeper.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "fsm/command.h"
+#include "server/store/lineage.h"
+
+namespace cairn::server {
+
+namespace {
+
+// A new cluster waits a second for founders that haven't started, and then for an election.
+constexpr std::int64_t version_wait_ns = 3'000'000'000;
+constexpr std::size_t version_waiters_max = 1024;
+
+}  // namespace
+
+VersionKeeper::VersionKeeper(const raft::Node& node, const raft::Transport& transport,
+                             const fsm::StateMachine& state_machine, WriteQueue& writes,
+                             fsm::Version supported)
+    : node_(node),
+      transport_(transport),
+      state_machine_(state_machine),
+      writes_(writes),
+      supported_(supported),
+      began_empty_(node.core().log().last_index() == 0 && !node.core().options().joined) {}
+
+void VersionKeeper::submit(AskedPointer<Write> write, fsm::Version needed, std::string_view refusal,
+                           std::int64_t now_ns) {
+    if (state_machine_.version() >= needed) {
+        writes_.submit(std::move(write), now_ns);
+        return;
+    }
+    const bool has_old_member =
+        supported_ < needed ||
+        std::ranges::any_of(
+            transport_.peers(),
+            [&](const auto& peer) {
+                return peer.supported_version != 0 && peer.supported_version < needed;
+            });
+    if (has_old_member || waiting_.size() >= version_waiters_max) {
+        write->error = std::string(refusal);
+        answer(write, Failure::unsupported);
+        return;
+    }
+    const std::int64_t until_ns = std::min(write->deadline_ns, now_ns + version_wait_ns);
+    waiting_.push_back({std::move(write), needed, refusal, until_ns});
+}
+
+bool VersionKeeper::turn(std::int64_t now_ns) {
+    bool has_passed_on = false;
+    for (Waiting& waiting : std::exchange(waiting_, {})) {
+        if (state_machine_.version() >= waiting.needed) {
+            writes_.submit(std::move(waiting.write), now_ns);
+            has_passed_on = true;
+        } else if (now_ns >= waiting.until_ns) {
+            waiting.write->error = std::string(waiting.refusal);
+            answer(waiting.write, Failure::unsupported);
+        } else {
+            waiting_.push_back(std::move(waiting));
+        }
+    }
+    return has_passed_on;
+}
+
+// For a member that has never connected to this process. Only a new cluster doesn't wait for it:
+// one of its founders may never start.
+fsm::Version VersionKeeper::assumed_version(raft::NodeId member, bool all_had_time) const {
+    const raft::Core& core = node_.core();
+    if (core.configuration().inherited_index != 0) {
+        return founding_version;
+    }
+    const raft::Member* const detail = core.configuration().detail(member);
+    const bool was_never_seen = began_empty_ && (detail == nullptr || detail->disk_id == 0);
+    const bool is_empty = state_machine_.size() == 0 && core.log().first_index() == 1;
+    const bool is_new = state_machine_.version() == 1 && (was_never_seen || is_empty);
+    return all_had_time && is_new ? supported_ : 0;
+}
+
+// Members that aren't connected count with the version that they had last.
+void VersionKeeper::maybe_raise(bool all_had_time, std::int64_t now_ns) {
+    const raft::Core& core = node_.core();
+    if (state_machine_.version() >= supported_ ||
+        (!all_had_time && raised_in_term_ == core.term())) {
+        return;
+    }
+    const std::vector<raft::PeerStatus> peers = transport_.peers();
+    fsm::Version version = supported_;
+    for (const raft::NodeId member : core.configuration().members()) {
+        const auto peer = std::ranges::find(peers, member, &raft::PeerStatus::id);
+        const fsm::Version known = peer == peers.end() ? 0 : peer->supported_version;
+        if (member != core.id()) {
+            version = std::min(version, known != 0 ? known : assumed_version(member, all_had_time));
+        }
+    }
+    if (version > state_machine_.version()) {
+        propose(version, now_ns);
+    }
+}
+
+void VersionKeeper::maybe_change_limits(std::int64_t now_ns) {
+    const fsm::Limits wanted = wanted_limits_.value_or(state_machine_.limits());
+    const bool is_proposed = raised_in_term_ == node_.core().term() && proposed_limits_ == wanted;
+    if (state_machine_.version() >= fsm::limits_version && wanted != state_machine_.limits() &&
+        !is_proposed) {
+        propose(state_machine_.version(), now_ns);
+    }
+}
+
+void VersionKeeper::propose(fsm::Version version, std::int64_t now_ns) {
+    const fsm::Limits wanted = wanted_limits_.value_or(state_machine_.limits());
+    std::string command;
+    fsm::encode_version(version, wanted, state_machine_, command);
+    if (writes_.propose_internal(command, now_ns)) {
+        raised_in_term_ = node_.core().term();
+        proposed_limits_ = version >= fsm::limits_version ? wanted : fsm::Limits();
+    }
+}
+
+void VersionKeeper::stop() {
+    for (Waiting& waiting : std::exchange(waiting_, {})) {
+        answer(waiting.write, Failure::draining);
+    }
+}
+
+}  // namespace cairn::server

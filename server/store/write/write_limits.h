@@ -1,0 +1,42 @@
+// The limits of the write path between nodes. Plain values, for any thread.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+namespace cairn::server {
+
+struct WriteLimits {
+    // Writes that wait for a leader or for their turn. Users share this limit, the next one and
+    // work_max as server/store/write/write_shares.h describes.
+    std::size_t held_max = 16384;
+    // Their commands, and those that were forwarded, which are kept in case of a retry.
+    std::size_t held_bytes_max = std::size_t{64} << 20U;
+    // Proposed and not applied, which is what a new write waits for. An operation counts 1, and so
+    // do work_unit_bytes of a small write's command and result.
+    std::size_t work_max = 16384;
+    static constexpr std::size_t work_unit_bytes = 512;
+    // Replies that wait to be sent. Beyond half of it, writes with a large result wait until their
+    // follower has got all earlier ones. Beyond all of it, a large reply only says that the outcome
+    // is unknown.
+    std::size_t reply_bytes_max = std::size_t{512} << 20U;
+    std::size_t forwarded_max = 65536;     // at the leader, without an answer
+    std::int64_t hold_ns = 1'500'000'000;  // how long a write waits for a leader
+    std::int64_t pause_ns = 5'000'000;     // before a node that refused is asked again
+    // Proposed and not replicated, of writes whose command and result have large_bytes_min or more.
+    // Small commands and replies don't wait for more; they overtake large ones on the way to the
+    // leader and back, too. Also what one user's replies may have while they wait for one follower.
+    std::size_t large_bytes_max = std::size_t{1} << 20U;
+    std::size_t large_bytes_min = std::size_t{64} << 10U;
+    // Once a large command is committed, the next waits this long for the remaining members.
+    // Otherwise one of them would fall behind, and reads on it would wait until it has caught up.
+    std::int64_t straggler_ns = 50'000'000;
+    // How long to wait for the answer of a leader after another one was elected.
+    std::int64_t outlived_ns = 500'000'000;
+
+    bool is_large(std::size_t bytes) const { return bytes >= large_bytes_min; }
+    // Of one message with several commands or replies.
+    std::size_t batch_bytes_max() const { return large_bytes_min / 4; }
+};
+
+}  // namespace cairn::server
