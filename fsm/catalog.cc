@@ -4,12 +4,14 @@
 
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/snapshot_format.h"
+#include "fsm/tokens.h"
 
 namespace cairn::fsm {
 namespace {
 
 // With this many, every name counts as used.
 constexpr std::size_t former_names_max = 10'000;
+constexpr std::size_t reservations_max = 256;
 
 std::uint64_t hash_of_store_name(std::string_view name) {
     Digest digest;
@@ -36,6 +38,13 @@ bool is_store_name(std::string_view name) {
                std::string_view::npos;
 }
 
+Version version_of(const server::v1::StoreCommand& command) {
+    const bool is_newer = command.has_finish_deletion() || command.has_reserve() ||
+                          command.has_release() || command.stores_max() != 0 ||
+                          command.keeps_max_bytes();
+    return is_newer ? freeze_version : stores_version;
+}
+
 const StoreEntry* Catalog::find(StoreId id) const {
     const auto found = stores_.find(id);
     return found == stores_.end() ? nullptr : &found->second;
@@ -57,7 +66,20 @@ Output Catalog::run(const server::v1::StoreCommand& command, Index index) {
     if (command.has_create()) {
         StoreEntry store = entry_of(command.create());
         store.id = index;
-        return create(std::move(store));
+        return create(std::move(store), command.stores_max() == 0
+                                            ? stores_max
+                                            : std::min(stores_max, command.stores_max()));
+    }
+    if (command.has_reserve()) {
+        return reserve(index, {command.reserve().store(), command.reserve().certificate()});
+    }
+    if (command.has_release()) {
+        reservations_.erase(command.release());
+        return {};
+    }
+    if (command.has_finish_deletion()) {
+        remove(command.finish_deletion());
+        return {};
     }
     if (command.has_leaving_member()) {
         leaving_member_ = command.leaving_member();
@@ -70,7 +92,7 @@ Output Catalog::run(const server::v1::StoreCommand& command, Index index) {
         return {.status = Status::not_found};
     }
     if (command.has_publish()) {
-        return publish(found->second);
+        return publish(found->second, command.keeps_max_bytes());
     }
     if (command.has_update()) {
         found->second.max_bytes = command.update().max_bytes();
@@ -80,7 +102,7 @@ Output Catalog::run(const server::v1::StoreCommand& command, Index index) {
     return {};
 }
 
-Output Catalog::create(StoreEntry store) {
+Output Catalog::create(StoreEntry store, std::size_t count_max) {
     if (!is_valid_entry(store) || store.is_published()) {
         return {.status = Status::invalid};
     }
@@ -90,28 +112,57 @@ Output Catalog::create(StoreEntry store) {
     }
     // A cluster with the most stores can still replace some.
     constexpr std::size_t replacements_max = 16;
-    if (stores_.size() >= stores_max + (existing != nullptr ? replacements_max : 0)) {
+    if (stores_.size() >= (existing != nullptr ? stores_max + replacements_max : count_max)) {
         return {.status = Status::store_full};
     }
     stores_.emplace(store.id, std::move(store));
     return {};
 }
 
-Output Catalog::publish(StoreEntry& store) {
+Output Catalog::publish(StoreEntry& store, bool keeps_max_bytes) {
     if (const StoreEntry* const existing = find(store.name)) {
         if (existing->id != store.replaces) {
             return {.status = Status::already_exists, .index = existing->id};
         }
+        store.max_bytes = keeps_max_bytes ? existing->max_bytes : store.max_bytes;
         remove(existing->id);
     } else if (store.replaces != 0) {
         return {.status = Status::not_found};  // its tokens must not come back
     }
     store.founder = 0;
     store.replaces = 0;
+    release_all_of(store.id);
     return {};
 }
 
+bool Catalog::can_reserve(std::string_view certificate) const {
+    const auto overlaps = [certificate](const auto& each) {
+        const std::string& other = each.second.certificate;
+        return certificate.empty() || other.empty() || other == certificate;
+    };
+    return reservations_.size() < reservations_max && std::ranges::none_of(reservations_, overlaps);
+}
+
+Output Catalog::reserve(Index index, Reservation reservation) {
+    if (reservation.certificate.size() > token_certificate_bytes_max) {
+        return {.status = Status::invalid};
+    }
+    if (reservation.store != default_store_id && find(reservation.store) == nullptr) {
+        return {.status = Status::not_found};
+    }
+    if (!can_reserve(reservation.certificate)) {
+        return {.status = Status::conflict};
+    }
+    reservations_.emplace(index, std::move(reservation));
+    return {};
+}
+
+void Catalog::release_all_of(StoreId store) {
+    std::erase_if(reservations_, [store](const auto& each) { return each.second.store == store; });
+}
+
 void Catalog::remove(StoreId id) {
+    release_all_of(id);
     const auto removed = stores_.extract(id);
     if (removed && removed.mapped().is_published() && !was_name_used(removed.mapped().name)) {
         const std::uint64_t hash = hash_of_store_name(removed.mapped().name);
@@ -129,6 +180,7 @@ void Catalog::remove(StoreId id) {
 void Catalog::end_changes() {
     std::erase_if(stores_, [](const auto& each) { return !each.second.is_published(); });
     leaving_member_ = 0;
+    reservations_.clear();
 }
 
 std::string Catalog::encode() const {
@@ -141,6 +193,12 @@ std::string Catalog::encode() const {
         added.set_founder(store.founder);
         added.set_founding_id(store.founding_id);
         added.set_replaces(store.replaces);
+    }
+    for (const auto& [index, reservation] : reservations_) {
+        server::v1::Reservation& added = *message.add_reservations();
+        added.set_index(index);
+        added.set_store(reservation.store);
+        added.set_certificate(reservation.certificate);
     }
     message.set_leaving_member(leaving_member_);
     message.mutable_former_names()->Add(former_names_.begin(), former_names_.end());
@@ -161,6 +219,12 @@ std::optional<Catalog> Catalog::decode(std::string_view bytes) {
             return std::nullopt;
         }
         catalog.stores_.emplace(store.id, std::move(store));
+    }
+    for (const server::v1::Reservation& each : message.reservations()) {
+        if (catalog.reserve(each.index(), {each.store(), each.certificate()}).status !=
+            Status::ok) {
+            return std::nullopt;
+        }
     }
     catalog.leaving_member_ = message.leaving_member();
     catalog.former_names_.assign(message.former_names().begin(), message.former_names().end());

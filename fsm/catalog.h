@@ -45,6 +45,16 @@ struct StoreEntry {
     bool is_published() const { return founder == 0; }
 };
 
+// A token or certificate must lead to one store. So a node reserves it, checks that no other store
+// has it, adds it to the store, and releases it. Since cluster version 15.
+struct Reservation {
+    StoreId store = 0;        // it also ends when this store is published or removed
+    std::string certificate;  // a common name; empty: all certificates and tokens, for a restore
+};
+
+// The first cluster version that has all of the command.
+Version version_of(const server::v1::StoreCommand& command);
+
 class Catalog {
  public:
     // Also those that are being founded.
@@ -56,6 +66,10 @@ class Catalog {
     bool was_name_used(std::string_view name) const;
     // The member that the stores remove, before the cluster does; 0: none. It stays afterwards.
     std::uint64_t leaving_member() const { return leaving_member_; }
+    // By the index of their entries.
+    const std::map<Index, Reservation>& reservations() const { return reservations_; }
+    // Otherwise the command fails with Status::conflict.
+    bool can_reserve(std::string_view certificate) const;
 
     // Carries out the command of the entry `index`, on a copy that isn't published yet. For
     // Status::already_exists, the output's index is the id of the store that has the name.
@@ -71,10 +85,13 @@ class Catalog {
     static std::optional<Catalog> decode(std::string_view bytes);
 
  private:
-    Output create(StoreEntry store);
-    Output publish(StoreEntry& store);
+    Output create(StoreEntry store, std::size_t count_max);
+    Output publish(StoreEntry& store, bool keeps_max_bytes);
+    Output reserve(Index index, Reservation reservation);
+    void release_all_of(StoreId store);
 
     std::map<StoreId, StoreEntry> stores_;
+    std::map<Index, Reservation> reservations_;
     std::vector<std::uint64_t> former_names_;  // hashes, sorted
     std::uint64_t leaving_member_ = 0;
 };

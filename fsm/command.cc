@@ -334,7 +334,8 @@ bool needs_room(std::string_view command) {
     }
     const auto input = parsed.value().input().input_case();
     return !parsed.has_clock() && !parsed.has_version() && !parsed.has_forget() &&
-           input != seed::AtomicValueInput::kDelete && input != seed::AtomicValueInput::kGet;
+           !parsed.has_freeze() && input != seed::AtomicValueInput::kDelete &&
+           input != seed::AtomicValueInput::kGet;
 }
 
 std::optional<std::int64_t> ttl_ns_of(const google::protobuf::Duration& ttl) {
@@ -366,10 +367,12 @@ bool is_coherent(const Output& output) {
     const bool has_prev_value = ok && output.kind == Kind::update;
     const bool has_index = (ok && output.kind != Kind::none) || output.status == Status::conflict ||
                            output.status == Status::already_exists;
+    const bool is_about_store = output.kind == Kind::none && output.status == Status::conflict;
     const bool is_kept = output.kind != Kind::none && output.kind != Kind::tokens &&
                          output.kind != Kind::etcd && output.status <= Status::already_exists;
     return output.value.has_value() == has_value &&
-           output.prev_value.has_value() == has_prev_value && (output.index != 0) == has_index &&
+           output.prev_value.has_value() == has_prev_value &&
+           ((output.index != 0) == has_index || is_about_store) &&
            (!output.created || (ok && output.kind == Kind::set)) && (!output.replayed || is_kept) &&
            (output.first_applied_index != 0) == output.replayed;
 }
@@ -390,7 +393,7 @@ void encode_output(const Output& output, server::v1::CommandOutput& message) {
 }
 
 std::optional<Output> decode_output(const server::v1::CommandOutput& message) {
-    if (message.status() > static_cast<std::uint32_t>(Status::grant_full) ||
+    if (message.status() > static_cast<std::uint32_t>(Status::frozen) ||
         message.kind() > static_cast<std::uint32_t>(Output::Kind::etcd)) {
         return std::nullopt;
     }

@@ -81,12 +81,21 @@ Output single_write_output(const Write& write, Write::Outcome outcome,
     return output;
 }
 
+bool is_refused_by(const Freeze& freeze, const server::v1::Command& command) {
+    const Index reservation = command.tokens().reservation();
+    const bool is_from_client = command.has_value() || command.has_tokens() ||
+                                command.has_transaction() || command.has_etcd() ||
+                                command.has_forget();
+    return (freeze.is_frozen() && is_from_client) ||
+           (reservation != 0 && reservation <= freeze.fenced_index);
+}
+
 }  // namespace
 
 Output StateMachine::Interpreter::run(std::string_view bytes) {
     // Protobuf's parser would add two thirds to the time of this most common command.
     const std::optional<PlainSet> set = read_plain_set(bytes);
-    if (set && is_storable_name(set->name, machine_.version_) &&
+    if (set && !machine_.freeze_.is_frozen() && is_storable_name(set->name, machine_.version_) &&
         set->value.size() <= value_bytes_max) {
         set_sender(set->sender, {});
         return run(
@@ -98,6 +107,9 @@ Output StateMachine::Interpreter::run(std::string_view bytes) {
     if (bytes.size() > static_cast<std::size_t>(std::numeric_limits<int>::max()) ||
         !command.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
         return invalid;
+    }
+    if (is_refused_by(machine_.freeze_, command)) {
+        return {.status = Status::frozen};
     }
     set_sender(command.sender(), command.administrator());
     machine_.is_cluster_full_ = command.is_cluster_full();
@@ -125,6 +137,8 @@ Output StateMachine::Interpreter::run(std::string_view bytes) {
             return run(command.etcd());
         case server::v1::Command::kStore:
             return run(command.store());
+        case server::v1::Command::kFreeze:
+            return run(command.freeze());
         case server::v1::Command::kForget:
             return {.status = forget(command.forget())};
         case server::v1::Command::COMMAND_NOT_SET:
@@ -213,7 +227,7 @@ Output StateMachine::Interpreter::run(const server::v1::EtcdCommand& command) {
 }
 
 Output StateMachine::Interpreter::run(const server::v1::StoreCommand& command) {
-    if (machine_.version_ < stores_version || machine_.tokens_->is_of_store()) {
+    if (machine_.version_ < version_of(command) || machine_.tokens_->is_of_store()) {
         return {.status = Status::invalid};
     }
     const bool is_of_client = command.has_create() || command.has_update() || command.has_remove();
@@ -225,6 +239,17 @@ Output StateMachine::Interpreter::run(const server::v1::StoreCommand& command) {
     if (output.status == Status::ok) {
         machine_.side_effects_ = SideEffects::command;
         machine_.catalog_ = std::move(next);
+    }
+    return output;
+}
+
+Output StateMachine::Interpreter::run(const server::v1::FreezeCommand& command) {
+    if (machine_.version_ < freeze_version) {
+        return {.status = Status::invalid};
+    }
+    Output output = machine_.freeze_.run(command, machine_.size(), *machine_.tokens_);
+    if (output.status == Status::ok) {
+        machine_.side_effects_ = SideEffects::command;
     }
     return output;
 }

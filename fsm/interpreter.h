@@ -21,6 +21,7 @@ class StateMachine::Interpreter {
     Output run(const server::v1::TokenCommand& command);
     Output run(const server::v1::EtcdCommand& command);
     Output run(const server::v1::StoreCommand& command);
+    Output run(const server::v1::FreezeCommand& command);
     Status forget(Index index);
     // Every write takes these steps: rights, idempotency key, WriteEngine, output.
     Output run(const Write& write);

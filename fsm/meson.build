@@ -11,6 +11,7 @@ fsm_sources = files(
   'etcd/txn.cc',
   'etcd/txn_plan.cc',
   'etcd/txn_reader.cc',
+  'freeze.cc',
   'history.cc',
   'idempotency.cc',
   'interpreter.cc',

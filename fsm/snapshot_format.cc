@@ -123,6 +123,8 @@ std::string fields_of(const StateMachine& machine) {
     fields.set_revision(machine.revision());
     fields.set_compact_index(machine.compact_index());
     fields.set_forgotten_index(machine.forgotten_index());
+    fields.set_successor(machine.freeze().successor);
+    fields.set_fenced_index(machine.freeze().fenced_index);
     return record_of(fields);
 }
 

@@ -158,6 +158,7 @@ void StateMachine::set_tokens(TokenTable tokens) {
 void StateMachine::remove_stores(const std::function<bool(const StoreEntry&)>& is_lost) {
     auto remaining = std::make_shared<Catalog>(*catalog_);
     remaining->end_changes();
+    freeze_ = {};
     for (const auto& [id, store] : catalog_->stores()) {
         if (store.is_published() && is_lost(store)) {
             remaining->remove(id);

@@ -45,6 +45,7 @@
 
 #include "fsm/catalog.h"
 #include "fsm/deleted_values.h"
+#include "fsm/freeze.h"
 #include "fsm/history.h"
 #include "fsm/idempotency.h"
 #include "fsm/limits.h"
@@ -191,6 +192,7 @@ class StateMachine {
 
     // Never null. Another pointer after each change.
     const SharedCatalog& catalog() const { return catalog_; }
+    const Freeze& freeze() const { return freeze_; }
     const WriteTimes& write_times() const { return write_times_; }
     // Administrators' tokens that were revoked before version 7, as far as this node has seen it.
     // Not replicated until the leader raises the version.
@@ -199,7 +201,8 @@ class StateMachine {
     // For a restored cluster, before its first entry: all nodes must do the same.
     void remove_tokens();
     void set_tokens(TokenTable tokens);
-    // Ends the changes of the catalog that were under way, and removes the stores that `is_lost`.
+    // Ends the changes of the catalog that were under way, also a freeze, and removes the stores
+    // that `is_lost`.
     void remove_stores(const std::function<bool(const StoreEntry&)>& is_lost);
     void forget_history();
     // Right before apply() of an entry that skips indexes, which other clusters may have used.
@@ -350,6 +353,7 @@ class StateMachine {
     IdempotencyTable kept_;
     SharedTokens tokens_ = std::make_shared<const TokenTable>();
     SharedCatalog catalog_ = std::make_shared<const Catalog>();
+    Freeze freeze_;
     std::uint64_t bytes_ = 0;
     Index applied_index_ = 0;
     Index revision_ = 0;

@@ -40,8 +40,9 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //  12  a large delete forgets earlier versions as it goes (state_machine.h)
 //  13  the command to forget the past; members copy history from each other
 //  14  stores (catalog.h); snapshots say which entries left overdue values
+//  15  stores can be frozen (freeze.h); the catalog has reservations
 using Version = std::uint32_t;
-constexpr Version latest_version = 14;
+constexpr Version latest_version = 15;
 constexpr Version tokens_version = 4;
 constexpr Version transactions_version = 5;
 constexpr Version short_turns_version = 6;
@@ -54,6 +55,7 @@ constexpr Version etcd_leases_version = 11;
 constexpr Version large_deletes_version = 12;
 constexpr Version history_version = 13;
 constexpr Version stores_version = 14;
+constexpr Version freeze_version = 15;
 
 using Index = std::uint64_t;
 
@@ -135,6 +137,7 @@ enum class Status : std::uint8_t {
     forbidden = 7,             // its token doesn't allow this
     store_full = 8,            // the data would grow beyond Limits::data_bytes_max
     grant_full = 9,            // or beyond the max_bytes of a grant of the sender's token
+    frozen = 10,               // the store takes no writes now (freeze.h)
 };
 
 // Why a request of the etcd API isn't carried out. The numbers are sent between nodes.

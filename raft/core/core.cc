@@ -66,7 +66,8 @@ Core::Core(const CoreOptions& options, CoreStart start)
       commit_index_(std::max(start.base.index, start.commit_index)),
       handed_out_commit_(start.base.index),
       random_(options.random_seed),
-      may_leap_(start.is_base_inherited && commit_index_ == start.base.index) {
+      may_leap_(start.is_base_inherited && commit_index_ == start.base.index),
+      lost_end_(start.lost_end) {
     RAFT_ASSERT(validate(options_).empty());
     RAFT_ASSERT(configuration() == Configuration{} || validate(configuration()).empty());
     for (Index index = log_.first_index(); index <= log_.last_index(); ++index) {

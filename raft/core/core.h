@@ -101,6 +101,9 @@ struct CoreStart {
     std::deque<Entry> entries;  // durable, consecutive from base.index + 1
     Index commit_index = 0;     // an entry that is known to be committed; 0: none after the base
     bool is_base_inherited = false;  // the snapshot is the state of an earlier group
+    // Where the log ended before this node lost it, but not its term and vote. Until the log is as
+    // up-to-date again, the node doesn't campaign, and votes as if it still had those entries.
+    LogEnd lost_end = {};
 };
 
 enum class RoleName : std::uint8_t { follower, pre_candidate, candidate, leader };
@@ -235,6 +238,16 @@ class Core {
     // The last node that was refused as a leader of another history; 0: none since there was a
     // leader of this one.
     NodeId foreign_leader() const { return foreign_leader_; }
+    // See CoreStart::lost_end.
+    const LogEnd& lost_end() const { return lost_end_; }
+    bool lacks_lost_entries() const {
+        return LogEnd{log_.last_term(), log_.last_index()} < lost_end_;
+    }
+    // Whether it has yet to get its data from a leader.
+    bool needs_copy() const {
+        const bool has_joined = options_.joined || configuration().voters.empty();
+        return (has_joined && log_.last_index() == 0) || lacks_lost_entries();
+    }
     bool is_durable() const { return durable_hard_state_ == hard_state_; }
 
  private:
@@ -385,6 +398,7 @@ class Core {
     int promise_ticks_left_ = 0;
 
     bool may_leap_ = false;
+    LogEnd lost_end_;
     Index leap_index_ = 0;
     NodeId foreign_leader_ = 0;
     Term foreign_term_ = 0;  // in which its log contradicted this node's; 0: it didn't

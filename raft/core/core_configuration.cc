@@ -40,7 +40,8 @@ bool Core::is_of_member(const Progress& progress, const AppendEntriesReply& mess
 
 bool Core::may_campaign() const {
     const auto may_by = [this](const Configuration& configuration) {
-        return configuration.may_campaign(options_.id) && is_trusted_voter(configuration);
+        return configuration.may_campaign(options_.id) && is_trusted_voter(configuration) &&
+               !lacks_lost_entries();
     };
     if (configuration().contains(options_.id) || configurations_.current_index() <= commit_index_) {
         return may_by(configuration());
@@ -126,6 +127,7 @@ void Core::match_progress_to_configuration(Leader& leading) {
         progress.next_index = log_.last_index() + 1;
         progress.silent_ticks = is_known ? known->silent_ticks : options_.election_timeout_ticks;
         progress.heard_disk_id = is_known ? known->heard_disk_id : 0;
+        progress.has_joined = is_known && known->has_joined;
         matched.push_back(std::move(progress));
     }
     leading.progress = std::move(matched);

@@ -87,6 +87,7 @@ void Core::become_leader() {
     RAFT_ASSERT(self != nullptr);
     self->become(Progress::State::replicate);
     self->acknowledged(log_.stable_index());
+    self->heard_disk_id = options_.disk_id;
     // As long as it leads, it has voted for no other node.
     self->promised_until_ns = std::numeric_limits<std::uint64_t>::max();
     append_as_leader(EntryKind::no_op, {});
@@ -246,6 +247,7 @@ void Core::on(const RequestVote& message) {
     const bool trusted =
         named ? message.voter_disk_id == options_.disk_id : is_trusted_voter(configuration());
     const bool granted = free_to_vote && !bound && trusted &&
+                         LogEnd{message.last_log_term, message.last_log_index} >= lost_end_ &&
                          log_.is_up_to_date(message.last_log_index, message.last_log_term);
     RequestVoteReply reply{header_for(candidate), message.pre_vote, granted};
     if (granted && message.pre_vote) {

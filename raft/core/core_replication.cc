@@ -277,6 +277,7 @@ void Core::on(const AppendEntriesReply& message) {
     }
     progress->silent_ticks = 0;
     progress->heard_disk_id = message.disk_id;
+    progress->has_joined = message.joined;
     if (!is_of_member(*progress, message)) {
         return;
     }

@@ -26,6 +26,7 @@ struct Progress {
     bool probe_sent = false;              // probe: wait for the reply, or for the next heartbeat
     int silent_ticks = 0;                 // since its last message, at most an election timeout
     std::uint64_t heard_disk_id = 0;      // the data directory that it replied with; 0: unknown
+    bool has_joined = false;              // that directory isn't the one of a founder
     ReadId acked_read_id = 0;             // newest round that it has confirmed
     std::uint64_t promised_until_ns = 0;  // it votes for no other node before this steady time
     ReadId sent_read_id = 0;              // newest round sent to it

@@ -1,6 +1,7 @@
 // Types that all parts of Raft share.
 #pragma once
 
+#include <compare>
 #include <cstdint>
 #include <cstring>
 #include <memory>
@@ -118,6 +119,13 @@ struct LogPosition {
     Term term = 0;
     std::int64_t stamp_ns = 0;
     friend bool operator==(const LogPosition&, const LogPosition&) = default;
+};
+
+// The last entry of a log. The greater of two is the more up-to-date (paper §5.4.1).
+struct LogEnd {
+    Term term = 0;
+    Index index = 0;
+    friend auto operator<=>(const LogEnd&, const LogEnd&) = default;
 };
 
 // An entry that a node knows to be committed and has on its disk.

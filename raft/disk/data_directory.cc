@@ -19,6 +19,8 @@ constexpr std::string_view lock_name = "lock";
 constexpr std::string_view first_word = "cairn-identity";
 constexpr std::string_view format_version = "2";
 constexpr std::string_view format_version_with_commit = "3";
+constexpr std::string_view format_version_with_groups = "4";
+constexpr GroupId first_group = 1;
 constexpr std::string_view crc_word = "crc32c ";
 constexpr std::size_t crc_digits = 8;
 constexpr std::size_t identity_bytes_max = 1U << 20;
@@ -61,6 +63,34 @@ bool parse_address(std::string_view line, Addresses& addresses) {
     return true;
 }
 
+// "INDEX TERM GROUP", where the first group is left out.
+template <class Position>
+bool parse_position(std::string_view line, std::map<GroupId, Position>& positions) {
+    Position position;
+    GroupId group = first_group;
+    return parse_number(take_until(line, ' '), position.index) && position.index != 0 &&
+           parse_number(take_until(line, ' '), position.term) &&
+           (line.empty() || parse_number(line, group)) && positions.emplace(group, position).second;
+}
+
+template <class Position>
+void append_positions(std::string_view word, const std::map<GroupId, Position>& positions,
+                      std::string& text) {
+    for (const auto& [group, position] : positions) {
+        text += fmt::format("{} {} {}", word, position.index, position.term);
+        text += group == first_group ? "\n" : fmt::format(" {}\n", group);
+    }
+}
+
+// The oldest format that can hold it, so that an upgrade can be undone for as long as possible.
+std::string_view format_of(const Identity& identity) {
+    if (!identity.lost.empty() ||
+        identity.committed.size() > identity.committed.count(first_group)) {
+        return format_version_with_groups;
+    }
+    return identity.committed.empty() ? format_version : format_version_with_commit;
+}
+
 bool parse_line(std::string_view line, Identity& identity) {
     const std::string_view word = take_until(line, ' ');
     if (word == "cluster_id") {
@@ -83,9 +113,9 @@ bool parse_line(std::string_view line, Identity& identity) {
         identity.has_log = line == "yes";
         return true;
     }
-    if (word == "committed") {
-        return parse_number(take_until(line, ' '), identity.committed.index) &&
-               parse_number(line, identity.committed.term);
+    if (word == "committed" || word == "lost") {
+        return word == "lost" ? parse_position(line, identity.lost)
+                              : parse_position(line, identity.committed);
     }
     if (word == "founder") {
         return parse_address(line, identity.founders);
@@ -120,17 +150,15 @@ std::vector<std::string> missing_directories(FileSystem& files, const std::strin
 
 std::string encode_identity(const Identity& identity) {
     std::string text(first_word);
-    const bool has_commit = identity.committed.index != 0;
-    text.append(" ").append(has_commit ? format_version_with_commit : format_version).append("\n");
+    text.append(" ").append(format_of(identity)).append("\n");
     text += "cluster_id " + std::to_string(identity.cluster_id) + "\n";
     text += "node_id " + std::to_string(identity.node_id) + "\n";
     text += "disk_id " + std::to_string(identity.disk_id) + "\n";
     text += "replaced_disk_id " + std::to_string(identity.replaced_disk_id) + "\n";
     text += std::string("joined ") + (identity.joined ? "yes" : "no") + "\n";
     text += std::string("has_log ") + (identity.has_log ? "yes" : "no") + "\n";
-    if (has_commit) {
-        text += fmt::format("committed {} {}\n", identity.committed.index, identity.committed.term);
-    }
+    append_positions("committed", identity.committed, text);
+    append_positions("lost", identity.lost, text);
     for (const auto& [id, address] : identity.founders) {
         text += "founder " + std::to_string(id) + " " + address + "\n";
     }
@@ -153,7 +181,8 @@ std::optional<Identity> decode_identity(std::string_view bytes, std::string& err
         error = "not an identity file; replace this node or restore a backup";
         return std::nullopt;
     }
-    if (first_line != format_version && first_line != format_version_with_commit) {
+    if (first_line != format_version && first_line != format_version_with_commit &&
+        first_line != format_version_with_groups) {
         error = fmt::format("unsupported format version {}; use the version of Cairn that wrote it",
                             first_line);
         return std::nullopt;
@@ -338,9 +367,17 @@ std::string DataDirectory::note_members(std::vector<std::pair<NodeId, std::strin
     return identity == *identity_ ? std::string() : write(identity);
 }
 
-std::string DataDirectory::note_committed(const CommittedEntry& committed) {
+std::string DataDirectory::note_logs(const std::map<GroupId, CommittedEntry>& committed,
+                                     std::map<GroupId, LogEnd> lost) {
     Identity identity = *identity_;
-    identity.committed = committed;
+    std::erase_if(identity.committed,
+                  [&](const auto& old) { return !committed.contains(old.first); });
+    for (const auto& [group, entry] : committed) {
+        if (entry.index != 0) {
+            identity.committed[group] = entry;
+        }
+    }
+    identity.lost = std::move(lost);
     return identity == *identity_ ? std::string() : write(identity);
 }
 
@@ -402,6 +439,7 @@ std::string DataDirectory::start_afresh(std::uint64_t disk_id) {
     identity.joined = true;
     identity.has_log = false;
     identity.committed = {};
+    identity.lost = {};
     if (std::string error = write(identity); !error.empty()) {
         return error;
     }

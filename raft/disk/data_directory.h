@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -33,8 +34,12 @@ struct Identity {
     // A log was made; when there is none it is lost.
     bool has_log = false;
     // Lets a node defend its entries after a restart, before a leader says what is committed. It
-    // may lag. An earlier release can't read a file that has it.
-    CommittedEntry committed = {};
+    // may lag. Releases before cluster version 7 can't read a file that has it, and those before
+    // 15 only that of the first group.
+    std::map<GroupId, CommittedEntry> committed = {};
+    // CoreStart::lost_end of the groups that are being repaired. Releases that would ignore it
+    // can't read the file.
+    std::map<GroupId, LogEnd> lost = {};
     // Who formed the cluster, with the address (host:port) of each one's Raft; none when joined.
     std::vector<std::pair<NodeId, std::string>> founders;
     // Who the members were when that last changed.
@@ -83,8 +88,10 @@ class DataDirectory {
     std::string initialise(const Identity& identity);
     // Writes down who the members are now. Returns an empty string, or one line saying why not.
     std::string note_members(std::vector<std::pair<NodeId, std::string>> members);
-    // Writes down a committed entry. Returns an empty string, or one line saying why not.
-    std::string note_committed(const CommittedEntry& committed);
+    // Replaces these two fields of the identity; a committed entry with index 0 keeps the old one.
+    // Returns an empty string, or one line saying why not.
+    std::string note_logs(const std::map<GroupId, CommittedEntry>& committed,
+                          std::map<GroupId, LogEnd> lost);
     // Writes down that there is a log now. Returns an empty string, or one line saying why not.
     std::string note_log();
     // There was one, and not a single segment is left of it.

@@ -159,6 +159,12 @@ void SnapshotStore::keep_newest(std::size_t count) {
     }
 }
 
+IoResult<void> SnapshotStore::delete_damaged() {
+    const std::size_t count = std::erase_if(
+        damaged_, [this](const DamagedSnapshot& each) { return remove_or_warn(each.id); });
+    return count > 0 && options_.sync ? files_.sync_directory(path_) : IoResult<void>();
+}
+
 bool SnapshotStore::remove_or_warn(const SnapshotId& id) {
     const std::string path = path_of(snapshot_name(id));
     const IoResult<void> removed = files_.remove(path);
@@ -186,7 +192,9 @@ std::unique_ptr<SnapshotReader> SnapshotStore::open_latest(SnapshotFailure& fail
 }
 
 std::string SnapshotStore::check_latest(std::uint64_t bytes_max) {
-    if (valid_.empty()) {
+    if (valid_.empty() ||
+        (bytes_max == 0 &&
+         files_.exists(path_of(snapshot_name(id_of(valid_.back())))) == IoResult<bool>(true))) {
         return {};
     }
     SnapshotFailure failure;

@@ -142,10 +142,13 @@ class SnapshotStore {
     void mark_damaged(const SnapshotId& id, const std::string& detail);
 
     // Reads about `bytes_max` of latest() from the disk; the next call continues there. Returns one
-    // line if the file is missing or corrupt, else an empty string.
+    // line if the file is missing or corrupt, else an empty string. With 0 bytes it only looks
+    // for the file.
     std::string check_latest(std::uint64_t bytes_max);
     // Deletes all snapshots but latest(), for example after it has replaced a damaged one.
     void delete_older() { keep_newest(1); }
+    // Deletes the damaged ones durably, also those that are newer than latest().
+    IoResult<void> delete_damaged();
 
     // For this node's own snapshots, and for the leader's. Both can be in use at once; the newer
     // snapshot wins.

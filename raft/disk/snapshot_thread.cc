@@ -11,8 +11,8 @@ namespace {
 constexpr int snapshot_niceness = 5;
 }  // namespace
 
-SnapshotThread::SnapshotThread(std::unique_ptr<SnapshotStore> store, std::size_t jobs_max)
-    : store_(std::move(store)), jobs_max_(jobs_max), thread_([this] { run(); }) {}
+SnapshotThread::SnapshotThread(std::size_t jobs_max)
+    : jobs_max_(jobs_max), thread_([this] { run(); }) {}
 
 bool SnapshotThread::submit(Job job) {
     const std::lock_guard lock(mutex_);
@@ -50,7 +50,7 @@ void SnapshotThread::run() {
             const Job job = std::move(queue_.front());
             queue_.pop_front();
             lock.unlock();
-            job(*store_);
+            job();
         }
         lock.lock();
     }

@@ -1,16 +1,13 @@
 // The thread that reads and writes snapshots ("cairn-snap"), so that neither the Raft thread nor
-// the disk thread waits for them. It runs jobs with the store, one after the other.
+// the disk thread waits for them. It runs jobs one after the other.
 #pragma once
 
 #include <condition_variable>
 #include <cstddef>
 #include <deque>
 #include <functional>
-#include <memory>
 #include <mutex>
 #include <thread>
-
-#include "raft/disk/snapshot_store.h"
 
 namespace cairn::raft {
 
@@ -18,24 +15,23 @@ namespace cairn::raft {
 // waits for it, and reports its results by posting them to another thread.
 class SnapshotThread {
  public:
-    using Job = std::function<void(SnapshotStore&)>;
+    using Job = std::function<void()>;
 
     // At most `jobs_max` jobs wait at a time.
-    SnapshotThread(std::unique_ptr<SnapshotStore> store, std::size_t jobs_max);
+    explicit SnapshotThread(std::size_t jobs_max);
     ~SnapshotThread() { stop(); }
     SnapshotThread(const SnapshotThread&) = delete;
     SnapshotThread& operator=(const SnapshotThread&) = delete;
 
     // Never waits. False, and the job is dropped, when too many wait or after stop().
     bool submit(Job job);
-    // Ends the thread after the current job and drops waiting ones. The destructor abandons
-    // unfinished snapshots. May be called again, but not by a job.
+    // Ends the thread after the current job and drops waiting ones. May be called again, but
+    // not by a job.
     void stop();
 
  private:
     void run();
 
-    const std::unique_ptr<SnapshotStore> store_;
     const std::size_t jobs_max_;
 
     std::mutex mutex_;

@@ -517,8 +517,9 @@ std::string written_text(Verb verb, unsigned status, const Json& answer) {
             return fmt::format("deleted store {}\n", name);
         case Verb::restore_store:
             return fmt::format(
-                "{} store {} with {} value{}\n", status == 201 ? "restored" : "replaced", name,
-                shown(answer, "values"), number_of(answer, "values") == 1 ? "" : "s");
+                "{} store {} with {} value{}{}\n", status == 201 ? "restored" : "replaced", name,
+                shown(answer, "values"), number_of(answer, "values") == 1 ? "" : "s",
+                answer.contains("tokens_lost") ? "; its tokens were lost, so create new ones" : "");
         case Verb::revoke_token:
             return fmt::format("revoked token {}\n", id);
         case Verb::remove_member:

@@ -40,9 +40,10 @@ ExcessConnections::Purpose purpose_of(const ApiRequest& request) {
 }
 
 // Whether the caller's token may be newer than this node's state. A health check or a page must not
-// fail because its client happens to have a certificate.
+// fail because its client happens to have a certificate, and /livez depends on no other node.
 bool needs_confirmation(const ApiRequest& request) {
     return request.context.caller.needs_confirmation() &&
+           (request.route == nullptr || request.route->path != "/livez") &&
            (request.route == nullptr || request.context.caller.has_wrong_store() ||
             !request.route->is_public || request.is_write || credentials_of(request.http));
 }

@@ -1,78 +1,114 @@
-// What the node's own work needs from the logs: an up-to-date view of the stores, and changes of
-// the catalog.
+// The steps that the node's procedures take in the logs: read barriers, changes of the catalog,
+// freezes and reservations.
 //
-// Owned by the node, on the Raft thread. Callbacks run in turn(), never within a store's turn.
+// Owned by the node, on the Raft thread. Procedures run after the turns of the stores, never within
+// one. Deadlines are steady times.
 #pragma once
 
-#include <functional>
-#include <list>
+#include <memory>
 #include <set>
-#include <vector>
+#include <string>
 
-#include "server/node/shared_heartbeat.h"
+#include "server/node/store_health.h"
+#include "server/store/procedure.h"
 
 namespace cairn::server {
 
-class CatalogClient {
- public:
-    // Afterwards this node has applied all that was committed at the call: unless `failure` says
-    // otherwise in the default store, and in all published stores but those in `unconfirmed`.
-    using Confirmed =
-        std::function<void(Failure failure, const std::set<fsm::StoreId>& unconfirmed)>;
-    // After a success, this node has applied the change, and so have the other members unless they
-    // take more than a second.
-    using Changed = std::function<void(const Asked<Write>& write)>;
+// A client's request that changes a store. A step that results in false has set its response.
+struct StoreChange {
+    bool refuse(StoreOutcome refusal) {
+        outcome = std::move(refusal);
+        return false;
+    }
+    // Returns true for Failure::none.
+    bool check(Failure failure, std::string error = {}) {
+        request.failure = failure;
+        request.error = std::move(error);
+        return failure == Failure::none;
+    }
+    // For a step whose unknown outcome doesn't matter, because only a later one takes effect.
+    bool fail_without_effect();
 
-    CatalogClient(StoreSet& stores, const SharedHeartbeat& heartbeat)
-        : stores_(stores), heartbeat_(heartbeat) {}
-
-    // Calls share rounds of reads. The deadlines are steady times.
-    void confirm(std::int64_t deadline_ns, Confirmed done);
-    void change(const v1::StoreCommand& command, fsm::TokenId sender, std::int64_t deadline_ns,
-                Changed done);
-
-    void turn(std::int64_t now_ns);
-    // After the stores have stopped: calls everything back.
-    void stop();
-
- private:
-    struct Waiter {
-        std::int64_t deadline_ns = 0;
-        Confirmed done;
-    };
-    struct Change {
-        AskedPointer<Write> write;
-        Changed done;
-        std::int64_t applied_ns = 0;  // 0: not yet
-    };
-
-    int ms_until(std::int64_t deadline_ns) const;
-    void begin_round();
-    void ask(fsm::StoreId store);
-    void continue_round();
-    bool is_over(Change& change) const;
-
-    StoreSet& stores_;
-    const SharedHeartbeat& heartbeat_;
-    OwnRequests own_requests_;
-    std::int64_t now_ns_ = 0;
-
-    std::vector<Waiter> waiting_;  // for the next round
-    std::vector<Waiter> in_round_;
-    std::vector<AskedPointer<ConfirmTokens>> reads_;  // unanswered, of the round
-    bool has_asked_all_ = false;                      // otherwise only the default store
-    std::set<fsm::StoreId> unconfirmed_;
-    std::int64_t round_deadline_ns_ = 0;
-    std::int64_t next_round_ns_ = 0;
-
-    std::list<Change> changes_;
+    Request& request;
+    StoreOutcome& outcome;
+    std::string name;  // the store's
+    fsm::TokenId sender = 0;
 };
 
-// The outcome for a change of the catalog that the state machine has refused; none if it hasn't.
-std::optional<StoreOutcome> refusal_of(const fsm::Output& output, const std::string& name);
+class CatalogClient {
+ public:
+    struct Confirmation {
+        Failure failure = Failure::none;  // about the metadata
+        std::set<fsm::StoreId> unconfirmed = {};
+    };
+
+    CatalogClient(const StoreSet& stores, const ClusterMetadata& metadata,
+                  const SharedHeartbeat& heartbeat, const StoreHealth& health,
+                  Procedures& procedures)
+        : stores_(stores),
+          metadata_(metadata),
+          heartbeat_(heartbeat),
+          health_(health),
+          procedures_(procedures) {}
+
+    // Runs the procedure, and then sends the response that it has set, or else `if_stopped`.
+    void serve(std::shared_ptr<Request> request, Procedure<bool> procedure, Failure if_stopped);
+
+    // After a success, this node has applied all that the store had committed at the call.
+    Procedure<Failure> read_barrier(fsm::StoreId store, std::int64_t deadline_ns);
+    // The same for the metadata and then for all published stores. Calls share rounds of reads.
+    Procedure<Confirmation> confirm_all(std::int64_t deadline_ns);
+
+    // These result in the finished request.
+    Procedure<AskedPointer<Write>> write(fsm::StoreId store, Write query, std::int64_t deadline_ns);
+    Procedure<AskedPointer<Write>> write(const v1::StoreCommand& command, fsm::TokenId sender,
+                                         std::int64_t deadline_ns);
+    Procedure<AskedPointer<Write>> write(fsm::StoreId store, const v1::FreezeCommand& command,
+                                         std::int64_t deadline_ns);
+
+    // Changes the catalog, and sets Served::index. After a success, the members have applied the
+    // change, unless they take more than a second.
+    Procedure<bool> commit(StoreChange& change, v1::StoreCommand command);
+    // Before cluster version 15, this only checks the conditions of the freeze.
+    Procedure<bool> freeze(StoreChange& change, fsm::StoreId store, v1::FreezeCommand command,
+                           std::int64_t deadline_ns);
+    // Waits for the reservation, and sets Served::index to its entry; to 0 before version 15.
+    Procedure<bool> reserve(StoreChange& change, fsm::Reservation reservation,
+                            std::int64_t deadline_ns);
+    // Results in false if the tokens of a store stay unknown, unless that is lost.
+    Procedure<bool> confirm_tokens(StoreChange& change, std::int64_t deadline_ns);
+
+ private:
+    using Round = std::shared_ptr<std::optional<Confirmation>>;
+
+    template <class Query>
+    AskedPointer<Query> submit(fsm::StoreId store, Query query, std::int64_t deadline_ns);
+    Procedure<> run_round(Round round, Round previous);
+
+    const StoreSet& stores_;
+    const ClusterMetadata& metadata_;
+    const SharedHeartbeat& heartbeat_;
+    const StoreHealth& health_;
+    Procedures& procedures_;
+    OwnRequests own_requests_;
+    Round round_;  // the newest
+    bool has_round_begun_ = true;
+    std::int64_t round_deadline_ns_ = 0;
+    std::int64_t next_round_ns_ = 0;
+};
+
+// What the procedures of a node work with. All of it outlives them.
+struct NodeParts {
+    StoreSet& stores;
+    ClusterMetadata& metadata;
+    const StoreHealth& health;
+    CatalogClient& catalog;
+    Procedures& procedures;
+};
+
 StoreOutcome missing_store(const std::string& name);
 StoreOutcome existing_store(const std::string& name);
-// As far as this node has applied the store's log.
-StoreStatus status_of(const StoreSet& stores, const fsm::StoreEntry& store);
+// The outcome for a change of the catalog that the state machine refuses with this status.
+StoreOutcome refusal_of(fsm::Status status, const std::string& name);
 
 }  // namespace cairn::server

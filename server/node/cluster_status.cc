@@ -10,14 +10,6 @@ namespace cairn::server {
 
 namespace {
 
-// During a membership change the old configuration still counts: it shows which nodes can be
-// stopped safely.
-bool is_committed_voter(const raft::Configuration& committed, raft::NodeId id) {
-    const std::vector<raft::NodeId>& voters =
-        committed.is_joint() ? committed.outgoing_voters : committed.voters;
-    return std::ranges::binary_search(voters, id);
-}
-
 // Nodes that are being added or removed are included until the change is committed.
 std::vector<raft::NodeId> members_of(const raft::Core& core) {
     const std::vector<raft::NodeId> current = core.configuration().members();
@@ -29,12 +21,16 @@ std::vector<raft::NodeId> members_of(const raft::Core& core) {
 
 }  // namespace
 
+ClusterStatus NodeHost::cluster_status() const {
+    return cluster_status(*stores_.replica_of(ClusterMetadata::group()));
+}
+
 ClusterStatus NodeHost::cluster_status(const Replica& store) const {
     const raft::Core& core = store.core();
-    const raft::Core& cluster = default_store().core();
+    const raft::Core& cluster = metadata_.core();
     ClusterStatus status;
     status.cluster_id = options_.cluster_id;
-    if (const fsm::StoreEntry* const entry = stores_.catalog().find(store.id())) {
+    if (const fsm::StoreEntry* const entry = metadata_.catalog()->find(store.id())) {
         status.store = entry->name;
     }
     status.founding_id = store.lineage().founding_id();
@@ -46,7 +42,7 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
     status.applied_index = store.state_machine().applied_index();
     status.last_index = core.log().last_index();
     status.ready = core.leader_id() != 0 && status.applied_index == status.commit_index;
-    status.leader_since_utc_ns = store.leader_since_utc_ns();
+    status.leader_since_utc_ns = store.leadership().since_utc_ns();
     status.started_utc_ns = started_utc_ns_;
     status.snapshot_index = store.snapshots().last_index();
     status.disk_ns = node_.storage.recent_append_ns();
@@ -68,16 +64,10 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
                                      const std::vector<raft::PeerStatus>& peers,
                                      raft::Index last_index) const {
     const raft::Core& core = store.core();
-    const raft::Core& cluster = default_store().core();
+    const raft::Core& cluster = metadata_.core();
     MemberStatus member;
     member.id = id;
-    // A change of members is finished when all stores have made it.
-    const auto is_voter_of = [id](const HostedStore* each) {
-        const raft::Configuration& committed = each->replica()->core().committed_configuration();
-        return !each->visible || committed.voters.empty() || is_committed_voter(committed, id);
-    };
-    member.voter = is_committed_voter(cluster.committed_configuration(), id) &&
-                   std::ranges::all_of(stores_.others(), is_voter_of);
+    std::uint64_t disk_id = 0;  // that it runs with, which may be newer than the recorded one
     member.state = "unknown";
     std::int64_t heard_ns = store.node().last_heard_ns(id);
     if (id == core.id()) {
@@ -87,12 +77,17 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
         member.state = role_text(core.role());
         member.match_index = core.log().stable_index();
         heard_ns = steady_ns_;
+        disk_id = core.options().disk_id;
+        member.is_catching_up = !have_stores_caught_up_ && !health_.have_all_caught_up();
     }
     if (const auto peer = std::ranges::find(peers, id, &raft::PeerStatus::id);
         peer != peers.end()) {
         member.raft_address = peer->raft_address;
         member.http_address = peer->http_address;
         member.etcd_url = peer->etcd_url;
+        disk_id = peer->heard ? peer->disk_id : 0;
+        member.is_catching_up =
+            heartbeat_.reports().contains(id) && heartbeat_.reports().at(id).is_catching_up;
         member.state = !peer->connected && !peer->heard ? "unreachable"
                        : id == core.leader_id()         ? "leader"
                                                         : "follower";
@@ -101,6 +96,7 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
         member.raft_address = detail->address.empty() ? member.raft_address : detail->address;
         member.disk_id = detail->disk_id;
     }
+    member.voter = health_.is_voter(id, disk_id != 0 ? disk_id : member.disk_id);
     if (const LinkProbe::Link* link = links_.link(id)) {
         member.rtt_ns = link->rtt_ns;
         member.hears = LinkProbe::hears(*link, steady_ns_);
@@ -137,16 +133,10 @@ void NodeHost::answer_status(const Replica& store, AskedPointer<GetStatus> asked
     status.not_ready_reason = why_not_ready(store, failure);
     status.ready = failure == Failure::none && (linearizable || status.ready) &&
                    status.not_ready_reason.empty();
-    if (status.ready && &store == &default_store()) {
-        // A rolling upgrade waits for all stores. Later, one store's trouble must not take the node
-        // from the others. Only a confirmed read shows that this node knows all of them.
-        const bool has_stores = has_been_ready_ || have_stores_caught_up();
-        has_been_ready_ = has_been_ready_ || (has_stores && linearizable);
-        if (is_about_to_begin() || !has_stores) {
-            status.ready = false;
-            status.not_ready_reason = has_stores ? "The new cluster is setting its limits."
-                                                 : "This node is still catching up.";
-        }
+    // A probe that names no store is about the whole node.
+    if (status.ready && store.id() == ClusterMetadata::group()) {
+        status.not_ready_reason = why_node_not_ready(linearizable);
+        status.ready = status.not_ready_reason.empty();
     }
     // "Not ready" is a valid answer to this question.
     const bool answered = failure == Failure::timeout || failure == Failure::no_leader;
@@ -156,6 +146,10 @@ void NodeHost::answer_status(const Replica& store, AskedPointer<GetStatus> asked
 std::string NodeHost::why_not_ready(const Replica& store, Failure failure) const {
     if (std::string refusal = store.lineage().refusal(); !refusal.empty()) {
         return refusal;
+    }
+    if (store.is_damaged()) {
+        return "The data of this store on this node is damaged. Its leader repairs it; if there is "
+               "none, restore the store from a backup.";
     }
     if (store.state_machine().is_dropped()) {
         return "This node is loading a snapshot.";
@@ -167,10 +161,10 @@ std::string NodeHost::why_not_ready(const Replica& store, Failure failure) const
     if (disk_.is_stalled() || node_.storage.is_full()) {
         return disk_.is_stalled() ? "The disk is stalled." : "The disk is full.";
     }
-    if (store.visible_tokens()) {
+    if (store.tokens().visible()) {
         return {};
     }
-    return store.is_operator_token_revoked()
+    return store.tokens().is_operator_token_revoked()
                ? "The token in --admin-token-file was revoked, and this node knows no other. Write "
                  "a new token into the file and restart this node."
                : "This node doesn't know the cluster's access tokens yet.";
@@ -178,25 +172,30 @@ std::string NodeHost::why_not_ready(const Replica& store, Failure failure) const
 
 // Whether this is a new cluster that gets its limits in a moment.
 bool NodeHost::is_about_to_begin() const {
-    const fsm::StateMachine& state = default_store().state_machine();
-    return state.version() == 1 && state.size() == 0 &&
-           options_.supported_version >= fsm::limits_version &&
-           std::ranges::all_of(default_store().core().configuration().members(),
+    return metadata_.is_new() && options_.supported_version >= fsm::limits_version &&
+           std::ranges::all_of(metadata_.core().configuration().members(),
                                [&](raft::NodeId member) { return limits_.of(member) != nullptr; });
 }
 
-// Within the default store's turn, its catalog is newer than the StoreSet's.
-bool NodeHost::have_stores_caught_up() const {
-    const fsm::Catalog& catalog = *default_store().state_machine().catalog();
-    return std::ranges::all_of(catalog.stores(), [this](const auto& entry) {
-        const Replica* const replica = stores_.replica_of(entry.first);
-        return !entry.second.is_published() || (replica != nullptr && replica->has_caught_up());
-    });
+std::string NodeHost::why_node_not_ready(bool is_confirmed) {
+    for (const HostedStore* const store : stores_.running()) {
+        if (store->visible && store->replica()->core().foreign_leader() != 0 &&
+            store->replica()->core().leader_id() == 0) {
+            return "Store " + store->visible->name + ": " + store->replica()->lineage().refusal();
+        }
+    }
+    // A rolling upgrade waits for all stores. Later, one store's trouble must not take the node
+    // from the others. Only a confirmed read shows that this node knows all of them.
+    if (!has_been_ready_ && !health_.have_all_caught_up()) {
+        return "This node is still catching up.";
+    }
+    has_been_ready_ = has_been_ready_ || is_confirmed;
+    return is_about_to_begin() ? "The new cluster is setting its limits." : "";
 }
 
 // The gateways accept browser requests from pages that other members serve.
 void NodeHost::note_addresses() {
-    const std::vector<raft::NodeId> members = default_store().core().configuration().members();
+    const std::vector<raft::NodeId> members = metadata_.core().configuration().members();
     std::vector<std::string> addresses = {options_.http_address};
     for (raft::PeerStatus& peer : node_.transport.peers()) {
         if (std::ranges::binary_search(members, peer.id)) {

@@ -11,7 +11,7 @@
 
 namespace cairn::server {
 
-DiskMonitor::DiskMonitor(StoreSet& stores, raft::Storage& storage, SnapshotRunner& runner,
+DiskMonitor::DiskMonitor(StoreSet& stores, raft::Storage& storage, JobRunner& runner,
                          DiskOptions options, std::int64_t now_ns)
     : stores_(stores),
       storage_(storage),
@@ -20,7 +20,10 @@ DiskMonitor::DiskMonitor(StoreSet& stores, raft::Storage& storage, SnapshotRunne
       log_writes_(options_.stall_ns),
       checks_(options_.snapshot_stall_ns),
       next_check_ns_(now_ns + options_.check_interval_ns),
-      damage_count_(options_.was_damaged_at_start ? 1 : 0) {}
+      damage_count_(options_.was_damaged_at_start ? 1 : 0) {
+    stores.for_each(
+        [this](const Replica& replica) { damage_count_ += replica.is_damaged() ? 1 : 0; });
+}
 
 void DiskMonitor::tick(std::int64_t now_ns) {
     watch_stalls(now_ns);
@@ -36,9 +39,9 @@ void DiskMonitor::tick(std::int64_t now_ns) {
 }
 
 void DiskMonitor::watch_stalls(std::int64_t now_ns) {
-    bool is_writing = stores_.default_store().node().persisting() != 0;
+    bool is_writing = false;
     has_failing_store_ = false;
-    for (const HostedStore* const store : stores_.others()) {
+    for (const HostedStore* const store : stores_.running()) {
         is_writing = is_writing || store->replica()->node().persisting() != 0;
         has_failing_store_ = has_failing_store_ || store->replica()->snapshots().is_failing();
     }
@@ -59,39 +62,42 @@ void DiskMonitor::watch_stalls(std::int64_t now_ns) {
     }
 }
 
+// Looks for the snapshot of every store, and reads a part of a few.
 void DiskMonitor::begin_check() {
+    struct Checked {
+        fsm::StoreId store;
+        std::shared_ptr<raft::SnapshotStore> snapshots;
+        std::uint64_t bytes = 0;
+    };
+    std::vector<Checked> all;
+    for (const HostedStore* const store : stores_.running()) {
+        all.push_back({store->id(), store->snapshots()});
+    }
+    constexpr std::size_t read_stores = 2;
+    for (std::size_t i = 0; i < read_stores; ++i) {
+        all[(check_count_ * read_stores + i) % all.size()].bytes = options_.checked_snapshot_bytes;
+    }
     storage_.check_log();
     const auto findings = std::make_shared<Findings>();
-    is_checking_ = runner_.run(
-        [findings, directory = options_.directory,
-         bytes = options_.checked_snapshot_bytes](raft::SnapshotStore& store) {
-            findings->directory = directory->check_and_repair();
-            findings->snapshot_damage = store.check_latest(bytes);
-        },
-        [this, findings] { on_checked(*findings); });
-}
-
-// The data directory has just proved to be this node's, so a missing folder may be created in it.
-void DiskMonitor::check_next_store() {
-    if (stores_.others().empty()) {
-        return;
-    }
-    HostedStore& store = *stores_.others()[check_count_ % stores_.others().size()];
-    const auto damage = std::make_shared<std::string>();
-    store.runner().run(
-        [damage, &files = options_.directory->files(),
-         path = store_directory_of(options_.directory->path(), store.id()),
-         bytes = options_.checked_snapshot_bytes](raft::SnapshotStore& snapshots) {
-            if (const raft::IoResult<bool> exists = files.exists(path); exists && !*exists) {
-                static_cast<void>(files.create_directories(path));  // or the next snapshot fails
+    const auto check = [findings, directory = options_.directory, all = std::move(all)] {
+        findings->directory = directory->check_and_repair();
+        for (const auto& [store, snapshots, bytes] : all) {
+            std::string damage = snapshots->check_latest(bytes);
+            // The directory has just proved to be this node's, so a missing folder may be created.
+            // If that fails, the next snapshot reports it.
+            if (findings->directory.error.empty() &&
+                (!damage.empty() || snapshots->latest() == nullptr)) {
+                const std::string path = store_directory_of(directory->path(), store);
+                if (directory->files().exists(path) == raft::IoResult<bool>(false)) {
+                    static_cast<void>(directory->files().create_directories(path));
+                }
             }
-            *damage = snapshots.check_latest(bytes);
-        },
-        [damage, &store] {
-            if (!damage->empty()) {
-                store.replica()->snapshots().on_damaged(*damage);
+            if (!damage.empty()) {
+                findings->snapshot_damage[store] = std::move(damage);
             }
-        });
+        }
+    };
+    is_checking_ = runner_.run(check, [this, findings] { on_checked(*findings); });
 }
 
 void DiskMonitor::on_checked(const Findings& findings) {
@@ -116,10 +122,11 @@ void DiskMonitor::on_checked(const Findings& findings) {
     if (!damage.empty()) {
         spdlog::warn("repaired the data directory's lock and identity");
     }
-    if (!findings.snapshot_damage.empty()) {
-        stores_.default_store().snapshots().on_damaged(findings.snapshot_damage);
+    for (const auto& [store, detail] : findings.snapshot_damage) {
+        if (Replica* const replica = stores_.replica_of(store)) {
+            replica->snapshots().on_damaged(detail);
+        }
     }
-    check_next_store();
     is_rewrite_due_ = is_log_damaged_;
 }
 
@@ -144,8 +151,8 @@ DiskState DiskMonitor::state() const {
 }
 
 bool DiskMonitor::is_failing() const {
-    return stores_.default_store().snapshots().is_failing() || has_failing_store_ ||
-           checks_.is_stalled() || is_log_damaged_ || !directory_error_.empty();
+    return has_failing_store_ || checks_.is_stalled() || is_log_damaged_ ||
+           !directory_error_.empty();
 }
 
 }  // namespace cairn::server

@@ -7,14 +7,16 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <string>
 
+#include "fsm/catalog.h"
 #include "raft/core/node.h"
 #include "raft/core/storage.h"
 #include "raft/disk/data_directory.h"
+#include "server/node/job_runner.h"
 #include "server/node/member_disks.h"
 #include "server/node/stall_detector.h"
-#include "server/store/snapshot/snapshot_service.h"
 
 namespace cairn::server {
 
@@ -36,8 +38,8 @@ class StoreSet;
 
 class DiskMonitor {
  public:
-    DiskMonitor(StoreSet& stores, raft::Storage& storage, SnapshotRunner& runner,
-                DiskOptions options, std::int64_t now_ns);
+    DiskMonitor(StoreSet& stores, raft::Storage& storage, JobRunner& runner, DiskOptions options,
+                std::int64_t now_ns);
 
     void tick(std::int64_t now_ns);
     // A write of the log has ended.
@@ -56,17 +58,16 @@ class DiskMonitor {
  private:
     struct Findings {
         raft::DirectoryCheck directory;
-        std::string snapshot_damage;
+        std::map<fsm::StoreId, std::string> snapshot_damage;
     };
 
     void watch_stalls(std::int64_t now_ns);
     void begin_check();
-    void check_next_store();
     void on_checked(const Findings& findings);
 
     StoreSet& stores_;
     raft::Storage& storage_;
-    SnapshotRunner& runner_;
+    JobRunner& runner_;
     const DiskOptions options_;
     StallDetector log_writes_;
     StallDetector checks_;
@@ -74,8 +75,8 @@ class DiskMonitor {
     std::uint64_t check_count_ = 0;  // finished ones
     bool is_checking_ = false;
     std::uint64_t persisted_count_ = 0;
-    bool has_failing_store_ = false;  // besides the default one
-    std::string directory_error_;     // of the last check
+    bool has_failing_store_ = false;
+    std::string directory_error_;  // of the last check
     bool is_log_damaged_ = false;
     bool is_rewrite_due_ = false;
     std::uint64_t damage_count_;

@@ -48,7 +48,7 @@ bool FirstState::load(raft::FileSystem& files, const std::string& path,
 void FirstState::prepare(const Plan& plan) {
     const bool is_restored = state_.applied_index() != 0;
     std::string command;
-    fsm::encode_version(fsm::stores_version, plan.limits, state_, command);
+    fsm::encode_version(plan.version, plan.limits, state_, command);
     std::vector<fsm::Event> expired;
     state_.apply(state_.applied_index() + 1, state_.time_ns(), command, expired);
     state_.remove_stores([](const fsm::StoreEntry& /*store*/) { return true; });

@@ -19,6 +19,7 @@ class FirstState {
     struct Plan {
         raft::SnapshotMeta meta;  // its position is filled in
         fsm::Limits limits;
+        fsm::Version version = 0;         // the cluster's
         fsm::SharedTokens tokens;         // null: those of the backup
         std::int64_t tokens_time_ns = 0;  // the log time of the state that has them
         bool is_name_used = false;        // clients may hold indexes of an earlier store

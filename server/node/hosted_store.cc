@@ -6,34 +6,30 @@
 
 namespace cairn::server {
 
-HostedStore::HostedStore(std::shared_ptr<StoreView> view, const NodeSurroundings& node,
-                         StoreScheduler& scheduler)
-    : own_view_(std::move(view)), node_(node), scheduler_(scheduler) {
-    if (own_view_) {
-        v1::PeerNote note;
-        note.set_store(id());
-        note_suffix_ = note.SerializeAsString();
-    }
-}
-
-void HostedStore::adopt_snapshots(std::unique_ptr<raft::SnapshotStore> snapshots) {
-    *snapshots_ = std::move(snapshots);
-    has_snapshots_ = true;
+HostedStore::HostedStore(StoreSetup setup, std::shared_ptr<raft::SnapshotStore> snapshots,
+                         const NodeSurroundings& node, StoreScheduler& scheduler)
+    : setup_(std::move(setup)),
+      node_(node),
+      scheduler_(scheduler),
+      snapshots_(std::move(snapshots)) {
+    v1::PeerNote note;
+    note.set_store(setup_.note_store);
+    note_suffix_ = note.SerializeAsString();
 }
 
 void HostedStore::open_snapshots(raft::FileSystem& files, const std::string& directory,
                                  const raft::SnapshotOptions& options) {
-    if (has_snapshots_ || has_jobs()) {
+    if (snapshots_ || has_jobs()) {
         return;
     }
     const auto failure = std::make_shared<raft::SnapshotFailure>();
-    const auto open = [&files, directory, options, failure,
-                       snapshots = snapshots_](raft::SnapshotStore& /*of_default*/) {
-        *snapshots = raft::SnapshotStore::open(files, directory, options, *failure);
+    const auto opened = std::make_shared<std::unique_ptr<raft::SnapshotStore>>();
+    const auto open = [&files, directory, options, failure, opened] {
+        *opened = raft::SnapshotStore::open(files, directory, options, *failure);
     };
-    const auto on_opened = [this, failure] {
-        has_snapshots_ = *snapshots_ != nullptr;
-        if (has_snapshots_) {
+    const auto on_opened = [this, failure, opened] {
+        snapshots_ = std::move(*opened);
+        if (snapshots_) {
             scheduler_.request_turn(*this);
         } else if (std::exchange(open_error_, failure->detail) != open_error_) {
             spdlog::error("can't create the directory of a store: {}; retrying", open_error_);
@@ -42,8 +38,9 @@ void HostedStore::open_snapshots(raft::FileSystem& files, const std::string& dir
     jobs_ += node_.runner.run(open, counted(on_opened)) ? 1 : 0;
 }
 
-void HostedStore::start(raft::Core core, fsm::StateMachine state, ReplicaOptions options,
-                        NodeState& node, std::int64_t hand_over_pause_ns) {
+void HostedStore::start(raft::CoreStart log, fsm::StateMachine state, NodeState& node,
+                        std::int64_t hand_over_pause_ns) {
+    ReplicaOptions& options = setup_.replica;
     if (options.request_turn_in) {
         options.request_turn_in = [this, request = options.request_turn_in](std::int64_t delay_ns) {
             scheduler_.join_next_turn(*this);
@@ -58,14 +55,13 @@ void HostedStore::start(raft::Core core, fsm::StateMachine state, ReplicaOptions
         };
     }
     replica_ = std::make_unique<Replica>(
-        std::move(core), std::move(state), options,
-        ReplicaSurroundings{node_.storage, *this, own_view_ ? *this : node_.runner, node,
-                            own_view_ ? *own_view_ : node_.view, node_.clock, hand_over_pause_ns,
-                            [this] { scheduler_.request_turn(*this); }});
+        raft::Core(setup_.core, std::move(log)), std::move(state), options,
+        ReplicaSurroundings{node_.storage, *this, *this, node, *setup_.view, node_.clock,
+                            hand_over_pause_ns, [this] { scheduler_.request_turn(*this); }});
 }
 
 bool HostedStore::send_application(raft::NodeId to, std::string_view bytes) {
-    if (!own_view_) {
+    if (note_suffix_.empty()) {
         return node_.transport.send_application(to, bytes);
     }
     return has_room(to, bytes.size()) &&
@@ -87,16 +83,9 @@ void HostedStore::flush() {
     }
 }
 
-void HostedStore::set_cluster_version(raft::ClusterVersion version) {
-    if (!own_view_) {
-        node_.transport.set_cluster_version(version);
-    }
-}
-
 bool HostedStore::run(std::function<void(raft::SnapshotStore&)> work, std::function<void()> done) {
     const bool is_queued =
-        node_.runner.run([snapshots = snapshots_, work = std::move(work)](
-                             raft::SnapshotStore& /*of_default*/) { work(**snapshots); },
+        node_.runner.run([snapshots = snapshots_, work = std::move(work)] { work(*snapshots); },
                          counted(std::move(done)));
     jobs_ += is_queued ? 1 : 0;
     return is_queued;

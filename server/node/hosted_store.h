@@ -7,6 +7,7 @@
 #include <memory>
 #include <string>
 
+#include "server/node/cluster_metadata.h"
 #include "server/node/node_options.h"
 
 namespace cairn::server {
@@ -26,33 +27,33 @@ class StoreScheduler {
 
 class HostedStore final : private raft::Transport, private SnapshotRunner {
  public:
-    // `view` is null for the default store, which has the node's.
-    HostedStore(std::shared_ptr<StoreView> view, const NodeSurroundings& node,
-                StoreScheduler& scheduler);
+    // Without `snapshots`, open_snapshots() comes before start().
+    HostedStore(StoreSetup setup, std::shared_ptr<raft::SnapshotStore> snapshots,
+                const NodeSurroundings& node, StoreScheduler& scheduler);
 
-    fsm::StoreId id() const { return own_view_ ? own_view_->id : fsm::default_store_id; }
-    std::shared_ptr<const StoreView> view() const { return own_view_; }
+    fsm::StoreId id() const { return setup_.core.group; }
+    std::shared_ptr<const StoreView> view() const { return setup_.view; }
+    bool shares_heartbeat() const { return setup_.core.shares_heartbeat; }
 
-    // The snapshots of any store but the default one come first, in one of these two ways. If they
-    // can't be opened, the log says why, and the next call tries again.
-    void adopt_snapshots(std::unique_ptr<raft::SnapshotStore> snapshots);
+    // If they can't be opened, the log says why, and the next call tries again.
     void open_snapshots(raft::FileSystem& files, const std::string& directory,
                         const raft::SnapshotOptions& options);
-    bool has_snapshots() const { return has_snapshots_; }
-    SnapshotRunner& runner() { return *this; }
+    // Only jobs on the snapshot thread may use them. Null until they are open.
+    const std::shared_ptr<raft::SnapshotStore>& snapshots() const { return snapshots_; }
 
-    void start(raft::Core core, fsm::StateMachine state, ReplicaOptions options, NodeState& node,
+    void start(raft::CoreStart log, fsm::StateMachine state, NodeState& node,
                std::int64_t hand_over_pause_ns);
     // Null before start().
     Replica* replica() const { return replica_.get(); }
     // Jobs on other threads refer to it.
     bool has_jobs() const { return jobs_ > 0; }
 
-    // The StoreSet and the shared heartbeat keep these.
+    // The StoreSet, the CatalogFollower and the shared heartbeat keep these.
     bool is_due = false;
     bool joins_next_turn = false;
-    fsm::Index deleted_at = 0;  // the default store's applied index then; 0: it exists
+    fsm::Index deleted_at = 0;                    // ClusterMetadata::index() then; 0: it exists
     std::shared_ptr<const VisibleStore> visible;  // null: clients can't use it
+    std::string damage;                           // StoreData::damage
     raft::NodeId disowned_by = 0;  // its leader, whose last shared heartbeat didn't list it
 
  private:
@@ -61,11 +62,11 @@ class HostedStore final : private raft::Transport, private SnapshotRunner {
     bool send_application(raft::NodeId to, std::string_view bytes) override;
     bool has_room(raft::NodeId to, std::size_t bytes) override;
     void flush() override;
-    // The node's Membership sets them for all stores.
+    // The node sets these for all stores.
     void set_members(std::span<const raft::Member> /*members*/,
                      std::span<const raft::NodeId> /*removed*/,
                      const raft::Standing& /*standing*/) override {}
-    void set_cluster_version(raft::ClusterVersion version) override;
+    void set_cluster_version(raft::ClusterVersion /*version*/) override {}
     std::vector<raft::PeerStatus> peers() const override { return node_.transport.peers(); }
 
     // SnapshotRunner
@@ -75,14 +76,11 @@ class HostedStore final : private raft::Transport, private SnapshotRunner {
     // Counts a job until the result is called.
     std::function<void()> counted(std::function<void()> done);
 
-    const std::shared_ptr<StoreView> own_view_;
+    StoreSetup setup_;
     const NodeSurroundings& node_;
     StoreScheduler& scheduler_;
     std::string note_suffix_;  // makes a PeerNote this store's
-    // Only the snapshot thread uses it. Its jobs may outlive this object when the node stops.
-    const std::shared_ptr<std::unique_ptr<raft::SnapshotStore>> snapshots_ =
-        std::make_shared<std::unique_ptr<raft::SnapshotStore>>();
-    bool has_snapshots_ = false;
+    std::shared_ptr<raft::SnapshotStore> snapshots_;
     std::string open_error_;  // the last one that was logged
     std::size_t jobs_ = 0;
     std::unique_ptr<Replica> replica_;

@@ -27,9 +27,8 @@ class MemberDisks {
         : node_(node), transport_(transport) {}
 
     // At every tick, and before a leader proposes writes.
-    // `leads_a_store`: another one than the default store.
     void update(DiskState own, bool leads_a_store, std::int64_t now_ns);
-    // A sign of life that the default store doesn't see.
+    // A sign of life that `node` doesn't see.
     void on_heard(raft::NodeId member, std::int64_t now_ns) { heard_ns_[member] = now_ns; }
     void on_report(raft::NodeId from, DiskState state, std::int64_t now_ns);
     void on_connected(raft::NodeId peer);

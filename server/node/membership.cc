@@ -246,6 +246,13 @@ bool Membership::lead(Change& change) {
         succeed(change, false);
         return true;
     }
+    if (const std::string refusal =
+            change.remove && error == raft::ChangeError::none && !change.tried ? removal_refusal()
+                                                                               : "";
+        !refusal.empty()) {
+        fail(change, Failure::conflict, refusal);
+        return true;
+    }
     if (error == raft::ChangeError::none) {
         const bool heard = !planned.next.is_joint() || hears_quorum(change, planned.next);
         if (heard && change.remove && id == core.id()) {

@@ -60,6 +60,8 @@ class Membership {
     void turn(std::int64_t now_ns, raft::NodeId leaving = 0);
     // On the leader: begins that, and returns whether all stores have removed the member.
     std::function<bool(raft::NodeId)> leaves_stores = [](raft::NodeId) { return true; };
+    // Why a removal couldn't finish, so that it must not begin; empty: it may.
+    std::function<std::string()> removal_refusal = [] { return std::string(); };
     // Answers everything that waits.
     void stop();
 

@@ -9,32 +9,64 @@
 
 namespace cairn::server {
 
-NodeHost::NodeHost(raft::Core core, StoredData data, NodeOptions options,
+namespace {
+
+// Whether the request is promised to see every earlier change, and so also a revocation.
+template <class Query>
+bool is_linearizable(const Asked<Query>& asked) {
+    if constexpr (requires { asked.query.at; }) {
+        if (asked.query.at && !asked.query.at->utc_ns) {
+            return false;
+        }
+    }
+    if constexpr (requires { asked.query.read; }) {
+        return asked.query.read.consistency != Consistency::local &&
+               !std::is_same_v<Query, GetStatus>;
+    }
+    return !std::is_same_v<Query, ReadPiece> && !std::is_same_v<Query, GetMetrics> &&
+           !std::is_same_v<Query, TakeSnapshot>;
+}
+
+bool is_linearizable(const StreamOpen& open) {
+    return open.is_first && !open.is_local && !open.after_index;
+}
+
+}  // namespace
+
+NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions options,
                    NodeSurroundings surroundings)
     : options_(std::move(options)),
       node_(std::move(surroundings)),
       steady_ns_(node_.clock.steady_ns()),
       started_utc_ns_(node_.clock.utc_ns()),
-      stores_(std::move(core), std::move(data), options_, node_, state_),
+      stores_(core, std::move(data), options_, node_, state_),
+      metadata_(stores_),
+      follower_(stores_, metadata_, options_, node_, state_),
+      commits_(stores_, metadata_, options_, node_.runner),
       membership_(
-          default_store().node(), node_.transport, options_.membership,
-          [this] { return cluster_status(default_store()); },
-          [this] { default_store().hand_over_leadership(); }, options_.on_members),
-      limits_(default_store().core(), node_.transport, options_.limits),
+          metadata_.node(), node_.transport, options_.membership,
+          [this] { return cluster_status(); }, [this] { metadata_.hand_over_leadership(); },
+          options_.on_members),
+      limits_(metadata_.core(), node_.transport, options_.limits),
       disk_(stores_, node_.storage, node_.runner, options_.disk, steady_ns_),
-      disks_(default_store().node(), node_.transport),
-      busy_(default_store().core(), node_.transport),
-      links_(node_.transport, default_store().core().id(), steady_ns_),
-      heartbeat_(stores_, node_.transport),
-      catalog_(stores_, heartbeat_),
-      admin_(stores_, catalog_),
+      disks_(metadata_.node(), node_.transport),
+      busy_(metadata_.core(), node_.transport),
+      links_(node_.transport, metadata_.core().id(), steady_ns_),
+      heartbeat_(stores_, metadata_, node_.transport),
+      health_(stores_, metadata_, heartbeat_, state_, 4 * options_.disk.stall_ns),
+      procedures_(node_.request_turn),
+      catalog_(stores_, metadata_, heartbeat_, health_, procedures_),
+      access_(parts_, heartbeat_, node_.clock),
+      admin_(parts_),
       uploads_(options_, node_.runner, state_, node_.request_turn),
-      founder_(stores_, catalog_, uploads_, options_, node_, state_) {
+      creator_(parts_, uploads_, node_.runner, options_, state_) {
+    procedures_.turn(steady_ns_);
     state_.answer_status = std::bind_front(&NodeHost::answer_status, this);
     state_.on_progress = [this](std::int64_t began_ns) {
         busy_.on_progress(began_ns, node_.clock.steady_ns());
     };
     membership_.leaves_stores = std::bind_front(&NodeHost::leaves_stores, this);
+    membership_.removal_refusal = std::bind_front(&NodeHost::removal_refusal, this);
 }
 
 // ---- requests
@@ -45,9 +77,32 @@ void NodeHost::submit(AnyRequest request, ReplyChannel& channel) {
 
 template <class SomeRequest>
 void NodeHost::route(std::shared_ptr<SomeRequest> request, ReplyChannel& channel) {
+    if (!request->administrator || stopped_ || !is_linearizable(*request) ||
+        access_.admits(*request->administrator)) {
+        return dispatch(std::move(request), channel);
+    }
+    node_.request_turn();
+    request->accept(channel, node_.clock.steady_ns());
+    procedures_.spawn(
+        dispatch_when_confirmed(request, [this, request, &channel] { dispatch(request, channel); }),
+        [request]() mutable { answer(request, Failure::draining); });
+}
+
+Procedure<> NodeHost::dispatch_when_confirmed(std::shared_ptr<Request> request,
+                                              std::function<void()> go_on) {
+    const Failure failure = co_await access_.confirm(*request->administrator, request->deadline_ns);
+    request->timeout_ms = static_cast<int>(
+        std::max<std::int64_t>((request->deadline_ns - steady_ns_) / ns_per_ms, 1));
+    failure == Failure::none ? go_on() : answer(request, failure);
+}
+
+template <class SomeRequest>
+void NodeHost::dispatch(std::shared_ptr<SomeRequest> request, ReplyChannel& channel) {
     bool is_for_store = true;
     if constexpr (std::is_same_v<SomeRequest, Asked<ConfirmTokens>>) {
         is_for_store = !request->query.of_all_stores;
+    } else if constexpr (std::is_same_v<SomeRequest, Asked<Write>>) {
+        is_for_store = !request->query.spans_stores;
     } else if constexpr (requires { start(request); }) {
         is_for_store = false;
     }
@@ -88,14 +143,14 @@ void NodeHost::turn() {
     steady_ns_ = node_.clock.steady_ns();
     watch_disks();
     stores_.turn();
+    follower_.turn();
     disk_.turn();
-    if (default_store().take_configuration_change()) {
+    if (metadata_.take_configuration_change()) {
         membership_.on_change();
     }
-    membership_.turn(steady_ns_, stores_.catalog().leaving_member());
+    membership_.turn(steady_ns_, metadata_.catalog()->leaving_member());
     heartbeat_.turn(steady_ns_);
-    catalog_.turn(steady_ns_);
-    founder_.turn(steady_ns_);
+    procedures_.turn(steady_ns_);
     node_.view.freed_bytes.store(data_peak_.freed(state_.used.data_bytes, steady_ns_),
                                  std::memory_order_relaxed);
     node_.transport.flush();
@@ -121,35 +176,40 @@ void NodeHost::tick() {
     watch_disks();
     busy_.tick(steady_ns_, [this](raft::NodeId member) { on_receiving(member, true); });
     count_receiving();
-    Replica& catalog = default_store();
     state_.have_peers_had_time = links_.is_due(steady_ns_);
     if (state_.have_peers_had_time) {
-        links_.tick(catalog.core().configuration().members(), catalog.core().log().stable_index(),
-                    steady_ns_);
+        links_.tick(metadata_.core().configuration().members(),
+                    metadata_.core().log().stable_index(), steady_ns_);
         limits_.tell_all();
         note_addresses();
-        catalog.lineage().report();
+        report_lineages();
         uploads_.tick(steady_ns_);
     }
-    catalog.set_limits(limits_.wanted(catalog.state_machine().limits(), state_.divisor));
-    stores_.tick(steady_ns_, node_.clock.utc_ns());
+    metadata_.set_limits(limits_.wanted(metadata_.limits(), state_.divisor));
+    stores_.for_each(
+        [&, utc_ns = node_.clock.utc_ns()](Replica& replica) { replica.tick(steady_ns_, utc_ns); });
     const bool wants_leaderships =
-        !is_stopping_ && disks_.is_healthy(catalog.core().id()) && have_stores_caught_up_;
-    if (heartbeat_.tick(wants_leaderships, steady_ns_) && !stopped_) {
+        !is_stopping_ && disks_.is_healthy(metadata_.core().id()) && have_stores_caught_up_;
+    if (heartbeat_.tick(wants_leaderships, !have_stores_caught_up_, steady_ns_) && !stopped_) {
         tend_stores();
     }
 }
 
 void NodeHost::tend_stores() {
-    have_stores_caught_up_ =
-        have_stores_caught_up_ || (default_store().has_caught_up() && have_stores_caught_up());
+    have_stores_caught_up_ = have_stores_caught_up_ || health_.have_all_caught_up();
     leads_any_ = std::ranges::any_of(
-        stores_.others(), [](const HostedStore* store) { return store->replica()->leads(); });
-    founder_.tick(steady_ns_);
+        stores_.running(), [](const HostedStore* store) { return store->replica()->leads(); });
+    follower_.tick(steady_ns_);
+    stores_.shorten_logs();
+    commits_.tick(steady_ns_);
+    health_.tick(steady_ns_);
+    creator_.tick();
+    admin_.tick();
     if (leads_any_) {
-        follow_members(stores_, steady_ns_);
-        balance_leaders(
-            stores_, [this](raft::NodeId member) { return heartbeat_.wants_leaderships(member); });
+        follow_members(stores_, metadata_, steady_ns_);
+        balance_leaders(stores_, metadata_, [this](raft::NodeId member) {
+            return heartbeat_.wants_leaderships(member);
+        });
     }
 }
 
@@ -163,25 +223,41 @@ void NodeHost::on_persisted(raft::GroupId group, raft::Sequence sequence) {
 // The connections to a member end with its removal, and the stores may still need its vote for
 // theirs. So they go first, which the catalog tells them to.
 bool NodeHost::leaves_stores(raft::NodeId member) {
-    Replica& catalog = default_store();
-    const raft::NodeId leaving = stores_.catalog().leaving_member();
-    const bool is_marking = marked_term_ == catalog.core().term() && marked_member_ != leaving;
-    if (!catalog.may_propose() || is_marking ||
-        (leaving != member && catalog.core().configuration().contains(leaving))) {
+    const raft::NodeId leaving = metadata_.catalog()->leaving_member();
+    const bool is_marking = marked_term_ == metadata_.core().term() && marked_member_ != leaving;
+    if (!metadata_.may_propose() || is_marking ||
+        (leaving != member && metadata_.core().configuration().contains(leaving))) {
         return false;
     }
-    if (leaving == member || stores_.catalog().stores().empty()) {
-        return has_left_stores(stores_, member);
+    if (leaving == member || metadata_.catalog()->stores().empty()) {
+        return has_left_stores(stores_, metadata_, member);
     }
     // A queued write could reach a later leader, and replace a member that is still leaving.
-    v1::Command command;
-    command.mutable_store()->set_leaving_member(member);
-    if (catalog.writes().propose_internal(command.SerializeAsString(), node_.clock.steady_ns())) {
+    v1::StoreCommand command;
+    command.set_leaving_member(member);
+    if (metadata_.propose(command, node_.clock.steady_ns())) {
         marked_member_ = member;
-        marked_term_ = catalog.core().term();
-        catalog.request_turn();
+        marked_term_ = metadata_.core().term();
     }
     return false;
+}
+
+std::string NodeHost::removal_refusal() const {
+    for (const fsm::StoreEntry* const store : metadata_.published()) {
+        if (health_.is_lost(store->id)) {
+            return "The store \"" + store->name +
+                   "\" is damaged and has no leader; restore or delete it first.";
+        }
+    }
+    return {};
+}
+
+// What keeps one store from serving mostly keeps all, so only the first says it.
+void NodeHost::report_lineages() {
+    bool has_reported = false;
+    stores_.for_each([&](Replica& replica) {
+        has_reported = has_reported || replica.lineage().report(replica.log_prefix());
+    });
 }
 
 void NodeHost::hand_over_leadership() {
@@ -189,7 +265,7 @@ void NodeHost::hand_over_leadership() {
     raft::NodeId last = 0;  // the successors take turns
     stores_.for_each([&last](Replica& replica) {
         if (replica.leads()) {
-            last = replica.hand_over_leadership(last);
+            last = replica.leadership().hand_over(last);
         }
     });
 }
@@ -206,8 +282,7 @@ void NodeHost::stop() {
     stopped_ = true;
     stores_.for_each([](Replica& replica) { replica.stop(); });
     membership_.stop();
-    catalog_.stop();
-    founder_.stop();
+    procedures_.stop();
     for (ReplyChannel* channel : channels_) {
         channel->flush();
     }
@@ -217,11 +292,7 @@ void NodeHost::stop() {
 
 // Messages for a store that this node hasn't opened, or has deleted, are like lost ones.
 void NodeHost::on_message(raft::Message message) {
-    const raft::GroupId group = raft::header_of(message).group;
-    HostedStore* const store = stores_.find(
-        default_store().state_machine().version() < fsm::stores_version && stores_.others().empty()
-            ? fsm::default_store_id
-            : group);
+    HostedStore* const store = stores_.find(raft::header_of(message).group);
     if (store != nullptr && store->replica() != nullptr) {
         store->disowned_by =
             std::holds_alternative<raft::AppendEntries>(message) ? 0 : store->disowned_by;
@@ -236,8 +307,7 @@ void NodeHost::on_application(raft::NodeId from, std::string_view bytes) {
                      bytes.size());
         return;
     }
-    HostedStore* const store =
-        stores_.find(note_.store() == 0 ? fsm::default_store_id : note_.store());
+    HostedStore* const store = stores_.find(ClusterMetadata::store_of(note_));
     if (on_node_note(from)) {
         return;
     }
@@ -251,7 +321,7 @@ void NodeHost::on_application(raft::NodeId from, std::string_view bytes) {
 bool NodeHost::on_node_note(raft::NodeId from) {
     if (note_.has_membership_request()) {
         const v1::MembershipRequest& request = note_.membership_request();
-        membership_.on_request(from, request, default_store().may_administrate(request.sender()),
+        membership_.on_request(from, request, metadata_.tokens().may_administrate(request.sender()),
                                steady_ns_);
     } else if (note_.has_membership_reply()) {
         membership_.on_reply(from, note_.membership_reply());
@@ -276,18 +346,14 @@ bool NodeHost::on_node_note(raft::NodeId from) {
     return true;
 }
 
-// The messages of all stores wait behind a large one. The others learn of it once in each tick.
+// The messages of all stores wait behind a large one. They learn of it once in each tick.
 void NodeHost::on_receiving(raft::NodeId peer, bool entries) {
-    default_store().on_receiving(peer, entries && !heartbeat_.has_disowned_default(peer),
-                                 node_.clock.steady_ns());
-    if (!stores_.others().empty()) {
-        receiving_[peer] = receiving_[peer] || entries;
-    }
+    receiving_[peer] = receiving_[peer] || entries;
 }
 
 void NodeHost::count_receiving() {
     for (const auto& [peer, entries] : std::exchange(receiving_, {})) {
-        for (const HostedStore* const store : stores_.others()) {
+        for (const HostedStore* const store : stores_.running()) {
             // A leader that has stepped down must not be kept because it leads another store.
             store->replica()->on_receiving(peer, entries && store->disowned_by != peer, steady_ns_);
         }
@@ -298,6 +364,7 @@ void NodeHost::on_peer_connected(raft::NodeId peer) {
     stores_.for_each([peer](Replica& replica) { replica.on_peer_connected(peer); });
     limits_.tell(peer);
     disks_.on_connected(peer);
+    heartbeat_.on_connected();
     note_addresses();
 }
 

@@ -11,20 +11,23 @@
 #include <vector>
 
 #include "server/node/busy_members.h"
+#include "server/node/catalog_follower.h"
+#include "server/node/cluster_access.h"
+#include "server/node/commit_saver.h"
 #include "server/node/link_probe.h"
 #include "server/node/member_disks.h"
 #include "server/node/member_limits.h"
 #include "server/node/recent_peak.h"
 #include "server/node/store_admin.h"
-#include "server/node/store_founder.h"
+#include "server/node/store_creator.h"
 
 namespace cairn::server {
 
 class NodeHost final : public raft::TransportReceiver {
  public:
-    // `core` is the default store's, and has taken its log from `data`, whose `wal` and `snapshots`
-    // belong to the surroundings.
-    NodeHost(raft::Core core, StoredData data, NodeOptions options, NodeSurroundings surroundings);
+    // `core` is for the groups of all stores. The `wal` of `data` belongs to the surroundings.
+    NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions options,
+             NodeSurroundings surroundings);
 
     // From the gateways.
     void submit(AnyRequest request, ReplyChannel& channel);
@@ -44,13 +47,17 @@ class NodeHost final : public raft::TransportReceiver {
     // Answers everything that waits and rejects later requests.
     void stop();
 
-    Replica& default_store() const { return stores_.default_store(); }
+    const ClusterMetadata& metadata() const { return metadata_; }
+    const StoreHealth& health() const { return health_; }
+    const CommitSaver& commits() const { return commits_; }
     const StoreSet& stores() const { return stores_; }
     const NodeState& state() const { return state_; }
     const DiskMonitor& disk() const { return disk_; }
     const Membership& membership() const { return membership_; }
     // The cluster as this node sees it, with the leader and the indexes of one store.
     ClusterStatus cluster_status(const Replica& store) const;
+    // The same with those of the metadata.
+    ClusterStatus cluster_status() const;
 
     // raft::TransportReceiver
     void on_message(raft::Message message) override;
@@ -68,26 +75,43 @@ class NodeHost final : public raft::TransportReceiver {
     void route(std::shared_ptr<SomeRequest> request, ReplyChannel& channel);
     void route(EndWait end, ReplyChannel& channel);
     void route(EndStreams end, ReplyChannel& channel);
+    template <class SomeRequest>
+    void dispatch(std::shared_ptr<SomeRequest> request, ReplyChannel& channel);
+    Procedure<> dispatch_when_confirmed(std::shared_ptr<Request> request,
+                                        std::function<void()> go_on);
     // The requests that aren't for one store.
     void start(AskedPointer<GetMetrics> asked);
     void start(AskedPointer<ChangeMember> asked) { membership_.submit(std::move(asked)); }
-    void start(const AskedPointer<ConfirmTokens>& asked) { admin_.submit(asked); }
-    void start(AskedPointer<ListStores> asked) { admin_.submit(std::move(asked)); }
-    void start(const AskedPointer<ChangeStore>& asked) { admin_.submit(asked); }
-    void start(AskedPointer<CreateStore> asked) { founder_.submit(std::move(asked), steady_ns_); }
+    void start(const AskedPointer<ConfirmTokens>& asked) {
+        catalog_.serve(asked, admin_.run(*asked), Failure::draining);
+    }
+    void start(const AskedPointer<ListStores>& asked) {
+        catalog_.serve(asked, admin_.run(*asked), Failure::draining);
+    }
+    void start(const AskedPointer<ChangeStore>& asked) {
+        catalog_.serve(asked, admin_.run(*asked), Failure::interrupted);
+    }
+    void start(const AskedPointer<CreateStore>& asked) {
+        catalog_.serve(asked, creator_.run(*asked), Failure::interrupted);
+    }
+    void start(const AskedPointer<Write>& asked) {
+        catalog_.serve(asked, access_.run(*asked), Failure::interrupted);
+    }
     void start(AskedPointer<UploadPiece> asked) { uploads_.submit(std::move(asked), steady_ns_); }
 
     bool on_node_note(raft::NodeId from);
     void watch_disks();
     void tend_stores();
+    void report_lineages();
     void count_receiving();
     bool leaves_stores(raft::NodeId member);
+    std::string removal_refusal() const;
 
     // cluster_status.cc
     void answer_status(const Replica& store, AskedPointer<GetStatus> asked, Failure failure);
     std::string why_not_ready(const Replica& store, Failure failure) const;
     bool is_about_to_begin() const;
-    bool have_stores_caught_up() const;
+    std::string why_node_not_ready(bool is_confirmed);
     MemberStatus member_status(const Replica& store, raft::NodeId id,
                                const std::vector<raft::PeerStatus>& peers,
                                raft::Index last_index) const;
@@ -99,6 +123,9 @@ class NodeHost final : public raft::TransportReceiver {
     const std::int64_t started_utc_ns_;
     NodeState state_;
     StoreSet stores_;
+    ClusterMetadata metadata_;
+    CatalogFollower follower_;
+    CommitSaver commits_;
     Membership membership_;
     MemberLimits limits_;
     DiskMonitor disk_;
@@ -106,10 +133,14 @@ class NodeHost final : public raft::TransportReceiver {
     BusyMembers busy_;
     LinkProbe links_;
     SharedHeartbeat heartbeat_;
+    StoreHealth health_;
+    Procedures procedures_;
     CatalogClient catalog_;
+    const NodeParts parts_{stores_, metadata_, health_, catalog_, procedures_};
+    ClusterAccess access_;
     StoreAdmin admin_;
     Uploads uploads_;
-    StoreFounder founder_;
+    StoreCreator creator_;
     RecentPeak data_peak_;
 
     std::vector<ReplyChannel*> channels_;

@@ -12,7 +12,7 @@
 
 namespace cairn::server {
 
-// As ReplicaOptions they are the default store's; those of the other stores follow from them.
+// ClusterMetadata::setup_of() derives the ReplicaOptions of each store from these.
 struct NodeOptions : ReplicaOptions {
     const ReplicaOptions& of_replica() const { return *this; }
 
@@ -26,6 +26,9 @@ struct NodeOptions : ReplicaOptions {
     raft::SnapshotOptions snapshot_files;  // of new stores; their ids are filled in
     // Beyond this size of the log on disk, or that of the data, stores release their old entries.
     std::uint64_t log_disk_bytes_max = std::uint64_t{192} << 20U;
+    // How often a busy node saves its commit indexes. Each save syncs a directory, which delays the
+    // log.
+    std::int64_t save_interval_ns = 10'000'000'000;
     // On the Raft thread: the members have changed; this node was removed.
     std::function<void(const Membership::Members&)> on_members = [](const auto&) {};
     std::function<void()> on_removed = [] {};
@@ -39,7 +42,7 @@ struct NodeOptions : ReplicaOptions {
 struct NodeSurroundings {
     raft::Storage& storage;
     raft::Transport& transport;
-    SnapshotRunner& runner;  // its jobs get the default store's snapshots
+    JobRunner& runner;
     NodeView& view;
     Clock& clock;
     // Asks for a call of NodeHost::turn() soon; several requests may share one.

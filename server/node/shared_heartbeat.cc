@@ -4,24 +4,30 @@
 
 namespace cairn::server {
 
-bool SharedHeartbeat::tick(bool wants_leaderships, std::int64_t now_ns) {
+bool SharedHeartbeat::tick(bool wants_leaderships, bool is_catching_up, std::int64_t now_ns) {
+    is_catching_up_ = is_catching_up;
     wants_leaderships_ = wants_leaderships;
-    for (auto& [member, told] : told_) {
-        told.wanting_ticks -= told.wanting_ticks > 0 ? 1 : 0;
+    for (auto& [member, report] : reports_) {
+        report.wanting_ticks -= report.wanting_ticks > 0 ? 1 : 0;
     }
-    if (++elapsed_ticks_ < stores_.default_store().core().options().heartbeat_ticks) {
+    if (++elapsed_ticks_ < metadata_.core().options().heartbeat_ticks) {
         return false;
     }
     elapsed_ticks_ = 0;
-    if (!stores_.others().empty()) {
+    if (stores_.running().size() > 1) {
         send(now_ns);
+    } else if (metadata_.catalog()->stores().empty()) {
+        for (auto& [member, report] : reports_) {
+            report.is_catching_up = false;  // no heartbeat would take it back
+        }
     }
     return true;
 }
 
 void SharedHeartbeat::turn(std::int64_t now_ns) {
-    const fsm::SharedCatalog& catalog = stores_.default_store().state_machine().catalog();
-    if (catalog != sent_catalog_) {
+    const fsm::SharedCatalog& catalog = metadata_.catalog();
+    if (catalog != sent_catalog_ || metadata_.tokens().changed_index() != sent_tokens_index_) {
+        sent_tokens_index_ = metadata_.tokens().changed_index();
         sent_catalog_ = catalog;
         if (std::exchange(has_had_stores_, !catalog->stores().empty()) || has_had_stores_) {
             send(now_ns);
@@ -32,11 +38,16 @@ void SharedHeartbeat::turn(std::int64_t now_ns) {
 void SharedHeartbeat::send(std::int64_t now_ns) {
     v1::SharedHeartbeat& heartbeat = *heartbeat_.mutable_heartbeat();
     heartbeat.Clear();
-    heartbeat.set_catalog_index(stores_.catalog_index());
+    heartbeat.set_catalog_index(metadata_.index());
     heartbeat.set_wants_leaderships(wants_leaderships_);
-    heartbeat.set_leads_default(stores_.default_store().leads());
-    for (HostedStore* const store : stores_.others()) {
-        if (raft::Node& node = store->replica()->node(); node.core().is_leader()) {
+    heartbeat.set_leads_default(metadata_.core().is_leader());
+    heartbeat.set_is_catching_up(is_catching_up_);
+    for (HostedStore* const store : stores_.running()) {
+        if (store->replica()->is_damaged()) {
+            heartbeat.add_damaged_stores(store->id());
+        }
+        if (raft::Node& node = store->replica()->node();
+            store->shares_heartbeat() && node.core().is_leader()) {
             heartbeat.add_stores(store->id());
             heartbeat.add_terms(node.core().term());
             heartbeat.add_commit_indexes(node.core().commit_index());
@@ -44,7 +55,7 @@ void SharedHeartbeat::send(std::int64_t now_ns) {
         }
     }
     const std::string bytes = heartbeat_.SerializeAsString();
-    const raft::Core& core = stores_.default_store().core();
+    const raft::Core& core = metadata_.core();
     for (const raft::NodeId member : core.configuration().members()) {
         if (member != core.id()) {
             transport_.send_application(member, bytes);  // otherwise the stores send their own
@@ -55,25 +66,27 @@ void SharedHeartbeat::send(std::int64_t now_ns) {
 void SharedHeartbeat::on_heartbeat(raft::NodeId from, const v1::SharedHeartbeat& heartbeat,
                                    std::int64_t now_ns) {
     const int count = heartbeat.stores_size();
-    const raft::Core& core = stores_.default_store().core();
+    const raft::Core& core = metadata_.core();
     if (heartbeat.terms_size() != count || heartbeat.commit_indexes_size() != count ||
         heartbeat.clocks_ns_size() != count || !core.configuration().contains(from)) {
         return;
     }
-    told_[from] = {heartbeat.catalog_index(),
-                   heartbeat.wants_leaderships() ? core.options().election_timeout_ticks : 0,
-                   heartbeat.leads_default()};
+    reports_[from] = {heartbeat.catalog_index(),
+                      heartbeat.wants_leaderships() ? core.options().election_timeout_ticks : 0,
+                      heartbeat.is_catching_up(),
+                      {heartbeat.damaged_stores().begin(), heartbeat.damaged_stores().end()}};
     v1::SharedHeartbeatReply& reply = *reply_.mutable_heartbeat_reply();
     reply.Clear();
     int next = 0;  // both lists are sorted
-    for (HostedStore* const store : stores_.others()) {
+    for (HostedStore* const store : stores_.running()) {
         while (next < count && heartbeat.stores(next) < store->id()) {
             ++next;
         }
         raft::Node& node = store->replica()->node();
         const bool is_listed = next < count && heartbeat.stores(next) == store->id();
         if (node.core().leader_id() == from) {
-            store->disowned_by = is_listed ? 0 : from;
+            const bool leads = store->shares_heartbeat() ? is_listed : heartbeat.leads_default();
+            store->disowned_by = leads ? 0 : from;
         }
         if (is_listed &&
             node.on_shared_heartbeat(from, heartbeat.terms(next), heartbeat.commit_indexes(next),
@@ -97,16 +110,18 @@ void SharedHeartbeat::on_reply(raft::NodeId from, const v1::SharedHeartbeatReply
 }
 
 bool SharedHeartbeat::wants_leaderships(raft::NodeId member) const {
-    const auto found = told_.find(member);
-    return found != told_.end() && found->second.wanting_ticks > 0;
+    const auto found = reports_.find(member);
+    return found != reports_.end() && found->second.wanting_ticks > 0;
 }
 
-bool SharedHeartbeat::is_applied_everywhere(fsm::Index index) const {
-    return std::ranges::all_of(transport_.peers(), [&](const raft::PeerStatus& peer) {
-        const auto found = told_.find(peer.id);
-        return !peer.heard || !stores_.default_store().core().configuration().contains(peer.id) ||
-               (found != told_.end() && found->second.catalog_index >= index);
-    });
+bool SharedHeartbeat::is_applied_everywhere(fsm::Index index, bool only_connected) const {
+    const auto has_applied = [&](const raft::PeerStatus& peer) {
+        const auto found = reports_.find(peer.id);
+        return (only_connected && !peer.heard) ||
+               !metadata_.core().configuration().contains(peer.id) ||
+               (found != reports_.end() && found->second.catalog_index >= index);
+    };
+    return metadata_.index() >= index && std::ranges::all_of(transport_.peers(), has_applied);
 }
 
 }  // namespace cairn::server

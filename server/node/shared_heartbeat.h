@@ -1,4 +1,4 @@
-// One heartbeat for each pair of nodes, for all stores but the default one.
+// One heartbeat for each pair of nodes, for the stores with CoreOptions::shares_heartbeat.
 //
 // Each node lists the stores that it leads, and the other replies with those that it follows. A
 // store sends no heartbeat of its own to a member that has everything and replies, so an idle store
@@ -16,41 +16,45 @@ namespace cairn::server {
 
 class SharedHeartbeat {
  public:
-    SharedHeartbeat(StoreSet& stores, raft::Transport& transport)
-        : stores_(stores), transport_(transport) {}
+    // What a member has said about itself in its last heartbeat.
+    struct Report {
+        fsm::Index catalog_index = 0;
+        int wanting_ticks = 0;  // for which it still wants leaderships
+        bool is_catching_up = false;
+        std::vector<fsm::StoreId> damaged_stores;
+    };
+
+    SharedHeartbeat(StoreSet& stores, const ClusterMetadata& metadata, raft::Transport& transport)
+        : stores_(stores), metadata_(metadata), transport_(transport) {}
 
     // Returns whether a heartbeat was due, also in a cluster without stores, which sends none.
-    bool tick(bool wants_leaderships, std::int64_t now_ns);
-    // Sends one at once if the catalog has changed.
+    bool tick(bool wants_leaderships, bool is_catching_up, std::int64_t now_ns);
+    // Sends one at once if the catalog or the cluster's tokens have changed, or a member has
+    // connected.
     void turn(std::int64_t now_ns);
+    void on_connected() { sent_catalog_ = nullptr; }
     void on_heartbeat(raft::NodeId from, const v1::SharedHeartbeat& heartbeat, std::int64_t now_ns);
     void on_reply(raft::NodeId from, const v1::SharedHeartbeatReply& reply, std::int64_t now_ns);
 
     // Whether the member has said so within the last election timeout.
     bool wants_leaderships(raft::NodeId member) const;
-    // Whether the member's last heartbeat said that it doesn't lead the default store.
-    bool has_disowned_default(raft::NodeId member) const {
-        return told_.contains(member) && !told_.at(member).leads_default &&
-               !stores_.others().empty();
-    }
-    // Whether all members that are connected have applied this entry of the default store.
-    bool is_applied_everywhere(fsm::Index index) const;
+    const std::map<raft::NodeId, Report>& reports() const { return reports_; }
+    // Whether the members have applied this entry of the metadata: all, or those that are
+    // connected.
+    bool is_applied_everywhere(fsm::Index index, bool only_connected) const;
 
  private:
-    struct Told {
-        fsm::Index catalog_index = 0;
-        int wanting_ticks = 0;  // for which it still wants leaderships
-        bool leads_default = false;
-    };
-
     void send(std::int64_t now_ns);
 
     StoreSet& stores_;
+    const ClusterMetadata& metadata_;
     raft::Transport& transport_;
-    std::map<raft::NodeId, Told> told_;
+    std::map<raft::NodeId, Report> reports_;
     fsm::SharedCatalog sent_catalog_;
+    fsm::Index sent_tokens_index_ = 0;
     bool has_had_stores_ = false;
     bool wants_leaderships_ = false;
+    bool is_catching_up_ = true;
     int elapsed_ticks_ = 0;
     v1::PeerNote heartbeat_;
     v1::PeerNote reply_;

@@ -1,90 +1,145 @@
 #include "server/node/store_admin.h"
 
 #include <algorithm>
-#include <utility>
-
-#include <spdlog/fmt/fmt.h>
+#include <numeric>
 
 namespace cairn::server {
 
-void StoreAdmin::submit(const AskedPointer<ConfirmTokens>& asked) {
-    catalog_.confirm(
-        asked->deadline_ns, [asked = asked](Failure failure, const auto& unconfirmed) mutable {
-            answer(asked,
-                   failure == Failure::none && !unconfirmed.empty() ? Failure::no_leader : failure);
-        });
+namespace {
+
+// The node that began a change has this long to finish it. Stepping in earlier would be safe, too.
+constexpr std::int64_t change_patience_ns = 5 * ns_per_s;
+
+}  // namespace
+
+Procedure<bool> StoreAdmin::run(Asked<ConfirmTokens>& asked) {
+    const auto [failure, unconfirmed] = co_await node_.catalog.confirm_all(asked.deadline_ns);
+    asked.failure = failure == Failure::none && !unconfirmed.empty() ? Failure::no_leader : failure;
+    co_return true;
 }
 
-void StoreAdmin::submit(AskedPointer<ListStores> asked) {
-    asked->served.consistency = asked->query.read.consistency;
-    if (asked->query.read.consistency == Consistency::local) {
-        return list(std::move(asked), Failure::none);
+// A store without a leader is listed as such.
+Procedure<bool> StoreAdmin::run(Asked<ListStores>& asked) {
+    asked.served.consistency = asked.query.read.consistency;
+    if (asked.query.read.consistency != Consistency::local) {
+        asked.failure = (co_await node_.catalog.confirm_all(asked.deadline_ns)).failure;
+    } else {
+        // After a restart, the catalog lacks the stores that are still in the log.
+        const raft::Core& core = node_.metadata.core();
+        const auto is_applied = [&, index = core.commit_index()] {
+            return core.handed_out_commit() >= std::min(index, core.commit_index());
+        };
+        asked.failure = co_await node_.procedures.until(is_applied, asked.deadline_ns)
+                            ? Failure::none
+                            : Failure::timeout;
     }
-    // A store without a leader is listed as such.
-    catalog_.confirm(
-        asked->deadline_ns,
-        [this, asked](Failure failure, const auto& /*unconfirmed*/) { list(asked, failure); });
-}
-
-void StoreAdmin::list(AskedPointer<ListStores> asked, Failure failure) const {
-    std::vector<StoreStatus>& all = asked->answer;
-    all.push_back(status_of(
-        stores_, {.id = fsm::default_store_id, .name = std::string(fsm::default_store_name)}));
-    for (const auto& [id, entry] : stores_.catalog().stores()) {
-        if (entry.is_published()) {
-            all.push_back(status_of(stores_, entry));
-        }
+    for (const fsm::StoreEntry* const store : node_.metadata.published()) {
+        asked.answer.push_back(node_.health.status_of(*store));
     }
-    std::ranges::sort(all, {}, &StoreStatus::name);
-    answer(asked, failure);
+    std::ranges::sort(asked.answer, {}, &StoreStatus::name);
+    co_return true;
 }
 
-void StoreAdmin::submit(const AskedPointer<ChangeStore>& asked) {
-    catalog_.confirm(asked->deadline_ns, [this, asked = asked](Failure failure,
-                                                               const auto& unconfirmed) mutable {
-        failure == Failure::none ? change(std::move(asked), unconfirmed) : answer(asked, failure);
-    });
-}
-
-void StoreAdmin::change(AskedPointer<ChangeStore> asked,
-                        const std::set<fsm::StoreId>& unconfirmed) {
-    const ChangeStore& query = asked->query;
-    const fsm::StoreEntry* const found = stores_.catalog().find(query.name);
+Procedure<bool> StoreAdmin::run(Asked<ChangeStore>& asked) {
+    const ChangeStore& query = asked.query;
+    StoreChange change{asked, asked.answer, query.name, query.sender};
+    if (!change.check(
+            co_await node_.catalog.read_barrier(ClusterMetadata::group(), asked.deadline_ns))) {
+        co_return false;
+    }
+    if (!node_.metadata.tokens().may_administrate(query.sender)) {
+        co_return change.refuse(refusal_of(fsm::Status::forbidden, query.name));
+    }
+    const fsm::StoreEntry* const found = node_.metadata.catalog()->find(query.name);
     if (found == nullptr) {
-        asked->answer = missing_store(query.name);
-        return answer(asked);
+        co_return change.refuse(missing_store(query.name));
     }
     fsm::StoreEntry store = *found;
-    if (query.remove && !query.force) {
-        if (unconfirmed.contains(store.id)) {
-            return answer(asked, Failure::no_leader);
-        }
-        if (const std::uint64_t values = status_of(stores_, store).usage.values; values > 0) {
-            asked->answer = {
-                StoreOutcome::Refusal::not_empty,
-                fmt::format(
-                    "The store \"{}\" has {} value{}; to delete it anyway, add ?force=true.",
-                    query.name, values, values == 1 ? "" : "s")};
-            return answer(asked);
-        }
+    v1::StoreCommand update;
+    update.mutable_update()->set_id(store.id);
+    update.mutable_update()->set_max_bytes(query.max_bytes);
+    store.max_bytes = query.remove ? store.max_bytes : query.max_bytes;
+    const bool is_done = co_await (query.remove ? remove(change, store.id, query.force)
+                                                : node_.catalog.commit(change, update));
+    asked.answer.store = node_.health.status_of(store);
+    co_return is_done;
+}
+
+// The freeze decides. Only a forced deletion goes on without it, since the store may be broken.
+Procedure<bool> StoreAdmin::remove(StoreChange& change, fsm::StoreId store, bool is_forced) {
+    Request& request = change.request;
+    const bool can_freeze = node_.metadata.version() >= fsm::freeze_version;
+    v1::FreezeCommand freeze;
+    freeze.set_freeze(fsm::Freeze::deletion);
+    freeze.set_only_if_empty(!is_forced);
+    const std::int64_t deadline_ns =
+        is_forced ? std::midpoint(node_.procedures.now_ns(), request.deadline_ns)
+                  : request.deadline_ns;
+    const bool is_frozen = co_await node_.catalog.freeze(change, store, freeze, deadline_ns);
+    if (!is_frozen && !is_forced) {
+        co_return false;
     }
     v1::StoreCommand command;
-    if (query.remove) {
-        command.set_remove(store.id);
-    } else {
-        command.mutable_update()->set_id(store.id);
-        command.mutable_update()->set_max_bytes(query.max_bytes);
-        store.max_bytes = query.max_bytes;
+    is_frozen&& can_freeze ? command.set_finish_deletion(store) : command.set_remove(store);
+    const bool is_done = co_await node_.catalog.commit(change, command);
+    if (request.failure != Failure::none && request.failure != Failure::unknown && can_freeze) {
+        request.failure = Failure::interrupted;  // the store's leader may finish it
     }
-    catalog_.change(command, query.sender, asked->deadline_ns,
-                    [this, asked, store](const Asked<Write>& write) mutable {
-                        asked->error = write.error;
-                        asked->served.index = write.served.index;
-                        asked->answer =
-                            refusal_of(write.answer.output, store.name)
-                                .value_or(StoreOutcome{.store = status_of(stores_, store)});
-                        answer(asked, write.failure);
-                    });
+    co_return is_done;
+}
+
+void StoreAdmin::tick() {
+    node_.stores.for_each([this](const Replica& replica) {
+        const fsm::StoreId successor = replica.state_machine().freeze().successor;
+        const bool is_decided = successor == fsm::Freeze::deletion ||
+                                (successor != 0 && node_.metadata.was_deleted(successor));
+        if (is_decided && replica.leads() && ending_.insert(replica.id()).second) {
+            node_.procedures.spawn(end_freeze(replica.id(), successor));
+        }
+    });
+    for (const auto& [index, reservation] : node_.metadata.catalog()->reservations()) {
+        // The reservation of a restore ends with its new store.
+        if (node_.metadata.core().is_leader() && !reservation.certificate.empty() &&
+            ending_.insert(index).second) {
+            node_.procedures.spawn(end_reservation(index, reservation.store));
+        }
+    }
+}
+
+// If a write of these two fails, the next tick() begins again.
+Procedure<> StoreAdmin::end_freeze(fsm::StoreId store, fsm::StoreId successor) {
+    const std::int64_t deadline_ns = node_.procedures.now_ns() + change_patience_ns;
+    if (successor != fsm::Freeze::deletion) {
+        v1::FreezeCommand thaw;
+        thaw.set_thaw(successor);
+        co_await node_.catalog.write(store, thaw, deadline_ns);
+    } else if (!co_await node_.procedures.until([&] { return node_.metadata.was_deleted(store); },
+                                                deadline_ns)) {
+        v1::StoreCommand finish;
+        finish.set_finish_deletion(store);
+        co_await node_.catalog.write(finish, 0, deadline_ns + change_patience_ns);
+    }
+    ending_.erase(store);
+}
+
+// The token may still be on its way to the store, which must refuse it from now on.
+Procedure<> StoreAdmin::end_reservation(fsm::Index index, fsm::StoreId store) {
+    const auto has_ended = [&] {
+        return !node_.metadata.catalog()->reservations().contains(index);
+    };
+    if (!co_await node_.procedures.until(has_ended,
+                                         node_.procedures.now_ns() + change_patience_ns)) {
+        const std::int64_t deadline_ns = node_.procedures.now_ns() + change_patience_ns;
+        v1::FreezeCommand fence;
+        fence.set_fence(index);
+        const AskedPointer<Write> fenced = co_await node_.catalog.write(store, fence, deadline_ns);
+        if (fenced->failure == Failure::none || node_.health.is_lost(store)) {
+            v1::StoreCommand release;
+            release.set_release(index);
+            co_await node_.catalog.write(release, 0, deadline_ns);
+        }
+    }
+    ending_.erase(index);
 }
 
 }  // namespace cairn::server

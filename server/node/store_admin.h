@@ -1,7 +1,10 @@
-// Lists, changes and deletes stores, and confirms the tokens of all of them.
+// Lists, changes and deletes stores. It also ends the freezes and reservations that a node has left
+// behind.
 //
-// Owned by the node, on the Raft thread. Each request has been accepted, and gets one answer.
+// Owned by the node, on the Raft thread. The procedures are for CatalogClient::serve().
 #pragma once
+
+#include <set>
 
 #include "server/node/catalog_client.h"
 
@@ -9,19 +12,22 @@ namespace cairn::server {
 
 class StoreAdmin {
  public:
-    StoreAdmin(const StoreSet& stores, CatalogClient& catalog)
-        : stores_(stores), catalog_(catalog) {}
+    explicit StoreAdmin(const NodeParts& node) : node_(node) {}
 
-    void submit(const AskedPointer<ConfirmTokens>& asked);
-    void submit(AskedPointer<ListStores> asked);
-    void submit(const AskedPointer<ChangeStore>& asked);
+    Procedure<bool> run(Asked<ConfirmTokens>& asked);
+    Procedure<bool> run(Asked<ListStores>& asked);
+    Procedure<bool> run(Asked<ChangeStore>& asked);
+    // With each heartbeat.
+    void tick();
 
  private:
-    void list(AskedPointer<ListStores> asked, Failure failure) const;
-    void change(AskedPointer<ChangeStore> asked, const std::set<fsm::StoreId>& unconfirmed);
+    Procedure<bool> remove(StoreChange& change, fsm::StoreId store, bool is_forced);
+    Procedure<> end_freeze(fsm::StoreId store, fsm::StoreId successor);
+    Procedure<> end_reservation(fsm::Index index, fsm::StoreId store);
 
-    const StoreSet& stores_;
-    CatalogClient& catalog_;
+    const NodeParts node_;
+    // The stores and reservations that those two are running for. Both are indexes of one log.
+    std::set<fsm::Index> ending_;
 };
 
 }  // namespace cairn::server

@@ -25,15 +25,23 @@ raft::PlannedChange plan_for(const raft::Member& member, const raft::Configurati
         return raft::plan_addition(store, wanted);
     }
     const raft::Member* const known = store.detail(member.id);
-    if (known == nullptr || known->disk_id == 0) {
-        return raft::plan_notes(store, {&wanted, 1});
-    }
     // The data directory that replies is the newer of the two.
     const auto found = std::ranges::find(progress, member.id, &raft::Progress::id);
-    const bool has_new_disk = known->disk_id != member.disk_id && found != progress.end() &&
-                              found->heard_disk_id == member.disk_id;
-    return has_new_disk ? raft::plan_new_disk(store, member.id, member.disk_id)
-                        : raft::PlannedChange{raft::ChangeError::unchanged, {}};
+    if (found == progress.end() || found->heard_disk_id != member.disk_id) {
+        return {raft::ChangeError::unchanged, {}};
+    }
+    // A founder votes before its directory is recorded, so only its first one may keep that vote.
+    const bool is_first = (known == nullptr || known->disk_id == 0) && !found->has_joined;
+    return is_first ? raft::plan_notes(store, {&wanted, 1})
+                    : raft::plan_new_disk(store, member.id, member.disk_id);
+}
+
+// The stores that have a replica here, and follow the members of the cluster.
+std::vector<HostedStore*> following(const StoreSet& stores) {
+    std::vector<HostedStore*> all = stores.running();
+    std::erase_if(all,
+                  [](const HostedStore* each) { return each->id() == ClusterMetadata::group(); });
+    return all;
 }
 
 bool can_take_over(const raft::Core& core, raft::NodeId member) {
@@ -91,16 +99,16 @@ raft::Configuration first_store_configuration(const raft::Configuration& cluster
     return first;
 }
 
-void follow_members(StoreSet& stores, std::int64_t now_ns) {
-    const raft::Configuration& cluster = stores.default_store().core().committed_configuration();
-    const raft::NodeId leaving = stores.catalog().leaving_member();
-    for (HostedStore* const store : stores.others()) {
+void follow_members(StoreSet& stores, const ClusterMetadata& metadata, std::int64_t now_ns) {
+    const raft::Configuration& cluster = metadata.core().committed_configuration();
+    const raft::NodeId leaving = metadata.catalog()->leaving_member();
+    for (HostedStore* const store : following(stores)) {
         Replica& replica = *store->replica();
         const raft::Core& core = replica.core();
         if (core.may_change_configuration() != raft::ChangeError::none) {
             continue;
         }
-        if (core.id() == leaving && replica.hand_over_leadership() != 0) {
+        if (core.id() == leaving && replica.leadership().hand_over() != 0) {
             continue;
         }
         const std::optional<raft::Configuration> next =
@@ -113,8 +121,8 @@ void follow_members(StoreSet& stores, std::int64_t now_ns) {
     }
 }
 
-bool has_left_stores(const StoreSet& stores, raft::NodeId member) {
-    return std::ranges::all_of(stores.catalog().stores(), [&](const auto& entry) {
+bool has_left_stores(const StoreSet& stores, const ClusterMetadata& metadata, raft::NodeId member) {
+    return std::ranges::all_of(metadata.catalog()->stores(), [&](const auto& entry) {
         const Replica* const replica = stores.replica_of(entry.first);
         return replica != nullptr &&
                replica->core().committed_configuration().was_removed(member) &&
@@ -122,19 +130,20 @@ bool has_left_stores(const StoreSet& stores, raft::NodeId member) {
     });
 }
 
-void balance_leaders(StoreSet& stores, const std::function<bool(raft::NodeId)>& is_willing) {
+void balance_leaders(StoreSet& stores, const ClusterMetadata& metadata,
+                     const std::function<bool(raft::NodeId)>& is_willing) {
     std::map<raft::NodeId, int> counts;
-    for (const HostedStore* const store : stores.others()) {
+    for (const HostedStore* const store : following(stores)) {
         const raft::Core& core = store->replica()->core();
         if (core.is_transferring()) {
             return;
         }
         counts[core.leader_id()] += store->visible ? 1 : 0;
     }
-    const raft::Core& cluster = stores.default_store().core();
+    const raft::Core& cluster = metadata.core();
     raft::NodeId target = cluster.id();
     for (const raft::NodeId voter : cluster.configuration().voters) {
-        if (counts[voter] < counts[target] && voter != stores.catalog().leaving_member() &&
+        if (counts[voter] < counts[target] && voter != metadata.catalog()->leaving_member() &&
             is_willing(voter)) {
             target = voter;
         }
@@ -144,10 +153,11 @@ void balance_leaders(StoreSet& stores, const std::function<bool(raft::NodeId)>& 
     }
     // The one that has been here longest, and not one that an operator has just moved.
     Replica* moved = nullptr;
-    for (const HostedStore* const store : stores.others()) {
+    for (const HostedStore* const store : following(stores)) {
         Replica& replica = *store->replica();
         if (store->visible && can_take_over(replica.core(), target) &&
-            (moved == nullptr || replica.leader_since_utc_ns() < moved->leader_since_utc_ns())) {
+            (moved == nullptr ||
+             replica.leadership().since_utc_ns() < moved->leadership().since_utc_ns())) {
             moved = &replica;
         }
     }

@@ -1,8 +1,7 @@
-// Makes the members of the stores follow those of the cluster, which the default store has, and
-// spreads their leaders.
+// Makes the members of the stores follow those of the cluster, and spreads their leaders.
 //
 // Plain functions for the Raft thread, to be called with each heartbeat. They keep nothing, so a
-// change goes on after a crash. This node may lag behind in the default store. So a store adds only
+// change goes on after a crash. This node may lag behind in the metadata. So a store adds only
 // members that it has never removed, and removes only those that the cluster has given up for good.
 #pragma once
 
@@ -23,12 +22,13 @@ raft::Configuration first_store_configuration(const raft::Configuration& cluster
                                               raft::NodeId leaving);
 
 // Takes the next step in each store that this node leads.
-void follow_members(StoreSet& stores, std::int64_t now_ns);
+void follow_members(StoreSet& stores, const ClusterMetadata& metadata, std::int64_t now_ns);
 // Whether all stores have committed the member's removal, as far as this node knows.
-bool has_left_stores(const StoreSet& stores, raft::NodeId member);
+bool has_left_stores(const StoreSet& stores, const ClusterMetadata& metadata, raft::NodeId member);
 
 // Hands one store to the willing voter that leads the fewest, if that leads two fewer than this
 // node.
-void balance_leaders(StoreSet& stores, const std::function<bool(raft::NodeId)>& is_willing);
+void balance_leaders(StoreSet& stores, const ClusterMetadata& metadata,
+                     const std::function<bool(raft::NodeId)>& is_willing);
 
 }  // namespace cairn::server

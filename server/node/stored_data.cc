@@ -2,14 +2,11 @@
 
 #include <algorithm>
 #include <charconv>
-#include <map>
-#include <set>
 #include <utility>
 
 #include <spdlog/spdlog.h>
 
-#include "fsm/catalog.h"
-#include "server/store/snapshot/snapshot_service.h"
+#include "server/node/cluster_metadata.h"
 #include "server/store/snapshot/state_loader.h"
 
 namespace cairn::server {
@@ -27,16 +24,14 @@ OpenFailure open_failure(std::string reason, bool is_damage = false) {
 }
 
 std::string snapshots_of(const raft::DataDirectory& directory, fsm::StoreId store) {
-    return raft::snapshot_directory_of(store == fsm::default_store_id
-                                           ? directory.path()
-                                           : store_directory_of(directory.path(), store));
+    return raft::snapshot_directory_of(store_directory_of(directory.path(), store));
 }
 
 OpenResult open_snapshots(const raft::DataDirectory& directory, raft::SnapshotOptions options,
                           fsm::StoreId store, StoreData& data) {
     options.cluster_id = directory.identity()->cluster_id;
     options.group = store;
-    options.salt += store - fsm::default_store_id;
+    options.salt += store;
     raft::SnapshotFailure failure;
     data.snapshots = raft::SnapshotStore::open(directory.files(), snapshots_of(directory, store),
                                                options, failure);
@@ -80,12 +75,12 @@ raft::Configuration founding_configuration(const raft::Identity& identity) {
     return configuration;
 }
 
+// `configuration` counts if there is no snapshot.
 OpenResult restore_log(const raft::DataDirectory& directory, fsm::StoreId store,
-                       raft::WalGroupState recovered, StoreData& data) {
-    const bool is_default = store == fsm::default_store_id;
+                       raft::Configuration configuration, raft::WalGroupState recovered,
+                       StoreData& data) {
+    const auto& committed = directory.identity()->committed;
     raft::LogPosition base;
-    raft::Configuration configuration =
-        is_default ? founding_configuration(*directory.identity()) : raft::Configuration();
     if (const raft::SnapshotFile* latest = data.snapshots->latest()) {
         base = {latest->meta.last_included_index, latest->meta.last_included_term,
                 latest->meta.last_included_stamp_ns};
@@ -94,25 +89,62 @@ OpenResult restore_log(const raft::DataDirectory& directory, fsm::StoreId store,
     raft::RecoveryFailure failure;
     std::optional<raft::RecoveredLog> log =
         raft::recover_log(base, configuration, std::move(recovered), failure,
-                          is_default ? directory.identity()->committed : raft::CommittedEntry());
+                          committed.contains(store) ? committed.at(store) : raft::CommittedEntry());
     if (!log) {
-        const std::string path =
-            is_default ? directory.path() : store_directory_of(directory.path(), store);
-        return open_failure(path + ": " + failure.text, failure.is_damage);
+        return open_failure(store_directory_of(directory.path(), store) + ": " + failure.text,
+                            failure.is_damage);
     }
     data.log = std::move(*log);
     return std::nullopt;
 }
 
-// The stores besides the default one. Only that one's snapshot tells which of them were deleted,
-// so what is wrong with a store counts only once that is loaded.
-class OtherStores {
+// Where the store's log ended, or a later place if the files no longer tell.
+raft::LogEnd end_of_log(const raft::WalGroupState& log, const raft::SnapshotStore& snapshots) {
+    raft::LogEnd end;
+    if (const raft::SnapshotFile* const latest = snapshots.latest()) {
+        end = {latest->meta.last_included_term, latest->meta.last_included_index};
+    }
+    for (const raft::DamagedSnapshot& each : snapshots.damaged()) {
+        end = std::max(end, {each.id.term, each.id.index});
+    }
+    if (!log.entries.empty()) {
+        return std::max(end, {log.entries.back().term, log.entries.back().index});
+    }
+    return log.next_index > end.index + 1
+               ? raft::LogEnd{std::max(log.hard_state.term, end.term), log.next_index - 1}
+               : end;
+}
+
+// Opens all stores. Only the catalog tells which of them were deleted, so what is wrong with a
+// store counts only once that is loaded.
+class Opener {
  public:
-    OtherStores(const raft::DataDirectory& directory, StoredData& data)
-        : directory_(directory), data_(data) {}
+    Opener(raft::DataDirectory& directory, const StorageOptions& options, StoredData& data)
+        : directory_(directory), options_(options), data_(data) {}
+
+    OpenResult run() {
+        OpenResult failure = open_folder(ClusterMetadata::group());
+        failure = failure ? failure : open_folders();
+        failure = failure ? failure : load_log_and_metadata();
+        for (auto next = failures_.begin(); !failure && next != failures_.end(); ++next) {
+            failure = load_store(next->first, next->second);
+        }
+        if (failure) {
+            return failure;
+        }
+        // A repair replaces the files that tell where a log ended, so that is saved first.
+        std::string error = directory_.note_logs(directory_.identity()->committed, lost_);
+        error = error.empty() ? directory_.note_log() : error;
+        return error.empty() ? OpenResult() : open_failure(error);
+    }
+
+ private:
+    OpenResult open_folder(fsm::StoreId id) {
+        return open_snapshots(directory_, options_.snapshots, id, data_.stores[id]);
+    }
 
     // Also deletes the uploads of the last run.
-    OpenResult open(const raft::SnapshotOptions& options, raft::WalOptions& log_options) {
+    OpenResult open_folders() {
         const std::string path = raft::stores_directory_of(directory_.path());
         const raft::IoResult<std::vector<std::string>> names = directory_.files().list(path);
         if (!names) {
@@ -123,13 +155,8 @@ class OtherStores {
         for (const std::string& name : *names) {
             fsm::StoreId id = 0;
             std::from_chars(name.data(), name.data() + name.size(), id);
-            if (id > fsm::default_store_id && name == std::to_string(id)) {
-                StoreData& store = data_.stores[id];
-                failures_[id] = open_snapshots(directory_, options, id, store);
-                if (store.snapshots && store.snapshots->latest() != nullptr) {
-                    log_options.snapshot_index[id] =
-                        store.snapshots->latest()->meta.last_included_index;
-                }
+            if (id != 0 && name == std::to_string(id) && !data_.stores.contains(id)) {
+                failures_[id] = open_folder(id);
             } else if (name.starts_with("upload-") &&
                        !directory_.files().remove(path + "/" + name)) {
                 spdlog::warn("can't delete {}/{}", path, name);
@@ -138,40 +165,96 @@ class OtherStores {
         return std::nullopt;
     }
 
-    OpenResult load(std::map<raft::GroupId, raft::WalGroupState>& recovered) {
-        for (const auto& [id, group] : recovered) {
-            if (id != fsm::default_store_id && !failures_.contains(id)) {
-                failures_[id] =
-                    open_failure(store_directory_of(directory_.path(), id) + ": missing", true);
+    OpenResult load_log_and_metadata() {
+        raft::WalOptions options = options_.wal;
+        options.cluster_id = directory_.identity()->cluster_id;
+        options.node_id = directory_.identity()->node_id;
+        for (const auto& [id, store] : data_.stores) {
+            if (store.snapshots && store.snapshots->latest() != nullptr) {
+                options.snapshot_index[id] = store.snapshots->latest()->meta.last_included_index;
             }
         }
-        for (auto& [id, failure] : failures_) {
-            if (id <= data_.state.applied_index() && data_.state.catalog()->find(id) == nullptr) {
-                data_.deleted_stores.push_back(id);
-                data_.stores.erase(id);
-                continue;
-            }
-            StoreData& store = data_.stores[id];
-            failure = failure ? failure : load_newest_snapshot(directory_, id, store);
-            failure =
-                failure ? failure : restore_log(directory_, id, std::move(recovered[id]), store);
-            if (failure) {
-                return failure;
+        // Both take long. The state stays on this thread, whose memory pool later replaces its
+        // values.
+        raft::WalOpenFailure failure;
+        auto opened = std::async(options_.log_reading, [&] {
+            return raft::Wal::open(directory_.files(), directory_.wal_directory(), options, logs_,
+                                   failure);
+        });
+        const fsm::StoreId id = ClusterMetadata::group();
+        if (OpenResult unloaded = load_newest_snapshot(directory_, id, data_.stores[id])) {
+            return unloaded;
+        }
+        data_.wal = opened.get();
+        if (!data_.wal) {
+            return failure.error == raft::WalOpenError::foreign
+                       ? OpenFailure{OpenFailure::Kind::foreign, failure.detail}
+                       : open_failure(failure.detail,
+                                      failure.error == raft::WalOpenError::corruption);
+        }
+        for (const auto& [group, log] : logs_) {
+            if (!data_.stores.contains(group)) {  // its folder is missing
+                failures_[group] = was_deleted(group) ? OpenResult() : open_folder(group);
             }
         }
+        return restore_log(directory_, id, founding_configuration(*directory_.identity()),
+                           std::move(logs_[id]), data_.stores[id]);
+    }
+
+    bool was_deleted(fsm::StoreId id) const {
+        const fsm::StateMachine& metadata = data_.metadata().state;
+        return id <= metadata.applied_index() && metadata.catalog()->find(id) == nullptr;
+    }
+
+    OpenResult load_store(fsm::StoreId id, OpenResult failure) {
+        if (was_deleted(id)) {
+            data_.deleted_stores.push_back(id);
+            data_.stores.erase(id);
+            return std::nullopt;
+        }
+        StoreData& store = data_.stores[id];
+        if (!store.snapshots) {
+            return failure;
+        }
+        const raft::HardState hard_state = logs_[id].hard_state;
+        const raft::LogEnd end = end_of_log(logs_[id], *store.snapshots);
+        failure = failure ? failure : load_newest_snapshot(directory_, id, store);
+        failure = failure ? failure : restore_log(directory_, id, {}, std::move(logs_[id]), store);
+        if (failure && failure->kind != OpenFailure::Kind::damaged) {
+            return failure;
+        }
+        if (failure) {
+            // The leader's snapshot may be older than any of these.
+            while (const raft::SnapshotFile* const latest = store.snapshots->latest()) {
+                store.snapshots->mark_damaged(
+                    {latest->meta.last_included_index, latest->meta.last_included_term},
+                    failure->reason);
+            }
+            store.state = {};
+            store.log.start.hard_state = hard_state;
+            store.damage = failure->reason;
+            lost_[id] = std::max(lost_[id], end);
+        }
+        store.log.start.lost_end = lost_.contains(id) ? lost_[id] : raft::LogEnd();
         return std::nullopt;
     }
 
- private:
-    const raft::DataDirectory& directory_;
+    raft::DataDirectory& directory_;
+    const StorageOptions& options_;
     StoredData& data_;
-    std::map<fsm::StoreId, OpenResult> failures_;
+    std::map<raft::GroupId, raft::WalGroupState> logs_;
+    std::map<raft::GroupId, raft::LogEnd> lost_ = directory_.identity()->lost;
+    std::map<fsm::StoreId, OpenResult> failures_;  // has each store that is still to be loaded
 };
 
 }  // namespace
 
+const StoreData& StoredData::metadata() const {
+    return stores.at(ClusterMetadata::group());
+}
+
 std::string store_directory_of(const std::string& path, fsm::StoreId store) {
-    return raft::stores_directory_of(path) + "/" + std::to_string(store);
+    return ClusterMetadata::directory_of(path, store);
 }
 
 std::optional<OpenFailure> open_stored_data(raft::DataDirectory& directory,
@@ -181,46 +264,7 @@ std::optional<OpenFailure> open_stored_data(raft::DataDirectory& directory,
                                 (lost ? "the log is missing" : lost.error().message()),
                             lost.has_value());
     }
-    if (OpenResult failure =
-            open_snapshots(directory, options.snapshots, fsm::default_store_id, data)) {
-        return failure;
-    }
-    raft::WalOptions log_options = options.wal;
-    log_options.cluster_id = directory.identity()->cluster_id;
-    log_options.node_id = directory.identity()->node_id;
-    if (const raft::SnapshotFile* latest = data.snapshots->latest()) {
-        log_options.snapshot_index[fsm::default_store_id] = latest->meta.last_included_index;
-    }
-    OtherStores others(directory, data);
-    if (OpenResult failure = others.open(options.snapshots, log_options)) {
-        return failure;
-    }
-    // Both take long. The state stays on this thread, whose memory pool later replaces its values.
-    std::map<raft::GroupId, raft::WalGroupState> recovered;
-    raft::WalOpenFailure log_failure;
-    auto opened = std::async(options.log_reading, [&] {
-        return raft::Wal::open(directory.files(), directory.wal_directory(), log_options, recovered,
-                               log_failure);
-    });
-    if (OpenResult failure = load_newest_snapshot(directory, fsm::default_store_id, data)) {
-        return failure;
-    }
-    data.wal = opened.get();
-    if (!data.wal) {
-        return log_failure.error == raft::WalOpenError::foreign
-                   ? OpenFailure{OpenFailure::Kind::foreign, log_failure.detail}
-                   : open_failure(log_failure.detail,
-                                  log_failure.error == raft::WalOpenError::corruption);
-    }
-    if (OpenResult failure = restore_log(directory, fsm::default_store_id,
-                                         std::move(recovered[fsm::default_store_id]), data)) {
-        return failure;
-    }
-    if (OpenResult failure = others.load(recovered)) {
-        return failure;
-    }
-    const std::string error = directory.note_log();
-    return error.empty() ? OpenResult() : open_failure(error);
+    return Opener(directory, options, data).run();
 }
 
 std::optional<OpenFailure> open_or_start_afresh(raft::DataDirectory& directory,

@@ -1,8 +1,11 @@
 // Reads what a node has on disk: its snapshots, its log and the state that they result in.
 //
-// Blocks the calling thread, before anything else uses the directory. If other nodes have the data,
-// too, corrupt data is moved aside: the node starts empty and without a vote until the cluster has
-// added it again (raft/disk/data_directory.h).
+// Blocks the calling thread, before anything else uses the directory.
+//
+// A store whose snapshot is damaged starts empty, with its term and vote, and waits for a leader
+// (raft::CoreStart::lost_end). The log and the cluster's metadata concern all stores. If they are
+// damaged and other nodes have the data, too, everything is moved aside: the node starts empty and
+// without a vote until the cluster has added it again (raft/disk/data_directory.h).
 #pragma once
 
 #include <cstdint>
@@ -22,18 +25,21 @@
 namespace cairn::server {
 
 struct StoreData {
-    std::unique_ptr<raft::SnapshotStore> snapshots;
+    std::shared_ptr<raft::SnapshotStore> snapshots;
     fsm::StateMachine state;
     raft::RecoveredLog log;
+    std::string damage = {};  // one line; empty: its files are intact
 };
 
-// The default store's data, and the rest.
-struct StoredData : StoreData {
+struct StoredData {
+    // The data of the group that has the cluster's members, tokens and catalog.
+    const StoreData& metadata() const;
+
     std::unique_ptr<raft::Wal> wal;
-    std::map<fsm::StoreId, StoreData> stores;  // the others
-    // The default store's snapshot shows that these were deleted, but files or entries are left.
+    std::map<fsm::StoreId, StoreData> stores;
+    // The catalog's snapshot shows that these were deleted, but files or entries are left.
     std::vector<fsm::StoreId> deleted_stores;
-    bool was_damaged = false;  // the earlier data was moved aside
+    bool was_damaged = false;  // all earlier data was moved aside
 };
 
 struct StorageOptions {

@@ -56,8 +56,7 @@ void Uploads::submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns) {
     const auto written = std::make_shared<raft::IoResult<void>>();
     const auto write = [&files = options_.disk.directory->files(), path = upload.path, asked,
                         is_new, written,
-                        spare_bytes = options_.disk_history.log_bytes +
-                                      node_.used.data_bytes](raft::SnapshotStore& /*of_default*/) {
+                        spare_bytes = options_.disk_history.log_bytes + node_.used.data_bytes] {
         *written = write_piece(files, path, asked->query, is_new, spare_bytes);
     };
     const auto on_written = [this, asked, written]() mutable {
@@ -85,8 +84,7 @@ std::optional<std::string> Uploads::take(std::uint64_t id) {
 }
 
 void Uploads::remove(const std::string& path) {
-    const auto remove_file = [&files = options_.disk.directory->files(),
-                              path](raft::SnapshotStore& /*of_default*/) {
+    const auto remove_file = [&files = options_.disk.directory->files(), path] {
         if (const raft::IoResult<void> removed = files.remove(path);
             !removed && !raft::is_missing(removed.error())) {
             spdlog::warn("can't delete {}: {}", path, removed.error().message());

@@ -18,7 +18,7 @@ class Uploads {
     static constexpr std::size_t uploads_max = 4;
     static constexpr std::int64_t idle_ns_max = 600 * ns_per_s;
 
-    Uploads(const NodeOptions& options, SnapshotRunner& runner, const NodeState& node,
+    Uploads(const NodeOptions& options, JobRunner& runner, const NodeState& node,
             std::function<void()> request_turn)
         : options_(options), runner_(runner), node_(node), request_turn_(std::move(request_turn)) {}
 
@@ -37,7 +37,7 @@ class Uploads {
     };
 
     const NodeOptions& options_;
-    SnapshotRunner& runner_;
+    JobRunner& runner_;
     const NodeState& node_;
     std::function<void()> request_turn_;
     std::map<std::uint64_t, Upload> uploads_;

@@ -103,7 +103,7 @@ void add_raft_metrics(const Replica& replica, const ClusterStatus& status,
     out.counter("cairn_raft_leaderships_total", "Elections won by this node.",
                 core.statistics().leaderships);
     out.counter("cairn_raft_leader_changes_total", "Leader changes seen by this node.",
-                replica.statistics().leader_changes);
+                replica.leadership().changes());
     out.counter("cairn_raft_quorum_losses_total",
                 "Times this node stepped down as leader because it lost contact with a majority.",
                 core.statistics().quorum_losses);
@@ -296,7 +296,8 @@ void add_peer_metrics(const ClusterStatus& status, const StoreGauges& gauges,
 
 void add_node_metrics(const NodeHost& node, StoreTotals& totals, const raft::DiskStatistics& disk,
                       const std::vector<raft::PeerStatus>& peers, MetricsBuilder& out) {
-    const Replica& replica = node.default_store();
+    // Terms and indexes can't be added up, so those without a store's name are the metadata's.
+    const Replica& replica = *node.stores().replica_of(ClusterMetadata::group());
     const ClusterStatus status = node.cluster_status(replica);
     const StoreCounts counts = totals.update(node.stores(), std::chrono::steady_clock::now());
     StoreGauges gauges;

@@ -16,22 +16,17 @@ struct MeasuredStore {
 
 std::vector<MeasuredStore> measure_stores(const NodeHost& node, std::optional<fsm::StoreId> only) {
     const StoreSet& stores = node.stores();
-    const raft::NodeId self = node.default_store().core().id();
+    const raft::NodeId self = node.metadata().self();
     std::vector<MeasuredStore> measured;
-    const auto measure = [&](const fsm::StoreEntry& store) {
+    for (const fsm::StoreEntry* const entry : node.metadata().published()) {
+        const fsm::StoreEntry& store = *entry;
         if (only.value_or(store.id) == store.id) {
-            StoreStatus status = status_of(stores, store);
+            StoreStatus status = node.health().status_of(store);
             const bool is_damaged = std::ranges::count(status.damaged_on, self) > 0;
             measured.push_back(
                 {std::move(status), stores.replica_of(store.id), store.max_bytes != 0, is_damaged});
         }
-    };
-    for (const auto& [id, store] : stores.catalog().stores()) {
-        if (store.is_published()) {
-            measure(store);
-        }
     }
-    measure({.id = fsm::default_store_id, .name = std::string(fsm::default_store_name)});
     return measured;
 }
 
@@ -55,7 +50,7 @@ void add_metrics_of_store(const MeasuredStore& store, MetricsBuilder& out) {
     out.add(replica.leads(), labels);
     out.counter("cairn_store_leader_changes_total",
                 "Leader changes of the store seen by this node.");
-    out.add(replica.statistics().leader_changes, labels);
+    out.add(replica.leadership().changes(), labels);
     out.gauge("cairn_store_applied_index", "Last log index of the store applied on this node.");
     out.add(replica.state_machine().applied_index(), labels);
     out.gauge("cairn_store_values", "Number of values in the store.");

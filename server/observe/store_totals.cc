@@ -41,7 +41,7 @@ StoreCounts StoreTotals::update(const StoreSet& stores, TimePoint now) {
             sums_[i] += take_increase(seen.counters[i], counters[i]);
         }
         const std::uint64_t changes =
-            take_increase(seen.leader_changes, replica.statistics().leader_changes);
+            take_increase(seen.leader_changes, replica.leadership().changes());
         if (is_known && changes > 0) {  // those before the first update can be of any age
             seen.recent_changes.emplace_back(now, changes);
         }

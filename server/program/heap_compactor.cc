@@ -51,11 +51,10 @@ void HeapCompactor::relocate_some() {
         replica != nullptr ? replica->relocate_values(relocated_up_to_, relocated_per_turn) : "";
     use_thread_cache(had_cache);
     if (relocated_up_to_.empty()) {
-        const auto next = stores_.catalog().stores().upper_bound(relocated_store_);
-        relocated_store_ =
-            next == stores_.catalog().stores().end() ? fsm::default_store_id : next->first;
+        const auto next = stores_.all().upper_bound(relocated_store_);
+        relocated_store_ = next == stores_.all().end() ? 0 : next->first;
     }
-    if (!relocated_up_to_.empty() || relocated_store_ != fsm::default_store_id) {
+    if (!relocated_up_to_.empty() || relocated_store_ != 0) {
         continue_with(&HeapCompactor::relocate_some, relocation_pause);
         return;
     }

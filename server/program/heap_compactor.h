@@ -35,7 +35,7 @@ class HeapCompactor {
     const std::uint64_t holes_bytes_max_;
     std::uint64_t lasting_holes_bytes_ = 0;  // the least since the last pass
     std::uint64_t checked_bytes_ = 0;        // Replica::Statistics::changed_bytes
-    fsm::StoreId relocated_store_ = fsm::default_store_id;
+    fsm::StoreId relocated_store_ = 0;       // 0: before the first
     std::string relocated_up_to_;
 };
 

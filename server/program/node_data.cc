@@ -112,8 +112,8 @@ std::set<raft::NodeId> NodeData::ids_ever_known() const {
             ids.insert(id);
         }
     }
-    raft::Configuration newest = data_.log.start.configuration;
-    for (const raft::Entry& entry : data_.log.start.entries) {
+    raft::Configuration newest = data_.metadata().log.start.configuration;
+    for (const raft::Entry& entry : data_.metadata().log.start.entries) {
         if (entry.kind == raft::EntryKind::configuration) {
             (void)raft::decode_configuration(entry.payload.view(),
                                              newest);  // checked when it was read
@@ -177,10 +177,11 @@ std::optional<StartRefusal> NodeData::found_or_join(const ServeOptions& options)
 
 bool NodeData::may_have_tokens() const {
     // A node that joined, or lost its disk, has yet to get its data from the others.
-    const bool is_empty = data_.state.applied_index() == 0 && data_.log.start.entries.empty();
-    return !data_.state.tokens()->empty() ||
+    const bool is_empty =
+        data_.metadata().state.applied_index() == 0 && data_.metadata().log.start.entries.empty();
+    return !data_.metadata().state.tokens()->empty() ||
            (is_empty && (identity().joined || identity().replaced_disk_id != 0)) ||
-           std::ranges::any_of(data_.log.start.entries, [](const raft::Entry& entry) {
+           std::ranges::any_of(data_.metadata().log.start.entries, [](const raft::Entry& entry) {
                return fsm::changes_tokens(entry.payload.view());
            });
 }

@@ -58,20 +58,18 @@ class RaftThread::Relay final : public raft::TransportReceiver {
 };
 
 // Runs jobs on the snapshot thread and reports their end on this one.
-class RaftThread::Runner final : public SnapshotRunner {
+class RaftThread::Runner final : public JobRunner {
  public:
-    Runner(std::unique_ptr<raft::SnapshotStore> store, boost::asio::io_context& context)
-        : context_(context), thread_(std::move(store), jobs_max) {
+    explicit Runner(boost::asio::io_context& context) : context_(context), thread_(jobs_max) {
         // It loads the values that this thread later replaces.
-        thread_.submit([](raft::SnapshotStore&) { share_main_arena(); });
+        thread_.submit([] { share_main_arena(); });
     }
 
-    bool run(std::function<void(raft::SnapshotStore&)> work, std::function<void()> done) override {
-        return thread_.submit(
-            [this, work = std::move(work), done = std::move(done)](raft::SnapshotStore& store) {
-                work(store);
-                boost::asio::post(context_, done);
-            });
+    bool run(std::function<void()> work, std::function<void()> done) override {
+        return thread_.submit([this, work = std::move(work), done = std::move(done)] {
+            work();
+            boost::asio::post(context_, done);
+        });
     }
     void release_free_memory() override { purge_heap(); }
     void stop() { thread_.stop(); }
@@ -94,19 +92,16 @@ RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
                 }
             });
         });
-    runner_ = std::make_unique<Runner>(std::move(data.snapshots), context_);
+    runner_ = std::make_unique<Runner>(context_);
     // The saved list is only a hint for a start without a log, so saving it can fail or be late.
     options_.replica.on_members = [this, &directory](const Membership::Members& members) {
         runner_->run(
-            [&directory, members](raft::SnapshotStore&) {
+            [&directory, members] {
                 if (const std::string error = directory.note_members(members); !error.empty()) {
                     spdlog::warn("can't save the list of members in the data directory: {}", error);
                 }
             },
             [] {});
-    };
-    options_.replica.lineage.save_committed = [this](const raft::CommittedEntry& committed) {
-        runner_->run([this, committed](raft::SnapshotStore&) { save_committed(committed); }, [] {});
     };
     start_history(options_.replica.disk_history);
     options_.replica.disk.directory = &directory;
@@ -124,12 +119,8 @@ RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
             log_peers_write(*log, node, write);
         };
     }
-    if (data.log.log_replaced) {
-        disk_->reset_log(options_.core.group, data.log.start.base.index + 1);
-    }
-    raft::Core core(options_.core, std::move(data.log.start));
     node_ =
-        std::make_unique<NodeHost>(std::move(core), std::move(data), options_.replica,
+        std::make_unique<NodeHost>(options_.core, std::move(data), options_.replica,
                                    NodeSurroundings{*disk_, *transport_, *runner_, view,
                                                     system_clock(), [this] { request_turn(); }});
     relay_->node = node_.get();
@@ -142,12 +133,11 @@ RaftThread::~RaftThread() {
     history_thread_.join();
     runner_->stop();
     disk_->stop();
-    save_committed(node_->default_store().lineage().committed());
+    node_->commits().save_now();
 }
 
 void RaftThread::start_history(DiskHistoryOptions& history) {
     history.archive.file.files = &directory_.files();
-    history.archive.file.directory = directory_.path() + "/history";
     history.archive.file.disk_id = options_.core.disk_id;
     boost::asio::post(history_thread_, [] { pthread_setname_np(pthread_self(), "cairn-history"); });
     history.run = [this](std::function<void()> work, std::function<void()> done) {
@@ -156,16 +146,6 @@ void RaftThread::start_history(DiskHistoryOptions& history) {
             boost::asio::post(context_, done);
         });
     };
-}
-
-// On the snapshot thread, or after its end.
-void RaftThread::save_committed(const raft::CommittedEntry& committed) {
-    if (committed.index == 0) {
-        return;
-    }
-    if (const std::string error = directory_.note_committed(committed); !error.empty()) {
-        spdlog::warn("can't save the commit index in the data directory: {}", error);
-    }
 }
 
 std::string RaftThread::start(const std::string& http_address, const std::string& etcd_url) {

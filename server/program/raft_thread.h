@@ -59,7 +59,6 @@ class RaftThread {
     class Runner;
 
     void start_history(DiskHistoryOptions& history);
-    void save_committed(const raft::CommittedEntry& committed);
     void make_metrics(AskedPointer<GetMetrics> asked);
     void request_turn();
     void request_turn_in(std::chrono::nanoseconds delay);

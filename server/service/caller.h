@@ -78,6 +78,11 @@ class Caller {
     // It administers the cluster, and has chosen another store than the default one.
     bool is_visitor() const { return store_id() != fsm::default_store_id && !is_tenant(); }
 
+    // For Request::administrator.
+    std::optional<fsm::TokenId> administrator() const {
+        return is_visitor() ? std::optional(id()) : std::nullopt;
+    }
+
     fsm::StoreId store_id() const { return store_id_; }
     const std::optional<std::string>& chosen_store() const { return chosen_; }
     // For logs, which leave out `default`.

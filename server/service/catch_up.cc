@@ -69,6 +69,7 @@ void CatchUp::submit() {
     question_ = std::make_shared<StreamOpen>();
     question_->user = owner_.account()->user;
     question_->store = owner_.hub_->store_->id;
+    question_->administrator = owner_.caller().administrator();
     question_->name = request.name;
     question_->prefix = request.prefix;
     question_->listed = end_.listed;

@@ -44,12 +44,17 @@ Problem failure_problem(Failure failure, std::string_view error) {
         case Failure::no_leader:
             return passing(
                 Cause::unavailable,
-                "There is no leader, or it can't be reached; retry, or use another node.",
+                error.empty()
+                    ? "There is no leader, or it can't be reached; retry, or use another node."
+                    : error,
                 Reason::no_leader);
         case Failure::overloaded:
             return passing(Cause::overloaded,
                            "This node or the leader is overloaded; retry later.");
         case Failure::dropped:
+            if (!error.empty()) {
+                return passing(Cause::unavailable, error);
+            }
             return passing(Cause::unavailable,
                            "The leader changed before the write was committed; retry it.",
                            Reason::leader_changed);

@@ -284,7 +284,8 @@ Awaitable<std::optional<Problem>> Service::confirm(Context& context) {
     }
     const Failure failure = wait.is_answered ? asked->failure : Failure::draining;
     if (failure != Failure::none && !caller.has_void_token()) {
-        co_return problem_of(failure, {}, view_.leader.load(), false);
+        co_return problem_of(failure, wait.is_answered ? asked->error : "", view_.leader.load(),
+                             false);
     }
     co_return caller.has_wrong_store() ? std::nullopt : count_wrong_token(context);
 }

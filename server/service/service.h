@@ -314,6 +314,9 @@ template <class Query>
 void Service::submit(const AskedPointer<Query>& asked, NodeWait& wait) {
     asked->user = open_account(wait.context)->user;
     asked->timeout_ms = timeout_ms(wait.context);
+    if (asked->store == wait.context.caller.store_id()) {
+        asked->administrator = wait.context.caller.administrator();
+    }
     if constexpr (std::is_same_v<Query, Write>) {
         // However long the front end waited for room, the write gets some time.
         asked->timeout_ms =

@@ -26,7 +26,7 @@ Write creation_of(std::span<const fsm::Token> tokens) {
 }
 
 Write revocation_of(fsm::TokenId id) {
-    Write write{.needed_version = fsm::tokens_version};
+    Write write{.needed_version = fsm::tokens_version, .spans_stores = true};
     fsm::encode_revoke_token(id, write.command);
     return write;
 }
@@ -46,7 +46,7 @@ std::string token_fault(const fsm::Token& token) {
     return {};
 }
 
-// What no single store can check. All share one CA, so a certificate must lead to one of them.
+// What no single store can check. All of them share one CA.
 std::optional<Problem> refusal_by_stores(const fsm::Token& token, const Caller& caller) {
     if (caller.is_visitor() && caller.state() == Caller::State::anyone) {
         return Problem{Cause::conflict,
@@ -59,16 +59,6 @@ std::optional<Problem> refusal_by_stores(const fsm::Token& token, const Caller& 
     if (caller.is_tenant()) {
         return Problem{Cause::forbidden,
                        "Only the cluster's administrators can give a token a certificate."};
-    }
-    const auto has_it = [&](const fsm::SharedTokens& tokens) {
-        return tokens && tokens != caller.store().tokens &&
-               tokens->find_by_certificate(token.certificate) != nullptr;
-    };
-    if (std::ranges::any_of(caller.access().stores, has_it, &VisibleStore::tokens)) {
-        return Problem{Cause::conflict,
-                       "A token of another store is for the certificate " +
-                           shown(token.certificate) + "; use another common name.",
-                       Reason::certificate_in_use};
     }
     return std::nullopt;
 }
@@ -107,6 +97,7 @@ Result<Write> query_of(CreateToken& call, const Terms& terms) {
     }
     call.wanted = with_secret(std::move(call.wanted.token));
     Write write = creation_of({&call.wanted.token, 1});
+    write.spans_stores = terms.caller.is_cluster_administrator();
     // A cluster with an earlier version would refuse a grant, or create it without its limit.
     write.needed_version =
         std::max(write.needed_version, fsm::version_of_grants(call.wanted.token));
@@ -120,6 +111,12 @@ Claim claim_of(const CreateToken& call) {
 
 Result<NewToken> result_of(const CreateToken& call, Write::Answer& answer,
                            const Context& /*context*/) {
+    if (answer.output.status == fsm::Status::conflict && answer.output.index == 0) {
+        return Problem{Cause::conflict,
+                       "A token of another store is for the certificate " +
+                           shown(call.wanted.token.certificate) + "; use another common name.",
+                       Reason::certificate_in_use};
+    }
     if (answer.output.status == fsm::Status::conflict) {
         return Problem{Cause::conflict,
                        "Another token is for the certificate " +

@@ -31,7 +31,7 @@ enum class Failure : std::uint8_t {
     none,
     no_leader,    // no leader is known, or it can't be reached
     overloaded,   // a queue is full
-    dropped,      // a new leader's entry replaced the write in the log
+    dropped,      // a new leader's entry replaced the write in the log, or see Request::error
     interrupted,  // the leader was lost; the write may have been applied
     unknown,      // the deadline passed; the write may have been applied
     timeout,      // the deadline of a read passed
@@ -47,6 +47,10 @@ enum class Failure : std::uint8_t {
 
 // Of those that a write can have in the log's queue, and that other nodes can report.
 inline constexpr std::size_t failure_count = 9;
+
+// The Request::error of Failure::dropped in a frozen store (fsm/freeze.h).
+inline constexpr std::string_view store_is_frozen =
+    "The store is being replaced, deleted or changed; retry in a moment.";
 
 // The state of the node that an answer is from.
 struct Served {
@@ -73,6 +77,9 @@ struct Request {
 
     fsm::StoreId store = fsm::default_store_id;
     User user = 0;
+    // Set if the store doesn't know the client, which administers the cluster: its token, or 0 in
+    // a cluster without tokens.
+    std::optional<fsm::TokenId> administrator;
     int timeout_ms = 5000;
     // Called on the gateway's thread, which clears it when nobody waits any more.
     std::function<void()> on_done;

@@ -44,6 +44,7 @@ struct StoreOutcome {
     std::string text = {};  // of a refusal, for people
     StoreStatus store = {};
     bool is_replaced = false;
+    bool has_lost_tokens = false;  // the replaced store was too damaged to pass its tokens on
 };
 
 struct CreateStore {

@@ -38,28 +38,13 @@ Lineage::Lineage(raft::Node& node, const raft::Transport& transport, LineageOpti
       waits_until_ns_(is_about_to_found_alone(node.core()) ? steady_ns + options_.founding_wait_ns
                                                            : 0) {}
 
-void Lineage::turn(fsm::Version version, std::int64_t steady_ns) {
-    if (node_.core().configuration().founding_id == 0) {
-        found(version, steady_ns);
-        return;
-    }
-    const raft::CommittedEntry now = committed();
-    const bool is_due =
-        now.term != saved_.term || steady_ns - saved_ns_ >= options_.save_interval_ns;
-    if (now.index > saved_.index && is_due) {
-        saved_ = now;
-        saved_ns_ = steady_ns;
-        options_.save_committed(now);
-    }
-}
-
 // Only this release and later ones restore clusters that way, so those needn't wait for the
 // version.
-void Lineage::found(fsm::Version version, std::int64_t steady_ns) {
+void Lineage::turn(fsm::Version version, std::int64_t steady_ns) {
     const raft::Core& core = node_.core();
     const bool all_can_read =
         version >= founding_version || core.configuration().inherited_index != 0;
-    if (options_.founding_id == 0 || !all_can_read ||
+    if (core.configuration().founding_id != 0 || options_.founding_id == 0 || !all_can_read ||
         core.may_change_configuration() != raft::ChangeError::none) {
         return;
     }
@@ -157,21 +142,22 @@ std::string Lineage::rejection(const std::vector<raft::PeerStatus>& peers) const
     return {};
 }
 
-void Lineage::report() {
-    std::string text = refusal();
+bool Lineage::report(std::string_view log_prefix) {
+    const std::string text = refusal();
     if (!text.empty() && text != reported_) {
-        spdlog::error("{}", text);
+        spdlog::error("{}{}", log_prefix, text);
     }
     if (!text.empty() || node_.core().leader_id() != 0) {
-        reported_ = std::move(text);
+        reported_ = text;
     }
     const std::uint64_t losses = node_.core().statistics().lost_acknowledgements;
     if (std::exchange(reported_losses_, losses) != losses) {
         spdlog::warn(
-            "a member has lost log entries that it had acknowledged, and gets them again; it runs "
-            "on "
-            "an old copy of its data, or its disk loses writes");
+            "{}a member has lost log entries that it had acknowledged, and gets them again; it "
+            "runs on an old copy of its data, or its disk loses writes",
+            log_prefix);
     }
+    return !text.empty();
 }
 
 }  // namespace cairn::server

@@ -1,5 +1,5 @@
 // Which history this node belongs to. Draws the cluster's founding id, chooses the first index of a
-// restored cluster, saves what is committed, and explains why this node refuses other members.
+// restored cluster, says what is committed, and explains why this node refuses other members.
 // raft/core/core_history.cc has the rules that rely on it.
 //
 // Owned by the replica, on the Raft thread; it is told the time.
@@ -22,13 +22,9 @@ inline constexpr fsm::Version founding_version = 7;
 struct LineageOptions {
     // Random. It becomes the cluster's if this node leads while there is none. 0: never (tests).
     std::uint64_t founding_id = 0;
-    // Saves an entry for the next start, without blocking. That may fail or be late.
-    std::function<void(const raft::CommittedEntry&)> save_committed = [](const auto&) {};
     // A node that is about to found a cluster on its own first gives the leader of an earlier one
     // this time to connect: its data directory may have been deleted.
     std::int64_t founding_wait_ns = 0;
-    // Within a term. Each save syncs a directory, which delays the log.
-    std::int64_t save_interval_ns = 10'000'000'000;
 };
 
 class Lineage {
@@ -43,8 +39,8 @@ class Lineage {
     // See raft::TransportReceiver. This node then doesn't lead until the claims stop.
     void on_claimed(raft::NodeId by, std::int64_t steady_ns);
     bool may_lead() const { return claimed_by_ == 0; }
-    // Logs refusal() when it is new. About once a second.
-    void report();
+    // Logs refusal() when it is new. Returns whether there is one. About once a second.
+    bool report(std::string_view log_prefix = {});
 
     // The committed one; 0: none yet.
     std::uint64_t founding_id() const { return node_.core().committed_configuration().founding_id; }
@@ -57,7 +53,6 @@ class Lineage {
  private:
     std::string survivors_refusal(const std::vector<raft::PeerStatus>& peers) const;
     std::string rejection(const std::vector<raft::PeerStatus>& peers) const;
-    void found(fsm::Version version, std::int64_t steady_ns);
 
     raft::Node& node_;
     const raft::Transport& transport_;
@@ -65,8 +60,6 @@ class Lineage {
     const std::int64_t waits_until_ns_;
     raft::NodeId claimed_by_ = 0;
     std::int64_t claimed_ns_ = 0;
-    raft::CommittedEntry saved_;
-    std::int64_t saved_ns_ = 0;
     std::string reported_;
     std::uint64_t reported_losses_ = 0;
 };

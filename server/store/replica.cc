@@ -10,20 +10,15 @@
 
 #include "fsm/command.h"
 #include "fsm/snapshot.h"
-#include "server/base/byte_size.h"
+#include "raft/core/invariant.h"
 #include "server/base/duration.h"
-#include "server/store/apply_entry.h"
 
 namespace cairn::server {
 
 namespace {
 
 constexpr std::int64_t sweep_interval_ns = 20 * ns_per_ms;
-// The replicated time of day is corrected when the leader's wall clock differs by more than this.
-constexpr std::int64_t utc_tolerance_ns = 500 * ns_per_ms;
-// A clock command may get lost with its leader.
-constexpr std::int64_t clock_retry_ns = 1000 * ns_per_ms;
-// An idle store gets a turn this often, unless it is the default one.
+// An idle store gets a turn this often, unless it sends its own heartbeats.
 constexpr std::int64_t idle_turn_interval_ns = 1000 * ns_per_ms;
 
 }  // namespace
@@ -52,11 +47,7 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
                   },
               .backup = std::bind_front(&Replica::open_backup, this),
               .on_backed_up = [this] { backups_.note_backed_up(); },
-              .on_tokens =
-                  [this] {
-                      knows_tokens_ = true;
-                      note_tokens();
-                  }},
+              .on_tokens = [this] { tokens_.on_confirmed(); }},
              request_turn_, host_.permits),
       snapshots_(node_, storage_, state_machine_, surroundings.runner, options.snapshots,
                  options.cluster_id, std::bind_front(&Replica::install, this), request_turn_,
@@ -64,11 +55,14 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
       backups_(snapshots_, surroundings.runner, options.backups, options.cluster_id, request_turn_),
       lineage_(node_, transport_, options.lineage, clock_.steady_ns()),
       versions_(node_, transport_, state_machine_, writes_, options.supported_version),
-      hand_overs_(surroundings.hand_over_pause_ns),
-      steady_ns_(clock_.steady_ns()),
-      leaderless_since_ns_(steady_ns_) {
+      clock_keeper_(node_, state_machine_, writes_, clock_),
+      applier_(node_.core(), state_machine_, history_keeper_, clock_, options.applied_per_turn_max),
+      leadership_(node_, transport_, host_, clock_, snapshots_.log_prefix,
+                  {surroundings.hand_over_pause_ns, options.reads.hold_ns}, request_turn_),
+      tokens_(node_.core(), state_machine_, options.operator_token, options.needs_tokens,
+              std::bind_front(&Replica::submit, this)),
+      steady_ns_(clock_.steady_ns()) {
     adopt_state();
-    recover_tokens();
     view_.founding_id = lineage_.founding_id();
     snapshots_.preparation = {.begin = [this] { history_keeper_.seal(); },
                               .is_running = [this] { return history_keeper_.is_sealing(); }};
@@ -79,22 +73,98 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
     }
 }
 
+// ---- requests
+
+void Replica::submit(AnyRequest request, ReplyChannel& channel) {
+    request_turn_();
+    std::visit([&](auto& some) { admit(std::move(some), channel); }, request);
+}
+
+void Replica::admit(const EndWait& end, ReplyChannel& /*channel*/) {
+    reads_.end_wait(end);
+}
+
+void Replica::admit(const EndStreams& /*end*/, ReplyChannel& channel) {
+    reads_.end_streams(channel);
+}
+
+template <class SomeRequest>
+void Replica::admit(std::shared_ptr<SomeRequest> request, ReplyChannel& channel) {
+    request->accept(channel, steady_ns_);
+    if constexpr (requires { request->query.read; }) {
+        request->served.consistency = request->query.read.consistency;
+    }
+    if (stopped_) {
+        answer(request, Failure::draining);
+    } else {
+        start(std::move(request));
+    }
+}
+
+template <class SomeRead>
+void Replica::start(std::shared_ptr<SomeRead> read) {
+    if constexpr (requires { reads_.submit(read); }) {
+        reads_.submit(std::move(read));
+    } else {
+        RAFT_ASSERT(!"the node answers this request itself");
+    }
+}
+
+void Replica::start(AskedPointer<Write> write) {
+    const fsm::Version needed = write->query.needed_version;
+    if (write->query.only_reads) {
+        reads_.submit(write);
+    } else if (needed == 0) {
+        writes_.submit(std::move(write), steady_ns_);
+    } else {
+        const bool is_revocation = tokens_.revokes_operator_token(write->query);
+        versions_.submit(std::move(write), is_revocation, steady_ns_);
+    }
+}
+
+void Replica::start(const AskedPointer<GetStatus>& asked) {
+    if (!host_.is_disk_stalled && !storage_.is_full() && lineage_.refusal().empty() &&
+        !state_machine_.is_dropped() && !is_damaged_) {
+        reads_.submit(asked);
+    } else {
+        // Not ready, whatever the leader says; it may be unreachable.
+        host_.answer_status(*this, asked, Failure::none);
+    }
+}
+
+// A node that the others reject never learns of the stores, so their clients get the reason here.
+void Replica::start(AskedPointer<ConfirmTokens> asked) {
+    asked->error = node_.core().leader_id() == 0 || !has_caught_up_ ? lineage_.refusal() : "";
+    asked->error.empty() ? reads_.submit(asked) : answer(asked, Failure::no_leader);
+}
+
+void Replica::start(AskedPointer<ReadPiece> asked) {
+    backups_.read(std::move(asked), steady_ns_);
+}
+
+void Replica::start(const AskedPointer<ReadRanges>& asked) {
+    reads_.submit(asked, writes_.answered_index());
+}
+
+void Replica::open_backup(AskedPointer<CreateBackup> asked, Failure failure) {
+    if (failure == Failure::none) {
+        backups_.open(std::move(asked), state_machine_.applied_index());
+    } else {
+        answer(asked, failure);
+    }
+}
+
+// ---- turns
+
 void Replica::turn() {
     steady_ns_ = clock_.steady_ns();
-    maybe_propose_clock();
+    clock_keeper_.turn(may_propose(), steady_ns_);
     take_share();
     // Not the turn's time: a lease is valid only for reads that came before.
     reads_.start_turn(clock_.steady_ns());
-    applied_ = 0;
     const bool more = node_.process(!state_machine_.is_dropped() && log_room_.may_apply() &&
                                     history_keeper_.may_apply());
-    if (apply_began_ns_ != 0) {
-        statistics_.apply.observe(clock_.steady_ns() - std::exchange(apply_began_ns_, 0));
-    }
-    for (const fsm::Event& event : events_) {
-        statistics_.changed_bytes += event.memory_bytes();
-    }
-    history_keeper_.append(reads_.publish(events_, steady_ns_));
+    history_keeper_.append(reads_.publish(applier_.end_turn(), steady_ns_));
     history_keeper_.turn(steady_ns_, node_.core().configuration().inherited_index,
                          storage_.is_full());
 
@@ -107,12 +177,11 @@ void Replica::turn() {
     view_.founding_id.store(lineage_.founding_id(), std::memory_order_relaxed);
     serve_reads();
     backups_.turn(steady_ns_);
-    finish_transfers();
-    expire_snapshot_requests();
+    leadership_.turn(steady_ns_);
     if (steady_ns_ - last_sweep_ns_ >= sweep_interval_ns) {
         last_sweep_ns_ = steady_ns_;
-        writes_.sweep(steady_ns_, leaderless_ns());
-        reads_.sweep(steady_ns_, leaderless_ns());
+        writes_.sweep(steady_ns_, leadership_.leaderless_ns(steady_ns_));
+        reads_.sweep(steady_ns_, leadership_.leaderless_ns(steady_ns_));
     }
     show_state();
     writes_.send_held_replies();
@@ -160,17 +229,26 @@ void Replica::show_state() {
                 .unapplied_bytes = log_memory_bytes(core.log(), core.handed_out_commit()),
                 .log_bytes = log_memory_bytes(core.log()) + state_machine_.excess_bytes(),
                 .write_bytes = writes_.memory_bytes()});
-    has_caught_up_ =
-        has_caught_up_ || (core.leader_id() != 0 && knows_tokens_ && !core.has_more_committed() &&
-                           core.log().matches(state_machine_.applied_index(), core.term()));
+    has_caught_up_ = has_caught_up();
+    if (is_damaged_ && has_caught_up_) {
+        is_damaged_ = false;
+        spdlog::warn("{}repaired with the data of the leader", log_prefix());
+    }
     idle_until_ns_ = core.options().shares_heartbeat ? next_turn_ns() : 0;
+}
+
+bool Replica::has_caught_up() const {
+    const raft::Core& core = node_.core();
+    return has_caught_up_ || (core.leader_id() != 0 && tokens_.are_known() &&
+                              !core.has_more_committed() && !core.lacks_lost_entries() &&
+                              core.log().matches(state_machine_.applied_index(), core.term()));
 }
 
 // The steady time at which it needs a turn although nothing has happened.
 std::int64_t Replica::next_turn_ns() {
     const bool is_idle = writes_.idle() && writes_.reply_bytes() == 0 && snapshots_.is_idle() &&
-                         backups_.size() == 0 && history_reads_.is_idle() && transfers_.empty() &&
-                         snapshot_requests_.empty() && knows_tokens_ && known_leader_ != 0;
+                         backups_.is_idle() && history_reads_.is_idle() && leadership_.is_idle() &&
+                         tokens_.are_known();
     const std::int64_t deadline_ns = leads() ? state_machine_.next_deadline_ns() : 0;
     const std::int64_t left_ns =
         deadline_ns == 0
@@ -202,7 +280,8 @@ void Replica::request_next_turn(bool has_more) {
 void Replica::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
     steady_ns_ = steady_ns;
     if (!host_.unhealthy.empty() || steady_ns >= idle_until_ns_) {
-        watch_disk();
+        snapshots_.set_dispensable(host_.dispensable);
+        leadership_.watch_disk(steady_ns);
     }
     if (lineage_.tick(steady_ns, utc_ns)) {
         node_.set_may_campaign(!host_.is_disk_stalled && lineage_.may_lead() &&
@@ -210,7 +289,8 @@ void Replica::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
         node_.on_tick(steady_ns);
     }
     const raft::Core& core = node_.core();
-    if (steady_ns < idle_until_ns_ && !core.has_output() && core.leader_id() == known_leader_) {
+    if (steady_ns < idle_until_ns_ && !core.has_output() &&
+        core.leader_id() == leadership_.leader()) {
         return;
     }
     busy_tick_ns_ = steady_ns;
@@ -218,16 +298,13 @@ void Replica::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
         versions_.maybe_raise(host_.have_peers_had_time, steady_ns);
         versions_.maybe_change_limits(steady_ns);
     }
-    note_data_limit();
-    confirm_tokens();
-    maybe_create_operator_token();
+    tokens_.tick(steady_ns);
     request_turn_();
 }
 
 void Replica::set_limits(const fsm::Limits& wanted) {
-    versions_.set_limits(wanted);
     // A write that follows the change of a quota must not overtake it.
-    if (id() != fsm::default_store_id && wanted != state_machine_.limits()) {
+    if (versions_.set_limits(wanted) && wanted != state_machine_.limits()) {
         if (may_propose()) {
             versions_.maybe_change_limits(steady_ns_);
         }
@@ -252,35 +329,6 @@ bool Replica::may_propose() const {
            core.log().matches(state_machine_.applied_index(), core.term());
 }
 
-// Without writes, the leader advances log time when a value expires. It also replicates the time of
-// day when it differs from its wall clock. A new leader does that at once: after an outage, the
-// first writes would otherwise keep a wrong time.
-void Replica::maybe_propose_clock() {
-    const raft::Core& core = node_.core();
-    const bool is_new_leader =
-        core.is_leader() && std::exchange(clocked_term_, core.term()) != core.term();
-    if (!is_new_leader && !may_propose()) {
-        return;
-    }
-    const std::int64_t now_ns = node_.log_time_ns(steady_ns_);
-    if (clock_pending_ && now_ns - clock_proposed_ns_ < clock_retry_ns) {
-        return;
-    }
-    const std::int64_t offset_ns = clock_.utc_ns() - now_ns;
-    const bool offset_changed =
-        std::llabs(offset_ns - state_machine_.utc_offset_ns()) > utc_tolerance_ns;
-    const std::int64_t deadline_ns = state_machine_.next_deadline_ns();
-    const bool deadline_passed = deadline_ns != 0 && deadline_ns <= now_ns && may_propose();
-    if (!offset_changed && !deadline_passed) {
-        return;
-    }
-    clock_command_.clear();
-    fsm::encode_clock(offset_changed ? std::optional(offset_ns) : std::nullopt, clock_command_);
-    // If the log has no room for it, the next turn tries again.
-    clock_pending_ = writes_.propose_internal(clock_command_, steady_ns_);
-    clock_proposed_ns_ = now_ns;
-}
-
 void Replica::adopt_state() {
     state_machine_.limit_history(
         {options_.history.events_max, options_.history.bytes_max / divisor_});
@@ -301,89 +349,23 @@ void Replica::note_version() {
                                 std::to_string(state_machine_.applied_index()) + ": " +
                                 fsm::newer_version_text(version_));
     }
-    transport_.set_cluster_version(version_);
     writes_.allow_batches(version_ >= fsm::short_turns_version);
 }
 
-void Replica::note_data_limit() {
-    const std::uint64_t limit = state_machine_.limits().data_bytes_max;
-    if (std::exchange(data_limit_bytes_, limit) == limit || id() != fsm::default_store_id) {
-        return;
-    }
-    const std::uint64_t used = state_machine_.usage().bytes;
-    if (used <= limit) {
-        spdlog::info("the cluster's limit for the data is {}", byte_size_text(limit));
-    } else {
-        spdlog::warn(
-            "the data has {}, more than the cluster's limit of {}: writes that grow it fail; "
-            "delete values, or raise the memory or --max-data-bytes of every voter",
-            byte_size_text(used), byte_size_text(limit));
-    }
-}
-
-void Replica::prefetch_from(raft::Index first) {
-    const raft::Core& core = node_.core();
-    std::array<std::string_view, fsm::StateMachine::prefetched_max> commands;
-    prefetched_index_ = std::min(core.commit_index(), first + commands.size() - 1);
-    std::size_t count = 0;
-    for (raft::Index index = first; index <= prefetched_index_; ++index) {
-        commands[count++] = core.log().at(index).payload.view();
-    }
-    state_machine_.prefetch(std::span(commands).first(count));
-}
-
 bool Replica::on_committed(const raft::Entry& entry) {
-    if (apply_began_ns_ == 0) {
-        apply_began_ns_ = clock_.steady_ns();
-    }
-    ++statistics_.applied_entries;
-    if (entry.index > prefetched_index_) {
-        prefetch_from(entry.index);
-    }
-    const bool command = entry.kind == raft::EntryKind::command;
-    const std::size_t events_before = events_.size();
-    if (entry.index > state_machine_.applied_index() + 1) {
-        state_machine_.leap_to(entry.index);
-        history_keeper_.skip_to(entry.index - 1, 0);
-    }
-    const fsm::Output output = apply_entry(entry, state_machine_, events_);
-    history_keeper_.on_applied(entry.payload.view());
+    const fsm::Output output = applier_.apply(entry);
     note_version();
-    note_tokens();
-    if (command && output.kind == fsm::Output::Kind::none && entry.term == node_.core().term()) {
-        clock_pending_ = false;
-    }
+    tokens_.on_applied(entry.payload.view());
     if (options_.on_applied) {
-        options_.on_applied(id(), entry, output, std::span(events_).subspan(events_before));
+        options_.on_applied(id(), entry, output, applier_.last_events());
     }
     writes_.on_committed(entry, output);
-    constexpr std::size_t unit_bytes = 4096;
-    applied_ += 1 + events_.size() - events_before +
-                (entry.payload.size() + output.value_bytes()) / unit_bytes;
-    const bool was_cheap = output.kind == fsm::Output::Kind::set;  // saves reading the clock
-    if (!was_cheap && clock_.steady_ns() - apply_began_ns_ > turn_ns_max) {
-        return false;
-    }
-    return applied_ < options_.applied_per_turn_max;
+    return applier_.may_continue(output);
 }
 
 void Replica::on_leadership_changed() {
-    const raft::Core& core = node_.core();
-    // Each node would write several lines for each of hundreds of stores.
-    spdlog::log(id() == fsm::default_store_id || core.is_leader() ? spdlog::level::info
-                                                                  : spdlog::level::debug,
-                "{}{} in term {}; leader: {}", log_prefix(), role_text(core.role()), core.term(),
-                core.leader_id() == 0 ? std::string("unknown") : std::to_string(core.leader_id()));
-    // A new leader may have proposed one earlier in this turn.
-    clock_pending_ = clock_pending_ && core.is_leader() && clocked_term_ == core.term();
-    note_leader();
+    leadership_.on_change(steady_ns_);
     has_configuration_changed_ = true;
-    // A failed election doesn't restart the wait for a leader.
-    if (core.leader_id() != 0) {
-        leaderless_since_ns_ = 0;
-    } else if (leaderless_since_ns_ == 0) {
-        leaderless_since_ns_ = steady_ns_;
-    }
     request_turn_();
 }
 
@@ -395,7 +377,7 @@ void Replica::install(std::optional<fsm::StateMachine> state, const std::string&
     const fsm::Index last = state_machine_.applied_index();
     state_machine_ = std::move(*state);
     adopt_state();
-    note_tokens();
+    tokens_.on_applied();
     history_keeper_.skip_to(state_machine_.applied_index(), state_machine_.utc_ns());
     reads_.on_installed(last);
     writes_.on_installed(state_machine_.applied_index());
@@ -416,9 +398,7 @@ std::shared_ptr<EventBatch> Replica::events_after(const fsm::Cursor& place,
     return batch;
 }
 
-std::int64_t Replica::leaderless_ns() const {
-    return leaderless_since_ns_ == 0 ? 0 : steady_ns_ - leaderless_since_ns_;
-}
+// ---- other nodes
 
 // Log time is synchronized from the exact arrival of a message.
 void Replica::on_message(raft::Message message) {
@@ -442,7 +422,7 @@ void Replica::on_note(raft::NodeId from, v1::PeerNote& note) {
     for (v1::ForwardReply& reply : *note.mutable_forward_replies()) {
         writes_.on_forward_reply(from, reply, steady_ns_);
     }
-    if (note.has_transfer_request() && may_administrate(note.transfer_request().sender())) {
+    if (note.has_transfer_request() && tokens_.may_administrate(note.transfer_request().sender())) {
         node_.transfer_leadership(note.transfer_request().target());
     } else if (note.has_log_room() && std::ranges::count(host_.dispensable, from) == 0) {
         log_room_.on_told(from, note.log_room(), steady_ns_);
@@ -480,32 +460,13 @@ void Replica::stop() {
     history_reads_.stop();
     reads_.stop();
     backups_.stop();
-    for (Transfer& transfer : std::exchange(transfers_, {})) {
-        answer(transfer.asked, Failure::draining);
-    }
-    for (AskedPointer<TakeSnapshot>& asked : std::exchange(snapshot_requests_, {})) {
-        answer(asked, Failure::draining);
-    }
+    leadership_.stop();
 }
 
 void Replica::close() {
     stop();
     snapshots_.close();
     report_use({});
-}
-
-std::string_view role_text(raft::RoleName role) {
-    switch (role) {
-        case raft::RoleName::follower:
-            return "follower";
-        case raft::RoleName::pre_candidate:
-            return "pre_candidate";
-        case raft::RoleName::candidate:
-            return "candidate";
-        case raft::RoleName::leader:
-            break;
-    }
-    return "leader";
 }
 
 }  // namespace cairn::server

@@ -18,19 +18,21 @@
 
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/state_machine.h"
-#include "raft/base/statistics.h"
 #include "raft/core/node.h"
 #include "server/base/clock.h"
+#include "server/store/applier.h"
 #include "server/store/backend.h"
-#include "server/store/backoff.h"
 #include "server/store/history/history_copier.h"
 #include "server/store/history/history_keeper.h"
 #include "server/store/history/history_reads.h"
+#include "server/store/leadership.h"
 #include "server/store/lineage.h"
 #include "server/store/node_state.h"
 #include "server/store/read/read_service.h"
 #include "server/store/snapshot/backup_service.h"
 #include "server/store/snapshot/snapshot_service.h"
+#include "server/store/token_keeper.h"
+#include "server/store/write/clock_keeper.h"
 #include "server/store/write/log_room.h"
 #include "server/store/write/version_keeper.h"
 #include "server/store/write/write_queue.h"
@@ -104,8 +106,8 @@ class Replica final : public raft::NodeHandler {
     void on_peer_disconnected(raft::NodeId peer);
     void on_claimed(raft::NodeId by) { lineage_.on_claimed(by, clock_.steady_ns()); }
 
-    // If this node leads, hands leadership to hand_over_target(). Returns the new leader, or 0.
-    raft::NodeId hand_over_leadership(raft::NodeId avoided = 0);
+    // See VersionKeeper::follow().
+    void follow_version(fsm::Version cluster_version) { versions_.follow(cluster_version); }
     // The limits that it replicates when it leads.
     void set_limits(const fsm::Limits& wanted);
     // For the log.
@@ -120,28 +122,18 @@ class Replica final : public raft::NodeHandler {
     // the NodeState, so any thread can destroy it once its jobs have ended.
     void close();
 
-    struct Statistics {
-        std::uint64_t leader_changes = 0;
-        std::uint64_t applied_entries = 0;
-        std::uint64_t changed_bytes = 0;  // fsm::Event::memory_bytes() of all events
-        raft::DurationHistogram apply;    // of all entries of a turn
-    };
-    const Statistics& statistics() const { return statistics_; }
+    const Applier::Statistics& statistics() const { return applier_.statistics(); }
     fsm::StoreId id() const { return view_.id; }
     const std::string& log_prefix() const { return snapshots_.log_prefix; }
     bool leads() const { return node_.core().is_leader(); }
     // It leads, and has applied all entries of earlier terms.
     bool may_propose() const;
     // Whether it has ever applied an entry of the leader's term, and known the tokens.
-    bool has_caught_up() const { return has_caught_up_; }
-    // When this node learned of the leader; 0: there is none.
-    std::int64_t leader_since_utc_ns() const { return leader_since_utc_ns_; }
+    bool has_caught_up() const;
+    // Whether its data was damaged at the start, and no leader has replaced it yet.
+    bool is_damaged() const { return is_damaged_; }
     // Whether the configuration or the leader has changed since the last call.
     bool take_configuration_change() { return std::exchange(has_configuration_changed_, false); }
-    // What the gateways may rely on. Null: not known yet.
-    const fsm::SharedTokens& visible_tokens() const { return visible_tokens_; }
-    bool is_operator_token_revoked() const;
-    bool may_administrate(fsm::TokenId sender) const;
     // For channels that missed something: the next events after a place, at most `events_max`. If
     // that many, there may be more.
     std::shared_ptr<EventBatch> events_after(const fsm::Cursor& place,
@@ -164,6 +156,9 @@ class Replica final : public raft::NodeHandler {
     SnapshotService& snapshots() { return snapshots_; }
     const Lineage& lineage() const { return lineage_; }
     Lineage& lineage() { return lineage_; }
+    const Leadership& leadership() const { return leadership_; }
+    Leadership& leadership() { return leadership_; }
+    const TokenKeeper& tokens() const { return tokens_; }
 
     // raft::NodeHandler
     bool on_committed(const raft::Entry& entry) override;
@@ -179,28 +174,21 @@ class Replica final : public raft::NodeHandler {
     }
 
  private:
-    struct Transfer {
-        AskedPointer<TransferLeadership> asked;
-        bool is_begun = false;  // so it may still happen after the deadline
-    };
-
     void admit(const EndWait& end, ReplyChannel& channel);
     void admit(const EndStreams& end, ReplyChannel& channel);
     template <class SomeRequest>
     void admit(std::shared_ptr<SomeRequest> request, ReplyChannel& channel);
     void start(AskedPointer<Write> write);
     void start(const AskedPointer<GetStatus>& asked);
-    void start(AskedPointer<TransferLeadership> asked);
-    void start(const AskedPointer<TakeSnapshot>& asked);
+    void start(AskedPointer<ConfirmTokens> asked);
+    void start(AskedPointer<TransferLeadership> asked) { leadership_.submit(std::move(asked)); }
+    void start(const AskedPointer<TakeSnapshot>& asked) { backups_.take_snapshot(asked); }
     void start(AskedPointer<ReadPiece> asked);
     void start(const AskedPointer<ReadRanges>& asked);
     // All other requests are reads.
     template <class SomeRead>
     void start(std::shared_ptr<SomeRead> read);
     void open_backup(AskedPointer<CreateBackup> asked, Failure failure);
-    void ask_for_transfer(Transfer& transfer);
-    void finish_transfers();
-    void expire_snapshot_requests();
 
     void take_share();
     void report_use(const MemoryUse& use);
@@ -208,22 +196,10 @@ class Replica final : public raft::NodeHandler {
     void request_next_turn(bool has_more);
     std::int64_t next_turn_ns();
     void serve_reads();
-    void maybe_propose_clock();
-    void prefetch_from(raft::Index first);
     // Prepares a state machine that was loaded or installed.
     void adopt_state();
     void note_version();
-    void note_data_limit();
-    void recover_tokens();
-    void note_tokens();
-    void confirm_tokens();
-    void maybe_create_operator_token();
-    bool revokes_operator_token(const Write& write) const;
-    void watch_disk();
-    raft::NodeId successor(raft::NodeId avoided) const;
     void install(std::optional<fsm::StateMachine> state, const std::string& error);
-    void note_leader();
-    std::int64_t leaderless_ns() const;
 
     raft::Storage& storage_;
     raft::Transport& transport_;
@@ -245,50 +221,22 @@ class Replica final : public raft::NodeHandler {
     BackupService backups_;
     Lineage lineage_;
     VersionKeeper versions_;
-    Backoff hand_overs_;  // because of the disk
+    ClockKeeper clock_keeper_;
+    Applier applier_;
+    Leadership leadership_;
+    TokenKeeper tokens_;
 
-    std::vector<Transfer> transfers_;
-    std::vector<AskedPointer<TakeSnapshot>> snapshot_requests_;
-    std::vector<fsm::Event> events_;  // of this turn
-    std::int64_t steady_ns_;          // when the current event or turn began
-    std::int64_t leaderless_since_ns_;
+    std::int64_t steady_ns_;  // when the current event or turn began
     std::int64_t last_sweep_ns_ = 0;
-    std::int64_t idle_until_ns_ = 0;      // ticks before it need no turn
-    std::int64_t busy_tick_ns_ = 0;       // the last tick that had one
-    std::int64_t clock_proposed_ns_ = 0;  // log time at which the last clock command was proposed
-    bool clock_pending_ = false;
-    raft::Term clocked_term_ = 0;  // the last in which this node, as leader, checked the clock
-    fsm::Version version_ = 0;     // the state machine's, as the transport knows it
-    std::uint64_t data_limit_bytes_ = fsm::Limits::none;  // as it was logged
-    MemoryUse reported_;                                  // its part of NodeState::used
-    std::size_t divisor_ = 1;  // that its history in memory is limited by
-    OwnRequests own_requests_;
-    fsm::SharedTokens visible_tokens_;
-    bool knows_tokens_ = false;
-    bool is_confirming_tokens_ = false;
-    bool is_creating_token_ = false;
-    bool has_reported_revocation_ = false;
-    std::int64_t create_token_after_ns_ = 0;
-    raft::NodeId handed_to_ = 0;  // the last attempt because of the disk
-    std::string clock_command_;
-    raft::NodeId known_leader_ = 0;
-    raft::Term known_term_ = 0;
-    std::int64_t leader_since_utc_ns_ = 0;
-    std::int64_t apply_began_ns_ = 0;  // in this turn; 0: nothing was applied
-    std::size_t applied_ = 0;          // in this turn, see ReplicaOptions::applied_per_turn_max
-    raft::Index prefetched_index_ = 0;
-    Statistics statistics_;
+    std::int64_t idle_until_ns_ = 0;  // ticks before it need no turn
+    std::int64_t busy_tick_ns_ = 0;   // the last tick that had one
+    fsm::Version version_ = 0;        // the state machine's, as it was logged
+    MemoryUse reported_;              // its part of NodeState::used
+    std::size_t divisor_ = 1;         // that its history in memory is limited by
+    bool is_damaged_ = node_.core().lacks_lost_entries();
     bool has_configuration_changed_ = false;
     bool has_caught_up_ = false;
     bool stopped_ = false;
 };
-
-std::string_view role_text(raft::RoleName role);
-
-// The best voter to hand leadership to: it was heard recently, keeps up and has the longest log.
-// One with a healthy disk comes first, then one that isn't `avoided`. 0: none, or this node doesn't
-// lead.
-raft::NodeId hand_over_target(const raft::Core& core, raft::NodeId avoided = 0,
-                              const std::function<bool(raft::NodeId)>& is_healthy = {});
 
 }  // namespace cairn::server

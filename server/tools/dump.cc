@@ -9,6 +9,7 @@
 
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/command.h"
+#include "fsm/freeze.h"
 #include "fsm/state_machine.h"
 #include "fsm/text.h"
 #include "fsm/tokens.h"
@@ -164,8 +165,24 @@ void describe_store_command(const v1::StoreCommand& command, Json& json) {
         describe("abandon_store", "id", command.abandon());
     } else if (command.has_leaving_member()) {
         describe("leave_stores", "member", command.leaving_member());
+    } else if (command.has_finish_deletion()) {
+        describe("delete_store", "id", command.finish_deletion());
+    } else if (command.has_reserve()) {
+        describe("reserve", "id", command.reserve().store());
+        describe_text("certificate", command.reserve().certificate(), json);
+    } else if (command.has_release()) {
+        describe("release", "reservation", command.release());
     } else {
         json["does"] = "invalid command";
+    }
+}
+
+void describe_freeze_command(const v1::FreezeCommand& command, Json& json) {
+    json["does"] = command.has_freeze() ? "freeze" : command.has_thaw() ? "thaw" : "fence";
+    if (command.has_fence()) {
+        json["reservation"] = command.fence();
+    } else if (command.freeze() != fsm::Freeze::deletion) {
+        json["successor"] = command.has_freeze() ? command.freeze() : command.thaw();
     }
 }
 
@@ -200,6 +217,9 @@ void describe_command(std::string_view bytes, bool with_values, Json& json) {
     if (command.has_store()) {
         describe_store_command(command.store(), json);
         return;
+    }
+    if (command.has_freeze()) {
+        return describe_freeze_command(command.freeze(), json);
     }
     if (command.has_forget()) {
         json["does"] = "forget";

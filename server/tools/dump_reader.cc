@@ -220,6 +220,14 @@ void Dump::show_snapshots() {
         show_damage(directory, std::nullopt, names.error().message());
         return;
     }
+    // Newer stores are only in the log. If that can't be read, they keep their numbers.
+    raft::WalReader log(files_, raft::wal_directory_of(options_.data_dir), std::nullopt);
+    for (const bool is_open = !names->empty() && log.open();
+         is_open && log.next() == raft::WalReader::Step::segment;) {
+        for (const raft::WalRecord& record : log.scan().records) {
+            name_created_store(record);
+        }
+    }
     for (const std::string& name : *names) {
         const fsm::StoreId id = store_id_of(name);
         if (id != 0 && !show_snapshot(id, store_directory_of(options_.data_dir, id))) {

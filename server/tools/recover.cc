@@ -327,7 +327,7 @@ void Recovery::prepare() {
                         .node_id = identity_.node_id,
                         .disk_id = numbers_.disk_id,
                         .has_log = true,
-                        .committed = inherited_entry(old_.last),
+                        .committed = {{fsm::default_store_id, inherited_entry(old_.last)}},
                         .founders = {{identity_.node_id, address_}},
                         .members = {{identity_.node_id, address_}}};
     for (const auto& [name, content] :

@@ -183,7 +183,7 @@ std::string restore_backup(raft::FileSystem& files, const std::string& directory
         .node_id = id,
         .disk_id = numbers.disk_id,
         .has_log = true,
-        .committed = inherited_entry(last),
+        .committed = {{fsm::default_store_id, inherited_entry(last)}},
         .founders = members,
         .members = members};
     const ClusterBeginning beginning{.cluster_id = identity.cluster_id,

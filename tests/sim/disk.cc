@@ -331,7 +331,7 @@ void SimStorage::run_what_is_under_way() {
     }
 }
 
-bool SimRunner::run(std::function<void(raft::SnapshotStore&)> work, std::function<void()> done) {
+bool SimRunner::run(std::function<void()> work, std::function<void()> done) {
     if (jobs_.size() >= jobs_max) {
         return false;
     }
@@ -349,7 +349,7 @@ void SimRunner::pump() {
         busy_ = false;
         Job job = std::move(jobs_.front());
         jobs_.pop_front();
-        job.work(*store_);
+        job.work();
         if (const raft::SnapshotFile* latest = store_->latest()) {
             durable_.snapshot_index =
                 std::max(durable_.snapshot_index, latest->meta.last_included_index);
@@ -361,7 +361,7 @@ void SimRunner::pump() {
 
 void SimRunner::run_what_is_under_way() {
     if (busy_) {
-        jobs_.front().work(*store_);
+        jobs_.front().work();
     }
 }
 

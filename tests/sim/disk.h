@@ -18,6 +18,7 @@
 #include "raft/core/storage.h"
 #include "raft/disk/snapshot_store.h"
 #include "raft/disk/wal.h"
+#include "server/node/job_runner.h"
 #include "server/store/snapshot/snapshot_service.h"
 #include "tests/sim/random.h"
 #include "tests/sim/swarm.h"
@@ -139,9 +140,9 @@ class SimStorage final : public raft::Storage {
     std::int64_t stall_ns_ = 0;
 };
 
-class SimRunner final : public server::SnapshotRunner {
+class SimRunner final : public server::JobRunner {
  public:
-    SimRunner(std::unique_ptr<raft::SnapshotStore> store, Durable& durable, const Swarm& swarm,
+    SimRunner(std::shared_ptr<raft::SnapshotStore> store, Durable& durable, const Swarm& swarm,
               Random random, Schedule schedule)
         : store_(std::move(store)),
           durable_(durable),
@@ -149,18 +150,18 @@ class SimRunner final : public server::SnapshotRunner {
           random_(random),
           schedule_(std::move(schedule)) {}
 
-    bool run(std::function<void(raft::SnapshotStore&)> work, std::function<void()> done) override;
+    bool run(std::function<void()> work, std::function<void()> done) override;
     void run_what_is_under_way();
     raft::SnapshotStore& store() { return *store_; }
 
  private:
     struct Job {
-        std::function<void(raft::SnapshotStore&)> work;
+        std::function<void()> work;
         std::function<void()> done;
     };
     void pump();
 
-    std::unique_ptr<raft::SnapshotStore> store_;
+    std::shared_ptr<raft::SnapshotStore> store_;
     Durable& durable_;
     const Swarm& swarm_;
     Random random_;

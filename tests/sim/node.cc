@@ -230,7 +230,7 @@ server::NodeOptions SimNode::replica_options() {
     options.random_seed = random_.stream("replica", starts_).next();
     options.membership.disk_id = identity_.disk_id;
     options.lineage.founding_id = random_.stream("founding", starts_).next() | 1;
-    options.lineage.save_interval_ns = 500 * ms;
+    options.save_interval_ns = 500 * ms;
     options.snapshot_files = storage_options().snapshots;
     options.log_disk_bytes_max = 4 * swarm.segment_bytes;
     options.stores_max = 5;
@@ -246,11 +246,6 @@ server::NodeOptions SimNode::replica_options() {
 }
 
 void SimNode::add_handlers(server::NodeOptions& options) {
-    options.lineage.save_committed = [this](const raft::CommittedEntry& committed) {
-        save([committed](raft::DataDirectory& directory) {
-            return directory.note_committed(committed);
-        });
-    };
     options.on_members = [this](const auto& members) {
         save([members](raft::DataDirectory& directory) { return directory.note_members(members); });
     };
@@ -276,7 +271,7 @@ void SimNode::add_handlers(server::NodeOptions& options) {
 // As server/program/raft_thread.cc. Saving a hint may fail, or be late.
 void SimNode::save(std::function<std::string(raft::DataDirectory&)> write) {
     (void)runner_->run(
-        [this, act = std::move(write)](raft::SnapshotStore&) {
+        [this, act = std::move(write)] {
             (void)act(*directory_);
             identity_ = *directory_->identity();
         },
@@ -351,8 +346,9 @@ void SimNode::start() {
     }
     flipped_ = false;
     tampered_.reset();
-    world_.trace.note(id_, "starts", data.log.start.hard_state.term,
-                      data.log.start.base.index + data.log.start.entries.size());
+    world_.trace.note(
+        id_, "starts", data.metadata().log.start.hard_state.term,
+        data.metadata().log.start.base.index + data.metadata().log.start.entries.size());
     build(std::move(data));
 }
 
@@ -360,7 +356,6 @@ void SimNode::build(server::StoredData data) {
     const auto in_process = [this](std::int64_t delay_ns, std::function<void()> action) {
         schedule(delay_ns, std::move(action));
     };
-    on_opened(fsm::default_store_id, data.log.start, data.state);
     for (const auto& [store, stored] : data.stores) {
         on_opened(store, stored.log.start, stored.state);
     }
@@ -379,20 +374,18 @@ void SimNode::build(server::StoredData data) {
     if (broken_storage_) {
         storage_->report_too_early();
     }
-    runner_ = std::make_unique<SimRunner>(std::move(data.snapshots),
+    runner_ = std::make_unique<SimRunner>(data.metadata().snapshots,
                                           durable_.stores[fsm::default_store_id], world_.swarm,
                                           random_.stream("runner", starts_), in_process);
-    if (data.log.log_replaced) {
+    if (data.metadata().log.log_replaced) {
         world_.trace.sometimes("log on disk replaced at start");
-        storage_->reset_log(fsm::default_store_id, data.log.start.base.index + 1);
     }
     turn_requested_ = false;
-    raft::Core core(core_options(), std::move(data.log.start));
     host_ = std::make_unique<server::NodeHost>(
-        std::move(core), std::move(data), replica_options(),
+        core_options(), std::move(data), replica_options(),
         server::NodeSurroundings{*storage_, *transport_, *runner_, view_, *this,
                                  [this] { request_turn(); }});
-    replica_ = &host_->default_store();
+    replica_ = host_->stores().replica_of(fsm::default_store_id);
     host_->add_channel(*this);
     if (!mischief_) {
         transport_->stop_mischief();

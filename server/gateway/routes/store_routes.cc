@@ -108,7 +108,11 @@ Result<CreateStore> parse_new_store(const ApiRequest& request) {
 }
 
 HttpResponse render_new_store(const ApiRequest& /*request*/, const StoreOutcome& created) {
-    HttpResponse response(store_json(created.store).dump());
+    nlohmann::ordered_json json = store_json(created.store);
+    if (created.has_lost_tokens) {
+        json["tokens_lost"] = true;
+    }
+    HttpResponse response(json.dump());
     response.status = success_status(created);
     return response;
 }

@@ -63,10 +63,7 @@ class PartForMember final : public HistoryRead {
 }  // namespace
 
 void HistoryCopier::turn(fsm::Version cluster_version, std::int64_t now_ns) {
-    now_ns_ = now_ns;
-    if (peer_ != 0 && !is_writing_ && now_ns - asked_ns_ > copy_timeout_ns) {
-        give_up();
-    }
+    procedures_.turn(now_ns);
     const history::ArchiveStatus& status = keeper_.status();
     if (peer_ != 0 || !keeper_.is_on() || !status.missing_after || !keeper_.is_status_current() ||
         cluster_version < fsm::history_version) {
@@ -79,15 +76,36 @@ void HistoryCopier::turn(fsm::Version cluster_version, std::int64_t now_ns) {
         return;
     }
     for (const raft::NodeId member : node_.core().configuration().members()) {
-        if (member != node_.core().id() && now_ns >= ask_again_ns_[member] &&
-            ask(member, *status.missing_after, true)) {
-            return;
+        if (peer_ == 0 && member != node_.core().id() && now_ns >= ask_again_ns_[member]) {
+            procedures_.spawn(copy_from(member, *status.missing_after));
         }
     }
-    next_round_ns_ = now_ns + 100 * ns_per_ms;
+    next_round_ns_ = peer_ != 0 ? 0 : now_ns + 100 * ns_per_ms;
 }
 
-bool HistoryCopier::ask(raft::NodeId peer, const fsm::Cursor& after, bool may_skip) {
+Procedure<> HistoryCopier::copy_from(raft::NodeId peer, fsm::Cursor after) {
+    peer_ = peer;
+    for (bool is_first = true; (is_first || after != until_) && ask(after, is_first);
+         is_first = false) {
+        co_await procedures_.until(
+            [this] { return part_ || procedures_.now_ns() - asked_ns_ > copy_timeout_ns; });
+        const auto is_taken = std::make_shared<bool>(false);
+        if (part_ && part_->has_after()) {
+            after = history::decode_place(part_->last()).place;
+            const auto part = std::make_shared<v1::HistoryPart>(std::move(*part_));
+            co_await procedures_.offload(keeper_, [=, until = until_](history::Archive& archive) {
+                *is_taken = archive.fill(*part, until);
+            });
+        }
+        if (!*is_taken) {
+            ask_again_ns_[peer] = procedures_.now_ns() + copy_retry_ns;
+            break;
+        }
+    }
+    peer_ = 0;
+}
+
+bool HistoryCopier::ask(const fsm::Cursor& after, bool may_skip) {
     v1::PeerNote note;
     v1::HistoryRequest& request = *note.mutable_history_request();
     // A reply for an earlier process of this node is harmless: the archive checks what it gets.
@@ -95,14 +113,9 @@ bool HistoryCopier::ask(raft::NodeId peer, const fsm::Cursor& after, bool may_sk
     history::encode_place({after}, *request.mutable_after());
     history::encode_place({until_}, *request.mutable_until());
     request.set_may_skip(may_skip);
-    asked_ns_ = now_ns_;
-    peer_ = transport_.send_application(peer, note.SerializeAsString()) ? peer : 0;
-    return peer_ != 0;
-}
-
-void HistoryCopier::give_up() {
-    ask_again_ns_[std::exchange(peer_, 0)] = now_ns_ + copy_retry_ns;
-    next_round_ns_ = 0;
+    asked_ns_ = procedures_.now_ns();
+    part_.reset();
+    return transport_.send_application(peer_, note.SerializeAsString());
 }
 
 void HistoryCopier::on_request(raft::NodeId from, const v1::HistoryRequest& request,
@@ -111,37 +124,18 @@ void HistoryCopier::on_request(raft::NodeId from, const v1::HistoryRequest& requ
 }
 
 void HistoryCopier::on_part(raft::NodeId from, v1::HistoryPart part) {
-    if (from != peer_ || part.request_id() != request_id_ || is_writing_) {
-        return;
+    if (from == peer_ && part.request_id() == request_id_ && !part_) {
+        part_ = std::move(part);
     }
-    if (!part.has_after()) {
-        return give_up();
-    }
-    is_writing_ = true;
-    const fsm::Cursor last = history::decode_place(part.last()).place;
-    const auto is_taken = std::make_shared<bool>(false);
-    keeper_.run([part = std::make_shared<v1::HistoryPart>(std::move(part)), until = until_,
-                 is_taken](history::Archive& archive) { *is_taken = archive.fill(*part, until); },
-                [this, last, is_taken] {
-                    is_writing_ = false;
-                    next_round_ns_ = 0;
-                    if (!*is_taken) {
-                        give_up();
-                    } else if (last == until_) {
-                        peer_ = 0;
-                    } else {
-                        ask(peer_, last, false);
-                    }
-                });
 }
 
 void HistoryCopier::on_receiving(raft::NodeId peer) {
-    asked_ns_ = peer == peer_ ? now_ns_ : asked_ns_;
+    asked_ns_ = peer == peer_ ? procedures_.now_ns() : asked_ns_;
 }
 
 void HistoryCopier::on_disconnected(raft::NodeId peer) {
-    if (peer == peer_ && !is_writing_) {
-        give_up();
+    if (peer == peer_ && !part_) {
+        part_.emplace();
     }
 }
 

@@ -12,6 +12,7 @@
 #include "raft/core/node.h"
 #include "raft/core/transport.h"
 #include "server/store/history/history_reads.h"
+#include "server/store/procedure.h"
 
 namespace cairn::server {
 
@@ -33,8 +34,8 @@ class HistoryCopier {
     void on_disconnected(raft::NodeId peer);
 
  private:
-    bool ask(raft::NodeId peer, const fsm::Cursor& after, bool may_skip);
-    void give_up();
+    Procedure<> copy_from(raft::NodeId peer, fsm::Cursor after);
+    bool ask(const fsm::Cursor& after, bool may_skip);
 
     const raft::Node& node_;
     raft::Transport& transport_;
@@ -43,9 +44,9 @@ class HistoryCopier {
     fsm::Cursor until_;      // where the hole ends
     raft::NodeId peer_ = 0;  // that it copies from
     std::uint64_t request_id_ = 0;
-    bool is_writing_ = false;  // the last part
+    std::optional<v1::HistoryPart> part_;  // the response; an empty one: the member has nothing
+    Procedures procedures_{[] {}};         // messages and jobs ask for the turns
     // Steady times.
-    std::int64_t now_ns_ = 0;
     std::int64_t asked_ns_ = 0;
     std::int64_t next_round_ns_ = 0;
     std::map<raft::NodeId, std::int64_t> ask_again_ns_;  // of members that couldn't help

@@ -114,11 +114,12 @@ void HistoryKeeper::seal() {
     }
 }
 
-void HistoryKeeper::run(std::function<void(history::Archive&)> work, std::function<void()> done) {
+bool HistoryKeeper::run(std::function<void(history::Archive&)> work, std::function<void()> done) {
     if (pending_.last.place != pending_.after.place || has_dropped_) {
         flush();
     }
     submit(std::move(work), std::move(done));
+    return true;
 }
 
 void HistoryKeeper::flush(bool is_after_hole) {

@@ -61,8 +61,9 @@ class HistoryKeeper {
     void seal();
     bool is_sealing() const { return seals_ > 0 && !is_stuck(); }
 
-    // Runs `work` once the archive has everything so far. Callers have one such job at a time.
-    void run(std::function<void(history::Archive&)> work, std::function<void()> done);
+    // Runs `work` once the archive has everything so far. Callers have one such job at a time,
+    // so there is always capacity, and it returns true.
+    bool run(std::function<void(history::Archive&)> work, std::function<void()> done);
 
     // As it was after the last job.
     const history::ArchiveStatus& status() const { return status_; }

@@ -86,7 +86,8 @@ ReadService::ReadService(raft::Node& node, const fsm::StateMachine& state_machin
       request_turn_(std::move(request_turn)),
       queue_(node, limits),
       etcd_(state_machine, limits.range_bytes_max, &history, permits),
-      is_catching_up_(node.core().options().joined && node.core().log().last_index() == 0) {
+      is_catching_up_(node.core().needs_copy()),
+      recovered_index_(node.core().has_more_committed() ? node.core().commit_index() : 0) {
     show_freshness();
 }
 
@@ -94,6 +95,7 @@ ReadOptions ReadService::raised_if_catching_up(ReadOptions options) const {
     if (is_catching_up_) {
         options.consistency = Consistency::linearizable;
     }
+    options.min_index = std::max(options.min_index, recovered_index_);
     return options;
 }
 
@@ -172,7 +174,8 @@ void ReadService::submit(const AskedPointer<Write>& transaction) {
 
 void ReadService::submit(const AskedPointer<ReadRanges>& ranges, fsm::Index answered_index) {
     ReadOptions options = raised_if_catching_up(ranges->query.read);
-    options.min_index = node_.core().leader_id() == 0 ? 0 : answered_index;
+    options.min_index =
+        std::max(recovered_index_, node_.core().leader_id() == 0 ? 0 : answered_index);
     queue(read_of(ranges, options));
 }
 
@@ -314,6 +317,11 @@ void ReadService::serve(std::int64_t now_ns) {
         const bool may_be_long =
             open != nullptr || asks<List, GetUsage, Write, ReadRanges, GetLease, ListLeases>(read);
         if (open != nullptr && open->is_cancelled) {
+            fail(read, Failure::dropped);
+        } else if (read.linearizable && state_machine_.freeze().is_frozen() &&
+                   !asks<ConfirmTokens, GetStatus>(read)) {
+            // Its successor may have taken writes already.
+            with_request(read, [](const auto& request) { request->error = store_is_frozen; });
             fail(read, Failure::dropped);
         } else if (may_be_long && looked_at_ >= looked_at_max) {
             queue_for_next_turn(std::move(read));

@@ -177,6 +177,8 @@ class ReadService {
     std::size_t looked_at_ = 0;  // values and events, in this turn
     // The node joined with an empty disk and hasn't caught up yet: nobody must see its state.
     bool is_catching_up_;
+    // What the log was known to have committed at the start. Local reads wait for it.
+    const fsm::Index recovered_index_;
     Statistics statistics_;
 };
 

@@ -6,7 +6,8 @@
 #include <spdlog/spdlog.h>
 
 #include "raft/base/crc32c.h"
-#include "server/base/duration.h"
+#include "server/base/clock.h"
+#include "server/store/snapshot/state_loader.h"
 
 namespace cairn::server {
 
@@ -17,209 +18,171 @@ BackupService::BackupService(SnapshotService& snapshots, SnapshotRunner& runner,
       runner_(runner),
       limits_(limits),
       cluster_id_(cluster_id),
-      request_turn_(std::move(request_turn)) {}
+      procedures_(std::move(request_turn)) {}
 
 void BackupService::open(AskedPointer<CreateBackup> asked, raft::Index needed_index) {
     if (backups_.size() >= limits_.backups_max) {
-        answer(asked, Failure::overloaded);
-        return;
+        return answer(asked, Failure::overloaded);
     }
-    const Shared& backup = backups_.emplace_back(std::make_shared<Backup>());
-    backup->needed_index = needed_index;
-    backup->deadline_ns = asked->deadline_ns;
-    backup->progress = snapshots_.written_slices();
-    backup->creating = std::move(asked);
-    advance(backup);
+    const auto backup = backups_.insert(backups_.end(), {.creating = asked,
+                                                         .deadline_ns = asked->deadline_ns,
+                                                         .progress = snapshots_.written_slices()});
+    procedures_.spawn(run(backup, needed_index), [backup] { fail(*backup, Failure::draining); });
 }
 
-void BackupService::read(AskedPointer<ReadPiece> asked, std::int64_t now_ns) {
-    const auto found = std::ranges::find_if(backups_, [&](const Shared& backup) {
-        return backup->stage == Stage::ready && !backup->reading && asked->query.download &&
-               backup->download.lock() == asked->query.download;
-    });
-    if (found == backups_.end()) {
-        answer(asked, Failure::interrupted);
-        return;
-    }
-    (*found)->deadline_ns = now_ns + limits_.piece_ns;
-    (*found)->reading = std::move(asked);
-    advance(*found);
-}
-
-void BackupService::turn(std::int64_t now_ns) {
-    now_ns_ = now_ns;
-    for (const Shared& backup : backups_) {
-        watch_deadline(*backup);
-        if (backup->stage == Stage::ready && !backup->reading && backup->download.expired()) {
-            backup->stage = Stage::over;
-        }
-        advance(backup);
-    }
-    std::erase_if(backups_, [this](const Shared& backup) { return close(backup); });
-}
-
-void BackupService::stop() {
-    for (const Shared& backup : backups_) {
-        fail(*backup, Failure::draining);
-    }
-}
-
-void BackupService::watch_deadline(Backup& backup) {
-    if ((!backup.creating && !backup.reading) || now_ns_ < backup.deadline_ns) {
-        return;
-    }
-    const std::uint64_t progress = snapshots_.written_slices() + backup.checked_pieces;
-    if (backup.creating && progress != backup.progress) {
-        backup.progress = progress;
-        backup.deadline_ns = now_ns_ + backup.creating->timeout_ms * ns_per_ms;
-        return;
-    }
-    fail(backup, Failure::timeout);
-}
-
-void BackupService::advance(const Shared& backup) {
-    if (backup->busy) {
-        return;
-    }
-    if (backup->stage == Stage::snapshot) {
-        take_snapshot(backup);
-    } else if (backup->stage == Stage::checking) {
-        check_pieces(backup);
-    } else if (backup->stage == Stage::ready && backup->reading) {
-        read_piece(backup);
-    }
-}
-
-void BackupService::take_snapshot(const Shared& backup) {
-    backup->busy = true;
-    snapshots_.take([this, backup](raft::Index index, const std::string& error) {
-        backup->busy = false;
-        if (backup->stage == Stage::over) {
-            return;
-        }
+Procedure<> BackupService::run(std::list<Backup>::iterator backup, raft::Index needed_index) {
+    for (bool has_restarted = false; backup->creating;) {
+        const auto [index, error] = *co_await next_snapshot();
         if (index == 0) {
             fail(*backup, Failure::disk_error, error.empty() ? "this node has no data yet" : error);
-        } else if (index >= backup->needed_index) {
-            backup->stage = Stage::checking;
+        } else if (index < needed_index) {  // it began before the request
+            co_await procedures_.next_turn();
+        } else if (co_await check(*backup)) {
+            hand_out(*backup);
+            co_await send(*backup);
+        } else if (backup->creating && std::exchange(has_restarted, true)) {
+            spdlog::error("{}can't create a backup: {}", snapshots_.log_prefix,
+                          backup->file->error);
+            fail(*backup, Failure::disk_error, backup->file->error);
         }
-        // Else this snapshot began before the request: the next turn asks for another.
-        request_turn_();
-    });
-}
-
-void BackupService::run(const Shared& backup, std::function<std::string(raft::SnapshotStore&)> work,
-                        std::function<void()> done) {
-    backup->busy = runner_.run([backup, work = std::move(work)](
-                                   raft::SnapshotStore& store) { backup->error = work(store); },
-                               [this, backup, done = std::move(done)] {
-                                   backup->busy = false;
-                                   if (backup->stage != Stage::over && backup->error.empty()) {
-                                       done();
-                                   } else if (backup->stage != Stage::over) {
-                                       on_unreadable(*backup);
-                                   }
-                                   request_turn_();
-                               });
-}
-
-// Until the download has begun, a backup can start over with a new snapshot.
-void BackupService::on_unreadable(Backup& backup) {
-    snapshots_.on_damaged(backup.error);
-    if (backup.stage == Stage::checking && !std::exchange(backup.has_restarted, true)) {
-        backup.stage = Stage::snapshot;
-        backup.checked_pieces = 0;
-        return;
     }
-    spdlog::error("can't create a backup: {}", backup.error);
-    fail(backup, Failure::disk_error, backup.error);
+    co_await procedures_.offload(runner_,
+                                 [file = backup->file](raft::SnapshotStore&) { *file = {}; });
+    backups_.erase(backup);
+}
+
+Procedure<std::optional<BackupService::Taken>> BackupService::next_snapshot(
+    std::int64_t deadline_ns) {
+    const auto taken = std::make_shared<std::optional<Taken>>();
+    snapshots_.take(
+        [taken](raft::Index index, const std::string& error) { *taken = {index, error}; });
+    co_await procedures_.until([&] { return taken->has_value(); }, deadline_ns);
+    co_return *taken;
 }
 
 // Verifies the whole file, so that a damaged one is an error and not a partial download.
-void BackupService::check_pieces(const Shared& backup) {
-    run(
-        backup,
-        [backup, first = backup->checked_pieces,
-         count = limits_.pieces_per_check](raft::SnapshotStore& store) -> std::string {
-            if (first == 0) {
-                backup->crc = 0;
-                raft::SnapshotFailure failure;
-                backup->reader = store.open_latest(failure);
-                if (!backup->reader) {
-                    return failure.detail;
-                }
-            }
-            const std::uint64_t end = std::min(first + count, backup->reader->piece_count());
-            for (std::uint64_t number = first; number < end; ++number) {
-                if (const auto read = backup->reader->read_piece(number, backup->piece); !read) {
-                    return error_text(read, *backup->reader);
-                }
-                backup->crc = raft::crc32c(backup->piece, backup->crc);
-            }
-            return {};
-        },
-        [this, backup] {
-            backup->checked_pieces += limits_.pieces_per_check;
-            if (backup->checked_pieces < backup->reader->piece_count()) {
-                advance(backup);
-            } else {
-                hand_out(*backup);
-            }
-        });
+Procedure<bool> BackupService::check(Backup& backup) {
+    const std::shared_ptr<File> file = backup.file;
+    const std::uint64_t count = limits_.pieces_per_check;
+    for (std::uint64_t first = 0;
+         backup.creating && (first == 0 || first < file->reader->piece_count()); first += count) {
+        co_await procedures_.offload(
+            runner_, [=](raft::SnapshotStore& store) { file->check(store, first, count); });
+        if (!file->error.empty()) {
+            snapshots_.on_damaged(file->error);
+            co_return false;
+        }
+        backup.checked_pieces += count;
+    }
+    co_return backup.creating != nullptr;
 }
 
-void BackupService::hand_out(Backup& backup) {
-    auto download = std::make_shared<Download>();
-    download->cluster_id = cluster_id_;
-    download->index = backup.reader->meta().last_included_index;
-    download->bytes = backup.reader->file_bytes();
-    download->crc = backup.crc;
-    download->piece_count = backup.reader->piece_count();
-    backup.download = download;
-    backup.stage = Stage::ready;
-    if (backup.creating) {
-        backup.creating->served.index = download->index;
-        backup.creating->answer = std::move(download);
-        answer(backup.creating);
+void BackupService::File::check(raft::SnapshotStore& store, std::uint64_t first_piece,
+                                std::uint64_t count) {
+    if (first_piece == 0) {
+        raft::SnapshotFailure failure;
+        reader = store.open_latest(failure);
+        error = failure.detail;
+        crc = 0;
+    }
+    for (std::uint64_t number = first_piece;
+         error.empty() && number < std::min(first_piece + count, reader->piece_count()); ++number) {
+        error = error_text(reader->read_piece(number, piece), *reader);
+        crc = raft::crc32c(piece, crc);
     }
 }
 
-void BackupService::read_piece(const Shared& backup) {
-    run(
-        backup,
-        [backup, number = backup->reading->query.number](raft::SnapshotStore&) {
-            return error_text(backup->reader->read_piece(number, backup->piece), *backup->reader);
-        },
-        [this, backup] {
-            if (backup->reading) {
-                if (backup->reading->query.number + 1 == backup->reader->piece_count()) {
-                    note_backed_up();
-                }
-                backup->reading->answer = std::move(backup->piece);
-                answer(backup->reading);
-            }
+void BackupService::hand_out(Backup& backup) const {
+    const raft::SnapshotReader& reader = *backup.file->reader;
+    const raft::Index index = backup.creating->served.index = reader.meta().last_included_index;
+    backup.creating->answer = std::make_shared<Download>(cluster_id_, index, reader.file_bytes(),
+                                                         backup.file->crc, reader.piece_count());
+    backup.download = backup.creating->answer;
+    answer(backup.creating);
+}
+
+Procedure<> BackupService::send(Backup& backup) {
+    const std::shared_ptr<File> file = backup.file;
+    while (co_await procedures_.until([&] {
+        return backup.reading || backup.download.expired();
+    }) && backup.reading) {
+        const std::uint64_t number = backup.reading->query.number;
+        co_await procedures_.offload(runner_, [file, number](raft::SnapshotStore&) {
+            file->error = error_text(file->reader->read_piece(number, file->piece), *file->reader);
         });
+        if (!file->error.empty()) {
+            snapshots_.on_damaged(file->error);
+            spdlog::error("{}can't create a backup: {}", snapshots_.log_prefix, file->error);
+            fail(backup, Failure::disk_error, file->error);
+        } else if (backup.reading) {
+            if (number + 1 == file->reader->piece_count()) {
+                note_backed_up();
+            }
+            backup.reading->answer = std::move(file->piece);
+            answer(backup.reading);
+        }
+    }
+}
+
+void BackupService::read(AskedPointer<ReadPiece> asked, std::int64_t now_ns) {
+    const auto found = std::ranges::find_if(backups_, [&](const Backup& backup) {
+        return !backup.reading && asked->query.download &&
+               backup.download.lock() == asked->query.download;
+    });
+    if (found == backups_.end()) {
+        return answer(asked, Failure::interrupted);
+    }
+    found->deadline_ns = now_ns + limits_.piece_ns;
+    found->reading = std::move(asked);
+}
+
+void BackupService::take_snapshot(const AskedPointer<TakeSnapshot>& asked) {
+    procedures_.spawn(run(asked), [asked = asked]() mutable { answer(asked, Failure::draining); });
+}
+
+Procedure<> BackupService::run(AskedPointer<TakeSnapshot> asked) {
+    const std::optional<Taken> taken = co_await next_snapshot(asked->deadline_ns);
+    if (!taken) {
+        co_return answer(asked, Failure::unknown);
+    }
+    asked->answer.index = taken->index;
+    asked->error = taken->error;
+    answer(asked, taken->error.empty() ? Failure::none : Failure::disk_error);
+}
+
+void BackupService::turn(std::int64_t now_ns) {
+    procedures_.turn(now_ns);
+    for (Backup& backup : backups_) {
+        watch_deadline(backup);
+    }
+}
+
+void BackupService::stop() {
+    procedures_.stop();
+}
+
+void BackupService::watch_deadline(Backup& backup) {
+    if ((!backup.creating && !backup.reading) || procedures_.now_ns() < backup.deadline_ns) {
+        return;
+    }
+    const std::uint64_t progress = snapshots_.written_slices() + backup.checked_pieces;
+    if (backup.creating && std::exchange(backup.progress, progress) != progress) {
+        backup.deadline_ns = procedures_.now_ns() + backup.creating->timeout_ms * ns_per_ms;
+    } else {
+        fail(backup, Failure::timeout);
+    }
 }
 
 void BackupService::fail(Backup& backup, Failure failure, const std::string& error) {
-    backup.stage = Stage::over;
     const auto refuse = [&](auto& asked) {
         if (asked) {
             asked->error = error;
             answer(asked, failure);
-            request_turn_();
         }
     };
+    backup.download.reset();
     refuse(backup.creating);
     refuse(backup.reading);
-}
-
-// The snapshot thread also closes the file.
-bool BackupService::close(const Shared& backup) {
-    if (backup->stage != Stage::over || backup->busy) {
-        return false;
-    }
-    return !backup->reader ||
-           runner_.run([backup](raft::SnapshotStore&) { backup->reader = nullptr; }, [] {});
 }
 
 }  // namespace cairn::server

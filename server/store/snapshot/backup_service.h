@@ -9,11 +9,12 @@
 
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <memory>
 #include <string>
-#include <vector>
 
 #include "server/store/backend.h"
+#include "server/store/procedure.h"
 #include "server/store/snapshot/snapshot_service.h"
 
 namespace cairn::server {
@@ -33,69 +34,61 @@ class BackupService {
     // timeout of the request limits how long there is no progress: a large state takes longer.
     void open(AskedPointer<CreateBackup> asked, raft::Index needed_index);
     void read(AskedPointer<ReadPiece> asked, std::int64_t now_ns);
+    // Only the first step of a backup.
+    void take_snapshot(const AskedPointer<TakeSnapshot>& asked);
     void turn(std::int64_t now_ns);
     // Answers everything that waits.
     void stop();
     // A backup is complete up to now. The last such time is steady.
-    void note_backed_up() { backed_up_ns_ = now_ns_; }
+    void note_backed_up() { backed_up_ns_ = procedures_.now_ns(); }
     std::optional<std::int64_t> age_ns() const {
-        return backed_up_ns_ ? std::optional(now_ns_ - *backed_up_ns_) : std::nullopt;
+        return backed_up_ns_ ? std::optional(procedures_.now_ns() - *backed_up_ns_) : std::nullopt;
     }
 
     std::size_t size() const { return backups_.size(); }
+    bool is_idle() const { return procedures_.size() == 0; }
 
  private:
-    enum class Stage : std::uint8_t {
-        snapshot,  // being taken
-        checking,
-        ready,  // pieces can be read
-        over,   // to be closed and removed
-    };
-    struct Backup {
-        Stage stage = Stage::snapshot;
-        raft::Index needed_index = 0;
-        std::uint64_t checked_pieces = 0;
-        std::weak_ptr<const Download> download;
+    // While a job is running, this belongs to it.
+    struct File {
+        void check(raft::SnapshotStore& store, std::uint64_t first_piece, std::uint64_t count);
 
-        // Waiting for an answer; null: none.
-        AskedPointer<CreateBackup> creating;  // until the stage is `ready`
-        AskedPointer<ReadPiece> reading;      // from then on
-        std::int64_t deadline_ns = 0;
-        std::uint64_t progress = 0;  // when the deadline was set
-
-        bool has_restarted = false;  // after a damaged snapshot
-
-        // While a job is running, the rest belongs to it.
-        bool busy = false;
         std::unique_ptr<raft::SnapshotReader> reader;
         std::uint32_t crc = 0;
         std::string piece;
         std::string error;
     };
-    using Shared = std::shared_ptr<Backup>;
+    struct Backup {
+        // The requests that wait for a response; null: none.
+        AskedPointer<CreateBackup> creating;
+        AskedPointer<ReadPiece> reading = {};
+        std::int64_t deadline_ns = 0;
+        std::uint64_t progress = 0;  // when the deadline was set
+        std::uint64_t checked_pieces = 0;
+        std::weak_ptr<const Download> download = {};
+        std::shared_ptr<File> file = std::make_shared<File>();
+    };
+    struct Taken {
+        raft::Index index = 0;
+        std::string error;
+    };
 
-    // Begins the next step unless one is running. Every turn tries again.
-    void advance(const Shared& backup);
-    void take_snapshot(const Shared& backup);
-    void check_pieces(const Shared& backup);
-    void read_piece(const Shared& backup);
-    void hand_out(Backup& backup);
-    // `work` returns an error, or an empty string and `done` follows.
-    void run(const Shared& backup, std::function<std::string(raft::SnapshotStore&)> work,
-             std::function<void()> done);
-    void on_unreadable(Backup& backup);
-    void fail(Backup& backup, Failure failure, const std::string& error = {});
+    Procedure<> run(std::list<Backup>::iterator backup, raft::Index needed_index);
+    Procedure<> run(AskedPointer<TakeSnapshot> asked);
+    Procedure<std::optional<Taken>> next_snapshot(std::int64_t deadline_ns = INT64_MAX);
+    Procedure<bool> check(Backup& backup);
+    Procedure<> send(Backup& backup);
+    void hand_out(Backup& backup) const;
     void watch_deadline(Backup& backup);
-    bool close(const Shared& backup);
+    static void fail(Backup& backup, Failure failure, const std::string& error = {});
 
     SnapshotService& snapshots_;
     SnapshotRunner& runner_;
     const BackupLimits limits_;
     const std::uint64_t cluster_id_;
-    std::function<void()> request_turn_;
     std::optional<std::int64_t> backed_up_ns_;
-    std::int64_t now_ns_ = 0;
-    std::vector<Shared> backups_;
+    std::list<Backup> backups_;
+    Procedures procedures_;
 };
 
 }  // namespace cairn::server

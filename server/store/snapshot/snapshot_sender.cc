@@ -60,6 +60,9 @@ void SnapshotSender::open(const std::shared_ptr<Sending>& sending) {
         },
         [this, sending] {
             sending->reading = false;
+            if (sending->over) {
+                return;  // a job is closing its file
+            }
             if (!sending->reader) {
                 spdlog::error("{}can't send a snapshot to node {}: {}", source_.log_prefix,
                               sending->peer, sending->error);
@@ -104,6 +107,9 @@ void SnapshotSender::read_ahead(const std::shared_ptr<Sending>& sending) {
         },
         [this, sending] {
             sending->reading = false;
+            if (sending->over) {
+                return;  // a job is closing its file
+            }
             if (!sending->error.empty() || sending->buffer.empty()) {
                 spdlog::error("{}can't read the snapshot for node {}: {}", source_.log_prefix,
                               sending->peer, sending->error);

@@ -64,11 +64,18 @@ void SnapshotService::take(Taken done) {
 }
 
 void SnapshotService::release_log_until(raft::Index index) {
+    // The entries after a damaged snapshot stay on disk, in case the file is put back, but only
+    // until they keep the other stores from recycling the log.
+    if (const raft::Core& core = node_.core();
+        index != 0 && core.log().last_index() == 0 && core.lacks_lost_entries()) {
+        return storage_.reset_log(core.options().group, 1);
+    }
     wanted_index_ = std::max(wanted_index_, index);
     request_turn_();
 }
 
 void SnapshotService::close() {
+    is_closed_ = true;
     if (taking_) {
         end_taking();
         abandon_file();
@@ -79,7 +86,7 @@ void SnapshotService::close() {
 }
 
 void SnapshotService::on_damaged(const std::string& detail) {
-    if (!std::exchange(is_damaged_, true)) {
+    if (!is_closed_ && !std::exchange(is_damaged_, true)) {
         ++statistics_.damaged;
         spdlog::error("{}the newest snapshot is damaged: {}; taking a new one", log_prefix, detail);
         request_turn_();
@@ -309,7 +316,9 @@ void SnapshotService::on_chunk(const raft::InstallSnapshot& chunk) {
                         raft::SnapshotStore& store) { receive(store, meta, chunk, *received); },
                     [this, chunk, received] {
                         --receiving_;
-                        on_received(chunk, *received);
+                        if (!is_closed_) {
+                            on_received(chunk, *received);
+                        }
                     });
     receiving_ += queued ? 1 : 0;
 }
@@ -332,7 +341,9 @@ void SnapshotService::receive(raft::SnapshotStore& store, const raft::SnapshotMe
     if (!receiver.is_complete()) {
         return;
     }
-    if (const auto finished = receiver.finish(); !finished) {
+    raft::IoResult<void> finished = receiver.finish();
+    finished = finished ? store.delete_damaged() : finished;
+    if (!finished) {
         received.error = finished.error().message();
         received.next_offset = 0;  // nothing of it is left
         return;

@@ -177,6 +177,7 @@ class SnapshotService {
     std::size_t receiving_ = 0;  // chunks that jobs are writing
     std::shared_ptr<Loading> loading_;
     bool is_loading_queued_ = false;
+    bool is_closed_ = false;
 };
 
 }  // namespace cairn::server

@@ -15,6 +15,44 @@ namespace {
 constexpr std::int64_t version_wait_ns = 3'000'000'000;
 constexpr std::size_t version_waiters_max = 1024;
 
+constexpr std::string_view no_transactions_yet =
+    "Transactions and leases are not available yet: every member must run a version of Cairn that "
+    "supports them, and must have connected to the leader once.";
+constexpr std::string_view no_tokens_yet =
+    "Access tokens are not available yet: every member must run a version of Cairn that supports "
+    "them, and must have connected to the leader once.";
+constexpr std::string_view no_keep_expiry_yet =
+    "keep_expiry is not available yet: every member must run a version of Cairn that supports it, "
+    "and must have connected to the leader once.";
+constexpr std::string_view no_max_bytes_yet =
+    "max_bytes is not available yet: every member must run a version of Cairn that supports it, "
+    "and must have connected to the leader once.";
+constexpr std::string_view no_backup_access_yet =
+    "Tokens for backups are not available yet: every member must run a version of Cairn that "
+    "supports them, and must have connected to the leader once.";
+constexpr std::string_view no_revocation_yet =
+    "This token is in --admin-token-file, and members that run an earlier version of Cairn would "
+    "create it again. Upgrade all members first, or restart them with a new token in the file.";
+
+constexpr std::string_view no_forgetting_yet =
+    "Forgetting is not available yet: every member must run a version of Cairn that supports it, "
+    "and must have connected to the leader once.";
+
+constexpr std::string_view no_stores_yet =
+    "Stores are not available yet: every member must run a version of Cairn that supports them, "
+    "and must have connected to the leader once.";
+
+std::string_view not_available_before(fsm::Version needed) {
+    return needed >= fsm::stores_version          ? no_stores_yet
+           : needed >= fsm::history_version       ? no_forgetting_yet
+           : needed >= fsm::etcd_version          ? no_etcd_yet
+           : needed == fsm::backup_access_version ? no_backup_access_yet
+           : needed == fsm::limits_version        ? no_max_bytes_yet
+           : needed == fsm::attributes_version    ? no_keep_expiry_yet
+           : needed == fsm::tokens_version        ? no_tokens_yet
+                                                  : no_transactions_yet;
+}
+
 }  // namespace
 
 VersionKeeper::VersionKeeper(const raft::Node& node, const raft::Transport& transport,
@@ -25,10 +63,14 @@ VersionKeeper::VersionKeeper(const raft::Node& node, const raft::Transport& tran
       state_machine_(state_machine),
       writes_(writes),
       supported_(supported),
-      began_empty_(node.core().log().last_index() == 0 && !node.core().options().joined) {}
+      began_empty_(node.core().log().last_index() == 0 && !node.core().needs_copy()) {}
 
-void VersionKeeper::submit(AskedPointer<Write> write, fsm::Version needed, std::string_view refusal,
+void VersionKeeper::submit(AskedPointer<Write> write, bool revokes_operator_token,
                            std::int64_t now_ns) {
+    const fsm::Version needed =
+        revokes_operator_token ? fsm::strict_access_version : write->query.needed_version;
+    const std::string_view refusal =
+        revokes_operator_token ? no_revocation_yet : not_available_before(needed);
     if (state_machine_.version() >= needed) {
         writes_.submit(std::move(write), now_ns);
         return;
@@ -82,9 +124,13 @@ fsm::Version VersionKeeper::assumed_version(raft::NodeId member, bool all_had_ti
 // Members that aren't connected count with the version that they had last.
 void VersionKeeper::maybe_raise(bool all_had_time, std::int64_t now_ns) {
     const raft::Core& core = node_.core();
-    if (state_machine_.version() >= supported_ ||
-        (!all_had_time && raised_in_term_ == core.term())) {
+    if (state_machine_.version() >= cluster_version_.value_or(supported_) ||
+        (!all_had_time && raised_in_term_ == core.term() &&
+         proposed_version_ > state_machine_.version())) {
         return;
+    }
+    if (cluster_version_) {
+        return propose(*cluster_version_, now_ns);
     }
     const std::vector<raft::PeerStatus> peers = transport_.peers();
     fsm::Version version = supported_;
@@ -115,6 +161,7 @@ void VersionKeeper::propose(fsm::Version version, std::int64_t now_ns) {
     fsm::encode_version(version, wanted, state_machine_, command);
     if (writes_.propose_internal(command, now_ns)) {
         raised_in_term_ = node_.core().term();
+        proposed_version_ = version;
         proposed_limits_ = version >= fsm::limits_version ? wanted : fsm::Limits();
     }
 }

@@ -25,16 +25,20 @@ class VersionKeeper {
                   const fsm::StateMachine& state_machine, WriteQueue& writes,
                   fsm::Version supported);
 
-    // Passes a write on once the cluster has the version `needed`. If that is not about to happen,
-    // it fails as unsupported with the error `refusal`, which must be a constant.
-    void submit(AskedPointer<Write> write, fsm::Version needed, std::string_view refusal,
-                std::int64_t now_ns);
+    // Passes a write on once the cluster has the version that it needs. If that is not about to
+    // happen, it fails as unsupported.
+    void submit(AskedPointer<Write> write, bool revokes_operator_token, std::int64_t now_ns);
     // For a leader that may propose. `all_had_time`: members that run have connected by now.
     void maybe_raise(bool all_had_time, std::int64_t now_ns);
     // For a leader that may propose.
     void maybe_change_limits(std::int64_t now_ns);
-    // What the next commands set; until the first call, the limits stay as they are.
-    void set_limits(const fsm::Limits& wanted) { wanted_limits_ = wanted; }
+    // What the next commands set; until the first call, the limits stay as they are. Returns
+    // whether they differ from those of the last call.
+    bool set_limits(const fsm::Limits& wanted) {
+        return std::exchange(wanted_limits_, wanted) != wanted;
+    }
+    // Makes it follow the version that the cluster has decided on, instead of asking the members.
+    void follow(fsm::Version cluster_version) { cluster_version_ = cluster_version; }
     // After the turn's entries have been applied. Returns whether writes were passed on.
     bool turn(std::int64_t now_ns);
     // Answers everything that waits.
@@ -58,8 +62,10 @@ class VersionKeeper {
     const fsm::Version supported_;
     const bool began_empty_;         // the cluster was founded while this process ran
     raft::Term raised_in_term_ = 0;  // the last in which this node proposed a version
-    fsm::Limits proposed_limits_;    // with it
+    fsm::Version proposed_version_ = 0;
+    fsm::Limits proposed_limits_;  // with it
     std::optional<fsm::Limits> wanted_limits_;
+    std::optional<fsm::Version> cluster_version_;
     std::vector<Waiting> waiting_;
 };
 

@@ -481,6 +481,10 @@ void WriteQueue::finish(Pending& write, Failure failure, const fsm::Output* outp
         reply_to_peer(write, failure, output, index);
         write.origin = 0;
     } else if (write.asked) {
+        if (output != nullptr && output->status == fsm::Status::frozen) {
+            failure = Failure::dropped;
+            write.asked->error = store_is_frozen;
+        }
         ++statistics_.finished[static_cast<std::size_t>(failure)];
         Write::Answer& result = write.asked->answer;
         result.timing = {.started_ns = write.started_ns,

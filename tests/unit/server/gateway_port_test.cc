@@ -19,18 +19,10 @@ using namespace cairn::server;
 using namespace cairn::server::test;
 namespace net = boost::asio;
 
-class NoRunner final : public SnapshotRunner {
- public:
-    bool run(std::function<void(raft::SnapshotStore&)> /*work*/,
-             std::function<void()> /*done*/) override {
-        return false;
-    }
-};
-
 // A replica on a context: local reads are answered by the turn that they ask for.
 struct Rig {
     explicit Rig(net::io_context& context)
-        : host(raft::Core(core_options(), {{}, raft::configuration_of({1, 2, 3}), {}, {}}), {}, {},
+        : host(core_options(), data_of({{}, raft::configuration_of({1, 2, 3}), {}, {}}), {},
                {storage, transport, runner, view, clock, [this, &context] {
                     if (!turn_wanted) {
                         turn_wanted = true;
@@ -45,12 +37,12 @@ struct Rig {
     FakeClock clock;
     FakeStorage storage;
     FakeTransport transport;
-    NoRunner runner;
+    HeldRunner runner;
     NodeView view;
     bool turn_wanted = false;
     int turns = 0;
     NodeHost host;
-    Replica& replica = host.default_store();
+    Replica& replica = default_store_of(host);
 };
 
 struct Listener final : EventListener {

@@ -233,7 +233,7 @@ struct Follower {
     void append(raft::Index commit_index) {
         const raft::Log& log = member.core().log();
         raft::AppendEntries message;
-        message.header = {5, 2, 1, 1};
+        message.header = {1, 2, 1, 1};
         message.prev_log_index = log.last_index();
         message.prev_log_term = log.last_term();
         message.leader_commit = commit_index;
@@ -326,9 +326,9 @@ TEST_CASE("log room: a log from a larger machine is freed as it is applied, but 
     NodeOptions options = small_log();
     options.cluster_id = group_cluster_id;
     options.applied_per_turn_max = 20;
-    NodeHost host(raft::Core(core_options(), std::move(start)), {}, options,
+    NodeHost host(core_options(), data_of(std::move(start)), options,
                   {storage, transport, runner, view, clock, [] {}});
-    const Replica& replica = host.default_store();
+    const Replica& replica = default_store_of(host);
     const raft::Log& log = replica.node().core().log();
     for (int turn = 0; turn < 100 && replica.state_machine().size() < 500; ++turn) {
         host.turn();

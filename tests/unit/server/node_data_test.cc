@@ -84,7 +84,7 @@ struct Rig {
         raft::SnapshotMeta meta = raft::test::snapshot_meta(index);
         meta.cluster_id = node->identity().cluster_id;
         meta.group = fsm::default_store_id;
-        REQUIRE(raft::test::write_snapshot(*taken.snapshots, meta, bytes).has_value());
+        REQUIRE(raft::test::write_snapshot(*taken.metadata().snapshots, meta, bytes).has_value());
         close();
     }
     static std::string content(const fs::path& path) {
@@ -115,11 +115,11 @@ struct Rig {
         CHECK(identity().disk_id != lost_disk_id);
         CHECK(fs::exists(data() / "damaged-1"));
         const StoredData taken = node->take_data();
-        CHECK(taken.log.start.entries.empty());
-        CHECK(taken.log.start.base.index == 0);
-        CHECK(taken.log.start.hard_state.term == 0);
-        CHECK(taken.log.start.configuration.members().empty());
-        CHECK(taken.state.applied_index() == 0);
+        CHECK(taken.metadata().log.start.entries.empty());
+        CHECK(taken.metadata().log.start.base.index == 0);
+        CHECK(taken.metadata().log.start.hard_state.term == 0);
+        CHECK(taken.metadata().log.start.configuration.members().empty());
+        CHECK(taken.metadata().state.applied_index() == 0);
     }
 
     fs::path root;
@@ -139,7 +139,8 @@ TEST_CASE("node data: a founder begins with the founders' configuration") {
     CHECK_FALSE(rig.identity().joined);
     CHECK(rig.identity().has_log);
     CHECK(rig.identity().members == rig.identity().founders);
-    const raft::Configuration configuration = rig.node->take_data().log.start.configuration;
+    const raft::Configuration configuration =
+        rig.node->take_data().metadata().log.start.configuration;
     CHECK(configuration.voters == std::vector<raft::NodeId>{1, 2, 3});
     CHECK(raft::validate(configuration).empty());
     CHECK(configuration.detail(3)->address == "c.example:7003");
@@ -159,7 +160,8 @@ TEST_CASE("node data: a node alone founds a cluster of itself") {
     rig.options.initial_cluster.reset();
     rig.must_open();
     CHECK(rig.node->peers().empty());
-    CHECK(rig.node->take_data().log.start.configuration.voters == std::vector<raft::NodeId>{2});
+    CHECK(rig.node->take_data().metadata().log.start.configuration.voters ==
+          std::vector<raft::NodeId>{2});
 }
 
 TEST_CASE("node data: where a node listens, and what others are told") {
@@ -255,7 +257,7 @@ TEST_CASE("node data: a node that joined knows its members, and no configuration
     }
     rig.options.initial_cluster.reset();
     rig.must_open();
-    CHECK(rig.node->take_data().log.start.configuration.members().empty());
+    CHECK(rig.node->take_data().metadata().log.start.configuration.members().empty());
     CHECK(rig.node->peers().size() == 1);
     CHECK(rig.node->advertised_address(rig.options).text() == "d:4");
     rig.close();
@@ -263,7 +265,7 @@ TEST_CASE("node data: a node that joined knows its members, and no configuration
     rig.options.initial_cluster = cluster("1=a:1,4=d:4");  // of no importance
     rig.must_open();
     CHECK(rig.identity().cluster_id == 99);
-    CHECK(rig.node->take_data().log.start.configuration.members().empty());
+    CHECK(rig.node->take_data().metadata().log.start.configuration.members().empty());
 }
 
 TEST_CASE("node data: what can't be trusted is put aside where others have it") {
@@ -271,7 +273,7 @@ TEST_CASE("node data: what can't be trusted is put aside where others have it") 
     rig.write_log(10);
     rig.must_open();
     const std::uint64_t disk_id = rig.identity().disk_id;
-    CHECK(rig.node->take_data().log.start.entries.size() == 10);
+    CHECK(rig.node->take_data().metadata().log.start.entries.size() == 10);
     rig.close();
     SUBCASE("a damaged log") {
         rig.damage("wal", "payload-3-");
@@ -334,7 +336,7 @@ TEST_CASE("node data: what can't be trusted is put aside where others have it") 
     CHECK(rig.node->peers().size() == 2);
     rig.must_open();
     CHECK(rig.identity().disk_id == fresh);
-    CHECK(rig.node->take_data().log.start.configuration.members().empty());
+    CHECK(rig.node->take_data().metadata().log.start.configuration.members().empty());
 }
 
 TEST_CASE("node data: what can't be trusted stays where nobody else has it") {
@@ -399,7 +401,8 @@ TEST_CASE("node data: the log takes values that are larger than this node allows
         REQUIRE(taken.wal->append({&part, 1}).has_value());
     }
     rig.must_open();
-    CHECK(rig.node->take_data().log.start.entries.back().payload.view() == entry.payload.view());
+    CHECK(rig.node->take_data().metadata().log.start.entries.back().payload.view() ==
+          entry.payload.view());
 }
 
 TEST_CASE("node data: what belongs to others is refused, never put aside") {

@@ -209,7 +209,7 @@ TEST_CASE("replica: a node that gets no answer from a leader says that it isn't 
 TEST_CASE("replica: reads that waited for earlier rounds begin theirs without another event") {
     Rig rig({1, 2, 3});
     raft::AppendEntries append;
-    append.header = {5, 2, 1, 1};
+    append.header = {1, 2, 1, 1};
     rig.host.on_message(append);
     for (int i = 0; i < 3; ++i) {
         rig.submit(Get{});
@@ -226,7 +226,7 @@ TEST_CASE("replica: reads that waited for earlier rounds begin theirs without an
     note_requests();
     REQUIRE(asked.size() == 2);
     for (const raft::ReadId id : asked) {
-        rig.host.on_message(raft::ReadIndexReply{{5, 2, 1, 1}, id, false, 0});
+        rig.host.on_message(raft::ReadIndexReply{{1, 2, 1, 1}, id, false, 0});
     }
     rig.host.on_delivered();
     rig.settle();
@@ -240,7 +240,7 @@ TEST_CASE("replica: a read that the leader refuses is retried with pauses, not i
         std::size_t requests = 0;
         for (const raft::Message& message : std::exchange(rig.transport.messages, {})) {
             if (const auto* request = std::get_if<raft::ReadIndexRequest>(&message)) {
-                rig.host.on_message(raft::ReadIndexReply{{5, 2, 1, 1}, request->read_id, true, 0});
+                rig.host.on_message(raft::ReadIndexReply{{1, 2, 1, 1}, request->read_id, true, 0});
                 ++requests;
             }
         }
@@ -248,7 +248,7 @@ TEST_CASE("replica: a read that the leader refuses is retried with pauses, not i
         return requests;
     };
     raft::AppendEntries append;
-    append.header = {5, 2, 1, 1};
+    append.header = {1, 2, 1, 1};
     rig.host.on_message(append);
     rig.host.on_delivered();
     rig.settle();
@@ -455,7 +455,7 @@ TEST_CASE("replica: a leader that stood still has no lease in its first turn") {
         rig.settle();
     };
     const raft::Core& core = rig.replica.node().core();
-    const auto header = [&](raft::Term term) { return raft::Header{5, 2, 1, term}; };
+    const auto header = [&](raft::Term term) { return raft::Header{1, 2, 1, term}; };
     while (core.role() == raft::RoleName::follower) {
         rig.pass(10 * ms);
     }

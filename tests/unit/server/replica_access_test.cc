@@ -166,7 +166,7 @@ TEST_CASE("replica: a follower forwards the operator's token, one at a time") {
     Rig rig(raft::configuration_of({1, 2, 3}), options, core_options(),
             {entry(1, version_command())});
     const auto hear_leader = [&rig] {
-        raft::AppendEntries append{.header = {5, 2, 1, 1}};
+        raft::AppendEntries append{.header = {1, 2, 1, 1}};
         append.prev_log_index = append.prev_log_term = append.leader_commit = 1;
         rig.host.on_message(append);
         rig.host.on_delivered();

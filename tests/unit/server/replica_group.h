@@ -48,8 +48,8 @@ struct Member {
     Member(raft::NodeId id, raft::Configuration configuration, const Disk& its_disk,
            FakeClock& clock, const NodeOptions& options)
         : disk(its_disk),
-          store(raft::test::open_snapshots(files)),
-          host(raft::Core(options_of(id, disk), {{}, std::move(configuration), {}, {}}), {},
+          store(open_default_snapshots(files)),
+          host(options_of(id, disk), data_of({{}, std::move(configuration), {}, {}}, store),
                replica_options(options),
                {storage, transport, runner, view, clock, [this] { turn_wanted = true; }}) {
         host.add_channel(port);
@@ -100,9 +100,9 @@ struct Member {
     bool disk_held = false;
     bool cut_off = false;
     raft::test::MemoryFileSystem files;
-    std::unique_ptr<raft::SnapshotStore> store;
+    std::shared_ptr<raft::SnapshotStore> store;
     NodeHost host;
-    Replica& replica = host.default_store();
+    Replica& replica = default_store_of(host);
 };
 
 struct Group {

@@ -23,13 +23,14 @@ struct Rig {
     // `entries`: the log that it finds on its disk.
     Rig(const raft::Configuration& configuration, const NodeOptions& options,
         const raft::CoreOptions& core = core_options(), std::vector<raft::Entry> entries = {})
-        : store(raft::test::open_snapshots(files)),
-          host(raft::Core(core, {{},
-                                 configuration,
-                                 {entries.empty() ? 0U : 1U},
-                                 {entries.begin(), entries.end()}}),
-               {}, options,
-               {storage, transport, runner, view, clock, [this] { turn_wanted = true; }}) {
+        : store(open_default_snapshots(files)),
+          host(core,
+               data_of({{},
+                        configuration,
+                        {entries.empty() ? 0U : 1U},
+                        {entries.begin(), entries.end()}},
+                       store),
+               options, {storage, transport, runner, view, clock, [this] { turn_wanted = true; }}) {
         host.add_channel(port);
         if (configuration.voters.size() == 1 && replica.node().core().log().last_index() == 0) {
             pass(200 * ms);
@@ -123,9 +124,9 @@ struct Rig {
     HeldRunner runner;
     bool turn_wanted = false;
     raft::test::MemoryFileSystem files;
-    std::unique_ptr<raft::SnapshotStore> store;
+    std::shared_ptr<raft::SnapshotStore> store;
     NodeHost host;
-    Replica& replica = host.default_store();
+    Replica& replica = default_store_of(host);
 };
 
 }  // namespace cairn::server::test

@@ -192,7 +192,7 @@ TEST_CASE("replica: elections that come to nothing don't make waiting for a lead
         // Both others refuse: a follower again, until the next time.
         for (const raft::NodeId peer : {2, 3}) {
             const raft::Term term = rig.replica.node().core().term();
-            rig.host.on_message(raft::RequestVoteReply{{5, peer, 1, term}, true, false});
+            rig.host.on_message(raft::RequestVoteReply{{1, peer, 1, term}, true, false});
         }
         rig.host.on_delivered();
         rig.settle();

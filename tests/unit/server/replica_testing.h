@@ -17,8 +17,10 @@
 #include "fsm/command.h"
 #include "raft/core/node.h"
 #include "server/base/clock.h"
+#include "server/node/node_host.h"
 #include "server/store/backend.h"
 #include "server/store/snapshot/snapshot_service.h"
+#include "tests/support/snapshot_testing.h"
 
 namespace cairn::server::test {
 
@@ -134,8 +136,11 @@ class FakePort final : public ReplyChannel {
 };
 
 // Keeps jobs until it is told to run them.
-class HeldRunner final : public SnapshotRunner {
+class HeldRunner final : public SnapshotRunner, public JobRunner {
  public:
+    bool run(std::function<void()> work, std::function<void()> done) override {
+        return run([work = std::move(work)](raft::SnapshotStore&) { work(); }, std::move(done));
+    }
     bool run(std::function<void(raft::SnapshotStore&)> work, std::function<void()> done) override {
         if (jobs.size() >= jobs_max) {
             return false;
@@ -171,6 +176,25 @@ AskedPointer<Query> make_asked(Query query, int timeout_ms = 5000) {
 
 inline AskedPointer<Write> make_write(std::string command, int timeout_ms = 5000) {
     return make_asked(Write{.command = std::move(command)}, timeout_ms);
+}
+
+// The data of a node that has only the default store.
+inline StoredData data_of(raft::CoreStart log,
+                          std::shared_ptr<raft::SnapshotStore> snapshots = nullptr) {
+    StoredData data;
+    data.stores[fsm::default_store_id] = {std::move(snapshots), {}, {std::move(log)}};
+    return data;
+}
+
+inline std::shared_ptr<raft::SnapshotStore> open_default_snapshots(
+    raft::test::MemoryFileSystem& files) {
+    raft::SnapshotOptions options = raft::test::small_snapshot_options();
+    options.group = fsm::default_store_id;
+    return raft::test::open_snapshots(files, options);
+}
+
+inline Replica& default_store_of(const NodeHost& host) {
+    return *host.stores().replica_of(fsm::default_store_id);
 }
 
 inline raft::CoreOptions core_options() {

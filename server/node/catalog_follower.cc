@@ -1,0 +1,117 @@
+#include "server/node/catalog_follower.h"
+
+#include <algorithm>
+#include <bit>
+
+namespace cairn::server {
+
+CatalogFollower::CatalogFollower(StoreSet& stores, ClusterMetadata& metadata,
+                                 const NodeOptions& options, const NodeSurroundings& node,
+                                 NodeState& state)
+    : stores_(stores),
+      metadata_(metadata),
+      options_(options),
+      node_(node),
+      state_(state),
+      random_(options.random_seed + 1) {
+    for (const HostedStore* const store : stores.running()) {
+        if (metadata.find(store->id()) == nullptr) {  // its creation is still to be applied
+            store->replica()->set_name(std::to_string(store->id()));
+            store->replica()->follow_version(metadata.version());
+        }
+    }
+    turn();
+}
+
+void CatalogFollower::turn() {
+    // A snapshot can skip both the creation and the deletion of a store that this node has.
+    const bool passes_loaded = index_ < stores_.all().rbegin()->first && metadata_.index() > index_;
+    index_ = metadata_.index();
+    if (!stores_.take_change() && !passes_loaded && metadata_.catalog() == catalog_ &&
+        metadata_.limits() == limits_ && metadata_.version() == version_) {
+        return;
+    }
+    catalog_ = metadata_.catalog();
+    limits_ = metadata_.limits();
+    if (std::exchange(version_, metadata_.version()) != version_) {
+        node_.transport.set_cluster_version(version_);
+    }
+    close_deleted();
+    open_missing();
+    configure();
+    show();
+}
+
+void CatalogFollower::tick(std::int64_t steady_ns) {
+    if (has_missing_) {
+        open_missing();
+    }
+    stores_.remove_closed(metadata_.snapshot_index(), steady_ns);
+}
+
+void CatalogFollower::close_deleted() {
+    for (auto next = stores_.all().begin(); next != stores_.all().end();) {
+        if (HostedStore& store = *next++->second; metadata_.was_deleted(store.id())) {
+            stores_.close(store, index_);
+            metadata_.take_snapshot();
+        }
+    }
+}
+
+void CatalogFollower::open_missing() {
+    has_missing_ = false;
+    const raft::DataDirectory* const directory = options_.disk.directory;
+    for (const auto& [id, entry] : catalog_->stores()) {
+        if (directory == nullptr || stores_.replica_of(id) != nullptr) {
+            continue;
+        }
+        HostedStore& store = stores_.all().contains(id) ? *stores_.find(id) : stores_.add(id);
+        if (store.snapshots() && entry.founder != metadata_.self()) {
+            stores_.start(store, {}, {});
+            continue;
+        }
+        has_missing_ = true;
+        raft::SnapshotOptions files = options_.snapshot_files;
+        files.cluster_id = options_.cluster_id;
+        files.group = id;
+        files.salt = random_.next();
+        store.open_snapshots(directory->files(),
+                             raft::snapshot_directory_of(store_directory_of(directory->path(), id)),
+                             files);
+    }
+}
+
+void CatalogFollower::configure() {
+    state_.divisor = std::bit_ceil(catalog_->stores().size() + 1);
+    state_.data_bytes_max = catalog_->stores().empty() ? fsm::Limits::none : limits_.data_bytes_max;
+    for (const auto& [id, entry] : catalog_->stores()) {
+        if (Replica* const replica = stores_.replica_of(id)) {
+            replica->set_name(entry.name);
+            replica->set_limits(metadata_.limits_of(entry));
+            replica->follow_version(version_);
+        }
+    }
+}
+
+void CatalogFollower::show() {
+    std::vector<std::shared_ptr<const VisibleStore>> shown;
+    for (const auto& [id, store] : stores_.all()) {
+        const fsm::StoreEntry* const entry = metadata_.find(id);
+        if (entry == nullptr || !entry->is_published()) {
+            continue;
+        }
+        fsm::SharedTokens tokens =
+            store->replica() != nullptr ? store->replica()->tokens().visible() : nullptr;
+        if (!store->visible || store->visible->tokens != tokens) {
+            store->visible =
+                std::make_shared<const VisibleStore>(entry->name, store->view(), std::move(tokens));
+        }
+        shown.push_back(store->visible);
+    }
+    std::ranges::sort(shown, {}, &VisibleStore::name);
+    if (shown != node_.view.tokens.state()->stores) {
+        node_.view.tokens.set(metadata_.tokens().visible(), std::move(shown));
+    }
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,42 @@
+// Opens and closes the stores of this node as the catalog says. It gives them their names, limits
+// and version, and shows them to the gateways.
+//
+// Owned by the node, on the Raft thread.
+#pragma once
+
+#include "server/node/store_set.h"
+
+namespace cairn::server {
+
+class CatalogFollower {
+ public:
+    // The arguments outlive it.
+    CatalogFollower(StoreSet& stores, ClusterMetadata& metadata, const NodeOptions& options,
+                    const NodeSurroundings& node, NodeState& state);
+
+    // Right after the turns of the stores.
+    void turn();
+    // With each heartbeat.
+    void tick(std::int64_t steady_ns);
+
+ private:
+    void close_deleted();
+    void open_missing();
+    void configure();
+    void show();
+
+    StoreSet& stores_;
+    ClusterMetadata& metadata_;
+    const NodeOptions& options_;
+    const NodeSurroundings& node_;
+    NodeState& state_;
+    raft::Random random_;
+    // The metadata as the stores follow it.
+    fsm::SharedCatalog catalog_;
+    fsm::Index index_ = 0;
+    fsm::Limits limits_;
+    fsm::Version version_ = 0;
+    bool has_missing_ = false;  // a store of the catalog has no replica
+};
+
+}  // namespace cairn::server

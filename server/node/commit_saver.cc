@@ -1,0 +1,62 @@
+#include "server/node/commit_saver.h"
+
+#include <spdlog/spdlog.h>
+
+namespace cairn::server {
+
+void CommitSaver::tick(std::int64_t steady_ns) {
+    bool has_news = false;
+    bool is_urgent = false;  // a restart would miss a leader, or couldn't authenticate anybody
+    std::uint64_t index_sum = 0;
+    stores_.for_each([&](const Replica& replica) {
+        const raft::CommittedEntry now = committed_of(replica);
+        const raft::CommittedEntry saved = saved_.committed[replica.id()];
+        if (now.index > saved.index) {
+            has_news = true;
+            is_urgent = is_urgent || now.term != saved.term ||
+                        replica.tokens().changed_index() > saved.index;
+        }
+        index_sum += now.index;
+    });
+    const bool is_quiet = std::exchange(index_sum_, index_sum) == index_sum;
+    const std::int64_t interval_ns = options_.save_interval_ns / (is_quiet ? 10 : 1);
+    const bool is_due = is_urgent || (has_news && steady_ns - saved_ns_ >= interval_ns);
+    if (!is_due || is_saving_ || options_.disk.directory == nullptr) {
+        return;
+    }
+    Positions positions = collect();
+    is_saving_ = runner_.run(
+        [positions, directory = options_.disk.directory] { positions.save(*directory); },
+        [this] { is_saving_ = false; });
+    if (is_saving_) {
+        saved_ = std::move(positions);
+        saved_ns_ = steady_ns;
+    }
+}
+
+// Until the cluster version rises, an earlier release must be able to read the file.
+raft::CommittedEntry CommitSaver::committed_of(const Replica& replica) const {
+    const bool is_readable =
+        metadata_.version() >= fsm::freeze_version || replica.id() == ClusterMetadata::group();
+    return is_readable ? replica.lineage().committed() : raft::CommittedEntry();
+}
+
+CommitSaver::Positions CommitSaver::collect() const {
+    Positions positions;
+    for (const Replica* const replica : stores_.on_disk()) {
+        positions.committed[replica->id()] = committed_of(*replica);
+        const auto [index, term] = replica->lineage().committed();
+        if (raft::LogEnd{term, index} < replica->core().lost_end()) {
+            positions.lost[replica->id()] = replica->core().lost_end();
+        }
+    }
+    return positions;
+}
+
+void CommitSaver::Positions::save(raft::DataDirectory& directory) const {
+    if (const std::string error = directory.note_logs(committed, lost); !error.empty()) {
+        spdlog::warn("can't save the commit index in the data directory: {}", error);
+    }
+}
+
+}  // namespace cairn::server

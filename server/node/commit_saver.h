@@ -1,0 +1,45 @@
+// Saves what each store has committed in the data directory's identity. After a restart, the node
+// then serves and defends those entries without a leader. A save may fail or be late.
+//
+// Owned by the node, on the Raft thread; the snapshot thread writes the file.
+#pragma once
+
+#include <map>
+
+#include "server/node/store_set.h"
+
+namespace cairn::server {
+
+class CommitSaver {
+ public:
+    CommitSaver(const StoreSet& stores, const ClusterMetadata& metadata, const NodeOptions& options,
+                JobRunner& runner)
+        : stores_(stores), metadata_(metadata), options_(options), runner_(runner) {}
+
+    // With each heartbeat.
+    void tick(std::int64_t steady_ns);
+    // Blocks. For the end of the process, once the snapshot thread has stopped.
+    void save_now() const { collect().save(*options_.disk.directory); }
+
+ private:
+    struct Positions {
+        void save(raft::DataDirectory& directory) const;
+
+        std::map<raft::GroupId, raft::CommittedEntry> committed;
+        std::map<raft::GroupId, raft::LogEnd> lost;
+    };
+
+    raft::CommittedEntry committed_of(const Replica& replica) const;
+    Positions collect() const;
+
+    const StoreSet& stores_;
+    const ClusterMetadata& metadata_;
+    const NodeOptions& options_;
+    JobRunner& runner_;
+    Positions saved_;
+    std::int64_t saved_ns_ = 0;
+    std::uint64_t index_sum_ = 0;  // at the last tick
+    bool is_saving_ = false;
+};
+
+}  // namespace cairn::server

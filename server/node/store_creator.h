@@ -1,0 +1,81 @@
+// Creates stores, empty or from a backup. The node that gets the request does all steps.
+//
+// Clients see nothing before the last one. So a creation that is interrupted is simply abandoned:
+// by its node, or by the cluster's leader if that node is gone.
+//
+// Owned by the node, on the Raft thread.
+#pragma once
+
+#include <list>
+#include <optional>
+
+#include "server/node/catalog_client.h"
+#include "server/node/first_state.h"
+#include "server/node/uploads.h"
+
+namespace cairn::server {
+
+class StoreCreator {
+ public:
+    // For a restore, whatever the request's timeout.
+    static constexpr std::int64_t restore_ns_max = 600 * ns_per_s;
+
+    StoreCreator(const NodeParts& node, Uploads& uploads, JobRunner& runner,
+                 const NodeOptions& options, const NodeState& state)
+        : node_(node),
+          uploads_(uploads),
+          runner_(runner),
+          options_(options),
+          state_(state),
+          random_(options.random_seed + 2) {}
+
+    // For CatalogClient::serve().
+    Procedure<bool> run(Asked<CreateStore>& asked);
+    // With each heartbeat.
+    void tick();
+
+ private:
+    struct Creation : StoreChange {
+        const CreateStore& query;
+        std::string upload_path = {};  // empty: it is no restore
+        fsm::StoreEntry entry = {};
+        // While a job is running, this belongs to it.
+        std::shared_ptr<FirstState> first = std::make_shared<FirstState>();
+        FirstState::Plan plan = {};
+        bool replaces_lost = false;  // StoreHealth::is_lost(), so the old tokens are unknown
+    };
+
+    // The steps, in their order.
+    Procedure<bool> create(Creation& creation);
+    Procedure<bool> check_request(Creation& creation);
+    Procedure<bool> load_backup(Creation& creation);
+    Procedure<bool> enter_in_catalog(Creation& creation);
+    Procedure<bool> choose_tokens(Creation& creation);
+    Procedure<bool> write_first_snapshot(Creation& creation);
+    Procedure<bool> reach_majority(Creation& creation);
+    Procedure<bool> reserve_tokens(Creation& creation);
+    Procedure<bool> freeze_replaced(Creation& creation);
+    Procedure<bool> publish(Creation& creation);
+
+    // These fail when the creation can't go on. Otherwise its store is still there.
+    bool may_go_on(Creation& creation) const;
+    Procedure<bool> wait(Creation& creation, std::function<bool()> condition);
+    Procedure<bool> run_steps(Creation& creation, std::function<bool(FirstState&)> step);
+
+    bool may_keep(Creation& creation, const fsm::TokenTable& tokens) const;
+    std::optional<raft::Configuration> first_configuration() const;
+    bool is_abandoned(const fsm::StoreEntry& entry) const;
+    Procedure<> abandon(fsm::StoreId store);
+
+    const NodeParts node_;
+    Uploads& uploads_;
+    JobRunner& runner_;
+    const NodeOptions& options_;
+    const NodeState& state_;
+    raft::Random random_;
+    std::list<Creation> creations_;
+    std::optional<std::int64_t> leads_since_ns_;  // the metadata's group; steady time
+    bool is_abandoning_ = false;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,82 @@
+// Tracks who leads a store, and moves the leadership: on request, and away from a bad disk.
+//
+// Owned by the replica, on the Raft thread. All times are steady unless their names say UTC.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "raft/core/node.h"
+#include "server/base/clock.h"
+#include "server/store/backend.h"
+#include "server/store/backoff.h"
+#include "server/store/node_state.h"
+#include "server/store/procedure.h"
+
+namespace cairn::server {
+
+class Leadership {
+ public:
+    struct Options {
+        std::int64_t hand_over_pause_ns = 0;  // between the first attempts because of a bad disk
+        std::int64_t leaderless_ns_max = 0;   // after which a transfer fails
+    };
+
+    // The arguments by reference outlive it.
+    Leadership(raft::Node& node, raft::Transport& transport, const NodeState& host, Clock& clock,
+               const std::string& log_prefix, const Options& options,
+               const std::function<void()>& request_turn);
+
+    void submit(AskedPointer<TransferLeadership> asked);
+    // If this node leads, hands leadership to hand_over_target(). Returns the new leader, or 0.
+    raft::NodeId hand_over(raft::NodeId avoided = 0);
+    void watch_disk(std::int64_t now_ns);
+    // The role, the term or the leader has changed.
+    void on_change(std::int64_t now_ns);
+    void turn(std::int64_t now_ns) { transfers_.turn(now_ns); }
+    // Responds to all requests that wait.
+    void stop() { transfers_.stop(); }
+
+    bool is_idle() const { return transfers_.size() == 0 && leader_ != 0; }
+    // As of the last on_change(); 0: none.
+    raft::NodeId leader() const { return leader_; }
+    // When this node learned of the leader; 0: there is none.
+    std::int64_t since_utc_ns() const { return since_utc_ns_; }
+    std::int64_t leaderless_ns(std::int64_t now_ns) const {
+        return leader_ != 0 ? 0 : now_ns - leaderless_since_ns_;
+    }
+    // The number of leaders that this node has seen.
+    std::uint64_t changes() const { return changes_; }
+
+ private:
+    Procedure<> transfer(AskedPointer<TransferLeadership> asked);
+    bool request_transfer(const TransferLeadership& query);
+    raft::NodeId successor(raft::NodeId avoided) const;
+
+    raft::Node& node_;
+    raft::Transport& transport_;
+    const NodeState& host_;
+    Clock& clock_;
+    const std::string& log_prefix_;
+    const std::function<void()>& request_turn_;
+    const std::int64_t leaderless_ns_max_;
+    Backoff hand_overs_;          // because of the disk
+    raft::NodeId handed_to_ = 0;  // the last of those attempts
+    raft::NodeId leader_ = 0;
+    raft::Term term_ = 0;
+    std::int64_t since_utc_ns_ = 0;
+    std::int64_t leaderless_since_ns_;
+    std::uint64_t changes_ = 0;
+    Procedures transfers_;
+};
+
+std::string_view role_text(raft::RoleName role);
+
+// The best voter to hand leadership to: it was heard recently, keeps up and has the longest log.
+// One with a healthy disk comes first, then one that isn't `avoided`. 0: none, or this node doesn't
+// lead.
+raft::NodeId hand_over_target(const raft::Core& core, raft::NodeId avoided = 0,
+                              const std::function<bool(raft::NodeId)>& is_healthy = {});
+
+}  // namespace cairn::server

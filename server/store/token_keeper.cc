@@ -1,0 +1,111 @@
+#include "server/store/token_keeper.h"
+
+#include <algorithm>
+#include <utility>
+
+#include <spdlog/spdlog.h>
+
+#include "fsm/command.h"
+#include "server/base/printable.h"
+
+namespace cairn::server {
+
+namespace {
+
+constexpr std::int64_t operator_retry_ns = 1'000'000'000;
+
+// Returns 0 if the log has none.
+raft::Index last_change_of_tokens(const raft::Log& log) {
+    for (raft::Index index = log.last_index(); index >= log.first_index(); --index) {
+        const raft::Entry& entry = log.at(index);
+        if (entry.kind == raft::EntryKind::command && fsm::changes_tokens(entry.payload.view())) {
+            return index;
+        }
+    }
+    return 0;
+}
+
+}  // namespace
+
+TokenKeeper::TokenKeeper(const raft::Core& core, const fsm::StateMachine& state_machine,
+                         std::optional<fsm::Token> operator_token, bool needs_tokens,
+                         std::function<void(AnyRequest, ReplyChannel&)> submit)
+    : core_(core),
+      state_machine_(state_machine),
+      operator_token_(std::move(operator_token)),
+      needs_tokens_(needs_tokens),
+      submit_(std::move(submit)),
+      needed_index_(core.needs_copy() ? UINT64_MAX : last_change_of_tokens(core.log())) {
+    on_applied();
+}
+
+void TokenKeeper::on_confirmed() {
+    needed_index_ = 0;
+    on_applied();
+}
+
+void TokenKeeper::tick(std::int64_t steady_ns) {
+    if (!are_known() && core_.leader_id() != 0 && !std::exchange(is_confirming_, true)) {
+        auto read = std::make_shared<Asked<ConfirmTokens>>(ConfirmTokens{});
+        read->on_done = [this] { is_confirming_ = false; };
+        submit_(std::move(read), own_requests_);
+    }
+    maybe_create_operator_token(steady_ns);
+}
+
+void TokenKeeper::on_applied(std::string_view command) {
+    changed_index_ = fsm::changes_tokens(command) ? state_machine_.applied_index() : changed_index_;
+    static const fsm::SharedTokens unknown;
+    const fsm::SharedTokens& tokens = state_machine_.tokens();
+    // After a restore without tokens, a revoked one in the file must not leave the cluster open.
+    const bool is_open = tokens->empty() && (needs_tokens_ || is_operator_token_revoked());
+    const fsm::SharedTokens& visible = are_known() && !is_open ? tokens : unknown;
+    if (visible != visible_) {  // saves counting references for each entry
+        visible_ = visible;
+    }
+}
+
+bool TokenKeeper::is_operator_token_revoked() const {
+    return operator_token_ && (state_machine_.tokens()->is_revoked(operator_token_->id) ||
+                               state_machine_.early_revocations().contains(operator_token_->id));
+}
+
+bool TokenKeeper::revokes_operator_token(const Write& write) const {
+    return operator_token_ && fsm::token_revoked_by(write.command) == operator_token_->id;
+}
+
+void TokenKeeper::maybe_create_operator_token(std::int64_t steady_ns) {
+    if (!operator_token_ || state_machine_.version() < fsm::tokens_version || !are_known() ||
+        is_creating_token_ || steady_ns < create_token_after_ns_) {
+        return;
+    }
+    const fsm::Token* const existing = state_machine_.tokens()->find(operator_token_->id);
+    if (existing != nullptr && existing->is_permanent_admin() &&
+        (existing->is_from_file || state_machine_.version() < fsm::strict_access_version)) {
+        return;
+    }
+    create_token_after_ns_ = steady_ns + operator_retry_ns;
+    if (is_operator_token_revoked()) {
+        if (!std::exchange(has_reported_revocation_, true)) {
+            spdlog::warn(
+                "--admin-token-file: the token {} was revoked and is ignored; remove the option, "
+                "or write a new token into the file and restart this node",
+                hexadecimal(operator_token_->id));
+        }
+        return;
+    }
+    is_creating_token_ = true;
+    Write query{.needed_version = fsm::tokens_version};
+    fsm::encode_operator_token(*operator_token_, query.command);
+    auto write = std::make_shared<Asked<Write>>(std::move(query));
+    write->on_done = [this] { is_creating_token_ = false; };
+    submit_(std::move(write), own_requests_);
+}
+
+bool TokenKeeper::may_administrate(fsm::TokenId sender) const {
+    const fsm::TokenTable& tokens = *state_machine_.tokens();
+    const fsm::Token* const token = tokens.find(sender);
+    return tokens.trusts(sender) || (token != nullptr && token->allows(fsm::Access::admin, {}));
+}
+
+}  // namespace cairn::server

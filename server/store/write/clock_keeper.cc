@@ -1,0 +1,34 @@
+#include "server/store/write/clock_keeper.h"
+
+#include <cstdlib>
+#include <utility>
+
+#include "fsm/command.h"
+
+namespace cairn::server {
+
+void ClockKeeper::turn(bool may_propose, std::int64_t steady_ns) {
+    constexpr std::int64_t utc_tolerance_ns = 500 * ns_per_ms;
+    const raft::Core& core = node_.core();
+    // A new leader checks at once: after an outage, the first writes would keep a wrong time.
+    if (core.is_leader() && std::exchange(checked_term_, core.term()) != core.term()) {
+        proposed_index_ = 0;
+    } else if (!may_propose || state_machine_.applied_index() < proposed_index_) {
+        return;
+    }
+    const std::int64_t now_ns = node_.log_time_ns(steady_ns);
+    const std::int64_t offset_ns = clock_.utc_ns() - now_ns;
+    const bool has_new_offset =
+        std::llabs(offset_ns - state_machine_.utc_offset_ns()) > utc_tolerance_ns;
+    const std::int64_t deadline_ns = state_machine_.next_deadline_ns();
+    if (!has_new_offset && (deadline_ns == 0 || deadline_ns > now_ns || !may_propose)) {
+        return;
+    }
+    std::string command;
+    fsm::encode_clock(has_new_offset ? std::optional(offset_ns) : std::nullopt, command);
+    if (writes_.propose_internal(command, steady_ns)) {  // otherwise the next turn tries again
+        proposed_index_ = core.log().last_index();
+    }
+}
+
+}  // namespace cairn::server

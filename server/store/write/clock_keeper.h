@@ -1,0 +1,34 @@
+// Proposes the entries that only move time. Without writes, the leader advances log time when a
+// value expires. It also replicates the time of day when that differs from its wall clock.
+//
+// Owned by the replica, on the Raft thread.
+#pragma once
+
+#include <cstdint>
+
+#include "fsm/state_machine.h"
+#include "raft/core/node.h"
+#include "server/base/clock.h"
+#include "server/store/write/write_queue.h"
+
+namespace cairn::server {
+
+class ClockKeeper {
+ public:
+    ClockKeeper(raft::Node& node, const fsm::StateMachine& state_machine, WriteQueue& writes,
+                Clock& clock)
+        : node_(node), state_machine_(state_machine), writes_(writes), clock_(clock) {}
+
+    // Before the writes of a turn. See Replica::may_propose().
+    void turn(bool may_propose, std::int64_t steady_ns);
+
+ private:
+    raft::Node& node_;
+    const fsm::StateMachine& state_machine_;
+    WriteQueue& writes_;
+    Clock& clock_;
+    raft::Term checked_term_ = 0;     // the last in which this node, as leader, checked the clock
+    raft::Index proposed_index_ = 0;  // its last entry in that term; 0: none
+};
+
+}  // namespace cairn::server
