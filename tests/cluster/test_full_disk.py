@@ -122,6 +122,7 @@ def test_scenario_7_a_log_that_is_copied_on_write_gets_room_from_its_reserve(mak
 
 
 @harness.long
+@harness.store_variant
 def test_scenario_7_a_node_that_can_write_nothing_waits_for_room(make_cluster, name):
     cluster = make_cluster(size=1, start=False)
     node = cluster.nodes[0]

@@ -63,6 +63,7 @@ def check_recovers(cluster, survivor, name, value):
     assert survivor.client().get(name).json["value"] == value
 
 
+@harness.store_variant
 def test_a_survivor_never_joins_a_majority_that_was_deleted(make_cluster, name):
     cluster = cluster_with(make_cluster, name, "old")
     survivor, *others = cluster.nodes
@@ -84,6 +85,7 @@ def test_a_survivor_never_joins_a_majority_that_was_deleted(make_cluster, name):
     check_recovers(cluster, survivor, name, "old")
 
 
+@harness.quick_store_variant
 def test_a_survivor_never_joins_a_majority_that_was_rolled_back(make_cluster, name, directory):
     cluster = cluster_with(make_cluster, name, "in the copy")
     survivor, *others = cluster.nodes
@@ -111,6 +113,7 @@ def check_says(node, text):
     assert not node.default_client().request("GET", "/v1/cluster").json["ready"]  # it may have no other store
 
 
+@harness.store_variant
 def test_one_node_with_an_old_copy_catches_up_and_one_without_data_says_why_it_cannot(make_cluster, name, directory):
     cluster = cluster_with(make_cluster, name, "in the copy")
     leader, node = cluster.leader(), cluster.followers()[0]
@@ -133,6 +136,7 @@ def test_one_node_with_an_old_copy_catches_up_and_one_without_data_says_why_it_c
     assert f"wait until node {node.id} is ready" in status and leader.status()["founding_id"] in status, status
 
 
+@harness.store_variant
 def test_the_deleted_founder_of_a_grown_cluster_serves_no_second_one(make_cluster, name):
     cluster = make_cluster(size=1)
     founder, *others = cluster.nodes[0], cluster.join(2), cluster.join(3)
@@ -259,6 +263,7 @@ def test_every_restore_and_recovery_has_higher_indexes(make_cluster, name, direc
     assert indexes == sorted(set(indexes)) and indexes[-1] < 2**53, indexes
 
 
+@harness.store_variant
 def test_three_servers_are_restored_one_after_the_other(make_cluster, name, directory):
     cluster = cluster_with(make_cluster, name, "in the backup")
     file = os.path.join(directory, "backup")

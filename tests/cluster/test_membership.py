@@ -240,12 +240,16 @@ def test_joining_what_can_not_be_joined(make_cluster):
     assert not os.path.exists(twin.data_dir), "something was left"
 
 
-def check_repaired(cluster, node, written):
-    """The node has put its damaged data aside and got everything again, as a learner first."""
+def check_repaired(cluster, node, written, only_store):
+    """The node has got everything again. Unless only a store was damaged, it has put its data aside and been a learner."""
     wait_for_members(cluster, voters(1, 2, 3), timeout=40.0)
     cluster.wait_ready(timeout=30.0)
-    assert os.path.isdir(os.path.join(node.data_dir, "damaged-1"))
-    assert "is a learner until it has caught up again" in "".join(n.log_tail(4000) for n in cluster.nodes)
+    assert os.path.isdir(os.path.join(node.data_dir, "damaged-1")) != only_store
+    if only_store:
+        wait_until(lambda: any(f"store {harness.store}: repaired" in n.log_tail(4000) for n in cluster.nodes),
+                   20.0 * harness.slowness, "the repair is logged")
+    else:
+        assert "is a learner until it has caught up again" in "".join(n.log_tail(4000) for n in cluster.nodes)
     written.check(cluster)
     # Its voice counts again: it and one other make a majority.
     other = cluster.followers()[0] if cluster.leader() is node else cluster.leader()
@@ -297,7 +301,7 @@ def never_shows_less(node, acknowledged):
     wait_until(reads, 30.0 * harness.slowness, "it can be read from again")
 
 
-def damaged_run(make_cluster, name, options, spoil, of_leader):
+def damaged_run(make_cluster, name, options, spoil, of_leader, only_store=False):
     cluster = make_cluster(options=options)
     writers = harness.Writers(cluster, name, count=4)
     writers.wait_for(400)
@@ -308,10 +312,11 @@ def damaged_run(make_cluster, name, options, spoil, of_leader):
     writers.wait_for(100)
     node.start()
     never_shows_less(node, writers.recorder.acknowledged[0])
-    wait_until(lambda: "moved the corrupt data to" in node.log_tail(4000), 20.0 * harness.slowness, "the damage is noticed")
+    noticed = "its data on this node is damaged" if only_store else "moved the corrupt data to"
+    wait_until(lambda: noticed in node.log_tail(4000), 20.0 * harness.slowness, "the damage is noticed")
     writers.wait_for(100)
     written = writers.stop()
-    check_repaired(cluster, node, written)
+    check_repaired(cluster, node, written, only_store)
 
 
 def spoil_log(node):
@@ -338,12 +343,13 @@ def test_a_log_that_is_gone_is_repaired_from_the_others(make_cluster, name):
                 of_leader=False)
 
 
+@harness.store_variant
 def test_a_damaged_snapshot_is_repaired_from_the_others(make_cluster, name):
     def spoil(node):
         newest = sorted(glob.glob(os.path.join(node.store_dir, "snapshot", "snapshot-*")))[-1]
         damage(newest, os.path.getsize(newest) // 2)
 
-    damaged_run(make_cluster, name, ("--snapshot-entries", "200"), spoil, of_leader=False)
+    damaged_run(make_cluster, name, ("--snapshot-entries", "200"), spoil, of_leader=False, only_store=bool(harness.store))
 
 
 for test in (test_a_damaged_log_is_repaired_from_the_others, test_a_leader_with_a_damaged_log_is_repaired_from_the_others,

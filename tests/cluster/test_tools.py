@@ -174,6 +174,7 @@ def test_what_is_no_data_directory_is_refused(directory):
     assert os.listdir(directory) == [], "something was written"
 
 
+@harness.store_variant
 def test_dump_shows_what_was_written(make_cluster, name):
     node = make_cluster(size=1).nodes[0]
     client = node.client()
