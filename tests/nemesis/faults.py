@@ -12,6 +12,7 @@ import time
 import cluster as harness
 import machine
 import network as networks
+import stores
 from client import wait_until
 
 FILL_SECONDS = 8.0
@@ -28,7 +29,7 @@ class Fault:
         self.method = method
         self.leaves_majority = leaves_majority
         self.nodes_min = nodes_min
-        self.needs = needs  # "clock", "disk", "downgrade"
+        self.needs = needs  # "clock", "disk", "downgrade", "stores"
 
 
 FAULTS = (
@@ -56,6 +57,9 @@ FAULTS = (
     Fault("leadership handed over", "transfer"),
     Fault("a member goes, another comes", "change_members", nodes_min=5),
     Fault("snapshot taken, log compacted", "snapshot"),
+    Fault("kill -9 when a restarted node is ready", "restart_and_strike"),
+    Fault("kill -9 after a repair of `default`", "damage_default"),
+    Fault("kill -9 after a repair of other stores", "damage_stores", needs="stores"),
 )
 
 
@@ -225,7 +229,7 @@ class Torment:
         self._hold()
 
     def change_members(self, one):
-        node = self.choose.choice([n for n in self.cluster.nodes if n is not self.keeper and not n.disk])
+        node = self._expendable()
         via = self._others([node])[0]
         answer = self.cluster.remove_member(node, via)
         if answer.status != 200:
@@ -234,8 +238,10 @@ class Torment:
         node.wait_end(0)
         new = self.cluster.add_member(via)
         one.detail = f"node {node.id} goes, node {new.id} comes"
-        wait_until(lambda: self._role(new) == "voter", 30 * harness.slowness, f"node {new.id} votes")
         self.observer.watch()
+        self._wait_for_voter(new)
+        if not self._has_old_program():
+            self._strike(one, new)
 
     def snapshot(self, one):
         node = next(n for n in self.cluster.nodes if n is not self.keeper)
@@ -245,7 +251,76 @@ class Torment:
             one.detail += f": {answer}"
         self._hold()
 
+    # Failures at the moment when the status says that they are safe.
+
+    def restart_and_strike(self, one):
+        node = self.choose.choice(self.cluster.nodes)
+        self._kill(one, [node])
+        self.cluster.wait_ready([node], timeout=30.0)
+        self._strike(one, node)
+
+    def damage_default(self, one):
+        self._damage(one, [0])
+
+    def damage_stores(self, one):
+        """The first one is the workload's, unless that runs on `default`."""
+        self._damage(one, [1, *self.choose.sample(range(2, len(self.cluster.stores)), 3)])
+
     # How.
+
+    def _expendable(self):
+        return self.choose.choice([n for n in self.cluster.nodes if n is not self.keeper and not n.disk])
+
+    def _has_old_program(self):
+        """Its status may cover only `default`."""
+        return "downgrade" in self.unavailable and any(n.is_old for n in self.cluster.nodes)
+
+    def _damage(self, one, positions):
+        """`positions` are in cluster.stores."""
+        if self._has_old_program():
+            one.detail = "left out before the upgrade"
+            return
+        node, part = self._expendable(), self.choose.choice(("header", "body", "footer"))
+        one.detail = f"node {node.id}, {part}"
+        self.cluster.wait_ready(timeout=30.0)
+        for position in positions:
+            self.cluster.stores[position].take_snapshot(node)
+        self.cluster.wait_caught_up()  # or the keeper could need that snapshot
+        node.kill()
+        for position in positions:
+            stores.flip_bit([node.data_dir, *stores.directories(node)][position], part)
+        node.start()
+        self._wait_for_voter(node, unaware=self._others([node]))
+        self._strike(one, node)
+
+    def _wait_for_voter(self, node, unaware=()):
+        """Until any node shows it as one. Those in `unaware` count once they have shown that it lost its vote."""
+        unaware = set(unaware)
+
+        def is_shown():
+            for viewer in self.cluster.nodes:
+                role = stores.member(self.cluster.stores[0].on(viewer), node).get("role")
+                if role == "learner":
+                    unaware.discard(viewer)
+                elif role == "voter" and viewer not in unaware:
+                    return True
+            return False
+
+        wait_until(is_shown, 30 * harness.slowness, f"node {node.id} votes")
+
+    def _strike(self, one, needed):
+        """Kills so many other nodes that no store has a majority without `needed`."""
+        victims = self.choose.sample(self._others([needed]), (len(self.cluster.nodes) - 1) // 2)
+        one.detail += f", then {_named(victims)} killed"
+        for node in victims:
+            node.kill()
+        for store in self.cluster.stores:
+            # A disk may still count as full after an earlier fault, so any refusal is retried.
+            wait_until(lambda s=store: s.on(needed).client().put("probe", "x", query="?timeout=1s").status in (200, 201),
+                       20 * harness.slowness, f"store {store.name} takes a write ({one.fault.name}: {one.detail})")
+        for node in victims:
+            node.start()
+        self.cluster.wait_ready(timeout=30.0)
 
     def _leader(self):
         return self.observer.leader() or self.choose.choice(self.cluster.nodes)
@@ -364,10 +439,6 @@ class Torment:
             return None
         finally:
             client.close()
-
-    def _role(self, node):
-        status = node.status()
-        return next((m["role"] for m in status["members"] if m["id"] == node.id), "") if status else ""
 
     def _undo(self):
         self.cluster.network.heal()

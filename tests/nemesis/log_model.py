@@ -28,7 +28,7 @@ def duration_ns(text):
     return total
 
 
-def entries_of(program, data_dir):
+def entries_of(program, data_dir, group):
     """By index, as they lie in the log of a node that doesn't run."""
     done = subprocess.run([program, "dump", "--data-dir", data_dir, "--json", "--values"], capture_output=True,
                           text=True, check=False)
@@ -37,6 +37,8 @@ def entries_of(program, data_dir):
     entries, last = {}, 0
     for line in done.stdout.splitlines():
         record = json.loads(line)
+        if record.get("group") != group:
+            continue
         if record["record"] == "log_start":
             entries, last = {}, record["index"] - 1
         elif record["record"] == "entry":
@@ -44,14 +46,15 @@ def entries_of(program, data_dir):
             for replaced in range(index, last + 1):
                 entries.pop(replaced, None)
             del record["offset"]
+            record.pop("store", None)  # a node may have logged the entry before the store's name
             entries[index], last = record, index
     return entries
 
 
-def agreed(logs, applied):
+def agreed(logs, first_index, applied):
     """The one log up to `applied`, from those of all nodes, of which some may have given up their beginning."""
     log = []
-    for index in range(1, applied + 1):
+    for index in range(first_index, applied + 1):
         there = {node: entries[index] for node, entries in logs.items() if index in entries}
         if not there:
             begins = {node: min(entries, default=0) for node, entries in logs.items()}
@@ -87,10 +90,12 @@ class Model:
         if entry["does"] == "clock":
             self.clock_changes += "utc_offset_ns" in entry
             return
-        if entry["does"] in ("cluster_version", "create_tokens", "revoke_token"):
-            return  # every client has the same token, which may do everything
         if entry["does"] == "transaction":
             return  # only between accounts, whose sum the clients check
+        if entry["does"] == "invalid command":
+            raise Broken(f"the log has an invalid command: {entry}")
+        if entry["does"] not in ("set", "update", "delete"):
+            return  # versions, stores and tokens change no value: the clients' one token may do everything
         key = entry.get("idempotency_key")
         if key is not None:
             fingerprint = zlib.crc32(repr([entry.get(m) for m in (

@@ -5,10 +5,13 @@ import subprocess
 import time
 
 import cluster as harness
+import stores
 import test_full_disk
 from client import wait_until
 
 SMALL_DISK_MEBIBYTES = 300
+IDLE_STORES = 12
+DEFAULT_GROUP = 1
 
 
 class Clocks:
@@ -78,6 +81,8 @@ class TormentedCluster(harness.Cluster):
         self.programs = programs
         self.nodes = [Machine(self, i + 1) for i in range(size)]
         self.removed = []
+        self.stores = [stores.Store(self, "default")]  # oldest first
+        self.group, self.first_index = DEFAULT_GROUP, 1  # of the workload's store
         self.patient = None  # one that leads longer than it should, see run.py
         network.begin(self.nodes)
         self.initial_cluster = getattr(network, "initial_cluster", None) or ",".join(
@@ -85,6 +90,15 @@ class TormentedCluster(harness.Cluster):
 
     def node(self, node_id):
         return next((n for n in self.nodes if n.id == node_id), None)
+
+    def add_stores(self):
+        """Call it after start(), which creates the workload's store, and after require_tokens()."""
+        names = ["default"]
+        if harness.store:
+            names.append(harness.store)
+            self.group = int(os.path.basename(self.nodes[0].store_dir))
+            self.first_index = self.nodes[0].status()["snapshot_index"] + 1
+        self.stores = [stores.Store(self, name) for name in names] + stores.create_many(self, IDLE_STORES)
 
     def give_small_disks(self, count, choose):
         """Returns why not, or None. The first node keeps the whole log, so it must not fall behind and get a snapshot."""

@@ -59,6 +59,9 @@ class Round:
 
     def play(self):
         run = self.run
+        # Sizes alternate with the seed, so stores change with every second one.
+        harness.store = "work" if self.seed // 2 % 2 and "stores" not in run.unavailable else None
+        self.notes.append(f"the workload ran on the store {harness.store or 'default'}")
         cluster = machine.TormentedCluster(self.size, run.options, run.network, run.clocks, run.programs)
         try:
             self._begin(cluster)
@@ -88,6 +91,8 @@ class Round:
         harness.wait_until(observer.leader, REST_SECONDS * harness.slowness, "there is a leader")
         if "downgrade" not in unavailable:  # otherwise the old program may not know tokens
             cluster.require_tokens()
+        if "stores" not in unavailable:
+            cluster.add_stores()
         load.start()
         try:
             lines = self._torment(cluster, load, torment)
@@ -153,9 +158,9 @@ class Round:
         for finish in [harness.in_background(node.terminate) for node in cluster.nodes]:
             finish()
         self._verify(cluster)
-        logs = {node.id: log_model.entries_of(harness.binary, node.data_dir) for node in cluster.nodes}
+        logs = {node.id: log_model.entries_of(harness.binary, node.data_dir, cluster.group) for node in cluster.nodes}
         model = log_model.Model(workloads.PREFIX)
-        for entry in log_model.agreed(logs, applied):
+        for entry in log_model.agreed(logs, cluster.first_index, applied):
             model.apply(entry)
         keyed = log_model.keyed_commands(model, load.done_at(), load.answers_by_key())
         self.notes.append(f"{applied} entries in the log, {model.clock_changes} of them tell of another wall clock")
@@ -205,6 +210,9 @@ class Run:
             version = subprocess.run([other, "--version"], capture_output=True, text=True, check=True).stdout.strip()
             self.notes.append(f"the clusters began with {other} ({version}) and were upgraded")
             self.unavailable["downgrade"] = "the cluster may use what the old program doesn't know"
+            if b"--keep-tokens" not in subprocess.run([other, "store", "restore", "--help"], capture_output=True,
+                                                      check=False).stdout:
+                self.unavailable["stores"] = "the old program has no stores"
         self.programs = (harness.binary, os.path.abspath(other))
 
     def play(self, size, seed, seconds):
