@@ -1,4 +1,5 @@
 """One store of a cluster, with the interface of the cluster, so that the harness's writers and checks work on it."""
+import glob
 import http.client
 import os
 import ssl
@@ -104,6 +105,15 @@ class Store(harness.Cluster):
         assert all(page["values"] == pages[0]["values"] for page in pages), pages
         return {value["name"]: value["value"] for value in pages[0]["values"]}
 
+    def take_snapshot(self, node):
+        self.wait_caught_up()
+        expect(self.on(node).client().request("POST", "/v1/cluster/snapshot"), 200)
+
+    def move_leader(self, node):
+        client = self.on(node).client()
+        eventually(lambda: client.request("POST", "/v1/cluster/leader", {"id": node.id}).status == 200,
+                   f"node {node.id} leads store {self.name}")
+
     def backup(self):
         return expect(self.client().request("GET", "/v1/cluster/backup"), 200).body
 
@@ -158,6 +168,25 @@ def directories(node):
     """Those of the stores besides the default one, oldest first."""
     parent = os.path.join(node.data_dir, "stores")
     return [os.path.join(parent, name) for name in sorted(os.listdir(parent), key=int)] if os.path.isdir(parent) else []
+
+
+def flip_bit(directory, part="body"):
+    """Damages the snapshots of the store in `directory`. That of the default store is the data directory."""
+    paths = glob.glob(f"{directory}/snapshot/snapshot-*")
+    assert paths, f"no snapshot in {directory}"
+    for path in paths:
+        with open(path, "r+b") as file:
+            content = bytearray(file.read())
+            if content:
+                content[{"header": 20, "body": -40, "footer": -10}[part] % len(content)] ^= 1
+            file.seek(0)
+            file.write(content)
+
+
+def member(viewer, node):
+    """The entry of `node` in the status of `viewer`. It is empty if there is none."""
+    members = (viewer.status() or {}).get("members", [])
+    return next((each for each in members if each["id"] == node.id), {})
 
 
 class Certified:
