@@ -80,6 +80,42 @@ TEST_CASE("history: a leader of another history is not followed") {
     CHECK(node.foreign_leader() == 0);
 }
 
+bool grants_vote(Core node, LogEnd end) {
+    node.step(RequestVote{.header = {1, 3, 2, 5, 77},
+                          .last_log_index = end.index,
+                          .last_log_term = end.term,
+                          .leadership_transfer = true});
+    return node.hard_state().voted_for == 3;
+}
+
+bool campaigns(Core& node) {
+    for (int tick = 0; tick < 3 * node.options().election_timeout_ticks; ++tick) {
+        node.tick();
+    }
+    return node.role() != RoleName::follower;
+}
+
+TEST_CASE("history: a node that lost its log votes as if it still had it") {
+    const auto damaged = [] { return second_of_three({.lost_end = {2, 12}}, 77); };
+    CHECK_FALSE(grants_vote(damaged(), {2, 11}));
+    CHECK_FALSE(grants_vote(damaged(), {1, 20}));
+    CHECK(grants_vote(damaged(), {2, 12}));
+    CHECK(grants_vote(damaged(), {3, 5}));
+}
+
+TEST_CASE("history: a node that lost its log campaigns only after its repair") {
+    Core node = second_of_three({.base = {10, 1, 100}, .lost_end = {2, 12}}, 77);
+    AppendEntries append = append_after({10, 1, 100}, 1, 2, 77);
+    for (const Entry& entry : {stamped(11, 2, 110), stamped(12, 2, 120)}) {
+        CHECK(node.needs_copy());
+        CHECK_FALSE(campaigns(node));
+        append.entries.push_back(entry);
+        node.step(append);
+    }
+    CHECK_FALSE(node.needs_copy());
+    CHECK(campaigns(node));
+}
+
 TEST_CASE("history: a leader that went back gets no acknowledgement for what it has lost") {
     Core node = survivor();
     SUBCASE("a heartbeat where the histories agree") {

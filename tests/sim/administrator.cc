@@ -47,6 +47,7 @@ void Administrator::act() {
     if (finishing_) {
         return;
     }
+    SimNode& node = *std::next(nodes_.begin(), random_.between(0, std::ssize(nodes_) - 1))->second;
     server::Write change{.needed_version = fsm::tokens_version};
     if (created_.size() < remembered_max || random_.chance(5000)) {
         fsm::Token token = token_of(random_.next());
@@ -55,6 +56,12 @@ void Administrator::act() {
         if (world_.swarm.grant_bytes != 0 && random_.chance(5000)) {
             token.grants[0].max_bytes = random_.near(world_.swarm.grant_bytes);
             change.needed_version = fsm::limits_version;
+        }
+        // All stores compete for the same certificate, which changes every second.
+        if (world_.swarm.binds_certificates && token.deadline_ns == 0 && random_.chance(5000) &&
+            node.is_running() && node.replica().state_machine().version() >= fsm::freeze_version) {
+            token.certificate = "host-" + std::to_string(world_.queue.now_ns() / second);
+            change.spans_stores = true;
         }
         fsm::encode_create_tokens({&token, 1}, change.command);
         created_.push_back(token.id);
@@ -65,11 +72,7 @@ void Administrator::act() {
         fsm::encode_revoke_token(random_.pick(created_), change.command);
     }
     fsm::append_sender(operator_in(world_.store()), change.command);
-    std::vector<raft::NodeId> ids;
-    for (const auto& [id, node] : nodes_) {
-        ids.push_back(id);
-    }
-    (void)nodes_.at(random_.pick(ids))->submit(make_asked(std::move(change), world_.store()));
+    (void)node.submit(make_asked(std::move(change), world_.store()));
     start();
 }
 

@@ -43,6 +43,7 @@ void Faults::start() {
     repeat(every.disk_error_ns, &Faults::fail_disk);
     repeat(every.disk_full_ns, &Faults::fill_disk);
     repeat(every.tampering_ns, &Faults::tamper);
+    repeat(every.store_damage_ns, &Faults::damage_stores);
     repeat(swarm.membership_every_ns, &Faults::change_members);
     repeat(swarm.transfer_every_ns, &Faults::transfer);
     repeat(swarm.take_snapshot_every_ns, &Faults::take_snapshot);
@@ -95,7 +96,7 @@ void Faults::crash() {
         node->crash(power ? SimNode::End::power_lost : SimNode::End::killed);
     }
     if (damages && node->flip_bit()) {
-        damaged_ = node->id();
+        damaged_[node->id()] = node->disk_id();
     }
     restart_later(node->id());
 }
@@ -281,7 +282,25 @@ void Faults::tamper() {
     SimNode* node = some_node();
     if (node != nullptr && may_damage(node->id())) {
         node->tamper();
-        damaged_ = node->id();
+        damaged_[node->id()] = node->disk_id();
+    }
+}
+
+void Faults::damage_stores() {
+    const std::vector<raft::NodeId> voters = newest_configuration().voters;
+    if (!std::ranges::all_of(voters, std::bind_front(&Faults::may_damage, this))) {
+        return;
+    }
+    for (const auto& [store, entry] : world_.observers.catalog().stores()) {
+        SimNode& node = *nodes_.at(random_.pick(voters));
+        node.crash(SimNode::End::killed);
+        if (node.flip_bit(server::store_directory_of(data_directory, store))) {
+            damaged_[node.id()] = node.disk_id();
+        }
+        restart_later(node.id());
+    }
+    if (damaged_.size() > 1) {
+        world_.trace.sometimes("stores damaged on several nodes");
     }
 }
 
@@ -306,35 +325,14 @@ std::vector<raft::Configuration> Faults::committed_configurations() const {
 bool Faults::may_stores_change_voters() const {
     const raft::Configuration& cluster = newest_configuration();
     const auto differs = [&](const raft::Configuration& store) {
-        return store.is_joint() || store.voters != cluster.voters;
+        const auto votes = [&](raft::NodeId id) { return votes_in(store, id); };
+        return store.is_joint() || store.voters != cluster.voters ||
+               (!is_impaired() && !std::ranges::all_of(store.voters, votes));
     };
     const auto is_member = [&](raft::NodeId id) { return cluster.contains(id); };
     return world_.swarm.store_names != 0 &&
            (std::ranges::any_of(committed_configurations(), differs) ||
             std::ranges::any_of(unwanted_, is_member));
-}
-
-// Whether the damaged one isn't a voter with its present disk yet, in any store.
-bool Faults::is_impaired() {
-    if (damaged_ == 0) {
-        return false;
-    }
-    SimNode& node = *nodes_.at(damaged_);
-    if (!node.is_running() || node.awaits_repair()) {
-        return true;
-    }
-    const bool well =
-        std::ranges::all_of(committed_configurations(), [&](const auto& configuration) {
-            const raft::Member* member = configuration.detail(damaged_);
-            return !configuration.contains(damaged_) ||
-                   (configuration.is_voter(damaged_) && !configuration.is_joint() &&
-                    member != nullptr && member->disk_id == node.disk_id());
-        });
-    if (well) {
-        damaged_ = 0;
-        world_.trace.sometimes("damaged node repaired");
-    }
-    return !well;
 }
 
 // A minority of every configuration that may come into force: two voters that are to be left of
@@ -397,6 +395,7 @@ void Faults::create(raft::NodeId id, bool joined) {
     auto& node = nodes_[id];
     node = std::make_unique<SimNode>(world_, id, identity_of(id, members, joined), listener_);
     node->start();
+    added_[id] = 0;
 }
 
 void Faults::add_member() {
@@ -461,7 +460,7 @@ void Faults::bring_everybody_up() {
             node->start();
         }
     }
-    (void)is_impaired();
+    (void)watch_status();
 }
 
 }  // namespace cairn::sim

@@ -1,12 +1,14 @@
 // What goes wrong, and what operators do: crashes, pauses, partitions, disks, clocks; members that
 // come and go, leadership handed over, snapshots asked for.
 //
-// It keeps within what the cluster promises to survive: at most a minority of the voters has its
-// disk damaged at a time, and none is removed meanwhile.
+// It keeps within what the cluster promises to survive: each store is damaged on at most one voter
+// at a time, and none is removed meanwhile. Like an operator, it learns of a repair from the
+// status.
 #pragma once
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -28,6 +30,9 @@ class Faults {
     // After stop(): whoever isn't needed for a majority, drawn at random, goes down, stands still,
     // is cut off or hard to reach, or has a bad disk, for ever.
     void set_aside();
+    // Looks for new and repaired voters in the status. Returns true if it has taken another voter
+    // down for good (Swarm::trusts_status); the faults must then stop.
+    bool watch_status();
     bool is_aside(raft::NodeId id) const { return aside_.contains(id); }
     // One that is aside for its disk may lead until it runs into that.
     bool may_lead(raft::NodeId id) const {
@@ -55,6 +60,7 @@ class Faults {
     void fail_disk();
     void fill_disk();
     void tamper();
+    void damage_stores();
 
     void change_members();
     void add_member();
@@ -77,7 +83,12 @@ class Faults {
     void cut(const std::vector<raft::NodeId>& from, const std::vector<raft::NodeId>& to,
              std::int64_t lasts_ns, bool both_ways);
     bool may_damage(raft::NodeId id);
-    bool is_impaired();
+    bool is_impaired() const { return !damaged_.empty(); }
+    // In faults_status.cc.
+    const SimNode* find_witness(raft::NodeId id, std::uint64_t old_disk_id) const;
+    bool votes_in(const raft::Configuration& configuration, raft::NodeId id) const;
+    void check_votes(raft::NodeId id, const SimNode& witness) const;
+    bool strike(raft::NodeId spared, const SimNode& witness);
     const raft::Configuration& newest_configuration() const {
         return world_.observer.reference().configuration();
     }
@@ -90,8 +101,10 @@ class Faults {
     bool stopped_ = false;
     std::set<raft::NodeId> aside_;
     std::set<raft::NodeId> bad_disks_;  // of those
-    raft::NodeId damaged_ = 0;          // whose disk may not be what it was
-    std::set<raft::NodeId> unwanted_;   // an operator has asked for their removal
+    // The status has yet to show these as voters. Each has its earlier disk id, or 0.
+    std::map<raft::NodeId, std::uint64_t> damaged_;
+    std::map<raft::NodeId, std::uint64_t> added_;
+    std::set<raft::NodeId> unwanted_;  // an operator has asked for their removal
     raft::NodeId newest_node_ = 0;
 };
 

@@ -39,14 +39,13 @@ std::vector<raft::NodeId> Faults::draw_core() {
             return configuration == raft::Configuration{} || is_majority(core, configuration);
         });
     };
-    const bool impaired = is_impaired();
     std::vector<raft::NodeId> core;
     for (const auto& [id, node] : nodes_) {
         const bool votes = std::any_of(all.begin(), all.end(), [id](const auto& configuration) {
             return configuration.is_voter(id);
         });
         // Whose disk is lost has no voice.
-        if (votes && node->is_running() && !(impaired && id == damaged_)) {
+        if (votes && node->is_running() && !damaged_.contains(id)) {
             core.push_back(id);
         }
     }

@@ -44,6 +44,7 @@ checker::Outcome outcome_of_status(int status) {
         case fsm::Status::forbidden:
         case fsm::Status::store_full:
         case fsm::Status::grant_full:
+        case fsm::Status::frozen:
             break;
     }
     return checker::Outcome::not_applied;

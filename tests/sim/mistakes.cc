@@ -166,7 +166,8 @@ class MistakeRun final : public BatchListener {
             server::write_cluster_beginning(*directory.files, snapshot_directory, wal_directory,
                                             beginning, state_of(backup), sizes);
         require(error.empty(), "node ", node.id(), " can't be restored: ", error);
-        directory.identity.committed = server::inherited_entry(beginning.last);
+        directory.identity.committed[fsm::default_store_id] =
+            server::inherited_entry(beginning.last);
         const std::string unwritten =
             raft::write_identity(*directory.files, data_directory, directory.identity);
         require(unwritten.empty(), unwritten);

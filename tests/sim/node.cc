@@ -167,8 +167,7 @@ raft::CoreOptions SimNode::core_options() const {
 // Some founders begin with an older program and are upgraded with their first restart.
 fsm::Version SimNode::supported_version() const {
     Random random = random_of_program_;
-    // No store can be created until all are upgraded.
-    const bool is_old = random.chance(world_.swarm.store_names == 0 ? 3000 : 500);
+    const bool is_old = random.chance(world_.swarm.store_names == 0 ? 3000 : 1000);
     if (starts_ > 1 || identity_.joined || world_.swarm.forgets || !is_old) {
         return fsm::latest_version;
     }
@@ -179,7 +178,9 @@ fsm::Version SimNode::supported_version() const {
                                                  fsm::large_deletes_version - 1,
                                                  fsm::history_version - 1,
                                                  fsm::stores_version - 1};
-    return random.pick(older);
+    // With those, no store can be created until all are upgraded.
+    return random.chance(world_.swarm.store_names == 0 ? 1000 : 6000) ? fsm::freeze_version - 1
+                                                                      : random.pick(older);
 }
 
 void SimNode::upgrade_for(fsm::Version cluster_version) {
@@ -343,6 +344,11 @@ void SimNode::start() {
         world_.trace.sometimes("start refused");
         schedule(500 * ms, [this] { start(); });
         return;
+    }
+    for (const auto& [store, stored] : data.stores) {
+        if (!stored.damage.empty()) {
+            on_damaged(store, stored.damage);
+        }
     }
     flipped_ = false;
     tampered_.reset();

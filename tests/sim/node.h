@@ -16,6 +16,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/base/duration.h"
 #include "server/node/node_host.h"
 #include "server/node/stored_data.h"
 #include "server/store/replica.h"
@@ -83,6 +84,9 @@ class SimNode final : public Host,
     // Ended because its cluster removed it.
     bool is_retired() const { return retired_; }
     std::uint64_t disk_id() const { return identity_.disk_id; }
+    bool has_joined() const { return identity_.joined; }
+    // While it runs.
+    server::ClusterStatus status() const { return host_->cluster_status(); }
     // Returns the default store's replica.
     const server::Replica& replica() const { return *replica_; }
     // Null if the node is down, hasn't opened the store or has deleted it.
@@ -131,7 +135,7 @@ class SimNode final : public Host,
     // The other members, as its data directory lists them.
     std::vector<raft::NodeId> peers() const;
     // While it is down: a bit of what is durable flips. False when there is none that may.
-    bool flip_bit();
+    bool flip_bit(const std::string& folder = data_directory);
     // For an operator, while it is down.
     struct DirectoryCopy {
         std::shared_ptr<raft::test::MemoryFileSystem> files;
@@ -182,10 +186,12 @@ class SimNode final : public Host,
         std::size_t applied_in_turn = 0;  // entries and events
         fsm::Index applied_index = 0;
         std::vector<std::pair<fsm::Index, fsm::Index>> skipped = {};
+        bool is_damaged = false;  // from the start that finds it until the repair
     };
 
     // In node_stores.cc.
     Tracked& tracked(fsm::StoreId store);
+    void on_damaged(fsm::StoreId store, const std::string& damage);
     void on_opened(fsm::StoreId store, const raft::CoreStart& start,
                    const fsm::StateMachine& state);
     void observe(const server::Replica& replica);

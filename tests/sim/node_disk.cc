@@ -119,13 +119,14 @@ std::optional<std::string> SimNode::newest_segment() const {
 }
 
 // Not within the log's last append: damage there can't be told from a write that the power cut.
-bool SimNode::flip_bit() {
+bool SimNode::flip_bit(const std::string& folder) {
     std::vector<std::string> candidates;
     const std::optional<std::string> newest = newest_segment();
     for (const std::string& path : files_->paths()) {
         const bool is_segment = path.find("/segment-") != std::string::npos;
         const bool is_snapshot = path.find("/snapshot/") != std::string::npos;
-        if ((is_segment || is_snapshot) && !files_->content(path).empty()) {
+        if ((is_segment || is_snapshot) && path.starts_with(folder + "/") &&
+            !files_->content(path).empty()) {
             candidates.push_back(path);
         }
     }
@@ -201,14 +202,17 @@ SimNode::Files SimNode::examine_files() const {
     }
     const bool has_all = std::ranges::all_of(durable_.stores, [&data](const auto& each) {
         const auto& [store, durable] = each;
-        if (store == fsm::default_store_id) {
-            return has_all_of(durable, data.log.start);
-        }
-        const bool is_deleted =
-            store <= data.state.applied_index() && data.state.catalog()->find(store) == nullptr;
-        return is_deleted || has_all_of(durable, data.stores[store].log.start);
+        const bool is_deleted = store != fsm::default_store_id &&
+                                store <= data.metadata().state.applied_index() &&
+                                data.metadata().state.catalog()->find(store) == nullptr;
+        const server::StoreData& stored = data.stores[store];
+        return is_deleted || !stored.damage.empty() || has_all_of(durable, stored.log.start);
     });
-    return has_all ? Files::intact : Files::incomplete;
+    if (!has_all) {
+        return Files::incomplete;
+    }
+    const auto is_intact = [](const auto& each) { return each.second.damage.empty(); };
+    return std::ranges::all_of(data.stores, is_intact) ? Files::intact : Files::damaged;
 }
 
 // Some damage shows only after the next writes, so the node must also have looked at its files.

@@ -54,6 +54,18 @@ SimNode::Tracked& SimNode::tracked(fsm::StoreId store) {
     return tracked_.try_emplace(store, Tracked{{reference, world_.trace}}).first->second;
 }
 
+// The store must still know its term and vote.
+void SimNode::on_damaged(fsm::StoreId store, const std::string& damage) {
+    require(std::exchange(tracked(store).is_damaged, true) || flipped_, "node ", id_,
+            " finds damage that nobody did: ", damage);
+    world_.trace.note(id_, "store damaged", store);
+    world_.trace.sometimes("damaged store found at start");
+    Durable& durable = durable_.stores[store];
+    world_.observers.of(store).on_log_lost(id_, durable);
+    durable.entries.clear();
+    durable.snapshot_index = 0;
+}
+
 void SimNode::on_opened(fsm::StoreId store, const raft::CoreStart& start,
                         const fsm::StateMachine& state) {
     Durable& durable = durable_.stores[store];
@@ -83,6 +95,7 @@ void SimNode::observe(const server::Replica& replica) {
         }
         // SimRunner sees only the default store's snapshots. The next start checks this claim.
         durable_.stores[store].snapshot_index = replica.snapshots().last_index();
+        tracked(store).is_damaged = replica.is_damaged();
     }
     in_store(store, [&] { observer.on_step(id_, replica, steady_ns()); });
 }

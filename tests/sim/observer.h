@@ -37,6 +37,10 @@ class Observer {
     bool is_running(raft::NodeId id) { return nodes_[id].running; }
     // What was on its disk is lost, though it may have been promised.
     void on_disk_lost(raft::NodeId id, const Durable& durable);
+    // The same, but its term, vote and promise still count.
+    void on_log_lost(raft::NodeId id, const Durable& durable) {
+        nodes_[id].lost.push_back(durable);
+    }
     void on_step(raft::NodeId id, const server::Replica& replica, std::int64_t steady_ns);
     // A node applied an entry; `state` digests its whole state, where that is due.
     void on_applied(raft::NodeId id, const raft::Entry& entry, const fsm::Output& output,

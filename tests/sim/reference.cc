@@ -117,6 +117,7 @@ void Reference::apply(const raft::Entry& entry, std::int64_t now_ns, raft::Term 
     check_limits(limits_before, data_bytes_before);
     committed.entry = entry;
     committed.catalog = machine_.catalog();
+    committed.version = machine_.version();
     committed.time_ns = model_.time_ns;
     committed.data_bytes_max = model_.limits.data_bytes_max;
     committed.forgot_versions = has_model_of_versions() && model_.forgotten_versions > 0;
@@ -127,7 +128,7 @@ void Reference::apply(const raft::Entry& entry, std::int64_t now_ns, raft::Term 
         require(raft::decode_configuration(entry.payload.view(), configuration_),
                 "a configuration that can't be read was committed at ", entry.index);
     }
-    if (command) {
+    if (command && committed.output.status != fsm::Status::frozen) {
         ++times_committed_[committed.payload_hash];
         const bool refused = committed.output.status == fsm::Status::idempotency_mismatch ||
                              is_refused(committed.output) || is_full(committed.output);
@@ -177,8 +178,9 @@ void Reference::check_against_model(const raft::Entry& entry, const fsm::Output&
     const std::string expected = model_.apply(entry.index, entry.stamp_ns, command, circumstances);
     const bool is_about_tokens = output.kind == fsm::Output::Kind::tokens;
     // StoreOperator checks the answers about stores.
-    require(is_about_tokens || parsed.has_store() || text(output) == expected, "entry ",
-            entry.index, " ended with ", text(output), " instead of ", expected);
+    require(
+        is_about_tokens || parsed.has_store() || parsed.has_freeze() || text(output) == expected,
+        "entry ", entry.index, " ended with ", text(output), " instead of ", expected);
     require(texts(events) == model_.events, "entry ", entry.index, " has other events");
     check_against_etcd_model(etcd, output, events);
     for (const fsm::Event& event : events) {
@@ -229,7 +231,8 @@ void Reference::check_against_etcd_model(const std::optional<fsm::test::EtcdOutc
 
 fsm::test::Circumstances Reference::circumstances_of(std::string_view command,
                                                      const fsm::Output& output) const {
-    fsm::test::Circumstances circumstances{.is_refused = is_refused(output)};
+    fsm::test::Circumstances circumstances{.is_refused = is_refused(output) ||
+                                                         output.status == fsm::Status::frozen};
     for (const std::optional<fsm::Value>& value : {output.value, output.prev_value}) {
         circumstances.result_bytes +=
             value ? value->bytes.size() + value->lease.or_empty().size() : 0;
@@ -305,6 +308,10 @@ void Reference::take_command(const raft::Entry& entry, const fsm::Output& output
     const std::string_view bytes = entry.payload.view();
     require(command.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())),
             "a command that can't be read was committed at ", entry.index);
+    check_freeze(command, output);
+    if (output.status == fsm::Status::frozen) {
+        return;
+    }
     if (command.has_tokens() && output.status == fsm::Status::ok) {
         take_tokens(command.tokens(), entry);
     }
@@ -324,6 +331,35 @@ void Reference::take_command(const raft::Entry& entry, const fsm::Output& output
         if (output.status == fsm::Status::ok && !output.replayed) {
             take_touch(command.transaction(), entry.index);
         }
+    }
+}
+
+void Reference::check_freeze(const server::v1::Command& command, const fsm::Output& output) {
+    if (!command.has_freeze()) {
+        const raft::Index reservation = command.tokens().reservation();
+        const bool is_internal = command.has_clock() || command.has_version() ||
+                                 command.command_case() == server::v1::Command::COMMAND_NOT_SET;
+        const bool is_barred =
+            (successor_ != 0 && !is_internal) || (reservation != 0 && reservation <= fenced_index_);
+        require(is_barred == (output.status == fsm::Status::frozen), "entry ", last_index(),
+                is_barred ? " passes a freeze or a fence" : " is refused without a freeze");
+        if (is_barred) {
+            trace_.sometimes("write refused, frozen");
+        }
+        return;
+    }
+    const server::v1::FreezeCommand& change = command.freeze();
+    if (change.has_fence()) {
+        fenced_index_ = std::max(fenced_index_, change.fence());
+        trace_.sometimes("reservation fenced");
+    } else if (change.has_thaw() && change.thaw() == successor_) {
+        successor_ = 0;
+        trace_.sometimes("store thawed");
+    } else if (change.has_freeze() && output.status == fsm::Status::ok &&
+               change.freeze() != successor_) {
+        require(successor_ == 0 && (!change.only_if_empty() || model_.usage("").values == 0),
+                "entry ", last_index(), " freezes a store that is frozen or has values");
+        successor_ = change.freeze();
     }
 }
 

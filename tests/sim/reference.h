@@ -59,6 +59,7 @@ class Reference {
         std::int64_t time_ns = 0;  // after it; a command of the etcd API can stop before its stamp
         raft::Entry entry = {};
         fsm::SharedCatalog catalog = {};  // after it
+        fsm::Version version = 0;         // after it
         // Null unless the entry ends the first state of a store. Such an entry is in no log.
         fsm::SharedTokens first_tokens = {};
         bool is_inherited = false;  // then the next entry leaps
@@ -67,7 +68,7 @@ class Reference {
     explicit Reference(Trace& trace) : trace_(trace) {}
 
     // The first state of a store besides the default one is empty, or a backup of `source`. Only
-    // the index, limits and tokens are taken from `first`, whose other content must match.
+    // the index, version, limits and tokens are taken from `first`; the rest must match.
     void begin_store(const Reference* source, const fsm::StateMachine& first,
                      const raft::Configuration& configuration);
     // The index of that state; 0: there is none.
@@ -78,6 +79,8 @@ class Reference {
     // The last entry up to `index`.
     const Committed& at(raft::Index index) const;
     bool has_had_token(fsm::TokenId id) const { return rights_.contains(id); }
+    // While it isn't 0, every write of a client must be refused; see fsm::Freeze.
+    fsm::StoreId successor() const { return successor_; }
     // The entry after last_index() is committed.
     void append(const raft::Entry& entry, std::int64_t now_ns, raft::Term seen_term);
 
@@ -101,7 +104,7 @@ class Reference {
     // Of those in events(): the first one after that place.
     std::size_t first_after(const fsm::Cursor& cursor) const;
 
-    // How often a command with these bytes is in the log, and was done.
+    // How often a command with these bytes is in the log outside a freeze, and was done.
     std::size_t times_committed(std::uint64_t payload_hash) const;
     std::size_t times_done(std::uint64_t payload_hash) const;
     // How often the result for an idempotency key had to make room. Each time, a retry runs again.
@@ -156,6 +159,7 @@ class Reference {
     // The arguments are from before the entry.
     void check_limits(const fsm::Limits& limits, std::uint64_t data_bytes);
     void take_command(const raft::Entry& entry, const fsm::Output& output);
+    void check_freeze(const server::v1::Command& command, const fsm::Output& output);
     void take_tokens(const server::v1::TokenCommand& command, const raft::Entry& entry);
     void check_access(const server::v1::Command& command, const raft::Entry& entry,
                       const fsm::Output& output) const;
@@ -176,6 +180,8 @@ class Reference {
     std::map<std::string, std::vector<Version>> versions_;
     std::vector<checker::KeyedCommand> keyed_;
     std::map<fsm::TokenId, Right> rights_;
+    fsm::StoreId successor_ = 0;
+    raft::Index fenced_index_ = 0;
     raft::Index first_token_at_ = UINT64_MAX;
     std::map<raft::Index, std::uint64_t> digests_;
     std::map<raft::Index, raft::Index> forgotten_ = {{0, 0}};  // by the entry of the command

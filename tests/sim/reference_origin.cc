@@ -21,7 +21,7 @@ void Reference::begin_store(const Reference* source, const fsm::StateMachine& fi
         }
     }
     std::string command;
-    fsm::encode_version(fsm::stores_version, first.limits(), machine_, command);
+    fsm::encode_version(first.version(), first.limits(), machine_, command);
     raft::Entry entry;
     entry.index = last_index() + 1;
     entry.term = 1;
@@ -46,6 +46,8 @@ void Reference::append_origin(const raft::Entry& entry, const fsm::SharedTokens&
     machine_.forget_history();
     etcd_.add_revision(entry.index);
     rights_.clear();
+    successor_ = 0;
+    fenced_index_ = 0;
     for (const fsm::Token* const token : tokens->tokens()) {
         rights_[token->id] = {.name = token->name,
                               .prefix = token->grants.at(0).prefix,

@@ -91,6 +91,9 @@ std::string SimStore::what_is_not_at_rest() const {
     if (leading == nullptr) {
         return "nobody leads; ";
     }
+    if (reference().successor() != 0) {
+        return "it stays frozen; ";
+    }
     if (!clients_.is_done()) {
         return "clients wait:" + clients_.describe_waiting();
     }

@@ -67,7 +67,7 @@ void StoreOperator::act() {
     if (random_.chance(world_.observers.catalog().find(name) == nullptr ? 8000 : 1000)) {
         create(any_node(), {.name = name}, 0);
     } else if (drawn < 35) {
-        change({.name = name, .remove = true, .force = random_.chance(8000)});
+        change({.name = name, .remove = true, .force = random_.chance(6000)});
     } else if (drawn < 50) {
         change({.name = name, .max_bytes = any_quota()});
     } else if (drawn < 70) {
@@ -118,12 +118,26 @@ void StoreOperator::change(server::ChangeStore query) {
             return;
         }
         const fsm::StoreEntry* const entry = reference().at(done.served.index).catalog->find(name);
-        require(done.query.remove ? entry == nullptr
-                                  : entry != nullptr && entry->max_bytes == done.query.max_bytes,
+        // The store's leader may have finished the deletion earlier, and the name is free since.
+        require(done.query.remove
+                    ? was_catalog(since, lacks_it) && (entry == nullptr || entry->id > since)
+                    : entry != nullptr && entry->max_bytes == done.query.max_bytes,
                 name, " wasn't changed as requested at ", done.served.index);
+        if (done.query.remove && !done.query.force && since != 0 &&
+            reference().at(since).version >= fsm::freeze_version) {
+            check_was_frozen(done.served.index);
+        }
         world_.trace.sometimes(done.query.remove ? "store deleted" : "store's quota changed");
     };
     ask(any_node(), std::move(query), check);
+}
+
+void StoreOperator::check_was_frozen(raft::Index index) const {
+    server::v1::Command command;
+    (void)command.ParseFromString(std::string(reference().at(index).entry.payload.view()));
+    require(command.store().has_finish_deletion(), "entry ", index,
+            " deletes a store without force, and without a freeze");
+    world_.trace.sometimes("empty store deleted");
 }
 
 void StoreOperator::list() {

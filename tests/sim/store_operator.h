@@ -34,6 +34,8 @@ class StoreOperator {
     // `backup_index` is that of the query's upload, or 0.
     void create(raft::NodeId node, server::CreateStore query, raft::Index backup_index);
     void change(server::ChangeStore query);
+    // `index` is the entry of a deletion without force.
+    void check_was_frozen(raft::Index index) const;
     void list();
     void back_up();
     void download(raft::NodeId node, fsm::StoreId source, const server::ReadPiece& piece,

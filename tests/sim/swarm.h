@@ -21,9 +21,10 @@ struct FaultTimes {
     std::int64_t disk_stall_ns = 0;
     std::int64_t disk_error_ns = 0;
     std::int64_t disk_full_ns = 0;
-    std::int64_t tampering_ns = 0;  // with the files of a running node
-    std::int64_t storm_ns = 0;      // several crash at once
-    std::int64_t trap_ns = 0;       // a leader is cut off while those that promised it start anew
+    std::int64_t tampering_ns = 0;     // with the files of a running node
+    std::int64_t store_damage_ns = 0;  // several nodes lose a snapshot, each of another store
+    std::int64_t storm_ns = 0;         // several crash at once
+    std::int64_t trap_ns = 0;  // a leader is cut off while those that promised it start anew
 };
 
 struct Swarm {
@@ -84,6 +85,9 @@ struct Swarm {
     std::int64_t faults_until_ns = 40 * second;
     // In the end only a majority of the voters gets well; the others never do.
     bool only_core_heals = false;
+    // The faults end when the status shows a new or repaired voter; another one then stays down.
+    bool trusts_status = false;
+    std::int64_t last_founder_delay_ns = 0;  // until its first start
 
     // Clients.
     int clients = 4;
@@ -113,6 +117,7 @@ struct Swarm {
 
     // Stores besides the default one, see store_operator.h.
     int store_names = 0;
+    bool binds_certificates = false;
     std::int64_t stores_every_ns = 1 * second;
 
     // Each start of a node draws its limits between half of these and twice as much; 0: default.

@@ -1,6 +1,7 @@
 #include "tests/sim/world.h"
 
 #include <algorithm>
+#include <set>
 #include <sstream>
 
 #include "server/store/snapshot/new_cluster.h"
@@ -73,7 +74,11 @@ void World::found_cluster() {
         if (overrides_.break_storage) {
             nodes_[id]->break_storage();
         }
-        nodes_[id]->start();
+        if (id == founders.back() && swarm_.last_founder_delay_ns != 0) {
+            queue_.after(swarm_.last_founder_delay_ns, [this, id] { nodes_[id]->start(); });
+        } else {
+            nodes_[id]->start();
+        }
     }
 }
 
@@ -86,17 +91,26 @@ void World::run_until(std::int64_t time_ns) {
     }
 }
 
+void World::run_faults() {
+    faults_.start();
+    bool has_struck = false;
+    while (!has_struck && queue_.now_ns() < swarm_.faults_until_ns) {
+        run_until(queue_.now_ns() + 10 * ms);
+        has_struck = faults_.watch_status();
+    }
+    swarm_.faults_until_ns = queue_.now_ns();
+    trace_.note(0, "faults stop");
+    faults_.stop(!overrides_.mischief_goes_on);
+    if (swarm_.only_core_heals && !has_struck) {
+        faults_.set_aside();
+    }
+}
+
 void World::run() {
     found_cluster();
     stores_.try_emplace(fsm::default_store_id, surroundings(), nodes_, faults_);
     operator_.start();
-    faults_.start();
-    run_until(swarm_.faults_until_ns);
-    trace_.note(0, "faults stop");
-    faults_.stop(!overrides_.mischief_goes_on);
-    if (swarm_.only_core_heals) {
-        faults_.set_aside();
-    }
+    run_faults();
     const std::int64_t deadline_ns = queue_.now_ns() + rest_bound_ns;
     run_until(queue_.now_ns() + 2 * second);
     finishing_ = true;
@@ -113,6 +127,50 @@ void World::run() {
     for (const auto& [id, store] : stores_) {
         in_store(id, [&store] { store.check_at_end(); });
     }
+    for (const auto& [id, successor] : successors_) {
+        require(stores_.at(id).reference().successor() == successor, "store ", id,
+                " has thawed after its removal");
+    }
+    check_certificates();
+}
+
+void World::check_certificates() const {
+    std::set<std::string> bound;
+    for (const auto& [id, store] : stores_) {
+        for (const fsm::Token* const token : store.reference().machine().tokens()->tokens()) {
+            require(store.is_deleted() || token->certificate.empty() ||
+                        bound.insert(token->certificate).second,
+                    "two stores have the certificate ", token->certificate);
+        }
+    }
+}
+
+// The reference checks that a frozen store takes no write, and StoreOperator that only a forced
+// deletion does without a freeze.
+void World::check_removal(fsm::StoreId store) {
+    raft::Index index = cluster_.last_index();
+    while (cluster_.at(index - 1).catalog->find(store) == nullptr) {
+        --index;
+    }
+    server::v1::Command command;
+    (void)command.ParseFromString(std::string(cluster_.at(index).entry.payload.view()));
+    const fsm::StoreId next = command.store().publish();
+    if (command.store().has_remove() ||
+        (next != 0 && cluster_.at(next).version < fsm::freeze_version)) {
+        return;
+    }
+    const Reference& old = stores_.at(store).reference();
+    successors_[store] = next != 0 ? next : fsm::Freeze::deletion;
+    require(old.successor() == successors_[store], "store ", store,
+            " still takes writes after entry ", index);
+    if (next == 0) {
+        return;
+    }
+    for (const fsm::Token* const token :
+         observers_.of(next).reference().machine().tokens()->tokens()) {
+        require(token->deadline_ns != 0 || old.machine().tokens()->find(token->id) != nullptr,
+                "store ", next, " brings back a token that store ", store, " has revoked");
+    }
 }
 
 void World::follow_catalog() {
@@ -126,8 +184,12 @@ void World::follow_catalog() {
     for (const auto& [id, entry] : before->stores()) {
         if (catalog_->find(id) == nullptr) {
             trace_.note(0, "store gone", id);
-            entry.is_published() ? stores_.at(id).on_deleted()
-                                 : trace_.sometimes("store abandoned");
+            if (entry.is_published()) {
+                check_removal(id);
+                stores_.at(id).on_deleted();
+            } else {
+                trace_.sometimes("store abandoned");
+            }
         }
     }
     for (const auto& [id, entry] : catalog_->stores()) {
@@ -139,6 +201,9 @@ void World::follow_catalog() {
 
 void World::add_store(const fsm::StoreEntry& entry) {
     trace_.note(0, "store published", entry.id);
+    if (queue_.now_ns() < swarm_.last_founder_delay_ns) {
+        trace_.sometimes("store created before a founder started");
+    }
     const Surroundings own{queue_,
                            trace_,
                            swarm_,
@@ -166,6 +231,9 @@ void World::add_store(const fsm::StoreEntry& entry) {
 // Empty, or what is still to happen.
 std::string World::what_is_not_at_rest() {
     std::ostringstream unrest;
+    if (!catalog_->reservations().empty()) {
+        unrest << "a reservation stays; ";
+    }
     for (const auto& [id, store] : stores_) {
         if (const std::string text = store.what_is_not_at_rest(); !text.empty()) {
             unrest << "store " << id << ": " << text;

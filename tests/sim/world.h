@@ -71,7 +71,10 @@ class World final : public BatchListener {
     Surroundings surroundings() { return {queue_, trace_, swarm_, network_, observers_, random_}; }
     void found_cluster();
     void run_until(std::int64_t time_ns);
+    void run_faults();
     void follow_catalog();
+    void check_removal(fsm::StoreId store);
+    void check_certificates() const;
     void add_store(const fsm::StoreEntry& entry);
     std::string what_is_not_at_rest();
     std::vector<std::string> describe_nodes() const;
@@ -89,6 +92,7 @@ class World final : public BatchListener {
     StoreOperator operator_;
     std::map<fsm::StoreId, SimStore> stores_;  // all that were ever published
     std::map<std::string, fsm::StoreId> newest_by_name_;
+    std::map<fsm::StoreId, fsm::StoreId> successors_;  // of the stores that must stay frozen
     fsm::SharedCatalog catalog_ = cluster_.machine().catalog();  // that stores_ follows
     bool finishing_ = false;
 };

@@ -107,6 +107,7 @@ std::string first_text(const Output& output) {
             return "mismatch";
         case Status::unauthorized:
         case Status::forbidden:
+        case Status::frozen:
             return "refused";
         case Status::store_full:
             return "store full";

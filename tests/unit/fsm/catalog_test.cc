@@ -34,6 +34,12 @@ struct CatalogRig {
         REQUIRE(run(&StoreCommand::set_publish, id) == Status::ok);
         return id;
     }
+    Status reserve(StoreId store, const std::string& certificate) {
+        StoreCommand command;
+        command.mutable_reserve()->set_store(store);
+        command.mutable_reserve()->set_certificate(certificate);
+        return catalog.run(command, ++index).status;
+    }
 
     Catalog catalog;
     Index index = 10;
@@ -99,6 +105,25 @@ TEST_CASE("catalog: its encoding keeps foundings and the names of deleted stores
     CHECK(decoded.was_name_used("gone"));
     CHECK_FALSE(Catalog::decode(bytes + bytes).has_value());
     CHECK_FALSE(Catalog::decode(bytes.substr(0, bytes.size() - 1)).has_value());
+}
+
+TEST_CASE("catalog: a reservation excludes others until it is released or its store changes") {
+    CatalogRig rig;
+    const StoreId store = rig.published("a");
+    const StoreId restored = rig.entered("b");
+    CHECK(rig.reserve(999, "x") == Status::not_found);
+    REQUIRE(rig.reserve(default_store_id, "x") == Status::ok);
+    const Index first = rig.index;
+    rig.catalog = Catalog::decode(rig.catalog.encode()).value_or(Catalog());
+    CHECK(rig.reserve(store, "x") == Status::conflict);
+    CHECK(rig.reserve(store, "y") == Status::ok);
+    rig.run(&StoreCommand::set_release, first);
+    CHECK(rig.reserve(restored, "") == Status::conflict);
+    rig.run(&StoreCommand::set_finish_deletion, store);
+    CHECK(rig.reserve(restored, "") == Status::ok);
+    CHECK(rig.reserve(default_store_id, "z") == Status::conflict);
+    rig.run(&StoreCommand::set_publish, restored);
+    CHECK(rig.catalog.reservations().empty());
 }
 
 }  // namespace

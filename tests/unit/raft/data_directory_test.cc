@@ -75,6 +75,23 @@ TEST_CASE("identity: text that survives, and no flipped bit or missing byte pass
     CHECK_FALSE(decode_identity(bytes + "\n", error).has_value());
 }
 
+TEST_CASE("identity: it has the oldest format that can hold its log positions") {
+    Identity identity = sample_identity();
+    const auto check_format = [&identity](const std::string& format) {
+        std::string error;
+        CHECK(encode_identity(identity).starts_with("cairn-identity " + format + "\n"));
+        CHECK(decode_identity(encode_identity(identity), error) == identity);
+    };
+    check_format("2");
+    identity.committed[1] = {.index = 20, .term = 3};
+    check_format("3");
+    identity.committed[7] = {.index = 30, .term = 4};
+    check_format("4");
+    identity.committed.clear();
+    identity.lost[7] = {.term = 4, .index = 31};
+    check_format("4");
+}
+
 TEST_CASE("data directory: fresh, initialised, opened again") {
     const Scratch scratch;
     std::string error;

@@ -1,0 +1,80 @@
+#include "fsm/freeze.h"
+
+#include <string>
+
+#include <doctest/doctest.h>
+
+#include "cairn/server/v1/command.pb.h"
+#include "tests/unit/fsm/teams.h"
+
+namespace {
+
+using namespace cairn::fsm;
+using namespace cairn::fsm::test;
+using cairn::server::v1::Command;
+using cairn::server::v1::FreezeCommand;
+
+struct FreezeRig : Teams {
+    FreezeRig() {
+        machine.set_tokens(machine.tokens()->for_store(machine.applied_index(), now_ns, now_ns));
+    }
+    Status change(void (FreezeCommand::*set_field)(StoreId), StoreId id) {
+        Command command;
+        *command.mutable_freeze() = conditions;
+        (command.mutable_freeze()->*set_field)(id);
+        return apply(command.SerializeAsString()).status;
+    }
+    Status revoke(TokenId id, Index reservation = 0) {
+        Command command;
+        command.mutable_tokens()->set_revoke(id);
+        command.mutable_tokens()->set_reservation(reservation);
+        return apply(command.SerializeAsString()).status;
+    }
+
+    FreezeCommand conditions;
+};
+
+TEST_CASE("freeze: a store takes no write until the thaw for its successor") {
+    FreezeRig rig;
+    REQUIRE(rig.change(&FreezeCommand::set_freeze, 20) == Status::ok);
+    rig.reload();
+    CHECK(rig.change(&FreezeCommand::set_freeze, 21) == Status::frozen);
+    rig.change(&FreezeCommand::set_thaw, 21);
+    CHECK(rig.set(light, "a", 1).status == Status::frozen);
+    CHECK(rig.run(light, Operations().put("a", 1), "key") == Status::frozen);
+    CHECK(rig.revoke(light) == Status::frozen);
+    rig.change(&FreezeCommand::set_thaw, 20);
+    CHECK(rig.run(light, Operations().put("a", 1), "key") == Status::ok);
+
+    rig.change(&FreezeCommand::set_freeze, Freeze::deletion);
+    rig.change(&FreezeCommand::set_thaw, Freeze::deletion);
+    CHECK(rig.machine.freeze().is_frozen());
+}
+
+TEST_CASE("freeze: it fails if the store has got a value or lost a token") {
+    FreezeRig rig;
+    rig.conditions.set_only_if_empty(true);
+    rig.conditions.set_tokens_digest(digest_of_tokens(*rig.machine.tokens()));
+    REQUIRE(rig.change(&FreezeCommand::set_freeze, 20) == Status::ok);
+    rig.change(&FreezeCommand::set_thaw, 20);
+    SUBCASE("a value") {
+        rig.set(light, "a", 1);
+    }
+    SUBCASE("a token") {
+        rig.revoke(light);
+    }
+    CHECK(rig.change(&FreezeCommand::set_freeze, 21) == Status::conflict);
+    CHECK_FALSE(rig.machine.freeze().is_frozen());
+}
+
+TEST_CASE("freeze: the fence stops token commands whose reservation was given up") {
+    FreezeRig rig;
+    rig.change(&FreezeCommand::set_fence, 30);
+    rig.change(&FreezeCommand::set_fence, 20);
+    rig.reload();
+    CHECK(rig.revoke(light, 30) == Status::frozen);
+    CHECK(rig.revoke(light, 31) == Status::ok);
+    CHECK(rig.revoke(heavy) == Status::ok);
+}
+
+}  // namespace
