@@ -10,6 +10,7 @@
 // Owned by the node, on the Raft thread.
 #pragma once
 
+#include "server/base/duration.h"
 #include "server/node/catalog_client.h"
 
 namespace cairn::server {

@@ -16,7 +16,6 @@
 #include <utility>
 #include <vector>
 
-#include "server/base/duration.h"
 #include "server/node/node_host.h"
 #include "server/node/stored_data.h"
 #include "server/store/replica.h"

@@ -183,7 +183,7 @@ void draw_stores(Swarm& swarm, Random random) {
     swarm.outcomes += swarm.outcomes == 0 ? 0 : 32;
     swarm.binds_certificates = random.chance(5000);
     swarm.trusts_status = random.chance(4000);
-    swarm.every.store_damage_ns = some_time(random, 5000) / 2;
+    swarm.every.store_damage_ns = random.chance(5000) ? random.pick(means) : 0;
     swarm.last_founder_delay_ns = random.chance(2000) ? random.between(2, 5) * second : 0;
 }
 
