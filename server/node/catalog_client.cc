@@ -4,6 +4,8 @@
 
 #include <spdlog/spdlog.h>
 
+#include "server/base/duration.h"
+
 namespace cairn::server {
 
 namespace {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/base/duration.h"
 #include "server/node/store_set.h"
 
 namespace cairn::server {

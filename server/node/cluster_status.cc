@@ -47,6 +47,10 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
     status.snapshot_index = store.snapshots().last_index();
     status.disk_ns = node_.storage.recent_append_ns();
     status.data = usage_of(store.state_machine(), {});
+    if (const fsm::StoreEntry* const entry = metadata_.find(store.id());
+        entry != nullptr && store.is_damaged()) {
+        status.data.max_bytes = health_.status_of(*entry).max_bytes;
+    }
     status.removed = cluster.configuration().removed;
     raft::Index last_index = status.last_index;
     if (const LinkProbe::Link* leader = links_.link(status.leader);
@@ -148,8 +152,7 @@ std::string NodeHost::why_not_ready(const Replica& store, Failure failure) const
         return refusal;
     }
     if (store.is_damaged()) {
-        return "The data of this store on this node is damaged. Its leader repairs it; if there is "
-               "none, restore the store from a backup.";
+        return std::string(store_is_damaged);
     }
     if (store.state_machine().is_dropped()) {
         return "This node is loading a snapshot.";

@@ -5,7 +5,7 @@
 namespace cairn::server {
 
 void CommitSaver::tick(std::int64_t steady_ns) {
-    bool has_news = false;
+    bool has_news = has_failed_;
     bool is_urgent = false;  // a restart would miss a leader, or couldn't authenticate anybody
     std::uint64_t index_sum = 0;
     stores_.for_each([&](const Replica& replica) {
@@ -19,15 +19,22 @@ void CommitSaver::tick(std::int64_t steady_ns) {
         index_sum += now.index;
     });
     const bool is_quiet = std::exchange(index_sum_, index_sum) == index_sum;
-    const std::int64_t interval_ns = options_.save_interval_ns / (is_quiet ? 10 : 1);
+    const std::int64_t interval_ns =
+        options_.save_interval_ns / (is_quiet && !has_failed_ ? 10 : 1);
     const bool is_due = is_urgent || (has_news && steady_ns - saved_ns_ >= interval_ns);
     if (!is_due || is_saving_ || options_.disk.directory == nullptr) {
         return;
     }
     Positions positions = collect();
+    const auto is_saved = std::make_shared<bool>();
     is_saving_ = runner_.run(
-        [positions, directory = options_.disk.directory] { positions.save(*directory); },
-        [this] { is_saving_ = false; });
+        [positions, is_saved, directory = options_.disk.directory] {
+            *is_saved = positions.save(*directory);
+        },
+        [this, is_saved] {
+            is_saving_ = false;
+            has_failed_ = !*is_saved;
+        });
     if (is_saving_) {
         saved_ = std::move(positions);
         saved_ns_ = steady_ns;
@@ -53,10 +60,12 @@ CommitSaver::Positions CommitSaver::collect() const {
     return positions;
 }
 
-void CommitSaver::Positions::save(raft::DataDirectory& directory) const {
+bool CommitSaver::Positions::save(raft::DataDirectory& directory) const {
     if (const std::string error = directory.note_logs(committed, lost); !error.empty()) {
         spdlog::warn("can't save the commit index in the data directory: {}", error);
+        return false;
     }
+    return true;
 }
 
 }  // namespace cairn::server

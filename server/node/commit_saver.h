@@ -23,7 +23,7 @@ class CommitSaver {
 
  private:
     struct Positions {
-        void save(raft::DataDirectory& directory) const;
+        bool save(raft::DataDirectory& directory) const;
 
         std::map<raft::GroupId, raft::CommittedEntry> committed;
         std::map<raft::GroupId, raft::LogEnd> lost;
@@ -40,6 +40,7 @@ class CommitSaver {
     std::int64_t saved_ns_ = 0;
     std::uint64_t index_sum_ = 0;  // at the last tick
     bool is_saving_ = false;
+    bool has_failed_ = false;
 };
 
 }  // namespace cairn::server

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <numeric>
 
+#include "server/base/duration.h"
+
 namespace cairn::server {
 
 namespace {
@@ -15,6 +17,10 @@ constexpr std::int64_t change_patience_ns = 5 * ns_per_s;
 Procedure<bool> StoreAdmin::run(Asked<ConfirmTokens>& asked) {
     const auto [failure, unconfirmed] = co_await node_.catalog.confirm_all(asked.deadline_ns);
     asked.failure = failure == Failure::none && !unconfirmed.empty() ? Failure::no_leader : failure;
+    if (std::ranges::any_of(unconfirmed, std::bind_front(&StoreHealth::is_lost, &node_.health))) {
+        asked.error =
+            "The token is either invalid, or for a store that is damaged and has to be restored.";
+    }
     co_return true;
 }
 

@@ -5,6 +5,7 @@
 #include <spdlog/spdlog.h>
 
 #include "raft/core/quorum.h"
+#include "server/base/duration.h"
 #include "server/node/store_members.h"
 
 namespace cairn::server {

@@ -5,6 +5,7 @@
 #include <spdlog/spdlog.h>
 
 #include "server/base/byte_size.h"
+#include "server/base/duration.h"
 
 namespace cairn::server {
 
@@ -14,11 +15,13 @@ constexpr std::int64_t full_lasts_ns = 60 * ns_per_s;
 
 // During a membership change the old configuration still counts: it shows which nodes can be
 // stopped safely.
-bool votes_in(const raft::Core& core, raft::NodeId member, std::uint64_t disk_id) {
+bool votes_in(const raft::Core& core, raft::NodeId member, std::uint64_t disk_id,
+              bool needs_record) {
     const raft::Configuration& committed = core.committed_configuration();
     const raft::Member* const known = committed.detail(member);
-    const bool has_other_disk =
-        known != nullptr && known->disk_id != 0 && disk_id != 0 && known->disk_id != disk_id;
+    const bool has_other_disk = known == nullptr || known->disk_id == 0
+                                    ? needs_record
+                                    : disk_id != 0 && known->disk_id != disk_id;
     return std::ranges::binary_search(
                committed.is_joint() ? committed.outgoing_voters : committed.voters, member) &&
            !has_other_disk && !committed.is_learner(member) &&
@@ -44,9 +47,10 @@ void StoreHealth::tick(std::int64_t steady_ns) {
         if ((replica.is_damaged() || !store->damage.empty()) &&
             !std::exchange(watched.has_logged_damage, true)) {
             spdlog::error(
-                "store {}: its data on this node is damaged: {}; check the disk. The store's "
-                "leader repairs it. If there is none, run cairn store restore {} BACKUP --replace",
-                name, store->damage.empty() ? "log entries are missing" : store->damage, name);
+                "store {}: its data on this node is damaged: {}; check the disk. The other members "
+                "repair it when they run. If none has a good copy, see \"Restore a damaged store\" "
+                "in the manual",
+                name, store->damage.empty() ? "log entries are missing" : store->damage);
         }
         const bool lacks_leader = fails_to_elect(replica);
         if (!std::exchange(watched.has_logged_no_leader, lacks_leader) && lacks_leader) {
@@ -157,14 +161,17 @@ bool StoreHealth::fails_to_elect(const Replica& replica) const {
 }
 
 bool StoreHealth::is_voter(raft::NodeId member, std::uint64_t disk_id) const {
+    // A store that hasn't recorded the member's directory yet may still refuse it.
+    const raft::Member* const recorded = metadata_.core().committed_configuration().detail(member);
+    const bool needs_record = recorded != nullptr && recorded->disk_id != 0;
     return std::ranges::all_of(metadata_.published(), [&](const fsm::StoreEntry* store) {
         const Replica* const replica = stores_.replica_of(store->id);
         // Without the store's data, this node can only speak for itself.
         const bool is_known =
             replica != nullptr && !replica->core().committed_configuration().voters.empty();
-        const bool votes =
-            is_known ? votes_in(replica->core(), member, disk_id)
-                     : member != metadata_.self() && votes_in(metadata_.core(), member, disk_id);
+        const bool votes = is_known ? votes_in(replica->core(), member, disk_id, needs_record)
+                                    : member != metadata_.self() &&
+                                          votes_in(metadata_.core(), member, disk_id, needs_record);
         return (votes && !is_damaged_on(member, store->id)) || is_lost(store->id);
     });
 }

@@ -171,8 +171,9 @@ Problem problem_of(const fsm::Output& output, std::string_view idempotency_key) 
         case fsm::Status::store_full:
             return {
                 Cause::quota_exceeded,
-                "The store is full. Delete values, or ask an operator to raise "
-                "its quota or --max-data-bytes; cairn usage and GET /v1/usage show what fills it."};
+                "The store is full. It has reached its quota, or all stores together have reached "
+                "--max-data-bytes; cairn status shows an administrator which. Delete values, or "
+                "raise that limit; cairn usage and GET /v1/usage show what fills the store."};
         case fsm::Status::grant_full:
             return {Cause::quota_exceeded,
                     "The write would exceed the max_bytes of your token's grant.",

@@ -279,7 +279,7 @@ Awaitable<std::optional<Problem>> Service::confirm(Context& context) {
     if (!caller.needs_confirmation()) {
         co_return std::nullopt;
     }
-    if (caller.is_undecided()) {
+    if (caller.is_undecided() && (!wait.is_answered || asked->error.empty())) {
         co_return caller.refusal();
     }
     const Failure failure = wait.is_answered ? asked->failure : Failure::draining;

@@ -94,6 +94,9 @@ void Replica::admit(std::shared_ptr<SomeRequest> request, ReplyChannel& channel)
     if constexpr (requires { request->query.read; }) {
         request->served.consistency = request->query.read.consistency;
     }
+    if (is_damaged_ && node_.core().leader_id() == 0) {
+        request->error = store_is_damaged;  // in case no leader comes
+    }
     if (stopped_) {
         answer(request, Failure::draining);
     } else {

@@ -39,6 +39,10 @@
 
 namespace cairn::server {
 
+inline constexpr std::string_view store_is_damaged =
+    "The data of this store on this node is damaged. Its leader repairs it; if there is none, "
+    "restore the store from a backup.";
+
 struct ReplicaOptions {
     std::uint64_t cluster_id = 0;
     WriteLimits writes;

@@ -92,7 +92,7 @@ def test_a_leader_that_can_take_no_snapshots_hands_over(make_cluster, name):
     shutil.rmtree(directory)
     with open(directory, "w", encoding="utf-8"):
         pass
-    others = cluster.followers()
+    others = [each for each in cluster.nodes if each is not node]
     writers = harness.Writers(cluster, name, count=3)
     wait_until(lambda: others[0].status()["leader"] in (others[0].id, others[1].id), 30 * harness.slowness,
                "another node leads")

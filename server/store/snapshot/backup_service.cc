@@ -7,6 +7,7 @@
 
 #include "raft/base/crc32c.h"
 #include "server/base/clock.h"
+#include "server/base/duration.h"
 #include "server/store/snapshot/state_loader.h"
 
 namespace cairn::server {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "fsm/command.h"
+#include "server/base/duration.h"
 
 namespace cairn::server {
 
