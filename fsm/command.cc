@@ -334,8 +334,8 @@ bool needs_room(std::string_view command) {
     }
     const auto input = parsed.value().input().input_case();
     return !parsed.has_clock() && !parsed.has_version() && !parsed.has_forget() &&
-           !parsed.has_freeze() && input != seed::AtomicValueInput::kDelete &&
-           input != seed::AtomicValueInput::kGet;
+           !parsed.has_freeze() && !parsed.has_evict() &&
+           input != seed::AtomicValueInput::kDelete && input != seed::AtomicValueInput::kGet;
 }
 
 std::optional<std::int64_t> ttl_ns_of(const google::protobuf::Duration& ttl) {

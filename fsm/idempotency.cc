@@ -83,6 +83,15 @@ void IdempotencyTable::make_room(std::size_t new_bytes, PinnedOutcomes* pinned) 
     }
 }
 
+void IdempotencyTable::shrink_to(const Limits& sizes, PinnedOutcomes* pinned,
+                                 std::size_t count_max) {
+    for (; count_max > 0 &&
+           (outcomes_.size() > sizes.outcomes_max || bytes_ > sizes.outcome_bytes_max);
+         --count_max) {
+        forget(outcomes_.find(shares_.first_to_go().second), pinned);
+    }
+}
+
 void IdempotencyTable::set_limits(const Limits& limits) {
     limits_ = limits;
     is_shared_fairly_ = true;

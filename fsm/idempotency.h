@@ -59,6 +59,8 @@ class IdempotencyTable {
     // Switches to the rule of version 8. Forgets nothing: what exceeds the limits makes way for
     // later outcomes, or expires.
     void set_limits(const Limits& limits);
+    // Forgets up to `count_max` outcomes while it has more than `sizes`, in the same order.
+    void shrink_to(const Limits& sizes, PinnedOutcomes* pinned, std::size_t count_max);
 
     // Null when the key isn't known. Valid until the next change.
     const KeptOutcome* find(std::string_view key, std::int64_t time_ns) const;

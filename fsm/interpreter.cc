@@ -139,6 +139,12 @@ Output StateMachine::Interpreter::run(std::string_view bytes) {
             return run(command.store());
         case server::v1::Command::kFreeze:
             return run(command.freeze());
+        case server::v1::Command::kEvict:
+            if (machine_.version_ < eviction_version) {
+                return invalid;
+            }
+            machine_.evict(decode_limits(command.evict()));
+            return {};
         case server::v1::Command::kForget:
             return {.status = forget(command.forget())};
         case server::v1::Command::COMMAND_NOT_SET:

@@ -145,6 +145,19 @@ void StateMachine::set_limits(const Limits& limits) {
     kept_.set_limits(limits);
 }
 
+void StateMachine::evict(const Limits& sizes) {
+    constexpr std::size_t count_max = 2'000;  // of each kind, which takes a few milliseconds
+    side_effects_ = SideEffects::command;
+    kept_.expire(time_ns_, pinned_outcomes(), count_max);
+    kept_.shrink_to(sizes, pinned_outcomes(), count_max);
+    if (sizes.versions_bytes_max < history_bytes_) {
+        const Limits limits = std::exchange(limits_, sizes);
+        versions_grace_bytes_ = 0;
+        forget_versions(count_max);
+        limits_ = limits;
+    }
+}
+
 void StateMachine::remove_tokens() {
     auto remaining = std::make_shared<TokenTable>(*tokens_);
     remaining->remove_all();

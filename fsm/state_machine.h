@@ -274,6 +274,7 @@ class StateMachine {
     void reduce_backlog(std::size_t count, std::vector<Event>& events);
     void expire_tokens();
     void set_limits(const Limits& limits);
+    void evict(const Limits& sizes);
     // Null if there is none, or it is overdue.
     const Stored* find_readable(std::string_view name) const;
     // The value for a command on `name`, or null; an overdue one expires here.

@@ -29,6 +29,12 @@ bool keeps_the_way_in(const Token& token) {
     return token.kind == Token::Kind::token && token.is_permanent_admin();
 }
 
+std::size_t memory_of(const Token& token) {
+    constexpr std::size_t index_bytes = 256;
+    return sizeof token + index_bytes + token.name.size() + 2 * token.certificate.size() +
+           sizeof(Grant) * token.grants.size() + prefix_bytes(token.grants);
+}
+
 }  // namespace
 
 bool Token::allows(Access access, std::string_view names) const {
@@ -129,6 +135,7 @@ void TokenTable::insert(Token token) {
     if (!token.certificate.empty()) {
         by_certificate_.insert({token.certificate, id});
     }
+    memory_bytes_ += memory_of(token);
     permanent_admins_ += keeps_the_way_in(token) ? 1 : 0;
     tokens_.insert({id, std::make_shared<const Token>(std::move(token))});
 }
@@ -145,6 +152,7 @@ void TokenTable::erase(TokenId id) {
     if (!token.certificate.empty()) {
         by_certificate_.erase(std::pair(token.certificate, id));
     }
+    memory_bytes_ -= memory_of(token);
     permanent_admins_ -= keeps_the_way_in(token) ? 1 : 0;
     tokens_.erase(id);
 }

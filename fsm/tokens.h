@@ -117,6 +117,10 @@ class TokenTable {
     std::vector<const Token*> tokens() const;
     std::size_t size() const { return tokens_.size(); }
     bool empty() const { return size() == 0; }
+    // What it takes with its indexes, estimated.
+    std::size_t memory_bytes() const {
+        return memory_bytes_ + sizeof(TokenId) * revoked_others_.ids().size();
+    }
     // Whether it is of another store than the default one.
     bool is_of_store() const { return is_of_store_; }
     // Whether this sender (0: none) may do everything without a token of the table.
@@ -177,6 +181,7 @@ class TokenTable {
     SharedSet<std::pair<Index, TokenId>> children_by_age_;
     SharedSet<std::pair<std::int64_t, TokenId>> deadlines_;
     std::size_t permanent_admins_ = 0;
+    std::size_t memory_bytes_ = 0;
     bool is_of_store_ = false;
     RevokedTokens revoked_from_files_;
     RevokedTokens revoked_others_;

@@ -97,6 +97,7 @@ node_sources = history_sources + store_sources + files(
   'node/store_creator.cc',
   'node/store_health.cc',
   'node/store_members.cc',
+  'node/store_memory.cc',
   'node/store_set.cc',
   'node/stored_data.cc',
   'node/uploads.cc',

@@ -1,8 +1,6 @@
 // What one user makes a node hold, and the rule that says whether it may have more.
 //
-// For any thread. The rule is the dynamic threshold of network switches (Choudhury and Hahne,
-// 1998): an account may grow while it has at most a few times what stays free. So the largest
-// account is always the first that has to wait, and the others find room. Threads don't lock each
+// For any thread. fair_share.h has the rule. Threads don't lock each
 // other out, so each of them can exceed a limit by one charge.
 #pragma once
 
@@ -16,8 +14,9 @@
 #include <optional>
 #include <utility>
 
+#include "fsm/catalog.h"
 #include "server/budget/activity.h"
-#include "server/store/queries.h"
+#include "server/budget/fair_share.h"
 
 namespace cairn::server {
 
@@ -94,12 +93,6 @@ struct PoolState {
     // Only with a limit for one address. The key with no user counts all of that address.
     std::map<std::pair<std::uint64_t, std::optional<User>>, std::size_t> connections_by_address;
 };
-
-// The rule. `own` is a part of `all`; neither includes `more`.
-inline bool is_fair_share(std::size_t own, std::size_t all, std::size_t more, std::size_t limit,
-                          std::size_t factor) {
-    return all + more <= limit && own / factor <= limit - all - more;
-}
 
 class Account {
  public:

@@ -1,7 +1,6 @@
 #include "server/node/catalog_follower.h"
 
 #include <algorithm>
-#include <bit>
 
 namespace cairn::server {
 
@@ -82,7 +81,6 @@ void CatalogFollower::open_missing() {
 }
 
 void CatalogFollower::configure() {
-    state_.divisor = std::bit_ceil(catalog_->stores().size() + 1);
     state_.data_bytes_max = catalog_->stores().empty() ? fsm::Limits::none : limits_.data_bytes_max;
     for (const auto& [id, entry] : catalog_->stores()) {
         if (Replica* const replica = stores_.replica_of(id)) {

@@ -43,21 +43,17 @@ const fsm::Limits* MemberLimits::of(raft::NodeId member) const {
     return found == limits_.end() ? nullptr : &found->second;
 }
 
-fsm::Limits MemberLimits::wanted(const fsm::Limits& current, std::size_t divisor) const {
+fsm::Limits MemberLimits::wanted(const fsm::Limits& current) const {
     const fsm::Limits* const own = of(core_.id());
     if (own == nullptr) {
         return current;
     }
-    const auto part_of = [divisor](const fsm::Limits& all) {
-        return fsm::Limits{all.data_bytes_max, all.versions_bytes_max / divisor,
-                           all.outcomes_max / divisor, all.outcome_bytes_max / divisor};
-    };
     const raft::Configuration& configuration = core_.configuration();
-    fsm::Limits smallest = part_of(*own);
+    fsm::Limits smallest = *own;
     for (const auto* voters : {&configuration.voters, &configuration.outgoing_voters}) {
         for (const raft::NodeId voter : *voters) {
             const fsm::Limits* const told = of(voter);
-            smallest = fsm::smallest_of(smallest, told == nullptr ? current : part_of(*told));
+            smallest = fsm::smallest_of(smallest, told == nullptr ? current : *told);
         }
     }
     return smallest;

@@ -27,8 +27,8 @@ class MemberLimits {
     // Null if the member hasn't told this process.
     const fsm::Limits* of(raft::NodeId member) const;
     // A voter that hasn't told this process may be the reason for the `current` limits. As long as
-    // there is one, they can only get lower. Each store gets a `divisor`th of all but the data.
-    fsm::Limits wanted(const fsm::Limits& current, std::size_t divisor = 1) const;
+    // there is one, they can only get lower.
+    fsm::Limits wanted(const fsm::Limits& current) const;
 
  private:
     const raft::Core& core_;

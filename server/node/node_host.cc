@@ -144,6 +144,7 @@ void NodeHost::turn() {
     watch_disks();
     stores_.turn();
     follower_.turn();
+    memory_.turn(steady_ns_);
     disk_.turn();
     if (metadata_.take_configuration_change()) {
         membership_.on_change();
@@ -185,7 +186,7 @@ void NodeHost::tick() {
         report_lineages();
         uploads_.tick(steady_ns_);
     }
-    metadata_.set_limits(limits_.wanted(metadata_.limits(), state_.divisor));
+    metadata_.set_limits(memory_.set_limits(limits_));
     stores_.for_each(
         [&, utc_ns = node_.clock.utc_ns()](Replica& replica) { replica.tick(steady_ns_, utc_ns); });
     const bool wants_leaderships =
@@ -200,7 +201,7 @@ void NodeHost::tend_stores() {
     leads_any_ = std::ranges::any_of(
         stores_.running(), [](const HostedStore* store) { return store->replica()->leads(); });
     follower_.tick(steady_ns_);
-    stores_.shorten_logs();
+    memory_.tick();
     commits_.tick(steady_ns_);
     health_.tick(steady_ns_);
     creator_.tick();

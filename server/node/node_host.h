@@ -20,6 +20,7 @@
 #include "server/node/recent_peak.h"
 #include "server/node/store_admin.h"
 #include "server/node/store_creator.h"
+#include "server/node/store_memory.h"
 
 namespace cairn::server {
 
@@ -126,6 +127,7 @@ class NodeHost final : public raft::TransportReceiver {
     ClusterMetadata metadata_;
     CatalogFollower follower_;
     CommitSaver commits_;
+    StoreMemory memory_{stores_, metadata_, options_, node_.storage, state_};
     Membership membership_;
     MemberLimits limits_;
     DiskMonitor disk_;

@@ -156,43 +156,6 @@ void StoreSet::remove_files(fsm::StoreId id, std::unique_ptr<HostedStore> store)
     }
 }
 
-// Each store watches its own log. Together they can still fill the memory, or keep old segments.
-void StoreSet::shorten_logs() {
-    if (running_.size() == 1) {
-        return;
-    }
-    const raft::OldEntries old = node_.storage.old_entries();
-    // Snapshots of all the data must not cost more than the log that they free.
-    if (old.log_bytes > std::max(options_.log_disk_bytes_max, state_.used.data_bytes)) {
-        for (const auto& [group, last_index] : old.last_index) {
-            if (Replica* const replica = replica_of(group)) {
-                replica->snapshots().release_log_until(last_index);
-            }
-        }
-    }
-    const std::size_t due_bytes = options_.snapshots.log_memory_bytes_max / 8 * 3;
-    if (state_.used.log_bytes <= due_bytes) {
-        return;
-    }
-    std::vector<std::pair<std::size_t, Replica*>> logs;  // what a snapshot would free
-    std::size_t bytes = 0;
-    for_each([&](Replica& replica) {
-        if (!replica.snapshots().is_taking()) {
-            bytes += logs.emplace_back(log_memory_bytes(replica.core().log(),
-                                                        replica.snapshots().last_index(),
-                                                        replica.core().handed_out_commit()),
-                                       &replica)
-                         .first;
-        }
-    });
-    std::ranges::sort(logs, std::greater(),
-                      [](const auto& each) { return std::pair(each.first, each.second->id()); });
-    for (auto next = logs.begin(); next != logs.end() && bytes > due_bytes;
-         bytes -= next++->first) {
-        next->second->snapshots().release_log_until(next->second->core().handed_out_commit());
-    }
-}
-
 std::vector<const Replica*> StoreSet::on_disk() const {
     std::vector<const Replica*> replicas;
     for (const Stores* const some : {&stores_, &deleted_}) {

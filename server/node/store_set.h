@@ -1,5 +1,5 @@
-// The stores of this node. It gives them their turns, keeps their common log short, and deletes the
-// files of those that were closed.
+// The stores of this node. It gives them their turns, and deletes the files of those that were
+// closed.
 //
 // Owned by the node, on the Raft thread.
 #pragma once
@@ -50,7 +50,6 @@ class StoreSet final : private StoreScheduler {
     // Deletes the files of the stores that were closed up to the catalog's snapshot. Any earlier, a
     // restart would open them again, without their entries and votes.
     void remove_closed(fsm::Index snapshot_index, std::int64_t steady_ns);
-    void shorten_logs();
 
     // It needs a turn, and the caller will ask for one.
     void note_due(HostedStore& store);

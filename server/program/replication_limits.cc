@@ -60,6 +60,7 @@ void set_replication_limits(const ServeOptions& options, const MemoryPlan& plan,
     raft.replica.limits->data_bytes_max =
         options.max_data_bytes.value_or(plan.limits.data_bytes_max);
     raft.replica.history = plan.history;
+    raft.replica.token_bytes_max = plan.memory_bytes / 32;
     lower(raft.replica.stores_max, plan.memory_bytes >> 22U);  // one for each 4 MiB
     raft.replica.reads.range_bytes_max = plan.range_bytes;
     raft.replica.snapshots.entries_between = options.snapshot_entries;

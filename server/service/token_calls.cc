@@ -76,6 +76,10 @@ Result<Value> unless_refused(const fsm::Output& output, Value result) {
                            "This is the last permanent token of an administrator; create another "
                            "one first.",
                            Reason::last_admin_token};
+        case fsm::Status::store_full:
+            return Problem{
+                Cause::quota_exceeded,
+                "This store has used up its share of the memory for tokens; revoke some."};
         case fsm::Status::invalid:
             return Problem{Cause::conflict,
                            "The token was not created. The first token must be for an "

@@ -22,6 +22,9 @@ struct MemoryUse {
     std::uint64_t unapplied_bytes = 0;  // of the log; about what it can add to the data
     std::uint64_t log_bytes = 0;        // with the values that are kept for a snapshot
     std::uint64_t write_bytes = 0;      // WriteQueue::memory_bytes()
+    std::uint64_t event_bytes = 0;      // the newest changes, in memory
+    std::uint64_t backlog_bytes = 0;    // changes that wait for the history thread
+    std::uint64_t token_bytes = 0;
 };
 
 struct NodeState {
@@ -32,8 +35,7 @@ struct NodeState {
     MemoryUse used;  // by all stores
     // For the data of all stores together. None while there is only one, whose own limit is exact.
     std::uint64_t data_bytes_max = fsm::Limits::none;
-    // Each store gets this part of the budgets that can't be lent. A power of two.
-    std::size_t divisor = 1;
+    std::uint64_t largest_log_bytes = 0;  // of any store, at the last tick
     NodePermits permits;
 
     // The disks, see server/node/member_disks.h.

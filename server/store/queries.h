@@ -12,11 +12,9 @@
 #include "fsm/tokens.h"
 #include "fsm/types.h"
 #include "server/base/moment.h"
+#include "server/budget/fair_share.h"
 
 namespace cairn::server {
-
-// Who shares the node's limits with others: see Caller::user().
-using User = std::uint64_t;
 
 enum class Consistency : std::uint8_t { linearizable, lease, local };
 

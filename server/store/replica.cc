@@ -52,7 +52,8 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
       snapshots_(node_, storage_, state_machine_, surroundings.runner, options.snapshots,
                  options.cluster_id, std::bind_front(&Replica::install, this), request_turn_,
                  host_.permits),
-      backups_(snapshots_, surroundings.runner, options.backups, options.cluster_id, request_turn_),
+      backups_(snapshots_, surroundings.runner, options.backups, options.cluster_id, request_turn_,
+               host_.permits),
       lineage_(node_, transport_, options.lineage, clock_.steady_ns()),
       versions_(node_, transport_, state_machine_, writes_, options.supported_version),
       clock_keeper_(node_, state_machine_, writes_, clock_),
@@ -119,10 +120,22 @@ void Replica::start(AskedPointer<Write> write) {
         reads_.submit(write);
     } else if (needed == 0) {
         writes_.submit(std::move(write), steady_ns_);
+    } else if (!has_memory_for(write->query)) {
+        write->answer.output = {.status = fsm::Status::store_full,
+                                .kind = fsm::Output::Kind::tokens};
+        answer(write);
     } else {
         const bool is_revocation = tokens_.revokes_operator_token(write->query);
         versions_.submit(std::move(write), is_revocation, steady_ns_);
     }
+}
+
+// Whatever the tenants hold, the cluster's administrators must be able to sign in.
+bool Replica::has_memory_for(const Write& write) const {
+    return !fsm::changes_tokens(write.command) || !state_machine_.tokens()->is_of_store() ||
+           fsm::token_revoked_by(write.command) != 0 ||
+           is_fair_share(reported_.token_bytes, host_.used.token_bytes, 0, options_.token_bytes_max,
+                         3);
 }
 
 void Replica::start(const AskedPointer<GetStatus>& asked) {
@@ -193,14 +206,12 @@ void Replica::turn() {
 
 // Tells its parts what the other stores leave of the node's limits, and proposes what fits.
 void Replica::take_share() {
-    if (std::exchange(divisor_, host_.divisor) != divisor_) {
-        adopt_state();
-    }
     const MemoryUse& used = host_.used;
     const std::size_t others_log_bytes = used.log_bytes - reported_.log_bytes;
-    snapshots_.set_share(divisor_, others_log_bytes);
-    history_keeper_.set_share(divisor_, used.data_bytes - reported_.data_bytes);
-    writes_.set_share(divisor_, used.write_bytes - reported_.write_bytes);
+    snapshots_.set_share(others_log_bytes);
+    history_keeper_.set_share(used.backlog_bytes - reported_.backlog_bytes,
+                              used.data_bytes - reported_.data_bytes);
+    writes_.set_share(used.write_bytes - reported_.write_bytes);
     // Each snapshot that the node takes may keep old values in the room that the data leaves.
     const std::uint64_t room_bytes =
         host_.data_bytes_max - std::min(used.data_bytes, host_.data_bytes_max);
@@ -208,7 +219,8 @@ void Replica::take_share() {
         host_.data_bytes_max == fsm::Limits::none
             ? std::nullopt
             : std::optional(reported_.data_bytes + room_bytes / NodePermits::snapshots_max));
-    log_room_.start_turn(steady_ns_, state_machine_.excess_bytes(), others_log_bytes, divisor_);
+    log_room_.start_turn(steady_ns_, state_machine_.excess_bytes(), others_log_bytes,
+                         host_.largest_log_bytes);
     const std::uint64_t taken_bytes =
         std::min(used.data_bytes + used.unapplied_bytes, host_.data_bytes_max);
     writes_.start_turn(steady_ns_, host_.lacks_disk_room, host_.data_bytes_max - taken_bytes);
@@ -216,7 +228,8 @@ void Replica::take_share() {
 
 void Replica::report_use(const MemoryUse& use) {
     for (const auto part : {&MemoryUse::data_bytes, &MemoryUse::unapplied_bytes,
-                            &MemoryUse::log_bytes, &MemoryUse::write_bytes}) {
+                            &MemoryUse::log_bytes, &MemoryUse::write_bytes, &MemoryUse::event_bytes,
+                            &MemoryUse::backlog_bytes, &MemoryUse::token_bytes}) {
         host_.used.*part += use.*part - reported_.*part;
     }
     reported_ = use;
@@ -231,7 +244,10 @@ void Replica::show_state() {
     report_use({.data_bytes = state_machine_.usage().bytes,
                 .unapplied_bytes = log_memory_bytes(core.log(), core.handed_out_commit()),
                 .log_bytes = log_memory_bytes(core.log()) + state_machine_.excess_bytes(),
-                .write_bytes = writes_.memory_bytes()});
+                .write_bytes = writes_.memory_bytes(),
+                .event_bytes = history().bytes(),
+                .backlog_bytes = history_keeper_.backlog_bytes(),
+                .token_bytes = state_machine_.tokens()->memory_bytes()});
     has_caught_up_ = has_caught_up();
     if (is_damaged_ && has_caught_up_) {
         is_damaged_ = false;
@@ -315,6 +331,14 @@ void Replica::set_limits(const fsm::Limits& wanted) {
     }
 }
 
+void Replica::shrink_history(std::size_t bytes) {
+    state_machine_.limit_history({options_.history.events_max, bytes});
+    state_machine_.limit_history(options_.history);
+    MemoryUse use = reported_;
+    use.event_bytes = history().bytes();
+    report_use(use);
+}
+
 void Replica::set_name(const std::string& name) {
     snapshots_.log_prefix = "store " + name + ": ";
 }
@@ -333,8 +357,7 @@ bool Replica::may_propose() const {
 }
 
 void Replica::adopt_state() {
-    state_machine_.limit_history(
-        {options_.history.events_max, options_.history.bytes_max / divisor_});
+    state_machine_.limit_history(options_.history);
     state_machine_.set_progress_handler([this] { host_.on_progress(steady_ns_); });
     note_version();
 }
@@ -410,7 +433,7 @@ void Replica::on_message(raft::Message message) {
     const auto* const append = std::get_if<raft::AppendEntries>(&message);
     if (append != nullptr && !append->entries.empty() && log_room_.is_full()) {
         // Beside other stores, its own log may be too short to cause a snapshot.
-        if (divisor_ > 1) {
+        if (host_.used.log_bytes > reported_.log_bytes) {
             snapshots_.release_log_until(node_.core().handed_out_commit());
         }
         return;

@@ -51,6 +51,7 @@ struct ReplicaOptions {
     DiskHistoryOptions disk_history;
     SnapshotLimits snapshots;
     BackupLimits backups;
+    std::size_t token_bytes_max = std::size_t{64} << 20U;  // for the tokens of all stores
     // Limit for the log entries of one turn: an entry counts 1, an event 1, and every 4 KiB of its
     // command and result 1. A unit takes a few microseconds. The last entry may exceed it. A turn
     // also ends after turn_ns_max.
@@ -116,6 +117,8 @@ class Replica final : public raft::NodeHandler {
     void set_limits(const fsm::Limits& wanted);
     // For the log.
     void set_name(const std::string& name);
+    // Drops the oldest changes in memory down to this size. They may grow again afterwards.
+    void shrink_history(std::size_t bytes);
     // See fsm::StateMachine::relocate().
     std::string relocate_values(std::string_view after, std::size_t count) {
         return state_machine_.relocate(after, count);
@@ -195,6 +198,7 @@ class Replica final : public raft::NodeHandler {
     void open_backup(AskedPointer<CreateBackup> asked, Failure failure);
 
     void take_share();
+    bool has_memory_for(const Write& write) const;
     void report_use(const MemoryUse& use);
     void show_state();
     void request_next_turn(bool has_more);
@@ -236,7 +240,6 @@ class Replica final : public raft::NodeHandler {
     std::int64_t busy_tick_ns_ = 0;   // the last tick that had one
     fsm::Version version_ = 0;        // the state machine's, as it was logged
     MemoryUse reported_;              // its part of NodeState::used
-    std::size_t divisor_ = 1;         // that its history in memory is limited by
     bool is_damaged_ = node_.core().lacks_lost_entries();
     bool has_configuration_changed_ = false;
     bool has_caught_up_ = false;

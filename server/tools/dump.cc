@@ -218,6 +218,10 @@ void describe_command(std::string_view bytes, bool with_values, Json& json) {
         describe_store_command(command.store(), json);
         return;
     }
+    if (command.has_evict()) {
+        json["does"] = "evict";
+        return;
+    }
     if (command.has_freeze()) {
         return describe_freeze_command(command.freeze(), json);
     }

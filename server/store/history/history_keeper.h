@@ -15,6 +15,7 @@
 
 #include "fsm/state_machine.h"
 #include "server/base/clock.h"
+#include "server/budget/fair_share.h"
 #include "server/history/archive.h"
 
 namespace cairn::server {
@@ -49,12 +50,12 @@ class HistoryKeeper {
     void skip_to(fsm::Index index, std::int64_t utc_ns);
     // `inherited_index`: that of the cluster's configuration.
     void turn(std::int64_t now_ns, fsm::Index inherited_index, bool is_disk_full);
-    // The node has other stores: this one gets a `divisor`th of the backlog, and their snapshots
-    // need room on the disk, too.
-    void set_share(std::size_t divisor, std::uint64_t others_data_bytes) {
-        backlog_bytes_max_ = options_.backlog_bytes_max / divisor;
+    // The node's other stores have a backlog, too, and their snapshots need space on the disk.
+    void set_share(std::size_t others_backlog_bytes, std::uint64_t others_data_bytes) {
+        backlog_bytes_max_ = fair_share(others_backlog_bytes, options_.backlog_bytes_max, 7);
         others_data_bytes_ = others_data_bytes;
     }
+    std::size_t backlog_bytes() const;
     bool may_apply() const { return backlog_bytes() <= backlog_bytes_max_ || is_stuck(); }
 
     // Makes everything so far durable, for a snapshot that lets the log forget it.
@@ -75,7 +76,6 @@ class HistoryKeeper {
     void note_entry(std::string_view command);
     void flush(bool is_after_hole = false);
     void submit(std::function<void(history::Archive&)> work, std::function<void()> done);
-    std::size_t backlog_bytes() const;
     bool is_stuck() const;
 
     const fsm::StateMachine& state_machine_;

@@ -13,11 +13,12 @@
 #include <optional>
 #include <vector>
 
+#include "server/budget/fair_queue.h"
 #include "server/history/archive_reads.h"
 #include "server/store/backend.h"
 #include "server/store/history/history_keeper.h"
 #include "server/store/semaphore.h"
-#include "server/store/write/write_shares.h"
+#include "server/store/write/write_budget.h"
 
 namespace cairn::server {
 
@@ -80,7 +81,7 @@ class HistoryReads {
     HistoryKeeper& keeper_;
     Semaphore permits_;
     Semaphore::Permit next_permit_;  // one request at a time, so that the stores take turns
-    Lines<User, Active> waiting_;
+    FairQueue<User, Active> waiting_;
     std::deque<Active> active_;
     std::vector<Active> parked_;  // for history that is being copied
     fsm::Cursor parked_at_;       // the oldest place on the disk at the last turn

@@ -14,11 +14,12 @@ namespace cairn::server {
 
 BackupService::BackupService(SnapshotService& snapshots, SnapshotRunner& runner,
                              const BackupLimits& limits, std::uint64_t cluster_id,
-                             std::function<void()> request_turn)
+                             std::function<void()> request_turn, const NodePermits& permits)
     : snapshots_(snapshots),
       runner_(runner),
       limits_(limits),
       cluster_id_(cluster_id),
+      permits_(permits.backups),
       procedures_(std::move(request_turn)) {}
 
 void BackupService::open(AskedPointer<CreateBackup> asked, raft::Index needed_index) {
@@ -32,6 +33,8 @@ void BackupService::open(AskedPointer<CreateBackup> asked, raft::Index needed_in
 }
 
 Procedure<> BackupService::run(std::list<Backup>::iterator backup, raft::Index needed_index) {
+    Semaphore::Permit permit;
+    co_await procedures_.until([&] { return !backup->creating || permits_.try_acquire(permit); });
     for (bool has_restarted = false; backup->creating;) {
         const auto [index, error] = *co_await next_snapshot();
         if (index == 0) {

@@ -28,7 +28,8 @@ struct BackupLimits {
 class BackupService {
  public:
     BackupService(SnapshotService& snapshots, SnapshotRunner& runner, const BackupLimits& limits,
-                  std::uint64_t cluster_id, std::function<void()> request_turn);
+                  std::uint64_t cluster_id, std::function<void()> request_turn,
+                  const NodePermits& permits = {});
 
     // Creates a backup that includes everything up to `needed_index`, which must be applied. The
     // timeout of the request limits how long there is no progress: a large state takes longer.
@@ -87,6 +88,7 @@ class BackupService {
     const BackupLimits limits_;
     const std::uint64_t cluster_id_;
     std::optional<std::int64_t> backed_up_ns_;
+    Semaphore permits_;
     std::list<Backup> backups_;
     Procedures procedures_;
 };

@@ -20,10 +20,11 @@ SnapshotLimits fitted_to_memory(SnapshotLimits limits) {
 
 // Where the log can begin if no member needs more than what is always kept.
 raft::Index free_target(const raft::Log& log, const SnapshotLimits& limits,
-                        raft::Index snapshot_index) {
+                        raft::Index snapshot_index, std::size_t bytes_max = SIZE_MAX) {
     const raft::Index covered = std::clamp(snapshot_index, log.base().index, log.last_index());
-    return std::max(covered - std::min(covered, limits.entries_kept),
-                    log.back_from(covered, limits.kept_bytes_max));
+    return std::max(
+        covered - std::min({covered, limits.entries_kept, bytes_max / 2 / entry_memory_bytes}),
+        log.back_from(covered, std::min(limits.kept_bytes_max, bytes_max / 2)));
 }
 
 }  // namespace
@@ -32,8 +33,7 @@ LogTrimmer::LogTrimmer(raft::Node& node, raft::Storage& storage, const SnapshotL
                        raft::Index snapshot_index)
     : node_(node),
       storage_(storage),
-      whole_(fitted_to_memory(limits)),
-      limits_(whole_),
+      limits_(fitted_to_memory(limits)),
       log_bytes_due_(limits.log_bytes_max) {
     // The disk may still have entries from before the snapshot, which every start would read.
     // A base that may still move down must not be released.
@@ -45,15 +45,10 @@ LogTrimmer::LogTrimmer(raft::Node& node, raft::Storage& storage, const SnapshotL
     }
 }
 
-void LogTrimmer::set_share(std::size_t divisor, std::size_t others_bytes) {
-    limits_.entries_kept = whole_.entries_kept / divisor;
-    limits_.kept_bytes_max = whole_.kept_bytes_max / divisor;
-    others_bytes_ = others_bytes;
-}
-
-void LogTrimmer::plan(raft::Index snapshot_index, raft::Index sent_index, std::int64_t now_ns) {
+void LogTrimmer::plan(raft::Index snapshot_index, raft::Index sent_index, std::int64_t now_ns,
+                      std::size_t kept_bytes_max) {
     if (snapshot_index >= node_.core().log().base().index) {
-        trim_to_ = target(snapshot_index, sent_index, now_ns);
+        trim_to_ = target(snapshot_index, sent_index, now_ns, kept_bytes_max);
     }
 }
 
@@ -103,9 +98,9 @@ double LogTrimmer::fill(raft::Index snapshot_index) const {
 }
 
 raft::Index LogTrimmer::target(raft::Index snapshot_index, raft::Index sent_index,
-                               std::int64_t now_ns) const {
+                               std::int64_t now_ns, std::size_t kept_bytes_max) const {
     const raft::Log& log = node_.core().log();
-    raft::Index last = free_target(log, limits_, snapshot_index);
+    raft::Index last = free_target(log, limits_, snapshot_index, kept_bytes_max);
     if (log_memory_bytes(log) + others_bytes_ > limits_.kept_for_member_bytes_max ||
         now_ns - tight_since_ns_.value_or(now_ns) >= LogRoom::patience_ns) {
         return last;

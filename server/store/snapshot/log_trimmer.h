@@ -23,7 +23,9 @@ class LogTrimmer {
                raft::Index snapshot_index);
 
     // `sent_index`: the log must continue a snapshot that is being sent; at most `snapshot_index`.
-    void plan(raft::Index snapshot_index, raft::Index sent_index, std::int64_t now_ns);
+    // It keeps at most about `kept_bytes_max` of memory that no member needs now.
+    void plan(raft::Index snapshot_index, raft::Index sent_index, std::int64_t now_ns,
+              std::size_t kept_bytes_max = SIZE_MAX);
     // Returns whether another turn is needed.
     [[nodiscard]] bool turn(raft::Index snapshot_index, raft::Index sent_index,
                             std::int64_t now_ns);
@@ -34,8 +36,8 @@ class LogTrimmer {
     bool continues(raft::Index snapshot_index) const { return snapshot_index >= shed_index_; }
     // See server/store/write/log_room.h.
     bool is_tight() const { return tight_since_ns_.has_value(); }
-    // The node has other stores: this one keeps a `divisor`th of the entries, and their logs count.
-    void set_share(std::size_t divisor, std::size_t others_bytes);
+    // The logs of the node's other stores count, too.
+    void set_share(std::size_t others_bytes) { others_bytes_ = others_bytes; }
     // Members with a bad disk, which the quorum doesn't need.
     void set_dispensable(std::vector<raft::NodeId> members) { dispensable_ = std::move(members); }
     // Whether keeping entries for this member would slow the writers for nothing.
@@ -43,16 +45,15 @@ class LogTrimmer {
     bool is_heard(raft::NodeId member, std::int64_t within_ns, std::int64_t now_ns) const;
 
  private:
-    raft::Index target(raft::Index snapshot_index, raft::Index sent_index,
-                       std::int64_t now_ns) const;
+    raft::Index target(raft::Index snapshot_index, raft::Index sent_index, std::int64_t now_ns,
+                       std::size_t kept_bytes_max = SIZE_MAX) const;
     bool needs_log(const raft::Progress& member, std::int64_t now_ns) const;
     void shed();
     bool trim();
 
     raft::Node& node_;
     raft::Storage& storage_;
-    const SnapshotLimits whole_;
-    SnapshotLimits limits_;  // this store's part
+    const SnapshotLimits limits_;
     std::size_t others_bytes_ = 0;
     std::size_t log_bytes_due_;  // size of the log that triggers the next snapshot
     std::vector<raft::NodeId> dispensable_;

@@ -69,8 +69,11 @@ class SnapshotService {
     bool is_taking() const { return permit_ != nullptr; }
     // Whether nothing but time or a message gives it work.
     bool is_idle() const { return !is_taking() && sender_.is_idle() && !loading_; }
-    void set_share(std::size_t divisor, std::size_t others_log_bytes) {
-        trimmer_.set_share(divisor, others_log_bytes);
+    void set_share(std::size_t others_log_bytes) { trimmer_.set_share(others_log_bytes); }
+    // Frees entries before the snapshot, as far as no member needs them, down to about this memory.
+    void shrink_log(std::size_t kept_bytes) {
+        trimmer_.plan(last_index_, sender_.oldest_index(), now_ns_, kept_bytes);
+        request_turn_();
     }
 
     // The newest snapshot can't be read; `detail` is one line for the log.

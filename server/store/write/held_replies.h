@@ -11,8 +11,9 @@
 #include <string>
 
 #include "raft/core/transport.h"
+#include "server/budget/fair_queue.h"
+#include "server/store/write/write_budget.h"
 #include "server/store/write/write_limits.h"
-#include "server/store/write/write_shares.h"
 
 namespace cairn::server {
 
@@ -40,7 +41,7 @@ class HeldReplies {
     };
     struct Peer {
         std::deque<Reply> short_replies;
-        Lines<Writer, Reply> others;
+        FairQueue<Writer, Reply> others;
         std::map<Writer, std::size_t> bytes_of_others;
         std::size_t bytes = 0;
     };

@@ -13,9 +13,9 @@ std::size_t log_memory_bytes(const raft::Log& log, raft::Index after, raft::Inde
 }
 
 void LogRoom::start_turn(std::int64_t now_ns, std::size_t excess_bytes, std::size_t others_bytes,
-                         std::size_t divisor) {
+                         std::size_t largest_bytes) {
     others_bytes_ = others_bytes;
-    divisor_ = divisor;
+    largest_bytes_ = largest_bytes;
     const std::size_t used_bytes = log_memory_bytes(core_.log()) + excess_bytes + others_bytes;
     const Room own{bytes_max_ - std::min(bytes_max_, used_bytes), bytes_max_};
     may_apply_ = own.free_bytes > 0 || excess_bytes <= bytes_max_ / 4;
@@ -100,9 +100,12 @@ void LogRoom::take(const Writer& writer, std::string_view command) {
 }
 
 // Entries that aren't committed may need later ones to become so, and no snapshot frees them.
+// Only the stores with the largest logs wait.
 bool LogRoom::is_full() const {
-    return log_memory_bytes(core_.log()) + others_bytes_ >= bytes_max_ &&
-           log_memory_bytes(core_.log(), 0, core_.commit_index()) > bytes_max_ / 2 / divisor_;
+    const std::size_t own_bytes = log_memory_bytes(core_.log());
+    return own_bytes + others_bytes_ >= bytes_max_ &&
+           log_memory_bytes(core_.log(), 0, core_.commit_index()) >
+               std::min(std::max(own_bytes, largest_bytes_), bytes_max_) / 2;
 }
 
 }  // namespace cairn::server

@@ -19,7 +19,7 @@
 #include "cairn/server/v1/command.pb.h"
 #include "raft/core/core.h"
 #include "raft/core/transport.h"
-#include "server/store/write/write_shares.h"
+#include "server/store/write/write_budget.h"
 
 namespace cairn::server {
 
@@ -45,10 +45,10 @@ class LogRoom {
         : core_(core), transport_(transport), bytes_max_(bytes_max) {}
 
     // Before anything is proposed in a turn. See fsm::StateMachine::excess_bytes(). `others_bytes`
-    // is what the node's other stores have of the limit, of which a `divisor`th is this store's
-    // share.
+    // is what the node's other stores have of the limit, and `largest_bytes` the largest log of
+    // any.
     void start_turn(std::int64_t now_ns, std::size_t excess_bytes = 0, std::size_t others_bytes = 0,
-                    std::size_t divisor = 1);
+                    std::size_t largest_bytes = 0);
     void on_told(raft::NodeId from, const v1::LogRoom& room, std::int64_t now_ns);
 
     // Whether the leader may propose this command now. If it does, it calls take().
@@ -82,7 +82,7 @@ class LogRoom {
     raft::Transport& transport_;
     const std::size_t bytes_max_;
     std::size_t others_bytes_ = 0;
-    std::size_t divisor_ = 1;
+    std::size_t largest_bytes_ = 0;
     Room last_told_;  // to the leader
     std::int64_t told_ns_ = 0;
     std::map<raft::NodeId, Told> tight_members_;

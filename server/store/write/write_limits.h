@@ -8,7 +8,7 @@ namespace cairn::server {
 
 struct WriteLimits {
     // Writes that wait for a leader or for their turn. Users share this limit, the next one and
-    // work_max as server/store/write/write_shares.h describes.
+    // work_max as server/store/write/write_budget.h describes.
     std::size_t held_max = 16384;
     // Their commands, and those that were forwarded, which are kept in case of a retry.
     std::size_t held_bytes_max = std::size_t{64} << 20U;

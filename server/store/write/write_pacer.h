@@ -12,8 +12,8 @@
 #include "fsm/command_cost.h"
 #include "raft/core/core.h"
 #include "server/store/write/log_room.h"
+#include "server/store/write/write_budget.h"
 #include "server/store/write/write_limits.h"
-#include "server/store/write/write_shares.h"
 
 namespace cairn::server {
 

@@ -99,12 +99,11 @@ void WriteQueue::on_forward_request(raft::NodeId from, v1::ForwardRequest& reque
     admit(std::move(write));
 }
 
-void WriteQueue::set_share(std::size_t divisor, std::size_t others_bytes) {
+void WriteQueue::set_share(std::size_t others_bytes) {
     const std::size_t whole = limits_.held_bytes_max;
-    const std::size_t taken = std::min(others_bytes - std::min(others_bytes, whole / 2), whole);
-    const std::size_t bytes = taken == 0 ? whole : std::max(whole - taken, whole / divisor);
+    const std::size_t bytes = std::min(whole, fair_share(others_bytes, 2 * whole, 3));
     held_bytes_.set_max(bytes);
-    places_.set_max(taken == 0 ? limits_.held_max : limits_.held_max * bytes / whole);
+    places_.set_max(bytes == whole ? limits_.held_max : limits_.held_max * bytes / whole);
 }
 
 void WriteQueue::admit(Pending write) {

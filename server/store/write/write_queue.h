@@ -24,13 +24,14 @@
 #include "raft/base/statistics.h"
 #include "raft/core/node.h"
 #include "raft/core/transport.h"
+#include "server/budget/fair_queue.h"
 #include "server/store/backend.h"
 #include "server/store/gathering.h"
 #include "server/store/write/held_replies.h"
 #include "server/store/write/log_room.h"
+#include "server/store/write/write_budget.h"
 #include "server/store/write/write_limits.h"
 #include "server/store/write/write_pacer.h"
-#include "server/store/write/write_shares.h"
 
 namespace cairn::server {
 
@@ -79,9 +80,9 @@ class WriteQueue {
     std::size_t held_bytes() const { return held_bytes_.used(); }
     // The memory of the writes and replies that wait, estimated.
     std::size_t memory_bytes() const { return held_bytes() + reply_bytes() + 512 * places_.used(); }
-    // The queues of the node's other stores have `others_bytes`. Beyond half of the limits, that
-    // lowers this queue's, down to a `divisor`th.
-    void set_share(std::size_t divisor, std::size_t others_bytes);
+    // The queues of the node's other stores have `others_bytes`. Together they get twice the
+    // limits of one.
+    void set_share(std::size_t others_bytes);
     std::size_t reply_bytes() const { return replies_.bytes(); }
     const WriteLimits& limits() const { return limits_; }
 
@@ -169,7 +170,7 @@ class WriteQueue {
     std::int64_t now_ns_ = 0;                           // of this turn
     std::uint64_t data_room_bytes_ = UINT64_MAX;        // what is left in this turn
     std::vector<Pending> queued_;                       // since the last proposal
-    Lines<Line, Pending> waiting_;  // for their turn, or for room on the way to the leader
+    FairQueue<Line, Pending> waiting_;  // for their turn, or for room on the way to the leader
     bool may_hold_peers_writes_ = false;
     bool has_applied_ = false;       // since waiting_ was last served
     std::vector<Pending> starting_;  // while queued_ is proposed or forwarded; keeps its memory

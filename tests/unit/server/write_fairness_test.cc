@@ -7,6 +7,7 @@
 #include <doctest/doctest.h>
 
 #include "fsm/command_cost.h"
+#include "server/budget/fair_queue.h"
 #include "server/store/write/write_queue.h"
 #include "tests/unit/server/write_rig.h"
 
@@ -146,7 +147,7 @@ TEST_CASE("write budget: a writer leaves room for the next, and parts come back"
 }
 
 TEST_CASE("write lines: they take turns, and one that was refused comes first") {
-    Lines<int, char> lines;
+    FairQueue<int, char> lines;
     for (const char item : std::string("aaaabb")) {
         lines.push(item, item);
     }

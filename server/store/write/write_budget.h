@@ -1,17 +1,16 @@
-// How the users of the write path share what is limited: a budget of which nobody gets all, and
-// lines that take turns. For one thread.
+// Counts what each writer of a store holds of one limit, for the rule of fair_share.h. For one
+// thread.
 #pragma once
 
 #include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <deque>
-#include <list>
 #include <map>
 #include <utility>
 
 #include "fsm/tokens.h"
+#include "server/budget/fair_share.h"
 
 namespace cairn::server {
 
@@ -22,8 +21,6 @@ struct Writer {
     friend auto operator<=>(const Writer&, const Writer&) = default;
 };
 
-// A writer may hold three times what remains free, so there is always room for another one
-// (Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998).
 // The first eighth is nobody's, which spares a node without overload the accounting.
 class WriteBudget {
     using Holdings = std::map<fsm::TokenId, std::array<std::size_t, 2>>;  // by Writer::is_large
@@ -77,7 +74,7 @@ class WriteBudget {
         const std::size_t own = found->second[writer.is_large ? 1 : 0];
         const bool counts_apart = writer.owner == 0 || own + amount <= max_ / 64;
         const std::size_t held = counts_apart ? own : found->second[0] + found->second[1];
-        return held == 0 || held + amount <= 3 * (max_ - used_ - amount);
+        return held == 0 || is_fair_share(held + amount, used_, amount, max_, 3);
     }
 
     // Doesn't ask admits(). `amount` has 32 bits.
@@ -114,75 +111,6 @@ class WriteBudget {
     std::size_t max_;
     std::size_t used_ = 0;
     Holdings holdings_;
-};
-
-// Items that wait in one line for each key. The lines take turns.
-template <class Key, class Item>
-class Lines {
- public:
-    void push(const Key& key, Item item) {
-        const auto [found, is_new] = by_key_.try_emplace(key);
-        if (is_new) {
-            found->second = lines_.insert(lines_.end(), Line{key, {}});
-        }
-        found->second->items.push_back(std::move(item));
-        ++size_;
-    }
-
-    // Offers the first item of each line to `take(key, item)`, round after round, until it has
-    // refused one of every line. A line that was refused first comes first next time. `take` may
-    // push to other lines.
-    template <class Take>
-    void serve(Take take) {
-        std::list<Line> refused;
-        while (!lines_.empty()) {
-            const auto line = lines_.begin();
-            if (!take(line->key, line->items.front())) {
-                refused.splice(refused.end(), lines_, line);
-                continue;
-            }
-            line->items.pop_front();
-            --size_;
-            lines_.splice(lines_.end(), lines_, line);
-            drop_if_empty(line);
-        }
-        lines_.swap(refused);
-    }
-
-    template <class Predicate>
-    void erase_if(Predicate is_gone) {
-        for (auto line = lines_.begin(); line != lines_.end();) {
-            size_ -= std::erase_if(line->items, is_gone);
-            drop_if_empty(line++);
-        }
-    }
-
-    template <class Predicate>
-    bool any_first(Predicate holds) const {
-        return std::ranges::any_of(lines_,
-                                   [&](const Line& line) { return holds(line.items.front()); });
-    }
-
-    bool empty() const { return size_ == 0; }
-    std::size_t size() const { return size_; }
-
- private:
-    struct Line {
-        Key key;
-        std::deque<Item> items;  // never empty
-    };
-    using Place = typename std::list<Line>::iterator;
-
-    void drop_if_empty(Place line) {
-        if (line->items.empty()) {
-            by_key_.erase(line->key);
-            lines_.erase(line);
-        }
-    }
-
-    std::list<Line> lines_;
-    std::map<Key, Place> by_key_;
-    std::size_t size_ = 0;
 };
 
 }  // namespace cairn::server
