@@ -65,11 +65,11 @@ TEST_CASE("log room: in a full node, only the stores with long logs ignore entri
     Loaded group;
     group.run(5);
     LogRoom room(group.follower().core(), group.follower().transport, bytes_max);
-    room.start_turn(0, 0, bytes_max / 2, 64);
+    room.start_turn(0, 0, bytes_max / 2, 0);
     CHECK_FALSE(room.is_full());
-    room.start_turn(0, 0, bytes_max, 64);
+    room.start_turn(0, 0, bytes_max, 0);
     CHECK(room.is_full());
-    room.start_turn(0, 0, bytes_max, 2);
+    room.start_turn(0, 0, bytes_max, bytes_max / 2);
     CHECK_FALSE(room.is_full());
 }
 

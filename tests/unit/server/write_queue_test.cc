@@ -165,16 +165,16 @@ TEST_CASE("writes: a client's large command moves into the log without a copy") 
 TEST_CASE("writes: the queues of other stores lower the limit, but leave this store its share") {
     const auto held_beside = [](std::size_t others_bytes) {
         Rig rig({1, 2, 3}, {.held_bytes_max = 1600});
-        rig.queue.set_share(4, others_bytes);
+        rig.queue.set_share( others_bytes);
         while (rig.port.done.empty()) {
             rig.submit(std::string(10, 'a'));
         }
         return rig.queue.held_bytes();
     };
     CHECK(held_beside(800) == held_beside(0));
-    CHECK(held_beside(1600) <= 800);
-    CHECK(held_beside(100'000) <= 400);
-    CHECK(held_beside(100'000) >= 300);
+    CHECK(held_beside(2400) <= 600);
+    CHECK(held_beside(2400) >= 400);
+    CHECK(held_beside(100'000) == 10);
 }
 
 TEST_CASE("writes: without a leader they are bounded in bytes; each end gives room again") {
