@@ -425,6 +425,10 @@ bool TlsSession::has_received() const {
     return BIO_number_read(SSL_get_rbio(session_)) > 0;
 }
 
+bool TlsSession::has_sent() const {
+    return BIO_number_written(SSL_get_wbio(session_)) > 0;
+}
+
 std::size_t TlsSession::read(std::span<char> into, error_code& error) {
     error.clear();
     std::size_t total = 0;

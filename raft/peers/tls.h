@@ -116,6 +116,8 @@ class TlsSession {
     bool met_http() const { return met_http_; }
     // Whether the other side has sent anything. One without TLS mostly just disconnects.
     bool has_received() const;
+    // A server has once it has got a whole ClientHello.
+    bool has_sent() const;
 
     // Like read(2) and writev(2). The error is would_block when the socket isn't ready: wait until
     // it can be read (or after wants_write(), written), then call again, write() with at least the

@@ -9,7 +9,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <list>
 #include <memory>
 #include <optional>
 #include <string>
@@ -25,6 +24,7 @@
 #include "server/connections/client_socket.h"
 #include "server/connections/excess_connections.h"
 #include "server/connections/gateway_options.h"
+#include "server/connections/handshake_queue.h"
 #include "server/connections/http/request_trace.h"
 #include "server/connections/streams/send_turns.h"
 #include "server/observe/access_log.h"
@@ -60,7 +60,7 @@ struct GatewayState : std::enable_shared_from_this<GatewayState> {
     const std::shared_ptr<GatewayStatistics> statistics = service->statistics();
     SendTurns turns;                       // of the streams
     std::vector<Connection*> connections;  // in no order
-    std::list<Connection*> handshakes;     // of TLS, the oldest first
+    HandshakeQueue handshakes{turns};
     ExcessConnections excess;
     // Of the last sweep, which is exact enough for deadlines.
     TimePoint now = std::chrono::steady_clock::now();

@@ -88,6 +88,7 @@ void Gateway::Sweeper::sweep() {
             connection->evict(*pressure);
         }
     }
+    state->handshakes.schedule();
     state->excess.expire(state->now - std::chrono::milliseconds(state->options.linger_timeout_ms));
     GatewayStatistics& statistics = *state->statistics;
     statistics.pool_bytes.set(pool.balance().total());
@@ -154,6 +155,11 @@ Task Gateway::accept_loop(std::shared_ptr<Listener> listener) {
             remote.address(raft::unmapped(remote.address()));
             gateway->adopt(ClientSocket(std::move(socket), remote), listener->front_end);
             turn = (turn + 1) % listener->gateways.size();
+            // It only slows down, so that a burst on one port doesn't block the probes on another.
+            if (gateway->state_->handshakes.has_backlog()) {
+                listener->pause.expires_after(std::chrono::milliseconds(5));
+                co_await listener->pause.async_wait(as_value);
+            }
         } else if (error != net::error::connection_aborted &&
                    error != net::error::connection_reset && error != net::error::interrupted) {
             if (!std::exchange(is_failing, true)) {

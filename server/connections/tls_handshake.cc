@@ -11,9 +11,6 @@ using Status = raft::TlsSession::Status;
 
 void TlsHandshake::start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
                          const FrontEnd& front_end) {
-    if (gateway->handshakes.size() >= unfinished_max) {
-        gateway->handshakes.front()->close();
-    }
     const Executor executor = gateway->executor;
     auto handshake =
         std::make_shared<TlsHandshake>(std::move(gateway), std::move(socket), front_end);
@@ -24,29 +21,39 @@ TlsHandshake::TlsHandshake(std::shared_ptr<GatewayState> gateway, ClientSocket s
                            FrontEnd front_end)
     : Connection(std::move(gateway), std::move(socket)),
       front_end_(std::move(front_end)),
-      tls_(std::make_unique<raft::TlsSession>(gateway_->options.tls->get(),
-                                              socket_.plain().native_handle(),
-                                              raft::TlsSession::Side::server)),
-      place_(gateway_->handshakes.insert(gateway_->handshakes.end(), this)) {
-    tls_->set_protocols(front_end_.protocols);
+      turn_(gateway_->executor) {
     set_deadline(std::chrono::milliseconds(gateway_->options.head_timeout_ms));
 }
 
 TlsHandshake::~TlsHandshake() {
-    gateway_->handshakes.erase(place_);
+    gateway_->handshakes.remove(*this);
 }
 
 void TlsHandshake::close() {
     tls_.reset();
     Connection::close();
-    // Not the oldest any more.
-    gateway_->handshakes.splice(gateway_->handshakes.end(), gateway_->handshakes, place_);
+    gateway_->handshakes.remove(*this);
+    turn_.notify();
 }
 
 Task TlsHandshake::run(std::shared_ptr<TlsHandshake> self) {
     TlsHandshake& handshake = *self;
-    while (handshake.tls_) {
-        const Status status = handshake.tls_->handshake();
+    HandshakeQueue& queue = handshake.gateway_->handshakes;
+    for (Status status = Status::wants_read; !handshake.is_closed();) {
+        const auto type = status == Status::wants_read ? Socket::wait_read : Socket::wait_write;
+        const auto [error] = co_await handshake.socket_.plain().async_wait(type, as_value);
+        if (error || handshake.is_closed()) {
+            co_return;
+        }
+        if (!handshake.tls_) {
+            handshake.clear_deadline();  // the wait for the first step isn't the client's fault
+        }
+        queue.wait_for_turn(handshake);
+        co_await handshake.turn_.wait();
+        if (handshake.is_closed()) {
+            co_return;
+        }
+        status = handshake.step();
         if (status == Status::done) {
             handshake.socket_.secure(std::move(handshake.tls_));
             handshake.front_end_.start(handshake.gateway_, handshake.hand_over());
@@ -56,12 +63,19 @@ Task TlsHandshake::run(std::shared_ptr<TlsHandshake> self) {
             handshake.fail();
             co_return;
         }
-        const auto type = status == Status::wants_read ? Socket::wait_read : Socket::wait_write;
-        const auto [error] = co_await handshake.socket_.plain().async_wait(type, as_value);
-        if (error) {
-            co_return;
-        }
+        queue.wait_for_client(handshake, handshake.tls_->has_sent());
     }
+}
+
+Status TlsHandshake::step() {
+    if (!tls_) {
+        tls_ = std::make_unique<raft::TlsSession>(gateway_->options.tls->get(),
+                                                  socket_.plain().native_handle(),
+                                                  raft::TlsSession::Side::server);
+        tls_->set_protocols(front_end_.protocols);
+        set_deadline(std::chrono::milliseconds(gateway_->options.head_timeout_ms));
+    }
+    return tls_->handshake();
 }
 
 // An answer would need the handshake.

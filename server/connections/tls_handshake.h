@@ -1,10 +1,8 @@
 // The TLS handshake of a client that has just connected.
 //
-// Used on the gateway thread and owned by its coroutine. There is no session before it ends. If too
-// many handshakes are unfinished, the oldest gives way: real clients need few round trips.
+// Used on the gateway thread and owned by its coroutine. There is no session before it ends.
 #pragma once
 
-#include <list>
 #include <memory>
 
 #include "raft/peers/tls.h"
@@ -12,10 +10,8 @@
 
 namespace cairn::server {
 
-class TlsHandshake : public Connection {
+class TlsHandshake : public Connection, private HandshakeQueue::Handshake {
  public:
-    static constexpr std::size_t unfinished_max = 1000;  // of one gateway
-
     // Starts a session of the front end once the client has finished the handshake.
     static void start(std::shared_ptr<GatewayState> gateway, ClientSocket socket,
                       const FrontEnd& front_end);
@@ -29,11 +25,14 @@ class TlsHandshake : public Connection {
 
  private:
     static Task run(std::shared_ptr<TlsHandshake> self);
+    void take_step() override { turn_.resume(); }
+    void give_way() override { close(); }
+    raft::TlsSession::Status step();
     void fail();
 
     const FrontEnd front_end_;
-    std::unique_ptr<raft::TlsSession> tls_;  // null after close()
-    std::list<Connection*>::iterator place_;
+    std::unique_ptr<raft::TlsSession> tls_;  // null before the first step and after close()
+    Event turn_;
 };
 
 }  // namespace cairn::server

@@ -507,7 +507,7 @@ void GrpcSession::check(int result) {
 
 void GrpcSession::wake() {
     if (!is_closed() && !is_finished_) {
-        gateway_->turns.line_up(*this);
+        gateway_->turns.line_up(*this, account()->store);
     }
 }
 

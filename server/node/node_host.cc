@@ -31,6 +31,15 @@ bool is_linearizable(const StreamOpen& open) {
     return open.is_first && !open.is_local && !open.after_index;
 }
 
+// The metadata's ReadIndex doesn't count: it also confirms administrators in other stores.
+bool serves_client(const raft::Message& message, const ClusterMetadata& metadata) {
+    if (const auto* const append = std::get_if<raft::AppendEntries>(&message)) {
+        return !append->entries.empty();
+    }
+    return std::holds_alternative<raft::ReadIndexRequest>(message) &&
+           raft::header_of(message).group != metadata.core().options().group;
+}
+
 }  // namespace
 
 NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions options,
@@ -72,6 +81,9 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
 // ---- requests
 
 void NodeHost::submit(AnyRequest request, ReplyChannel& channel) {
+    if (const Request* const access = data_access_of(request)) {
+        contention_.record(access->store, steady_ns_);
+    }
     std::visit([&](auto& some) { route(std::move(some), channel); }, request);
 }
 
@@ -173,6 +185,8 @@ void NodeHost::watch_disks() {
 
 void NodeHost::tick() {
     steady_ns_ = node_.clock.steady_ns();
+    node_.view.is_contended.store(contention_.has_several_active(steady_ns_),
+                                  std::memory_order_relaxed);
     disk_.tick(steady_ns_);
     watch_disks();
     busy_.tick(steady_ns_, [this](raft::NodeId member) { on_receiving(member, true); });
@@ -297,6 +311,9 @@ void NodeHost::on_message(raft::Message message) {
     if (store != nullptr && store->replica() != nullptr) {
         store->disowned_by =
             std::holds_alternative<raft::AppendEntries>(message) ? 0 : store->disowned_by;
+        if (serves_client(message, metadata_)) {
+            contention_.record(store->id(), steady_ns_);
+        }
         store->replica()->on_message(std::move(message));
         stores_.note_due(*store);
     }
@@ -313,6 +330,9 @@ void NodeHost::on_application(raft::NodeId from, std::string_view bytes) {
         return;
     }
     if (store != nullptr && store->replica() != nullptr) {
+        if (!note_.forward_requests().empty()) {
+            contention_.record(store->id(), steady_ns_);
+        }
         store->replica()->on_note(from, note_);
         stores_.note_due(*store);
     }

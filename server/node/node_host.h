@@ -19,6 +19,7 @@
 #include "server/node/member_limits.h"
 #include "server/node/recent_peak.h"
 #include "server/node/store_admin.h"
+#include "server/node/store_contention.h"
 #include "server/node/store_creator.h"
 #include "server/node/store_memory.h"
 
@@ -144,6 +145,7 @@ class NodeHost final : public raft::TransportReceiver {
     Uploads uploads_;
     StoreCreator creator_;
     RecentPeak data_peak_;
+    StoreContention contention_;
 
     std::vector<ReplyChannel*> channels_;
     v1::PeerNote note_;

@@ -1,6 +1,7 @@
 #include "server/service/gateway_port.h"
 
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <span>
 #include <utility>
@@ -86,9 +87,30 @@ GatewayPort::GatewayPort(boost::asio::io_context& gateway_context,
       node_(node),
       view_(view),
       same_thread_(&gateway_context == &raft_context),
-      pool_(std::move(pool)) {}
+      pool_(std::move(pool)),
+      windows_(system_clock(), [this](AnyRequest request) { start(std::move(request)); }),
+      tick_timer_(gateway_context) {}
 
 void GatewayPort::submit(AnyRequest request) {
+    windows_.submit(std::move(request), view_.is_contended.load(std::memory_order_relaxed));
+    schedule_tick();
+}
+
+void GatewayPort::schedule_tick() {
+    if (!windows_.has_waiting() || std::exchange(is_tick_scheduled_, true)) {
+        return;
+    }
+    tick_timer_.expires_after(std::chrono::nanoseconds(StoreWindows::slot_ns_max / 4));
+    tick_timer_.async_wait([this](const boost::system::error_code& cancelled) {
+        if (!cancelled) {
+            is_tick_scheduled_ = false;
+            windows_.tick(view_.is_contended.load(std::memory_order_relaxed));
+            schedule_tick();
+        }
+    });
+}
+
+void GatewayPort::start(AnyRequest request) {
     if (same_thread_) {
         node_.submit(std::move(request), *this);
     } else if (questions_.put(std::move(request))) {
@@ -201,9 +223,11 @@ void GatewayPort::deliver_some() {
         Answer next = std::move(taken_answers_[delivered_++]);
         const auto* const request = std::get_if<std::shared_ptr<Request>>(&next);
         if (request != nullptr && is_small_result(**request)) {
+            windows_.finish(**request);
             bytes += deliver(**request);
         } else {
-            bulk_.push_back(std::move(next));
+            const fsm::StoreId store = std::visit([](auto& some) { return some->store; }, next);
+            bulk_[store].answers.push_back(std::move(next));
             deliver_bulk();
         }
     }
@@ -218,21 +242,23 @@ void GatewayPort::deliver_some() {
 }
 
 std::size_t GatewayPort::deliver_from_bulk() {
-    if (const auto* request = std::get_if<std::shared_ptr<Request>>(&bulk_.front())) {
+    Bulk& bulk = bulk_.next();
+    if (const auto* request = std::get_if<std::shared_ptr<Request>>(&bulk.answers.front())) {
+        windows_.finish(**request);
         const std::size_t bytes = deliver(**request);
-        bulk_.pop_front();
+        bulk.answers.pop_front();
         return bytes;
     }
-    const auto& batch = std::get<std::shared_ptr<const EventBatch>>(bulk_.front());
-    const std::shared_ptr<const EventBatch> part = part_of(batch, delivered_events_);
+    const auto& batch = std::get<std::shared_ptr<const EventBatch>>(bulk.answers.front());
+    const std::shared_ptr<const EventBatch> part = part_of(batch, bulk.delivered_events);
     if (const auto listener = listeners_.find(batch->store); listener != listeners_.end()) {
         listener->second->on_events(part);
     }
-    delivered_events_ += part->events.size();
-    if (delivered_events_ == batch->events.size()) {
-        delivered_events_ = 0;
+    bulk.delivered_events += part->events.size();
+    if (bulk.delivered_events == batch->events.size()) {
+        bulk.delivered_events = 0;
         untaken_bytes_ -= size_of(*batch);
-        bulk_.pop_front();
+        bulk.answers.pop_front();
     }
     return size_of(*part);
 }

@@ -6,7 +6,8 @@
 // burst. A gateway thread that falls behind doesn't collect events in its mailbox: it gets them
 // from the node's history once it has taken the others, like a slow client. Its streams only get
 // them later. Small answers overtake large results and events that take more than one turn to
-// deliver. Large answers are dropped while their user has too many that aren't formatted yet.
+// deliver; among those, the stores take turns. Large answers are dropped while their user has too
+// many that aren't formatted yet.
 #pragma once
 
 #include <atomic>
@@ -19,10 +20,13 @@
 #include <vector>
 
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/steady_timer.hpp>
 
 #include "server/base/mailbox.h"
+#include "server/base/round_robin.h"
 #include "server/budget/pool.h"
 #include "server/node/node_host.h"
+#include "server/service/store_windows.h"
 #include "server/store/backend.h"
 
 namespace cairn::server {
@@ -57,11 +61,21 @@ class GatewayPort final : public Backend, public ReplyChannel {
         std::int64_t since_ns = 0;  // EventBatch::applied_ns
     };
 
+    // A store's events and large results, in order.
+    struct Bulk {
+        bool empty() const { return answers.empty(); }
+
+        std::deque<Answer> answers;
+        std::size_t delivered_events = 0;  // of the first
+    };
+
+    void start(AnyRequest request);
+    void schedule_tick();
     void take_questions();
     void send_from_history();
     void send(std::shared_ptr<const EventBatch> batch);
     void take_answers();
-    bool is_delivering() const { return !taken_answers_.empty() || !bulk_.empty(); }
+    bool is_delivering() { return !taken_answers_.empty() || !bulk_.empty(); }
     void deliver_some();
     // Delivers an answer or a part of a batch, so that the gateway can do other work between the
     // parts. Returns its size.
@@ -74,6 +88,9 @@ class GatewayPort final : public Backend, public ReplyChannel {
     const bool same_thread_;
     const std::shared_ptr<Pool> pool_;
     std::map<fsm::StoreId, EventListener*> listeners_;  // gateway thread
+    StoreWindows windows_;                              // gateway thread
+    boost::asio::steady_timer tick_timer_;              // gateway thread: for windows_
+    bool is_tick_scheduled_ = false;
     Mailbox<AnyRequest> questions_;
     std::vector<AnyRequest> taken_questions_;  // raft thread
     std::vector<Answer> outgoing_;             // raft thread: this turn's answers
@@ -81,10 +98,9 @@ class GatewayPort final : public Backend, public ReplyChannel {
     fsm::StoreId last_resent_ = 0;             // raft thread: the stores take turns
     std::atomic<std::size_t> untaken_bytes_{0};
     Mailbox<Answer> answers_;
-    std::vector<Answer> taken_answers_;  // gateway thread
-    std::size_t delivered_ = 0;          // gateway thread: of those
-    std::deque<Answer> bulk_;            // gateway thread: all but small answers, in order
-    std::size_t delivered_events_ = 0;   // gateway thread: of the first of those
+    std::vector<Answer> taken_answers_;    // gateway thread
+    std::size_t delivered_ = 0;            // gateway thread: of those
+    RoundRobin<fsm::StoreId, Bulk> bulk_;  // gateway thread
 };
 
 }  // namespace cairn::server

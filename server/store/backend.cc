@@ -98,4 +98,22 @@ std::size_t copied_bytes_of(const fsm::Page& page) {
     return total;
 }
 
+Request* data_access_of(const AnyRequest& request) {
+    if (const auto* const get = std::get_if<AskedPointer<Get>>(&request)) {
+        return (*get)->query.wait_ms > 0 ? nullptr : get->get();
+    }
+    using Access = std::variant<AskedPointer<Write>, AskedPointer<List>, AskedPointer<ListVersions>,
+                                AskedPointer<ReadRanges>, AskedPointer<GetLease>,
+                                AskedPointer<ListLeases>, AskedPointer<ListChanges>>;
+    return std::visit(
+        [](const auto& some) -> Request* {
+            if constexpr (requires { Access(some); }) {
+                return some.get();
+            } else {
+                return nullptr;
+            }
+        },
+        request);
+}
+
 }  // namespace cairn::server

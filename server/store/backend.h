@@ -217,6 +217,10 @@ using AnyRequest =
                  AskedPointer<CreateStore>, AskedPointer<ChangeStore>, AskedPointer<UploadPiece>,
                  std::shared_ptr<StreamOpen>, EndWait, EndStreams>;
 
+// Returns the request if it reads or writes a store's values, and isn't a long poll or a stream.
+// Otherwise returns null.
+Request* data_access_of(const AnyRequest& request);
+
 // The way back from the replica to one gateway. Called on the Raft thread.
 class ReplyChannel {
  public:

@@ -120,7 +120,8 @@ class MemberAddresses {
 struct NodeView : StoreView {
     std::atomic<std::uint64_t> freed_bytes{0};  // what the data has shrunk by in the last minute
     std::atomic<bool> draining{false};
-    MemberAddresses http_addresses;  // of the members, as far as known
+    std::atomic<bool> is_contended{false};  // several stores are active
+    MemberAddresses http_addresses;         // of the members, as far as known
     TokenView tokens{unowned<StoreView>(*this)};
 };
 

@@ -1,5 +1,6 @@
 // The line of connections that have something to send on streams. A broadcast to ten thousand
-// sockets takes many turns, and the event loop does its other work between them.
+// sockets takes many turns, and the event loop does its other work between them. The stores take
+// turns, so that a response doesn't wait behind the broadcast of another store.
 //
 // Owned by the gateway, on its thread.
 #pragma once
@@ -9,8 +10,10 @@
 #include <functional>
 #include <utility>
 
+#include "fsm/types.h"
 #include "server/base/auto_unlink_hook.h"
 #include "server/base/clock.h"
+#include "server/base/round_robin.h"
 
 namespace cairn::server {
 
@@ -25,14 +28,15 @@ class Sender : public AutoUnlinkHook {
 class SendTurns {
  public:
     static constexpr std::size_t sends_per_turn = 8;
+    static constexpr fsm::StoreId no_store = ~fsm::StoreId{0};
 
     // `schedule` makes the event loop call run() once, later.
     explicit SendTurns(std::function<void()> schedule) : schedule_(std::move(schedule)) {}
 
     // A sender that is in the line already keeps its place.
-    void line_up(Sender& sender) {
+    void line_up(Sender& sender, fsm::StoreId store) {
         if (!sender.is_linked()) {
-            line_.push_back(sender);
+            queues_[store].push_back(sender);
             schedule();
         }
     }
@@ -40,9 +44,9 @@ class SendTurns {
     void run() {
         is_scheduled_ = false;
         const std::int64_t ends_ns = system_clock().steady_ns() + turn_ns_max;
-        for (std::size_t sent = 0; sent < sends_per_turn && !line_.empty(); ++sent) {
-            Sender& sender = line_.front();
-            line_.pop_front();
+        for (std::size_t sent = 0; sent < sends_per_turn && !queues_.empty(); ++sent) {
+            Sender& sender = queues_.next().front();
+            sender.unlink();
             sender.take_turn();
             if (system_clock().steady_ns() > ends_ns) {
                 break;
@@ -53,13 +57,14 @@ class SendTurns {
 
  private:
     void schedule() {
-        if (!line_.empty() && !std::exchange(is_scheduled_, true)) {
+        if (!is_scheduled_ && !queues_.empty()) {
+            is_scheduled_ = true;
             schedule_();
         }
     }
 
     std::function<void()> schedule_;
-    AutoUnlinkList<Sender> line_;
+    RoundRobin<fsm::StoreId, AutoUnlinkList<Sender>> queues_;
     bool is_scheduled_ = false;
 };
 

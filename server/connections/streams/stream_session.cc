@@ -20,7 +20,7 @@ void StreamSession::close() {
 
 void StreamSession::wake() {
     if (!is_closed() && !is_blocked_ && !is_finished_) {
-        gateway_->turns.line_up(*this);
+        gateway_->turns.line_up(*this, account()->store);
     }
 }
 

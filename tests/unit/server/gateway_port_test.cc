@@ -159,6 +159,25 @@ TEST_CASE("gateway port: requests don't wait behind many large events, but strea
     CHECK(before_open == 100);
 }
 
+TEST_CASE("gateway port: a store's events don't wait behind those of another") {
+    net::io_context context(1);
+    Rig rig(context);
+    GatewayPort port(context, context, rig.host, rig.view);
+    Listener listener;
+    port.set_listener(fsm::default_store_id, &listener);
+    port.set_listener(7, &listener);
+    const auto many = std::make_shared<EventBatch>();
+    many->events.assign(6, {.at_index = 1, .value = {fsm::Bytes(std::string(1 << 20, 'x'))}});
+    const auto quiet = std::make_shared<EventBatch>();
+    quiet->store = 7;
+    port.published(many);
+    port.published(quiet);
+    port.flush();
+    context.run();
+    REQUIRE(listener.batches.size() == 7);
+    CHECK(listener.batches[1] == quiet);
+}
+
 TEST_CASE("gateway port: large results take several turns, and small ones overtake them") {
     net::io_context gateway(1);
     net::io_context raft(1);
