@@ -236,6 +236,10 @@ class Opener {
             lost_[id] = std::max(lost_[id], end);
         }
         store.log.start.lost_end = lost_.contains(id) ? lost_[id] : raft::LogEnd();
+        // Only the snapshot may have had the newest term, in which the node then hasn't voted.
+        if (store.log.start.hard_state.term < store.log.start.lost_end.term) {
+            store.log.start.hard_state = {store.log.start.lost_end.term, 0};
+        }
         return std::nullopt;
     }
 

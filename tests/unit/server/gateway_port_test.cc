@@ -64,6 +64,9 @@ TEST_CASE("gateway port: a burst takes one wake-up there and one back, and keeps
     Rig rig(raft);
     GatewayPort port(gateway, raft, rig.host, rig.view);
     rig.host.add_channel(port);
+    raft.poll();  // the first turn of the store
+    raft.restart();
+    rig.turns = 0;
     std::vector<int> answered;
     for (int i = 0; i < 100; ++i) {
         if (i == 50) {

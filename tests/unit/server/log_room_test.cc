@@ -326,7 +326,9 @@ TEST_CASE("log room: a log from a larger machine is freed as it is applied, but 
     NodeOptions options = small_log();
     options.cluster_id = group_cluster_id;
     options.applied_per_turn_max = 20;
-    NodeHost host(core_options(), data_of(std::move(start)), options,
+    raft::test::MemoryFileSystem files;
+    const auto store = open_default_snapshots(files);
+    NodeHost host(core_options(), data_of(std::move(start), store), options,
                   {storage, transport, runner, view, clock, [] {}});
     const Replica& replica = default_store_of(host);
     const raft::Log& log = replica.node().core().log();
@@ -336,8 +338,6 @@ TEST_CASE("log room: a log from a larger machine is freed as it is applied, but 
     }
     REQUIRE(replica.state_machine().size() == 500);
     CHECK(storage.released == 0);
-    raft::test::MemoryFileSystem files;
-    const auto store = raft::test::open_snapshots(files);
     for (int turn = 0; turn < 100; ++turn) {
         runner.run_all(*store);
         host.turn();

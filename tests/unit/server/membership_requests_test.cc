@@ -355,7 +355,7 @@ TEST_CASE("membership requests: asked again after a while, and at once of the ne
     CHECK(again[0].timeout_ms() == 4000);
 
     raft::AppendEntries append;
-    append.header = {1, 3, 1, 2};
+    append.header = {5, 3, 1, 2};
     rig.alone.step(append);
     rig.settle();
     CHECK(rig.take_requests(3).size() == 1);
