@@ -249,7 +249,7 @@ IoResult<void> SnapshotWriter::commit(const std::optional<SnapshotContent>& expe
 
 void SnapshotWriter::abandon() {
     file_.reset();
-    buffer_.clear();
+    std::string().swap(buffer_);
     if (temporary_name_.empty()) {
         return;
     }
@@ -329,6 +329,12 @@ IoResult<void> SnapshotWriter::write_chunk(std::string_view bytes) {
 
 // At the file's end.
 IoResult<void> SnapshotWriter::write(std::string_view first, std::string_view second) {
+    if (!file_) {
+        auto file =
+            store_.files_.open(store_.path_of(temporary_name_), FileSystem::OpenMode::read_write);
+        RAFT_RETURN_IF_FAILED(file);
+        file_ = std::move(*file);
+    }
     const std::array<std::string_view, 2> parts{first, second};
     RAFT_RETURN_IF_FAILED(file_->write_at(offset_, parts));
     offset_ += first.size() + second.size();
@@ -355,6 +361,7 @@ IoResult<void> SnapshotWriter::finish(const std::optional<SnapshotContent>& expe
     RAFT_RETURN_IF_FAILED(
         store_.publish(temporary_name_, {.meta = header_.meta, .content = footer_.content}));
     file_.reset();
+    buffer_.shrink_to_fit();
     return {};
 }
 
@@ -382,6 +389,7 @@ IoResult<std::uint64_t> SnapshotReceiver::begin(const SnapshotMeta& meta,
                                                 const SnapshotContent& content) {
     if (!is_receiving() || meta != meta_ || content != announced_) {
         RAFT_RETURN_IF_FAILED(writer_.create(meta));
+        writer_.close();
         meta_ = meta;
         announced_ = content;
     }
@@ -401,6 +409,7 @@ IoResult<std::uint64_t> SnapshotReceiver::accept(std::uint64_t offset, std::stri
         return errc::make_error_code(errc::invalid_argument);
     }
     RAFT_RETURN_IF_FAILED(writer_.append(bytes));
+    writer_.close();
     return writer_.content().bytes;
 }
 

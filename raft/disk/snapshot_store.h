@@ -57,8 +57,10 @@ class SnapshotWriter {
     // `expected`: reads the file back first and verifies that it has this content.
     IoResult<void> commit(const std::optional<SnapshotContent>& expected = std::nullopt);
     void abandon();
+    // Releases the descriptor. The next write opens the file again.
+    void close() { file_.reset(); }
 
-    bool is_writing() const { return file_ != nullptr; }
+    bool is_writing() const { return !temporary_name_.empty(); }
     // What was appended.
     const SnapshotContent& content() const { return footer_.content; }
 
@@ -72,8 +74,8 @@ class SnapshotWriter {
     IoResult<void> read_back(const SnapshotContent& expected);
 
     SnapshotStore& store_;
-    std::unique_ptr<File> file_;  // null: nothing is being written
-    std::string temporary_name_;  // empty: there is no such file
+    std::unique_ptr<File> file_;  // null while it is closed
+    std::string temporary_name_;  // empty: nothing is being written
     SnapshotHeader header_;
     SnapshotFooter footer_;
     std::uint32_t seed_ = 0;
@@ -82,7 +84,8 @@ class SnapshotWriter {
     std::string buffer_;  // less than a chunk
 };
 
-// Takes a snapshot that arrives in pieces, in order. A restart forgets them.
+// Takes a snapshot that arrives in pieces, in order. A restart forgets them. The sender may stop at
+// any time, so the file isn't open between pieces.
 class SnapshotReceiver {
  public:
     explicit SnapshotReceiver(SnapshotStore& store) : writer_(store) {}

@@ -55,8 +55,14 @@ ClientLimits plan_client_limits(const ServeOptions& options, const MemoryPlan& p
 }
 
 std::uint64_t files_kept_back(const ClientLimits& limits) {
-    // For the log, snapshots, connections of other nodes and the system.
-    constexpr std::uint64_t own_files = 86;
+    // No part depends on the number of stores: see NodePermits and raft::FileDisposer.
+    constexpr std::uint64_t basic_files = 24;  // the log, the history, listeners and the system
+    constexpr std::uint64_t snapshot_files = 3 + 16 + 16 + 18;  // new, installs, backups, deleted
+    constexpr std::uint64_t member_files = 2 + 4;  // connections, and snapshots that it is sent
+    constexpr std::uint64_t other_members = 8;
+    constexpr std::uint64_t event_loop_files = 3;
+    const std::uint64_t own_files = basic_files + snapshot_files + other_members * member_files +
+                                    limits.gateways() * event_loop_files;
     return own_files +
            limits.gateways() * ExcessConnections::connections_max(excess_places(limits));
 }

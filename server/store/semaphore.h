@@ -67,7 +67,8 @@ struct NodePermits {
     Semaphore ranges{8};                 // see etcd_reads.h
     Semaphore large_range{1};
     Semaphore history_reads{9};
-    Semaphore backups{16};  // each has an open file, and a piece of it in memory
+    Semaphore backups{16};   // each has an open file, and a piece of it in memory
+    Semaphore installs{16};  // of snapshots from the leader; each has an open file
 
     // Each member has its own, or one that is down would hold up the transfers to the others.
     Semaphore& snapshot_transfers(raft::NodeId member) {

@@ -26,6 +26,7 @@ SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage,
       forgotten_index_(state_machine.forgotten_index()),
       trimmer_(node, storage, limits, last_index_),
       permits_(permits.snapshots),
+      installs_(permits.installs),
       sender_(node, runner, limits, permits,
               {trimmer_, log_prefix, last_index_, is_damaged_,
                std::bind_front(&SnapshotService::on_damaged, this), [this] { ++statistics_.sent; },
@@ -33,6 +34,9 @@ SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage,
 
 void SnapshotService::turn(std::int64_t now_ns) {
     now_ns_ = now_ns;
+    if (receiving_ == 0 && !loading_) {
+        install_permit_.reset();
+    }
     start_loading();
     if (wanted_index_ != 0 && wanted_index_ <= last_index_) {
         wanted_index_ = 0;
@@ -81,6 +85,7 @@ void SnapshotService::close() {
         abandon_file();
     }
     permit_.reset();
+    install_permit_.reset();
     sender_.close();
     loading_ = nullptr;
 }
@@ -309,6 +314,10 @@ void SnapshotService::answer_waiting(raft::Index index, const std::string& error
 void SnapshotService::on_chunk(const raft::InstallSnapshot& chunk) {
     if (receiving_ >= limits_.received_chunks_max) {
         return;  // more than a sender's window; it is sent again
+    }
+    if (chunk.offset + chunk.data.view().size() >= chunk.content_bytes &&
+        !installs_.try_acquire(install_permit_)) {
+        return install_permit_.reset();  // the leader sends the chunk again
     }
     const auto received = std::make_shared<Received>();
     const bool queued =

@@ -176,6 +176,8 @@ class SnapshotService {
     std::vector<Taken> waiting_;
     Semaphore permits_;
     Semaphore::Permit permit_;  // while a snapshot is due or being taken
+    Semaphore installs_;
+    Semaphore::Permit install_permit_;  // from a snapshot's last chunk until it is loaded
     SnapshotSender sender_;
     std::size_t receiving_ = 0;  // chunks that jobs are writing
     std::shared_ptr<Loading> loading_;
