@@ -85,6 +85,7 @@ node_sources = history_sources + store_sources + files(
   'node/commit_saver.cc',
   'node/disk_monitor.cc',
   'node/first_state.cc',
+  'node/history_space.cc',
   'node/hosted_store.cc',
   'node/link_probe.cc',
   'node/member_disks.cc',

@@ -144,6 +144,11 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ with $labels.store }}The store {{ . }}{{ else }}A store{{ end }} of {{ $labels.job }} is full and refuses writes"}
+      - alert: CairnHistoryShort
+        expr: cairn_store_history_short == 1 or (cairn_short_histories > 0 unless cairn_stores)
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} lacks the space for the history of {{ with $labels.store }}the store {{ . }}{{ else }}a store{{ end }}"}
       - alert: CairnStoreNearQuota
         expr: |
           max by (job, store) (cairn_store_data_bytes{store!="default"} / cairn_store_data_limit_bytes

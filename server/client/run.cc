@@ -300,6 +300,7 @@ void add_versions(Json& cluster, Endpoints& endpoints) {
         const Json& own = is_asked ? cluster : seen;
         member["version"] = string_of(own, "version");
         member["ready"] = member_of(own, "ready") == true;
+        member["short_histories"] = number_of(own, "short_histories");
         for (const Json& self : member_of(seen, "members")) {
             if (number_of(self, "id") == number_of(member, "id") && self.contains("catching_up")) {
                 member["catching_up"] = self["catching_up"];

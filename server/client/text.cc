@@ -9,6 +9,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/byte_size.h"
+#include "server/base/duration.h"
 #include "server/base/printable.h"
 
 namespace cairn::client {
@@ -241,6 +242,20 @@ std::string store_problems_text(const Json& cluster) {
                             subject, nodes.size() == 1 ? "" : "s", comma_list(nodes));
         }
         text += capacity_text(subject, store);
+        if (store.contains("short_history_seconds")) {
+            const auto seconds = static_cast<std::int64_t>(std::clamp<std::uint64_t>(
+                number_of(store, "short_history_seconds"), 1, UINT32_MAX));
+            text += fmt::format("problem  The history of the {} reaches back only {}.\n", subject,
+                                server::format_duration(seconds * server::ns_per_s));
+        }
+    }
+    for (const Json& member : member_of(cluster, "members")) {
+        if (const std::uint64_t count = number_of(member, "short_histories"); count > 0) {
+            text += fmt::format(
+                "problem  Node {} keeps less than half of --history for {} store{}; enlarge its "
+                "disk or raise --history-bytes.\n",
+                shown(member, "id"), count, count == 1 ? "" : "s");
+        }
     }
     return text;
 }

@@ -151,7 +151,7 @@ Awaitable<std::optional<HttpResponse>> HttpSession::respond() {
         response = check_request(request);
     }
     if (!response) {
-        is_polling_ = request.parameters.known_index.has_value();
+        is_polling_ = request.parameters.known_index || request.route->watches_client;
         if (is_polling_) {
             spawn(gateway_->executor, watch_client(shared_from_this()), "long poll");
         }

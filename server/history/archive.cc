@@ -11,6 +11,9 @@ namespace {
 constexpr std::string_view sealed_ending = ".changes";
 constexpr std::string_view newest_name = "newest.part";
 constexpr std::string_view filler_name = "copied.part";
+// This empty file keeps ArchiveStatus::short_ns across a restart.
+constexpr std::string_view short_marker_name = "short";
+constexpr std::uint64_t small_file_bytes = std::uint64_t{64} << 10;
 // Each snapshot ends a file, however small. This bounds their number.
 constexpr std::uint64_t counted_bytes_min = 4096;
 constexpr std::size_t sealed_files_max = 50'000;
@@ -31,7 +34,7 @@ Archive::Span span_of(const ChangeFile& file, std::uint64_t bytes) {
 bool is_shortage(const boost::system::error_code& error) {
     using boost::system::errc::errc_t;
     return error == errc_t::too_many_files_open || error == errc_t::too_many_files_open_in_system ||
-           error == errc_t::not_enough_memory;
+           error == errc_t::not_enough_memory || raft::is_disk_full(error);
 }
 
 void remove_file(raft::FileSystem& files, const std::string& path) {
@@ -77,6 +80,7 @@ void Archive::open(const fsm::TimedCursor& state) {
         span.after.place < state.place ? cut(span, span.after.place, state) : remove(span);
     }
     begin_newest(state);
+    set_short(is_short_ && options_.keep_ns > 0);
 }
 
 // The names come in order.
@@ -84,6 +88,7 @@ void Archive::adopt(const std::string& name) {
     ++progress_;
     raft::FileSystem& files = *options_.file.files;
     const std::string path = options_.file.directory + "/" + name;
+    is_short_ = is_short_ || name == short_marker_name;
     if (!name.ends_with(sealed_ending) || options_.keep_ns == 0) {
         if (name.ends_with(sealed_ending) || name.ends_with(".part")) {
             remove_file(files, path);
@@ -130,11 +135,22 @@ void Archive::append(const Applied& applied) {
     } else if (newest_->after().time_ns == 0 && newest_->bytes() == 0) {
         begin_newest({newest_->after().place, applied.after.time_ns});  // a new cluster's time
     }
-    const IoResult<void> written = spare_bytes_ > 0 ? write(applied) : IoResult<void>();
-    if (!written || spare_bytes_ <= 0) {
-        begin_newest(applied.last);
+    if (allowance_.disk_bytes == 0 && applied.last.place != end().place) {
+        gave_way_until_ = applied.last.place;
+        return begin_newest(applied.last);
     }
-    note_write(written);
+    const IoResult<void> added = write(applied);
+    const IoResult<void> written = added ? newest_->flush() : added;
+    // The buffer keeps the changes of a quiet store until the larger histories have given way.
+    if (added && !written && raft::is_disk_full(written.error())) {
+        ++refused_writes_;
+    } else {
+        if (!written) {
+            begin_newest(applied.last);
+        }
+        note_write(written);
+    }
+    newest_->close();
 }
 
 IoResult<void> Archive::write(const Applied& applied) {
@@ -158,14 +174,15 @@ IoResult<void> Archive::write(const Applied& applied) {
     RAFT_RETURN_IF_FAILED(add_side_effects(UINT64_MAX));
     newest_->advance(applied.last);
     ++progress_;
-    return applied.seals ? seal(newest_) : newest_->flush();
+    return applied.seals ? seal(newest_) : IoResult<void>();
 }
 
 IoResult<void> Archive::make_room(Writer& writer, const Record& record) {
     const bool is_old =
         writer->section_count() > 0 &&
         record.time_ns - writer->footer().sections(0).earliest_ns() > file_span_ns();
-    return writer->is_full() || is_old ? seal(writer) : IoResult<void>();
+    const bool is_large = writer->bytes() >= std::max(allowance_.disk_bytes / 8, small_file_bytes);
+    return writer->is_full() || is_large || is_old ? seal(writer) : IoResult<void>();
 }
 
 IoResult<void> Archive::seal(Writer& writer) {
@@ -190,7 +207,8 @@ void Archive::note_write(const IoResult<void>& written) {
                      written.error().message());
     }
     if (!written && raft::is_disk_full(written.error())) {
-        give_way(options_.file.file_bytes);
+        ++refused_writes_;
+        gave_way_until_ = oldest().place;
     }
     is_failing_ = !written || (is_failing_ && newest_->bytes() == 0);
 }
@@ -218,12 +236,14 @@ bool Archive::fill(const server::v1::HistoryPart& part, const fsm::Cursor& until
             RAFT_RETURN_IF_FAILED(filler_->add(*record));
         }
         filler_->advance(last.place == until ? now.oldest : last);
-        return last.place == until ? seal(filler_) : IoResult<void>();
+        return last.place == until ? seal(filler_) : filler_->flush();
     };
     const IoResult<void> added = add_all();
     note_write(added);
     if (!added || last.place == until) {
         filler_.reset();
+    } else {
+        filler_->close();
     }
     return added.has_value();
 }
@@ -232,10 +252,15 @@ bool Archive::fill(const server::v1::HistoryPart& part, const fsm::Cursor& until
 
 void Archive::retain(const Retention& retention) {
     utc_ns_ = retention.utc_ns;
+    allowance_ = retention.allowance;
     erase_until({retention.erased_index});
     if (newest_->section_count() > 0 &&
-        utc_ns_ - newest_->footer().sections(0).earliest_ns() > file_span_ns()) {
+        (newest_->index_bytes() > allowance_.index_bytes ||
+         utc_ns_ - newest_->footer().sections(0).earliest_ns() > file_span_ns())) {
         note_write(seal(newest_));
+    }
+    if (filler_ && filler_->index_bytes() > allowance_.index_bytes) {
+        note_write(seal(filler_));
     }
     while (!sealed_.empty()) {
         const bool is_too_much = sealed_bytes_ + options_.file.file_bytes > options_.bytes_max ||
@@ -243,44 +268,63 @@ void Archive::retain(const Retention& retention) {
         if (!is_too_much && sealed_.front().last.time_ns >= utc_ns_ - options_.keep_ns) {
             break;
         }
-        floor_ = is_too_much ? std::max(floor_, sealed_.front().last.place) : floor_;
+        if (is_too_much) {
+            gave_way_until_ = floor_ = std::max(floor_, sealed_.front().last.place);
+        }
         remove(sealed_.front());
     }
-    const std::optional<std::uint64_t> free_bytes = options_.file.files->free_bytes(
-        options_.file.directory.substr(0, options_.file.directory.rfind('/')));
-    // A file system without a limit may report any large number.
-    constexpr std::uint64_t plenty_bytes = INT64_MAX / 2;
-    const bool had_room = spare_bytes_ > 0;
-    spare_bytes_ =
-        static_cast<std::int64_t>(std::min(free_bytes.value_or(plenty_bytes), plenty_bytes)) -
-        static_cast<std::int64_t>(retention.free_bytes_min);
-    // A quota doesn't show in that number, so files go one by one until the log has room again.
-    if (retention.is_disk_full) {
-        spare_bytes_ = std::min<std::int64_t>(spare_bytes_, 0);
-    }
-    if (spare_bytes_ <= 0) {
-        give_way(options_.file.file_bytes + static_cast<std::uint64_t>(-spare_bytes_));
-    }
-    if (had_room && spare_bytes_ <= 0) {
-        spdlog::warn("the disk is nearly full: no history is kept on it until there is room");
-    }
+    give_way();
+    const fsm::TimedCursor first = oldest();
+    set_short((is_short_ || first.place <= gave_way_until_) &&
+              first.place > fsm::Cursor{retention.erased_index} &&
+              first.time_ns > utc_ns_ - options_.keep_ns / 2);
 }
 
-void Archive::give_way(std::uint64_t bytes) {
+void Archive::give_way() {
+    const std::uint64_t limit = allowance_.disk_bytes;
+    if (bytes() <= limit) {
+        return;
+    }
     filler_.reset();
-    std::uint64_t freed_bytes = 0;
-    for (; freed_bytes < bytes && !sealed_.empty(); remove(sealed_.front())) {
-        freed_bytes += sealed_.front().bytes;
+    if (newest_->bytes() > limit) {
+        limit < small_file_bytes ? begin_newest(end()) : note_write(seal(newest_));
     }
-    if (freed_bytes > 0) {
-        spdlog::warn("the disk is nearly full: deleted {} bytes of the oldest history",
-                     freed_bytes);
+    while (bytes() > limit && !sealed_.empty()) {
+        // A file that was written under a higher limit can be most of the history.
+        if (limit >= small_file_bytes && bytes() - sealed_.front().bytes < limit / 2) {
+            cut_oldest(bytes() - limit / 8 * 7);
+        } else {
+            remove(sealed_.front());
+        }
     }
-    if (spare_bytes_ <= 0) {
-        spare_bytes_ += static_cast<std::int64_t>(freed_bytes);
+    gave_way_until_ = oldest().place;
+}
+
+void Archive::cut_oldest(std::uint64_t bytes) {
+    const Span span = sealed_.front();
+    // A file that can't be read is deleted whole.
+    if (const auto file = ChangeFile::open(*options_.file.files, path_of(span))) {
+        const server::v1::HistoryFooter& footer = (*file)->footer();
+        for (const auto& section : footer.sections()) {
+            // The index shrinks in proportion to the records.
+            if (section.offset() > bytes * footer.records_bytes() / span.bytes) {
+                return cut(span, decode_place(section.after()).place, span.last);
+            }
+        }
     }
-    if (spare_bytes_ <= 0) {
-        begin_newest(end());
+    remove(span);
+}
+
+void Archive::set_short(bool is_short) {
+    if (std::exchange(is_short_, is_short) == is_short) {
+        return;
+    }
+    raft::FileSystem& files = *options_.file.files;
+    const std::string path = options_.file.directory + "/" + std::string(short_marker_name);
+    if (!is_short) {
+        remove_file(files, path);
+    } else if (const auto made = files.open(path, raft::FileSystem::OpenMode::create_new); !made) {
+        spdlog::warn("can't create {}: {}", path, made.error().message());
     }
 }
 
@@ -357,16 +401,28 @@ fsm::TimedCursor Archive::oldest() const {
     return oldest;
 }
 
+std::uint64_t Archive::bytes() const {
+    return sealed_bytes_ + newest_->bytes() + (filler_ ? filler_->bytes() : 0);
+}
+
 ArchiveStatus Archive::status() const {
-    ArchiveStatus status{.oldest = oldest(), .bytes = sealed_bytes_ + newest_->bytes()};
+    ArchiveStatus status{
+        .oldest = oldest(),
+        .bytes = bytes(),
+        .index_bytes = newest_->index_bytes() + (filler_ ? filler_->index_bytes() : 0),
+        .refused_writes = refused_writes_};
+    if (is_short_) {
+        status.short_ns = std::max<std::int64_t>(utc_ns_ - status.oldest.time_ns, 0);
+    }
     const auto next = std::ranges::partition_point(
         sealed_, [&](const Span& each) { return each.last.place <= status.oldest.place; });
     const fsm::Cursor floor =
         next == sealed_.begin() ? floor_ : std::max(floor_, std::prev(next)->last.place);
     const bool is_recent =
         status.oldest.time_ns == 0 || status.oldest.time_ns > utc_ns_ - options_.keep_ns;
-    if (floor < status.oldest.place && is_recent && !is_failing_ &&
-        std::cmp_greater(spare_bytes_, 4 * options_.file.file_bytes)) {
+    const bool has_space = status.bytes < allowance_.disk_bytes &&
+                           (allowance_.may_refill || status.oldest.place > gave_way_until_);
+    if (floor < status.oldest.place && is_recent && !is_failing_ && has_space) {
         status.missing_after = floor;
     }
     return status;
@@ -400,7 +456,12 @@ IoResult<void> Archive::read(const Span& span,
                                  (*file)->last().place == span.last.place;
         return is_the_same ? use(**file) : damage_error();
     };
-    const IoResult<void> used = is_newest ? use(*newest_) : use_sealed();
+    const auto use_newest = [&]() -> IoResult<void> {
+        RAFT_RETURN_IF_FAILED(newest_->open_for_reading());
+        return use(*newest_);
+    };
+    const IoResult<void> used = is_newest ? use_newest() : use_sealed();
+    newest_->close();
     if (used || is_shortage(used.error())) {
         return used;
     }

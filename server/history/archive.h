@@ -5,7 +5,7 @@
 // no recovery: it deletes what is newer than the snapshot, and the log brings those changes again.
 //
 // No error leaves it. A file that can't be written or read makes a hole, with a warning in the log.
-// For one thread at a time. It blocks, and is told the time.
+// For one thread at a time. It blocks, and is told the time. No file stays open between calls.
 #pragma once
 
 #include <atomic>
@@ -35,12 +35,19 @@ struct Applied {
     bool seals = false;             // makes it durable
 };
 
+// What the node grants to the history of each store.
+struct Allowance {
+    std::uint64_t disk_bytes = UINT64_MAX;
+    std::uint64_t index_bytes = UINT64_MAX;  // in memory
+    // The disk has so much space that changes which gave way may be copied from other nodes again.
+    bool may_refill = false;
+};
+
 // What decides how much is kept, besides the options.
 struct Retention {
     std::int64_t utc_ns = 0;
-    fsm::Index erased_index = 0;       // nothing up to this entry may stay
-    std::uint64_t free_bytes_min = 0;  // on the disk
-    bool is_disk_full = false;         // whatever the file system says
+    fsm::Index erased_index = 0;  // nothing up to this entry may stay
+    Allowance allowance = {};
 };
 
 struct ArchiveStatus {
@@ -48,6 +55,10 @@ struct ArchiveStatus {
     // It would take the changes from here up to `oldest`.
     std::optional<fsm::Cursor> missing_after = {};
     std::uint64_t bytes = 0;
+    std::uint64_t index_bytes = 0;     // in memory; sealing the newest file frees them
+    std::uint64_t refused_writes = 0;  // counts those that found the disk full
+    // How far it reaches back, if a lack of space has made that less than half of `keep_ns`.
+    std::optional<std::int64_t> short_ns = {};
 };
 
 class Archive {
@@ -99,7 +110,12 @@ class Archive {
     // Keeps only the records of this file between two places.
     void cut(const Span& span, const fsm::Cursor& after, const fsm::TimedCursor& last);
     void erase_until(const fsm::Cursor& place);
-    void give_way(std::uint64_t bytes);
+    // Deletes the oldest changes until the rest fits into the allowance.
+    void give_way();
+    // Deletes at least the first `bytes` of the oldest file.
+    void cut_oldest(std::uint64_t bytes);
+    void set_short(bool is_short);
+    std::uint64_t bytes() const;
     void note_write(const IoResult<void>& written);
     std::int64_t file_span_ns() const;
 
@@ -110,7 +126,10 @@ class Archive {
     Writer filler_;           // null unless a hole is being filled
     fsm::Cursor floor_ = {};  // nothing up to here is wanted
     std::int64_t utc_ns_ = 0;
-    std::int64_t spare_bytes_ = INT64_MAX;  // on the disk, beyond what must stay free
+    Allowance allowance_;
+    std::optional<fsm::Cursor> gave_way_until_;
+    std::uint64_t refused_writes_ = 0;
+    bool is_short_ = false;
     bool is_failing_ = false;
     std::atomic<std::uint64_t> progress_{0};
 };

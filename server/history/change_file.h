@@ -78,8 +78,6 @@ class ChangeFile {
     std::unique_ptr<raft::File> file_;
     std::uint64_t file_bytes_ = 0;
     server::v1::HistoryFooter footer_;
-
- private:
     std::string read_bytes_;
 };
 

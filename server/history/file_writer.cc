@@ -29,7 +29,8 @@ FileWriter::FileWriter(const FileOptions& options, std::string_view name,
 }
 
 FileWriter::~FileWriter() {
-    if (std::exchange(file_, nullptr) != nullptr && !is_sealed_) {
+    file_.reset();
+    if (is_created_ && !is_sealed_) {
         (void)options_.files->remove(path_);  // otherwise the next file of this name does it
     }
 }
@@ -42,6 +43,12 @@ bool FileWriter::is_section_full() const {
 bool FileWriter::is_full() const {
     return (section_count() == sections_max && is_section_full()) ||
            bytes() >= options_.file_bytes || name_bytes_ >= index_name_bytes_max;
+}
+
+std::size_t FileWriter::index_bytes() const {
+    constexpr std::size_t footer_entry_bytes = 160;
+    return name_bytes_ + name_bytes_ / 2 + names_.bucket_count() * sizeof(*names_.begin()) +
+           (authors_.size() + static_cast<std::size_t>(section_count())) * footer_entry_bytes;
 }
 
 // Before its bytes are appended.
@@ -61,12 +68,18 @@ void FileWriter::note(const Record& record) {
         return;
     }
     const SectionMask bit = SectionMask{1} << static_cast<unsigned>(section_count() - 1);
-    // Most names are new to the file. The copy of one that isn't is wasted, but saves a search.
-    auto* const copy = static_cast<char*>(name_memory_.allocate(record.name.size() + 1, 1));
-    name_bytes_ += record.name.copy(copy, record.name.size());
+    // Copying first saves a second search for a new name. The next name reuses a needless copy.
+    const std::size_t size = record.name.size();
+    if (spare_name_.size() <= size) {
+        spare_name_ = {static_cast<char*>(name_memory_.allocate(size + 1, 1)), size + 1};
+        name_bytes_ += size;
+    }
+    record.name.copy(spare_name_.data(), size);
     const NameSummary first{.ended_index = record.ended_index,
                             .offset = static_cast<std::uint32_t>(bytes())};
-    NameSummary& summary = names_.try_emplace({copy, record.name.size()}, first).first->second;
+    const auto [entry, is_new] = names_.try_emplace({spare_name_.data(), size}, first);
+    spare_name_ = spare_name_.subspan(is_new ? size : 0);
+    NameSummary& summary = entry->second;
     summary.sections |= bit;
     summary.created += fsm::is_reserved(record.name) ? 0 : record.created();
     if (record.by.empty()) {
@@ -95,25 +108,43 @@ IoResult<void> FileWriter::add(const Record& record) {
     return write_buffer(write_buffer_bytes);
 }
 
+IoResult<void> FileWriter::open_file() {
+    using OpenMode = raft::FileSystem::OpenMode;
+    if (file_) {
+        return {};
+    }
+    raft::FileSystem& files = *options_.files;
+    if (!is_created_) {
+        RAFT_RETURN_IF_FAILED(files.create_directories(options_.directory));
+        (void)files.remove(path_);  // if it is left over; if that fails, so does open()
+    }
+    auto opened = files.open(path_, is_created_ ? OpenMode::read_write : OpenMode::create_new);
+    RAFT_RETURN_IF_FAILED(opened);
+    file_ = std::move(*opened);
+    is_created_ = true;
+    return {};
+}
+
+IoResult<void> FileWriter::open_for_reading() {
+    RAFT_RETURN_IF_FAILED(flush());
+    return is_created_ ? open_file() : IoResult<void>();
+}
+
+void FileWriter::close() {
+    file_.reset();
+    buffer_.shrink_to_fit();
+    std::string().swap(read_bytes_);
+}
+
 IoResult<void> FileWriter::write_buffer(std::size_t bytes_min) {
     if (buffer_.size() < bytes_min) {
         return {};
     }
-    if (!file_) {
-        raft::FileSystem& files = *options_.files;
-        RAFT_RETURN_IF_FAILED(files.create_directories(options_.directory));
-        (void)files.remove(path_);  // if it is left over; if that fails, so does open()
-        auto created = files.open(path_, raft::FileSystem::OpenMode::create_new);
-        RAFT_RETURN_IF_FAILED(created);
-        file_ = std::move(*created);
-    }
+    RAFT_RETURN_IF_FAILED(open_file());
     const std::string_view part = buffer_;
     RAFT_RETURN_IF_FAILED(file_->write_at(written_bytes_, {&part, 1}));
     written_bytes_ += part.size();
     buffer_.clear();
-    if (buffer_.capacity() > 4 * write_buffer_bytes) {
-        buffer_.shrink_to_fit();
-    }
     return {};
 }
 

@@ -1,11 +1,13 @@
 // Writes one file of the history (change_file.h). Its name index is in memory until it is sealed.
-// Between flush() and the next add() it can be read.
+// It can be read from open_for_reading() until the next add() or close().
 //
-// For one thread. After an error it is of no use. A file that isn't sealed is deleted with it.
+// For one thread. Only flush() and open_for_reading() may be repeated after an error. A file that
+// isn't sealed is deleted with it.
 #pragma once
 
 #include <cstdint>
 #include <memory_resource>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -41,8 +43,13 @@ class FileWriter final : public ChangeFile {
     // It takes more records all the same, but its index gets large.
     bool is_full() const;
     std::uint64_t bytes() const { return written_bytes_ + buffer_.size(); }
+    // The memory of its index, roughly.
+    std::size_t index_bytes() const;
 
     IoResult<void> flush();
+    IoResult<void> open_for_reading();
+    // Releases the descriptor and the empty buffers. The next write opens the file again.
+    void close();
     // Makes it durable under this name, in the same directory.
     IoResult<void> seal(const std::string& name);
 
@@ -52,6 +59,7 @@ class FileWriter final : public ChangeFile {
  private:
     void note(const Record& record);
     bool is_section_full() const;
+    IoResult<void> open_file();
     IoResult<void> write_buffer(std::size_t bytes_min);
     IoResult<void> write_index();
 
@@ -62,12 +70,14 @@ class FileWriter final : public ChangeFile {
     std::uint64_t written_bytes_ = 0;
     std::size_t section_records_ = 0;
     std::pmr::monotonic_buffer_resource name_memory_;
+    std::span<char> spare_name_;  // in name_memory_, and not in use
     std::size_t name_bytes_ = 0;
     boost::unordered_flat_map<std::string_view, NameSummary, fsm::NameHash> names_;
     // Views of the footer's names.
     boost::unordered_flat_map<std::string_view, server::v1::HistoryFooter::Author*, fsm::NameHash>
         authors_;
     server::v1::HistoryFooter::Author* last_author_ = nullptr;
+    bool is_created_ = false;
     bool is_sealed_ = false;
 };
 

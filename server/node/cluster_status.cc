@@ -51,6 +51,11 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
         entry != nullptr && store.is_damaged()) {
         status.data.max_bytes = health_.status_of(*entry).max_bytes;
     }
+    stores_.for_each([&](const Replica& each) {
+        if ((&core == &cluster || &each == &store) && each.disk_history().status().short_ns) {
+            ++status.short_histories;
+        }
+    });
     status.removed = cluster.configuration().removed;
     raft::Index last_index = status.last_index;
     if (const LinkProbe::Link* leader = links_.link(status.leader);

@@ -188,6 +188,7 @@ void NodeHost::tick() {
     node_.view.is_contended.store(contention_.has_several_active(steady_ns_),
                                   std::memory_order_relaxed);
     disk_.tick(steady_ns_);
+    history_space_.tick(steady_ns_, uploads_.bytes());
     watch_disks();
     busy_.tick(steady_ns_, [this](raft::NodeId member) { on_receiving(member, true); });
     count_receiving();

@@ -14,6 +14,7 @@
 #include "server/node/catalog_follower.h"
 #include "server/node/cluster_access.h"
 #include "server/node/commit_saver.h"
+#include "server/node/history_space.h"
 #include "server/node/link_probe.h"
 #include "server/node/member_disks.h"
 #include "server/node/member_limits.h"
@@ -99,7 +100,9 @@ class NodeHost final : public raft::TransportReceiver {
     void start(const AskedPointer<Write>& asked) {
         catalog_.serve(asked, access_.run(*asked), Failure::interrupted);
     }
-    void start(AskedPointer<UploadPiece> asked) { uploads_.submit(std::move(asked), steady_ns_); }
+    void start(AskedPointer<UploadPiece> asked) {
+        uploads_.submit(std::move(asked), history_space_.bytes(), steady_ns_);
+    }
 
     bool on_node_note(raft::NodeId from);
     void watch_disks();
@@ -129,6 +132,7 @@ class NodeHost final : public raft::TransportReceiver {
     CatalogFollower follower_;
     CommitSaver commits_;
     StoreMemory memory_{stores_, metadata_, options_, node_.storage, state_};
+    HistorySpace history_space_{stores_, options_, node_.storage, state_};
     Membership membership_;
     MemberLimits limits_;
     DiskMonitor disk_;

@@ -20,6 +20,8 @@ constexpr std::size_t creations_max = 256;
 
 Procedure<bool> StoreCreator::create(Creation& creation) {
     co_return co_await check_request(creation) &&
+        // A restore may take all the memory that the stores leave, so one runs at a time.
+        co_await wait_for_turn(creation) &&
         // It comes before any change, because most restores that fail do so here.
         co_await load_backup(creation) &&
         // All members open the store, without a state. Clients don't see it.
@@ -40,10 +42,9 @@ Procedure<bool> StoreCreator::create(Creation& creation) {
 
 Procedure<bool> StoreCreator::run(Asked<CreateStore>& asked) {
     const CreateStore& query = asked.query;
-    const auto is_restore = [](const Creation& each) { return each.query.upload != 0; };
-    if (creations_.size() >= creations_max ||
-        (query.upload != 0 && std::ranges::any_of(creations_, is_restore))) {
-        asked.failure = Failure::overloaded;
+    if (query.name.empty() || creations_.size() >= creations_max) {
+        uploads_.discard(query.upload);
+        asked.failure = query.name.empty() ? Failure::none : Failure::overloaded;
         co_return false;
     }
     const auto creation = creations_.insert(
@@ -95,6 +96,20 @@ Procedure<bool> StoreCreator::check_request(Creation& creation) {
         .founding_id = random_.next() | 1U,
         .replaces = existing != nullptr ? existing->id : 0};
     co_return may_go_on(creation);
+}
+
+Procedure<bool> StoreCreator::wait_for_turn(Creation& creation) {
+    if (creation.upload_path.empty() || restores_.try_acquire(creation.turn)) {
+        co_return true;
+    }
+    const Request& request = creation.request;
+    const bool is_in_time = co_await node_.procedures.until(
+        [&] { return request.is_abandoned || restores_.try_acquire(creation.turn); },
+        request.deadline_ns);
+    if (!is_in_time || request.is_abandoned) {
+        co_return creation.check(Failure::overloaded);
+    }
+    co_return co_await check_request(creation);  // the earlier ones have changed the catalog
 }
 
 Procedure<bool> StoreCreator::load_backup(Creation& creation) {

@@ -17,7 +17,7 @@ namespace cairn::server {
 
 class StoreCreator {
  public:
-    // For a restore, whatever the request's timeout.
+    // For a restore and its wait, whatever the request's timeout.
     static constexpr std::int64_t restore_ns_max = 600 * ns_per_s;
 
     StoreCreator(const NodeParts& node, Uploads& uploads, JobRunner& runner,
@@ -42,12 +42,14 @@ class StoreCreator {
         // While a job is running, this belongs to it.
         std::shared_ptr<FirstState> first = std::make_shared<FirstState>();
         FirstState::Plan plan = {};
-        bool replaces_lost = false;  // StoreHealth::is_lost(), so the old tokens are unknown
+        bool replaces_lost = false;   // StoreHealth::is_lost(), so the old tokens are unknown
+        Semaphore::Permit turn = {};  // of a restore
     };
 
     // The steps, in their order.
     Procedure<bool> create(Creation& creation);
     Procedure<bool> check_request(Creation& creation);
+    Procedure<bool> wait_for_turn(Creation& creation);
     Procedure<bool> load_backup(Creation& creation);
     Procedure<bool> enter_in_catalog(Creation& creation);
     Procedure<bool> choose_tokens(Creation& creation);
@@ -73,6 +75,7 @@ class StoreCreator {
     const NodeOptions& options_;
     const NodeState& state_;
     raft::Random random_;
+    Semaphore restores_{1};
     std::list<Creation> creations_;
     std::optional<std::int64_t> leads_since_ns_;  // the metadata's group; steady time
     bool is_abandoning_ = false;

@@ -127,6 +127,7 @@ StoreStatus StoreHealth::status_of(const fsm::StoreEntry& store) const {
         const auto watched = watched_.find(store.id);
         status.leader = replica->core().leader_id();
         status.usage = replica->state_machine().usage();
+        status.short_history_ns = replica->disk_history().status().short_ns;
         status.is_full = watched != watched_.end() && now_ns_ < watched->second.full_until_ns &&
                          free_bytes(*replica) <= watched->second.free_bytes;
     }

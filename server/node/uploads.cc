@@ -11,9 +11,12 @@ namespace {
 
 // On the snapshot thread. `spare_bytes` must stay free on the disk.
 raft::IoResult<void> write_piece(raft::FileSystem& files, const std::string& path,
-                                 const UploadPiece& piece, bool is_new, std::uint64_t spare_bytes) {
+                                 const UploadPiece& piece, std::uint64_t spare_bytes) {
     using OpenMode = raft::FileSystem::OpenMode;
     const std::string directory = path.substr(0, path.rfind('/'));
+    const raft::IoResult<bool> exists = files.exists(path);
+    RAFT_RETURN_IF_FAILED(exists);
+    const bool is_new = !*exists && piece.offset == 0;
     if (is_new) {
         RAFT_RETURN_IF_FAILED(files.create_directories(directory));
     }
@@ -35,7 +38,8 @@ StoreOutcome missing_upload() {
             "whole file to one node, from offset 0."};
 }
 
-void Uploads::submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns) {
+void Uploads::submit(AskedPointer<UploadPiece> asked, std::uint64_t history_bytes,
+                     std::int64_t now_ns) {
     const UploadPiece& piece = asked->query;
     const auto found = uploads_.find(piece.upload);
     const bool is_new = found == uploads_.end();
@@ -43,7 +47,7 @@ void Uploads::submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns) {
         asked->answer = missing_upload();
         return answer(asked);
     }
-    if (is_new && uploads_.size() >= uploads_max) {
+    if (is_new && uploads_.size() >= uploads_max && !remove_idle_since(now_ns - abandoned_ns)) {
         return answer(asked, Failure::overloaded);
     }
     Upload upload =
@@ -53,23 +57,31 @@ void Uploads::submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns) {
                : found->second;
     upload.bytes = std::max(upload.bytes, piece.offset + piece.bytes.size());
     upload.used_ns = now_ns;
+    // Large histories fill the disk up to the same reserve. They give way as the uploads grow.
+    const std::uint64_t log_bytes = options_.disk_history.log_bytes;
+    const bool may_borrow = history_bytes > 2 * (bytes() + piece.bytes.size());
+    const std::uint64_t spare_bytes =
+        may_borrow ? log_bytes / 4 : log_bytes + node_.used.data_bytes;
     const auto written = std::make_shared<raft::IoResult<void>>();
     const auto write = [&files = options_.disk.directory->files(), path = upload.path, asked,
-                        is_new, written,
-                        spare_bytes = options_.disk_history.log_bytes + node_.used.data_bytes] {
-        *written = write_piece(files, path, asked->query, is_new, spare_bytes);
+                        written, spare_bytes] {
+        *written = write_piece(files, path, asked->query, spare_bytes);
     };
-    const auto on_written = [this, asked, written]() mutable {
-        if (const std::optional<std::string> path =
-                *written ? std::nullopt : take(asked->query.upload)) {
-            remove(*path);
+    const auto on_written = [this, asked, written, history_bytes, now_ns,
+                             removals = idle_removals_]() mutable {
+        request_turn_();
+        if (raft::is_disk_full(written->error()) &&
+            (remove_idle_since(now_ns - abandoned_ns) || removals != idle_removals_)) {
+            return submit(std::move(asked), history_bytes, now_ns);
+        }
+        if (!*written) {
+            discard(asked->query.upload);
         }
         asked->error =
             *written ? "" : "The upload can't be written: " + written->error().message() + ".";
         answer(asked, *written                               ? Failure::none
                       : raft::is_disk_full(written->error()) ? Failure::disk_full
                                                              : Failure::disk_error);
-        request_turn_();
     };
     if (runner_.run(write, on_written)) {
         uploads_[piece.upload] = std::move(upload);
@@ -90,17 +102,42 @@ void Uploads::remove(const std::string& path) {
             spdlog::warn("can't delete {}: {}", path, removed.error().message());
         }
     };
-    runner_.run(remove_file, [] {});  // if the queue is full, the next start deletes it
+    if (!runner_.run(remove_file, [] {})) {
+        unremoved_.push_back(path);
+    }
+}
+
+void Uploads::discard(std::uint64_t id) {
+    if (const std::optional<std::string> path = take(id)) {
+        remove(*path);
+    }
+}
+
+std::uint64_t Uploads::bytes() const {
+    std::uint64_t sum = 0;
+    for (const auto& [id, upload] : uploads_) {
+        sum += upload.bytes;
+    }
+    return sum;
 }
 
 void Uploads::tick(std::int64_t now_ns) {
-    std::erase_if(uploads_, [&](const auto& each) {
-        const bool is_idle = now_ns - each.second.used_ns > idle_ns_max;
+    for (const std::string& path : std::exchange(unremoved_, {})) {
+        remove(path);
+    }
+    remove_idle_since(now_ns - idle_ns_max);
+}
+
+bool Uploads::remove_idle_since(std::int64_t steady_ns) {
+    const std::size_t count = std::erase_if(uploads_, [&](const auto& each) {
+        const bool is_idle = each.second.used_ns < steady_ns;
         if (is_idle) {
             remove(each.second.path);
         }
         return is_idle;
     });
+    idle_removals_ += count;
+    return count > 0;
 }
 
 }  // namespace cairn::server

@@ -7,6 +7,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "server/base/duration.h"
 #include "server/node/node_options.h"
@@ -15,19 +16,26 @@ namespace cairn::server {
 
 class Uploads {
  public:
-    static constexpr std::size_t uploads_max = 4;
+    static constexpr std::size_t uploads_max = 256;
     static constexpr std::int64_t idle_ns_max = 600 * ns_per_s;
+    // An upload that has been idle this long gives way to one that would be refused.
+    static constexpr std::int64_t abandoned_ns = 10 * ns_per_s;
 
     Uploads(const NodeOptions& options, JobRunner& runner, const NodeState& node,
             std::function<void()> request_turn)
         : options_(options), runner_(runner), node_(node), request_turn_(std::move(request_turn)) {}
 
-    void submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns);
+    // `history_bytes`: the size of all histories on the disk.
+    void submit(AskedPointer<UploadPiece> asked, std::uint64_t history_bytes, std::int64_t now_ns);
     // The path of the file, which the caller then passes to remove(). None if there is no such
     // upload.
     std::optional<std::string> take(std::uint64_t id);
     void remove(const std::string& path);
+    // Deletes the upload, if there is one.
+    void discard(std::uint64_t id);
     void tick(std::int64_t now_ns);
+    // The size of those that haven't been taken.
+    std::uint64_t bytes() const;
 
  private:
     struct Upload {
@@ -36,12 +44,17 @@ class Uploads {
         std::int64_t used_ns = 0;
     };
 
+    // Returns whether there were any.
+    bool remove_idle_since(std::int64_t steady_ns);
+
     const NodeOptions& options_;
     JobRunner& runner_;
     const NodeState& node_;
     std::function<void()> request_turn_;
     std::map<std::uint64_t, Upload> uploads_;
+    std::vector<std::string> unremoved_;  // paths; the snapshot thread's queue was full
     std::uint64_t file_count_ = 0;
+    std::uint64_t idle_removals_ = 0;
 };
 
 StoreOutcome missing_upload();

@@ -48,6 +48,7 @@ void fit_history(const ServeOptions& options, const MemoryPlan& plan, DiskHistor
         std::min(std::uint64_t{4} << 30U, disk_bytes == 0 ? UINT64_MAX : disk_bytes / 10));
     history.archive.file.sync = !options.unsafe_no_fsync;
     lower(history.backlog_bytes_max, plan.transit_bytes / 4);
+    lower(history.index_bytes_max, plan.memory_bytes / 64);
     // Two more segments of the log.
     history.log_bytes = 2 * std::max(raft::WalOptions().segment_bytes, 4 * options.max_value_bytes);
 }

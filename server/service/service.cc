@@ -329,6 +329,7 @@ void Service::end_polls(Failure failure, const std::function<bool(Caller&)>& is_
 
 void Service::cancel(Context& context) {
     if (context.wait != nullptr) {
+        context.wait->request->is_abandoned = true;
         end_poll(*context.wait, Failure::none);
     }
 }

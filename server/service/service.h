@@ -117,7 +117,7 @@ class Service : public std::enable_shared_from_this<Service> {
     Awaitable<std::optional<Problem>> settle(Context& context, std::string_view name, int status,
                                              bool is_change);
 
-    // The client is gone: ends its long poll. Other calls run to their end.
+    // The client is gone: ends its long poll or waiting restore. Other calls run to their end.
     void cancel(Context& context);
     // Ends long polls, now and from now on.
     void drain();

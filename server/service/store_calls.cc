@@ -18,6 +18,18 @@ Problem invalid_store_name() {
         "hyphen at either end.");
 }
 
+std::optional<Problem> problem_of_new_name(const std::string& name) {
+    if (!fsm::is_store_name(name)) {
+        return invalid_store_name();
+    }
+    if (name == fsm::default_store_name) {
+        return Problem{Cause::conflict,
+                       "The store \"default\" always exists, and can't be replaced.",
+                       Reason::store_exists};
+    }
+    return std::nullopt;
+}
+
 Result<StoreStatus> store_of(const StoreOutcome& outcome) {
     using Refusal = StoreOutcome::Refusal;
     switch (outcome.refusal) {
@@ -53,13 +65,9 @@ Claim claim_of(const ListStores& /*call*/) {
 }
 
 Result<CreateStore> query_of(CreateStore& call, const Terms& /*terms*/) {
-    if (!fsm::is_store_name(call.name)) {
-        return invalid_store_name();
-    }
-    if (call.name == fsm::default_store_name) {
-        return Problem{Cause::conflict,
-                       "The store \"default\" always exists, and can't be replaced.",
-                       Reason::store_exists};
+    if (std::optional<Problem> problem = problem_of_new_name(call.name)) {
+        return call.upload == 0 ? Result<CreateStore>(*std::move(problem))
+                                : CreateStore{.name = {}, .upload = call.upload};
     }
     return call;
 }
@@ -68,8 +76,11 @@ Claim claim_of(const CreateStore& call) {
     return claim_on_store(call.name);
 }
 
-Result<StoreOutcome> result_of(const CreateStore& /*call*/, StoreOutcome& answer,
+Result<StoreOutcome> result_of(const CreateStore& call, StoreOutcome& answer,
                                const Context& /*context*/) {
+    if (std::optional<Problem> problem = problem_of_new_name(call.name)) {
+        return *std::move(problem);
+    }
     const Result<StoreStatus> store = store_of(answer);
     return store ? Result<StoreOutcome>(std::move(answer)) : store.error();
 }

@@ -83,6 +83,7 @@ struct Request {
     int timeout_ms = 5000;
     // Called on the gateway's thread, which clears it when nobody waits any more.
     std::function<void()> on_done;
+    std::atomic<bool> is_abandoned = false;  // the gateway sets it when the client is gone
 
     Failure failure = Failure::none;
     std::string error;  // for people

@@ -18,6 +18,7 @@ struct StoreStatus {
     std::optional<std::uint64_t> max_bytes = {};  // its quota, or else the cluster's limit
     std::vector<std::uint64_t> damaged_on = {};   // the members whose copy of it can't be read
     bool is_full = false;  // it has just refused a write, and has got no more capacity since
+    std::optional<std::int64_t> short_history_ns = {};  // history::ArchiveStatus::short_ns
 };
 
 struct ListStores {
@@ -48,7 +49,7 @@ struct StoreOutcome {
 };
 
 struct CreateStore {
-    std::string name;
+    std::string name;  // empty: the service refuses the name, and the node only deletes the upload
     std::optional<std::uint64_t> max_bytes = {};  // 0: no quota; none: that of the replaced store
     std::uint64_t upload = 0;                     // the backup that it starts with; 0: it is empty
     bool replaces = false;                        // a store with this name, and takes its tokens

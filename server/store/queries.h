@@ -178,6 +178,8 @@ struct ClusterStatus {
     std::uint64_t snapshot_index = 0;
     std::int64_t disk_ns = 0;  // duration of a recent log write with its sync; 0: not known
     GetUsage::Answer data;     // of all values
+    // Stores with a StoreStatus::short_history_ns. Only `store` counts, unless that is empty.
+    std::uint64_t short_histories = 0;
     std::vector<MemberStatus> members;
     std::vector<std::uint64_t> removed;  // ids of former members, which can't be used again
 };

@@ -181,8 +181,7 @@ void Replica::turn() {
     const bool more = node_.process(!state_machine_.is_dropped() && log_room_.may_apply() &&
                                     history_keeper_.may_apply());
     history_keeper_.append(reads_.publish(applier_.end_turn(), steady_ns_));
-    history_keeper_.turn(steady_ns_, node_.core().configuration().inherited_index,
-                         storage_.is_full());
+    history_keeper_.turn(steady_ns_, node_.core().configuration().inherited_index);
 
     snapshots_.turn(steady_ns_);
     lineage_.turn(state_machine_.version(), steady_ns_);
@@ -209,8 +208,7 @@ void Replica::take_share() {
     const MemoryUse& used = host_.used;
     const std::size_t others_log_bytes = used.log_bytes - reported_.log_bytes;
     snapshots_.set_share(others_log_bytes);
-    history_keeper_.set_share(used.backlog_bytes - reported_.backlog_bytes,
-                              used.data_bytes - reported_.data_bytes);
+    history_keeper_.set_share(used.backlog_bytes - reported_.backlog_bytes);
     writes_.set_share(used.write_bytes - reported_.write_bytes);
     // Each snapshot that the node takes may keep old values in the room that the data leaves.
     const std::uint64_t room_bytes =

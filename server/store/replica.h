@@ -154,6 +154,7 @@ class Replica final : public raft::NodeHandler {
     void request_turn() { request_turn_(); }
     const fsm::History& history() const { return state_machine_.history(); }
     const HistoryKeeper& disk_history() const { return history_keeper_; }
+    HistoryKeeper& disk_history() { return history_keeper_; }
     const HistoryReads& history_reads() const { return history_reads_; }
     const BackupService& backups() const { return backups_; }
     const WriteQueue& writes() const { return writes_; }

@@ -11,9 +11,9 @@ import cluster as harness
 import etcd
 import metrics
 from client import Client, wait_until
+from disks import MEBIBYTE, small_disk
 from etcd_grpc import Grpc
 from test_etcd_access import create_token
-from test_full_disk import MEBIBYTE, small_disk
 
 LARGE = "x" * MEBIBYTE
 

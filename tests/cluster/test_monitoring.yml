@@ -92,10 +92,12 @@ tests:
       - {series: 'cairn_stores_data_bytes{job="cairn", instance="a"}', values: "800x80"}
       - {series: 'cairn_store_damaged{job="cairn", instance="a", store="red"}', values: "1x80"}
       - {series: 'cairn_store_full{job="cairn", instance="a", store="red"}', values: "1x80"}
+      - {series: 'cairn_store_history_short{job="cairn", instance="a", store="red"}', values: "1x80"}
       # The summary causes no second alert.
       - {series: 'cairn_stores{job="cairn", instance="a"}', values: "2x80"}
       - {series: 'cairn_damaged_stores{job="cairn", instance="a"}', values: "1x80"}
       - {series: 'cairn_full_stores{job="cairn", instance="a"}', values: "1x80"}
+      - {series: 'cairn_short_histories{job="cairn", instance="a"}', values: "1x80"}
       # CairnNoLeader covers node a, and the other alerts cover the default store.
       - {series: 'cairn_store_has_leader{job="cairn", instance="a", store="red"}', values: "0x80"}
       - {series: 'cairn_raft_has_leader{job="cairn", instance="b"}', values: "1x80"}
@@ -136,6 +138,7 @@ tests:
           - {labels: '{alertname="CairnStoreNoLeader"}', value: 1}
           - {labels: '{alertname="CairnStoreDamaged"}', value: 1}
           - {labels: '{alertname="CairnStoreFull"}', value: 1}
+          - {labels: '{alertname="CairnHistoryShort"}', value: 1}
           - {labels: '{alertname="CairnStoreNearQuota"}', value: 1}
           - {labels: '{alertname="CairnAllStoresAlmostFull"}', value: 1}
           - {labels: '{alertname="CairnStoreBackupOld"}', value: 2}
@@ -162,6 +165,7 @@ tests:
       - {series: 'cairn_leaderless_stores{job="cairn", instance="a"}', values: "1x20"}
       - {series: 'cairn_damaged_stores{job="cairn", instance="a"}', values: "1x20"}
       - {series: 'cairn_full_stores{job="cairn", instance="a"}', values: "1x20"}
+      - {series: 'cairn_short_histories{job="cairn", instance="a"}', values: "1x20"}
       - {series: 'cairn_fullest_quota_ratio{job="cairn", instance="a"}', values: "0.8x20"}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -172,4 +176,5 @@ tests:
           - {labels: '{alertname="CairnStoreNoLeader"}', value: 1}
           - {labels: '{alertname="CairnStoreDamaged"}', value: 1}
           - {labels: '{alertname="CairnStoreFull"}', value: 1}
+          - {labels: '{alertname="CairnHistoryShort"}', value: 1}
           - {labels: '{alertname="CairnStoreNearQuota"}', value: 1}

@@ -93,6 +93,9 @@ Json cluster_json(const ClusterStatus& status) {
     if (status.data.max_bytes) {
         json["usage"]["max_bytes"] = *status.data.max_bytes;
     }
+    if (status.short_histories != 0) {
+        json["short_histories"] = status.short_histories;
+    }
     json["members"] = Json::array();
     for (const auto& member : status.members) {
         json["members"].push_back(member_json(member));

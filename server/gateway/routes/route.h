@@ -31,7 +31,8 @@ struct Route {
     std::string_view methods;  // "PUT", "GET" or "GET, HEAD"
     std::uint32_t inputs;      // Input bits
     Awaitable<HttpResponse> (*handle)(ApiRequest& request);
-    bool is_public = false;  // needs no token
+    bool is_public = false;       // needs no token
+    bool watches_client = false;  // its call may wait for long, and ends if the client leaves
 
     // Computed once, not for each request.
     std::string_view fixed_path = path.substr(0, path.find('{'));

@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "server/base/byte_size.h"
+#include "server/base/duration.h"
 #include "server/connections/http/json_body.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/store_calls.h"
@@ -25,6 +26,9 @@ nlohmann::ordered_json store_json(const StoreStatus& store) {
     }
     if (store.is_full) {
         json["full"] = true;
+    }
+    if (store.short_history_ns) {
+        json["short_history_seconds"] = *store.short_history_ns / ns_per_s;
     }
     return json;
 }
@@ -157,8 +161,11 @@ std::span<const Route> store_routes() {
     static constexpr Route routes[] = {
         {"/v1/stores", "GET, HEAD", Input::timeout | Input::consistency,
          serve_call<parse_store_list, render_store_list>},
-        {"/v1/stores", "POST", Input::timeout | Input::body,
-         serve_call<parse_new_store, render_new_store>},
+        {.path = "/v1/stores",
+         .methods = "POST",
+         .inputs = Input::timeout | Input::body,
+         .handle = serve_call<parse_new_store, render_new_store>,
+         .watches_client = true},
         {"/v1/stores/{name}", "PATCH", Input::timeout | Input::body, change},
         {"/v1/stores/{name}", "DELETE", Input::timeout | Input::force, change},
         {"/v1/uploads/{id}", "PUT", Input::timeout | Input::body | Input::offset,

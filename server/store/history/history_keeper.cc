@@ -13,10 +13,15 @@ namespace cairn::server {
 
 namespace {
 
-constexpr std::size_t history_batch_bytes = std::size_t{512} << 10;
+// While the history thread keeps up, its jobs are short, because requests may wait for its core.
+constexpr std::size_t history_batch_bytes_min = std::size_t{64} << 10;
+constexpr std::size_t history_batch_bytes_max = std::size_t{512} << 10;
 
 constexpr std::int64_t history_flush_interval_ns = 250 * ns_per_ms;
 constexpr std::int64_t history_stuck_ns = 3 * ns_per_s;
+// After this time without a change, a store seals its newest file unless the index is this small.
+constexpr std::int64_t history_idle_ns = 10 * ns_per_s;
+constexpr std::uint64_t idle_index_bytes_max = std::uint64_t{8} << 10;
 
 // A new store starts with a snapshot of entry 1, which has no events: its history lacks nothing.
 fsm::TimedCursor beginning_at(fsm::Index index, std::int64_t utc_ns) {
@@ -81,7 +86,7 @@ void HistoryKeeper::skip_to(fsm::Index index, std::int64_t utc_ns) {
     }
 }
 
-void HistoryKeeper::turn(std::int64_t now_ns, fsm::Index inherited_index, bool is_disk_full) {
+void HistoryKeeper::turn(std::int64_t now_ns, fsm::Index inherited_index) {
     now_ns_ = now_ns;
     if (!is_on()) {
         return;
@@ -91,19 +96,30 @@ void HistoryKeeper::turn(std::int64_t now_ns, fsm::Index inherited_index, bool i
     }
     const fsm::Index erased_index = std::max(state_machine_.forgotten_index(), inherited_index);
     const bool erases = std::exchange(retention_.erased_index, erased_index) != erased_index;
-    retention_.is_disk_full = is_disk_full;
-    const bool is_idle = pending_.last.place == pending_.after.place && !is_disk_full;
+    const bool is_idle = pending_.last.place == pending_.after.place;
     const std::int64_t interval_ns =
         is_idle ? options_.idle_interval_ns : history_flush_interval_ns;
+    const std::size_t batch_bytes = jobs_ == 0 ? history_batch_bytes_min : history_batch_bytes_max;
     if (is_stuck() && backlog_bytes() > backlog_bytes_max_) {
         if (!std::exchange(has_dropped_, true)) {
             spdlog::warn("the history is shorter: its files can't be written fast enough");
         }
         pending_ = {pending_.last, pending_.last};
         pending_bytes_ = 0;
-    } else if (erases || pending_bytes_ >= history_batch_bytes ||
+    } else if (erases || (is_allowance_urgent_ && submitted_bytes_.empty()) ||
+               pending_bytes_ >= batch_bytes ||
                (jobs_ == 0 && now_ns - flushed_ns_ >= interval_ns)) {
         flush();
+    }
+}
+
+void HistoryKeeper::set_allowance(const history::Allowance& allowance) {
+    allowance_ = allowance;
+    const bool resumes = retention_.allowance.disk_bytes == 0 && allowance.disk_bytes > 0;
+    is_allowance_urgent_ = resumes || status_.bytes > allowance.disk_bytes ||
+                           status_.index_bytes > allowance.index_bytes;
+    if (is_allowance_urgent_) {
+        request_turn_();
     }
 }
 
@@ -130,8 +146,12 @@ void HistoryKeeper::flush(bool is_after_hole) {
     flushed_ns_ = now_ns_;
     submitted_bytes_.push_back(std::exchange(pending_bytes_, 0));
     retention_.utc_ns = clock_.utc_ns();
-    retention_.free_bytes_min =
-        options_.log_bytes + state_machine_.usage().bytes + others_data_bytes_;
+    retention_.allowance = allowance_;
+    is_allowance_urgent_ = false;
+    changed_ns_ = pending_.last.place == pending_.after.place ? changed_ns_ : now_ns_;
+    if (now_ns_ - changed_ns_ >= history_idle_ns) {
+        retention_.allowance.index_bytes = std::min(allowance_.index_bytes, idle_index_bytes_max);
+    }
     auto applied =
         std::make_shared<history::Applied>(std::exchange(pending_, {pending_.last, pending_.last}));
     submit(

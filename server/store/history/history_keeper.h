@@ -26,9 +26,10 @@ struct DiskHistoryOptions {
     // and never before it returns. Without it, the disk isn't touched.
     std::function<void(std::function<void()> work, std::function<void()> done)> run;
     std::size_t backlog_bytes_max = std::size_t{16} << 20;  // of events that wait for that thread
+    std::size_t index_bytes_max = std::size_t{16} << 20;    // in memory, for all stores together
     std::uint64_t log_bytes = 0;  // what stays free on the disk, besides room for a snapshot
-    // How soon the archive of an idle store notices that the disk gets full, or a file too old.
-    std::int64_t idle_interval_ns = 250'000'000;
+    // How soon the archive of an idle store notices that a file is too old.
+    std::int64_t idle_interval_ns = 1'000'000'000;
 };
 
 class HistoryKeeper {
@@ -49,12 +50,13 @@ class HistoryKeeper {
     // The state goes on after this entry, without the events in between.
     void skip_to(fsm::Index index, std::int64_t utc_ns);
     // `inherited_index`: that of the cluster's configuration.
-    void turn(std::int64_t now_ns, fsm::Index inherited_index, bool is_disk_full);
-    // The node's other stores have a backlog, too, and their snapshots need space on the disk.
-    void set_share(std::size_t others_backlog_bytes, std::uint64_t others_data_bytes) {
+    void turn(std::int64_t now_ns, fsm::Index inherited_index);
+    // The node's other stores have a backlog, too.
+    void set_share(std::size_t others_backlog_bytes) {
         backlog_bytes_max_ = fair_share(others_backlog_bytes, options_.backlog_bytes_max, 7);
-        others_data_bytes_ = others_data_bytes;
     }
+    // If the history is larger, it shrinks with the next turn.
+    void set_allowance(const history::Allowance& allowance);
     std::size_t backlog_bytes() const;
     bool may_apply() const { return backlog_bytes() <= backlog_bytes_max_ || is_stuck(); }
 
@@ -89,7 +91,8 @@ class HistoryKeeper {
     std::size_t pending_bytes_ = 0;
     std::deque<std::size_t> submitted_bytes_;  // of each job that writes
     std::size_t backlog_bytes_max_ = options_.backlog_bytes_max;
-    std::uint64_t others_data_bytes_ = 0;
+    history::Allowance allowance_;
+    bool is_allowance_urgent_ = false;  // the archive must get it soon
     std::size_t jobs_ = 0;
     std::size_t seals_ = 0;
     std::size_t unreported_holes_ = 0;
@@ -99,6 +102,7 @@ class HistoryKeeper {
     std::int64_t now_ns_ = 0;
     std::int64_t progress_ns_ = 0;
     std::int64_t flushed_ns_ = 0;
+    std::int64_t changed_ns_ = 0;  // of the last flush with changes
 };
 
 }  // namespace cairn::server

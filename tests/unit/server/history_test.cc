@@ -98,7 +98,7 @@ class HistoryNode final : public Clock {
         machine.apply(machine.applied_index() + 1, entry.stamp_ns, entry.command, events);
         keeper_->on_applied(entry.command);
         keeper_->append(std::make_shared<const std::vector<fsm::Event>>(events));
-        keeper_->turn(steady_ns(), 0, false);
+        keeper_->turn(steady_ns(), 0);
         run_jobs();
         return events;
     }

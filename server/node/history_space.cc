@@ -1,0 +1,109 @@
+#include "server/node/history_space.h"
+
+#include <algorithm>
+#include <memory>
+#include <numeric>
+#include <utility>
+#include <vector>
+
+#include <spdlog/spdlog.h>
+
+#include "server/base/byte_size.h"
+#include "server/base/duration.h"
+#include "server/budget/fair_share.h"
+
+namespace cairn::server {
+
+namespace {
+
+constexpr std::int64_t space_interval_ns = 250 * ns_per_ms;
+// A file system without a limit may report any large number, or none.
+constexpr std::uint64_t unlimited_disk_bytes = UINT64_MAX / 4;
+
+}  // namespace
+
+void HistorySpace::tick(std::int64_t steady_ns, std::uint64_t upload_bytes) {
+    const DiskHistoryOptions& history = options_.disk_history;
+    const raft::DataDirectory* const directory = options_.disk.directory;
+    if (!history.run || history.archive.keep_ns == 0 || directory == nullptr) {
+        return;
+    }
+    now_ns_ = steady_ns;
+    upload_bytes_ = upload_bytes;
+    bytes_ = 0;
+    stores_.for_each([this](const Replica& each) { bytes_ += each.disk_history().status().bytes; });
+    // Fast writers could use up the reserve within one interval.
+    const std::uint64_t bytes = bytes_ + upload_bytes;
+    measured_bytes_ = std::min(measured_bytes_, bytes);
+    const bool has_grown = bytes - measured_bytes_ > history.log_bytes / 16;
+    if (is_measuring_ || (!has_grown && steady_ns < next_measurement_ns_)) {
+        return;
+    }
+    is_measuring_ = true;
+    measured_bytes_ = bytes;
+    next_measurement_ns_ = steady_ns + space_interval_ns;
+    // Jobs end in order, so share() sees the sizes that the histories had at the measurement.
+    const auto free_bytes = std::make_shared<std::optional<std::uint64_t>>();
+    history.run([=] { *free_bytes = directory->files().free_bytes(directory->path()); },
+                [this, free_bytes] {
+                    is_measuring_ = false;
+                    share(std::min(free_bytes->value_or(UINT64_MAX), unlimited_disk_bytes));
+                });
+}
+
+void HistorySpace::set_budget(std::uint64_t used_bytes, std::uint64_t free_bytes,
+                              bool is_disk_full) {
+    const DiskHistoryOptions& history = options_.disk_history;
+    // The log must be able to grow, each store to take a snapshot, and uploads to continue.
+    const std::uint64_t reserve_bytes =
+        history.log_bytes + state_.used.data_bytes + std::min(upload_bytes_, history.log_bytes);
+    std::uint64_t budget = std::max(used_bytes + free_bytes, reserve_bytes) - reserve_bytes;
+    // The space of large files becomes free gradually. The same shortage must not count twice.
+    if (std::exchange(free_bytes_, free_bytes) <= free_bytes && now_ns_ < freed_ns_) {
+        budget = std::max(budget, budget_bytes_);
+    } else if (budget < used_bytes) {
+        freed_ns_ = now_ns_ + 2 * ns_per_s;
+    }
+    // A quota doesn't show in the free space, so the histories shrink in steps until writes work.
+    if (now_ns_ < next_step_ns_) {
+        budget = std::min(budget, budget_bytes_);
+    } else if (is_disk_full) {
+        next_step_ns_ = now_ns_ + space_interval_ns;
+        budget =
+            std::min(budget, used_bytes - std::min(used_bytes, history.archive.file.file_bytes));
+    }
+    budget_bytes_ = budget;
+}
+
+void HistorySpace::share(std::uint64_t free_bytes) {
+    std::vector<std::uint64_t> sizes;
+    std::vector<std::uint64_t> index_sizes;
+    std::uint64_t refused_writes = 0;
+    stores_.for_each([&](const Replica& replica) {
+        const history::ArchiveStatus& status = replica.disk_history().status();
+        sizes.push_back(status.bytes);
+        index_sizes.push_back(status.index_bytes);
+        refused_writes += status.refused_writes;
+    });
+    const std::uint64_t used_bytes = std::reduce(sizes.begin(), sizes.end());
+    set_budget(
+        used_bytes, free_bytes,
+        std::exchange(refused_writes_, refused_writes) < refused_writes || storage_.is_full());
+    const bool fits = used_bytes <= budget_bytes_;
+    const history::Allowance allowance{
+        .disk_bytes = fits ? std::ranges::max(sizes) + (budget_bytes_ - used_bytes)
+                           : fair_level(sizes, budget_bytes_),
+        .index_bytes = fair_level(std::move(index_sizes), options_.disk_history.index_bytes_max),
+        .may_refill =
+            2 * used_bytes + 4 * options_.disk_history.archive.file.file_bytes < budget_bytes_};
+    stores_.for_each([&](Replica& replica) { replica.disk_history().set_allowance(allowance); });
+    if ((!fits || budget_bytes_ == 0) && now_ns_ >= next_warning_ns_) {
+        next_warning_ns_ = now_ns_ + 60 * ns_per_s;
+        spdlog::warn(
+            "the disk is nearly full: deleting {} of the oldest history, so that no store has more "
+            "than {}; free some space or enlarge the disk",
+            byte_size_text(used_bytes - budget_bytes_), byte_size_text(allowance.disk_bytes));
+    }
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,48 @@
+// Keeps the histories of all stores within the disk, and the indexes of their newest files within
+// the memory. The largest give way first.
+//
+// Owned by the node, on the Raft thread; the history thread measures the free space.
+#pragma once
+
+#include <cstdint>
+
+#include "server/node/store_set.h"
+
+namespace cairn::server {
+
+class HistorySpace {
+ public:
+    HistorySpace(const StoreSet& stores, const NodeOptions& options, const raft::Storage& storage,
+                 const NodeState& state)
+        : stores_(stores), options_(options), storage_(storage), state_(state) {}
+
+    // `upload_bytes`: the size of the backups that clients are sending to this node.
+    void tick(std::int64_t steady_ns, std::uint64_t upload_bytes);
+    // The size of all histories on disk, at the last tick.
+    std::uint64_t bytes() const { return bytes_; }
+
+ private:
+    void set_budget(std::uint64_t used_bytes, std::uint64_t free_bytes, bool is_disk_full);
+    void share(std::uint64_t free_bytes);
+
+    const StoreSet& stores_;
+    const NodeOptions& options_;
+    const raft::Storage& storage_;
+    const NodeState& state_;
+    std::uint64_t bytes_ = 0;
+    std::uint64_t upload_bytes_ = 0;
+    bool is_measuring_ = false;
+    // At the last measurement.
+    std::uint64_t measured_bytes_ = 0;  // of histories and uploads
+    std::uint64_t free_bytes_ = 0;
+    std::uint64_t budget_bytes_ = 0;
+    std::uint64_t refused_writes_ = 0;
+    // Steady times.
+    std::int64_t now_ns_ = 0;
+    std::int64_t next_measurement_ns_ = 0;
+    std::int64_t next_step_ns_ = 0;  // while the disk refuses writes
+    std::int64_t next_warning_ns_ = 0;
+    std::int64_t freed_ns_ = 0;  // when the space of deleted files should be free
+};
+
+}  // namespace cairn::server
