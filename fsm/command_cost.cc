@@ -8,6 +8,9 @@
 #include <google/protobuf/io/coded_stream.h>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/command.h"
+#include "fsm/etcd/leases.h"
+#include "fsm/etcd/txn.h"
 #include "fsm/name_range.h"
 #include "fsm/transaction.h"
 
@@ -25,6 +28,7 @@ using server::v1::ValueCommand;
 struct Field {
     int number = 0;          // 0: there is none, or it is malformed
     std::string_view bytes;  // empty for a varint
+    std::uint64_t varint = 0;
 };
 
 std::optional<std::uint64_t> take_varint(std::string_view& rest) {
@@ -48,17 +52,19 @@ Field take_field(std::string_view& rest) {
     }
     const std::uint64_t type = *tag & 7U;
     std::optional<std::uint64_t> size;
+    std::optional<std::uint64_t> value;
     if (type == with_length) {
         size = take_varint(rest);
     } else if (type == fixed64) {
         size = sizeof(std::uint64_t);
-    } else if (type == varint && take_varint(rest)) {
-        size = 0;
+    } else if (type == varint) {
+        value = take_varint(rest);
+        size = value ? std::optional<std::uint64_t>(0) : std::nullopt;
     }
     if (!size || *size > rest.size()) {
         return {};
     }
-    const Field field{static_cast<int>(*tag >> 3U), rest.substr(0, *size)};
+    const Field field{static_cast<int>(*tag >> 3U), rest.substr(0, *size), value.value_or(0)};
     rest.remove_prefix(*size);
     return field;
 }
@@ -80,11 +86,14 @@ std::string_view name_in(std::string_view message) {
     return first_field(message).bytes;
 }
 
+// Of an operation, whose name is either its first field or the field `bytes_number`.
+std::string_view name_in(std::string_view operation, int bytes_number) {
+    const Field first = first_field(operation);
+    return first.number == 1 ? first.bytes : find_field(operation, bytes_number).bytes;
+}
+
 std::string_view name_in_put(std::string_view put) {
-    const Field first = first_field(put);
-    return first.number == Operation::Put::kNameFieldNumber
-               ? first.bytes
-               : find_field(put, Operation::Put::kNameBytesFieldNumber).bytes;
+    return name_in(put, Operation::Put::kNameBytesFieldNumber);
 }
 
 template <class Use>
@@ -96,28 +105,171 @@ void for_each_operation(std::string_view transaction, Use use) {
 }
 
 // Of the serialized TxnRequest in an EtcdCommand. Calls `use` with the request of each RequestOp,
-// in both branches and in nested transactions.
-template <class Use>
-void for_each_request(std::string_view txn, const Use& use, int depth = 0) {
+// and `use_compare` with each Compare, in both branches and in nested transactions.
+template <class Use, class UseCompare>
+void for_each_part(std::string_view txn, const Use& use, const UseCompare& use_compare,
+                   int depth = 0) {
     constexpr int depth_max = 50;  // protobuf parses no more
     for (Field field = take_field(txn); field.number != 0; field = take_field(txn)) {
         const Field request = first_field(field.bytes);
         if (field.number == etcdserverpb::TxnRequest::kCompareFieldNumber) {
-            continue;
-        }
-        if (request.number != etcdserverpb::RequestOp::kRequestTxnFieldNumber) {
+            use_compare(field.bytes);
+        } else if (request.number != etcdserverpb::RequestOp::kRequestTxnFieldNumber) {
             use(request);
         } else if (depth < depth_max) {
-            for_each_request(request.bytes, use, depth + 1);
+            for_each_part(request.bytes, use, use_compare, depth + 1);
         }
     }
+}
+
+template <class Use>
+void for_each_request(std::string_view txn, const Use& use) {
+    for_each_part(txn, use, [](std::string_view /*compare*/) {});
 }
 
 std::string_view txn_in(std::string_view etcd_command) {
     return find_field(etcd_command, server::v1::EtcdCommand::kTxnFieldNumber).bytes;
 }
 
+// Protobuf writes the sender before a command with a higher field number.
+Field body_of(std::string_view command) {
+    const Field first = take_field(command);
+    return first.number == Command::kSenderFieldNumber ? take_field(command) : first;
+}
+
+struct WorkCounter {
+    void add_range(const NameRange& names, bool deletes) {
+        if (names.is_one()) {
+            work += deletes ? machine.tied_count(names.first) : 0;
+            return;
+        }
+        for (RangeCursor cursor(machine.values(), names); cursor.get() != nullptr && work <= limit;
+             cursor.next()) {
+            work += 1 + cursor.get()->bytes().size() / compared_bytes_per_value +
+                    (deletes ? machine.tied_count(cursor.get()->name()) : 0);
+        }
+    }
+
+    void add_compares(const etcdserverpb::TxnRequest& txn) {
+        for (const etcdserverpb::Compare& compare : txn.compare()) {
+            add_range(range_of(compare), false);
+        }
+        for (const auto* const branch : {&txn.success(), &txn.failure()}) {
+            for (const etcdserverpb::RequestOp& operation : *branch) {
+                if (operation.has_request_txn()) {
+                    add_compares(operation.request_txn());
+                }
+            }
+        }
+    }
+
+    void add_etcd(const Field& command) {
+        using etcdserverpb::Compare;
+        using etcdserverpb::RequestOp;
+        const auto add_request = [this](const Field& request) {
+            constexpr int end = etcdserverpb::DeleteRangeRequest::kRangeEndFieldNumber;
+            if (request.number != RequestOp::kRequestPutFieldNumber) {
+                add_range({name_in(request.bytes), find_field(request.bytes, end).bytes},
+                          request.number == RequestOp::kRequestDeleteRangeFieldNumber);
+            }
+        };
+        const auto add_compare = [this](std::string_view compare) {
+            add_range({find_field(compare, Compare::kKeyFieldNumber).bytes,
+                       find_field(compare, Compare::kRangeEndFieldNumber).bytes},
+                      false);
+        };
+        if (command.number == server::v1::EtcdCommand::kTxnFieldNumber) {
+            for_each_part(command.bytes, add_request, add_compare);
+        } else if (command.number == server::v1::EtcdCommand::kRevokeLeaseFieldNumber) {
+            work += machine.tied_count(lease_name(static_cast<LeaseId>(command.varint)));
+        }
+    }
+
+    // Any command can expire an overdue lease that it names.
+    void add_name(std::string_view name, bool deletes) {
+        work += deletes || has_overdue ? machine.tied_count(name) : 0;
+    }
+
+    void add_operation(const Field& operation) {
+        if (operation.number == Operation::kDeletePrefixFieldNumber) {
+            const std::string_view prefix =
+                name_in(operation.bytes, Operation::DeletePrefix::kPrefixBytesFieldNumber);
+            add_range({prefix, end_of_prefix(prefix), true}, true);
+        } else if (operation.number == Operation::kDeleteFieldNumber) {
+            add_name(name_in(operation.bytes, Operation::Delete::kNameBytesFieldNumber), true);
+        } else {
+            add_name(name_in_put(operation.bytes), false);
+        }
+    }
+
+    // The values that are tied to the next `count` values that expire.
+    void add_expiry(std::size_t count, std::int64_t now_ns) {
+        for (const auto& [at_ns, stored] : machine.deadlines()) {
+            if (at_ns > now_ns || count == 0 || work > limit) {
+                return;
+            }
+            if (stored->lease()) {
+                ++work;  // it may end with its lease, so that one more can expire
+            } else {
+                --count;
+                work += machine.tied_count(stored->name());
+            }
+        }
+    }
+
+    const StateMachine& machine;
+    const std::size_t limit;
+    const bool has_overdue = false;
+    std::size_t work = 0;
+};
+
 }  // namespace
+
+std::size_t work_of_entry(const StateMachine& machine, std::int64_t stamp_ns,
+                          std::string_view command, std::size_t limit) {
+    const std::int64_t now_ns = std::max(stamp_ns, machine.time_ns());
+    const bool has_ties = !machine.tied_by_lease().empty();
+    WorkCounter counter{
+        machine, limit,
+        has_ties && !machine.deadlines().empty() && machine.deadlines().begin()->at_ns <= now_ns};
+    const Field body = body_of(command);
+    std::size_t more_expiring = 0;
+    if (body.number == Command::kEtcdFieldNumber) {
+        counter.add_etcd(first_field(body.bytes));
+    } else if (body.number == Command::kValueFieldNumber && has_ties) {
+        const Field input = find_field(body.bytes, ValueCommand::kInputFieldNumber);
+        counter.add_name(name_in(body.bytes),
+                         first_field(input.bytes).number == Input::kDeleteFieldNumber);
+    } else if (body.number == Command::kTransactionFieldNumber) {
+        for_each_operation(body.bytes, [&](const Field& operation) {
+            counter.add_operation(operation);
+            ++more_expiring;
+        });
+    } else if (body.number == Command::kClockFieldNumber) {
+        more_expiring = backlog_values_per_clock;
+    } else if (body.number == Command::kForgetFieldNumber) {
+        counter.work =
+            machine.size() + machine.history().size() + machine.history_bytes() / sizeof(PastValue);
+    }
+    if (counter.has_overdue && !is_etcd_command(command)) {
+        counter.add_expiry(machine.expiring_per_entry() + more_expiring, now_ns);
+    }
+    return counter.work;
+}
+
+std::size_t work_of_compares(const StateMachine& machine, const etcdserverpb::TxnRequest& txn,
+                             std::size_t limit) {
+    WorkCounter counter{machine, limit};
+    counter.add_compares(txn);
+    return counter.work;
+}
+
+bool only_changes_data(std::string_view command) {
+    const int kind = body_of(command).number;
+    return kind == Command::kValueFieldNumber || kind == Command::kTransactionFieldNumber ||
+           kind == Command::kEtcdFieldNumber || kind == Command::kClockFieldNumber ||
+           kind == Command::kForgetFieldNumber || kind == Command::kEvictFieldNumber;
+}
 
 TokenId sender_of(std::string_view command) {
     const std::string_view bytes = find_field(command, Command::kSenderFieldNumber).bytes;
@@ -191,7 +343,8 @@ void CostEstimator::add_cost_of_txn(std::string_view txn, CommandCost& cost) con
         const Usage usage = names.is_one() ? Usage() : usage_of(machine_.values(), names);
         operations += std::clamp<std::size_t>(usage.values, 1, transaction_operations_max);
         if (is_range || find_field(request.bytes, prev_kv).number != 0) {
-            const std::size_t bytes = names.is_one() ? bytes_of(names.first) : usage.bytes;
+            const std::size_t bytes =
+                names.is_one() || !knows_values() ? bytes_of(names.first) : usage.bytes;
             cost.returned_bytes += std::max(bytes, is_range ? put_bytes : 0);
         }
         put_bytes = std::max(put_bytes, is_put ? request.bytes.size() : 0);
@@ -205,6 +358,9 @@ std::size_t CostEstimator::slot_of(std::string_view name) {
 }
 
 std::size_t CostEstimator::bytes_of(std::string_view name) const {
+    if (!knows_values()) {
+        return returned_bytes_max;
+    }
     const Stored* const stored = machine_.values().find(name);
     const Written& written = written_[slot_of(name)];
     return std::max(stored == nullptr ? 0 : stored->bytes().size(),

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "etcdserverpb/keys.pb.h"
 #include "fsm/state_machine.h"
 
 namespace cairn::fsm {
@@ -20,7 +21,17 @@ struct CommandCost {
     std::size_t returned_bytes = 0;  // of values in its output; rather too many than too few
 };
 
-// For the thread that owns the state machine.
+// These two predict how many values an operation looks at or deletes in this state: rather too many
+// than too few, but without work that has a small limit. They stop counting beyond `limit`.
+std::size_t work_of_entry(const StateMachine& machine, std::int64_t stamp_ns,
+                          std::string_view command, std::size_t limit);
+std::size_t work_of_compares(const StateMachine& machine, const etcdserverpb::TxnRequest& txn,
+                             std::size_t limit);
+
+// Whether the command can't change the tokens, the catalog, the freeze or the version.
+bool only_changes_data(std::string_view command);
+
+// For the thread that owns the state machine. While that is lent, all values count as large.
 class CostEstimator {
  public:
     // Values of smaller commands count only once they are applied.
@@ -30,6 +41,7 @@ class CostEstimator {
 
     // If it is applied after the current state and all noted commands.
     CommandCost cost_of(std::string_view command) const;
+    bool knows_values() const { return !machine_.is_lent(); }
     // The command will be the entry at `index`.
     void note(std::string_view command, Index index);
 

@@ -41,7 +41,7 @@ StateMachine& StateMachine::operator=(StateMachine&&) noexcept = default;
 Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view command,
                            std::vector<Event>& events) {
     FSM_INVARIANT(index > applied_index_ && !is_dropped());
-    const bool has_backlog = version_ >= short_turns_version && has_overdue();
+    const std::size_t expiring = expiring_per_entry();
     applied_index_ = index;
     side_effects_ = SideEffects::none;
     renewed_.clear();
@@ -53,8 +53,7 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
     author_ = nullptr;
     is_cluster_full_ = false;
     if (expires) {
-        expire_overdue(has_backlog ? backlog_values_per_entry : expiry_limits(version_).values,
-                       events);
+        expire_overdue(expiring, events);
     }
     expire_tokens();
     kept_.expire(time_ns_, pinned_outcomes(), expiry_limits(version_).outcomes);
@@ -90,7 +89,6 @@ void StateMachine::restart_leases(std::int64_t stamp_ns) {
     const std::int64_t now_ns = std::max(time_ns_, stamp_ns);
     for (auto next = values_.lower_bound(reserved_prefix);
          next != values_.end() && is_reserved(next->name()); ++next) {
-        note_progress();
         // One that is overdue has been invisible to the HTTP API, and must not come back.
         if (lease_id_of(next->name()) != 0 && next->deadline_ns() > time_ns_) {
             const std::int64_t ttl_ns =
@@ -197,7 +195,7 @@ void StateMachine::inherit(std::string_view name, Value value) {
 
 StateMachine StateMachine::drop() {
     StateMachine old = std::exchange(*this, {});
-    dropped_usage_ = old.usage();
+    dropped_ = Totals{old.usage()};
     bytes_ = old.bytes_;
     tokens_ = old.tokens_;
     catalog_ = old.catalog_;
@@ -213,15 +211,31 @@ StateMachine StateMachine::drop() {
     return old;
 }
 
+StateMachine StateMachine::lend() {
+    StateMachine lent = drop();
+    is_lent_ = true;
+    dropped_ = lent.totals();
+    history_bytes_ = lent.history_bytes_;
+    freeze_ = lent.freeze_;
+    write_times_ = lent.write_times_;
+    return lent;
+}
+
+StateMachine::Totals StateMachine::totals() const {
+    return dropped_.value_or(Totals{values_.usage(), kept_.outcomes().size(), kept_.bytes(),
+                                    history_.size(), history_.bytes(),
+                                    pinned_ ? pinned_->bytes() : 0});
+}
+
 std::uint64_t StateMachine::free_bytes() const {
-    const std::uint64_t held = usage().bytes + (pinned_ ? pinned_->bytes() : 0);
+    const std::uint64_t held = usage().bytes + totals().pinned_bytes;
     return std::max(memory_bytes_max_.value_or(limits_.data_bytes_max), held) - held;
 }
 
 std::uint64_t StateMachine::excess_bytes() const {
     const std::uint64_t allowed =
         std::max(memory_bytes_max_.value_or(limits_.data_bytes_max), usage().bytes) - usage().bytes;
-    return pinned_ ? std::max(pinned_->bytes(), allowed) - allowed : 0;
+    return std::max(totals().pinned_bytes, allowed) - allowed;
 }
 
 void StateMachine::note_change(std::string_view name) {
@@ -284,7 +298,6 @@ std::vector<std::string> StateMachine::tied_names(std::string_view lease) const 
     if (const auto tied = tied_.find(lease); tied != tied_.end()) {
         for (const Stored* const stored : tied->second) {
             names.emplace_back(stored->name());
-            note_progress();
         }
     }
     return names;
@@ -405,7 +418,6 @@ void StateMachine::replace(Stored& stored, StoredValue&& value, std::vector<Even
 }
 
 Value StateMachine::remove(const Stored& stored, bool expired, std::vector<Event>& events) {
-    note_progress();
     deleted_.prefetch(stored.name());
     note_change(stored.name());
     if (pinned_) {

@@ -1,7 +1,7 @@
 // The state machine: named values with indexes and deadlines, and who may use them. Only apply()
 // changes it.
 //
-// Owned by the raft thread. Pure and deterministic: state and outputs depend only on the entries
+// For one thread at a time. Pure and deterministic: state and outputs depend only on the entries
 // applied, so they are the same on every node; digest() shows it. It uses no clock, randomness,
 // threads or files, and knows nothing of Raft but the index and timestamp of an entry.
 //
@@ -101,18 +101,6 @@ class StateMachine {
     // on, it gives the holders of etcd's leases time to reach the new leader (etcd/leases.h).
     void restart_leases(std::int64_t stamp_ns);
 
-    // One entry or read can take seconds. `handler` is called every few thousand values meanwhile,
-    // in the middle of a change, so it must not use the state machine.
-    void set_progress_handler(std::function<void()> handler) { on_progress_ = std::move(handler); }
-    // For loops that have no small limit.
-    void note_progress(std::size_t values = 1) const {
-        constexpr std::size_t values_per_call = 4096;
-        if ((progress_values_ += values) >= values_per_call && on_progress_) {
-            progress_values_ = 0;
-            on_progress_();
-        }
-    }
-
     // Makes apply() faster for these commands, at most prefetched_max, and changes nothing. Most of
     // its time is waiting for memory, which this does for all of them at once.
     static constexpr std::size_t prefetched_max = StoredValues::prefetched_max;
@@ -170,9 +158,24 @@ class StateMachine {
     bool has_overdue() const {
         return !deadlines_.empty() && deadlines_.begin()->at_ns <= time_ns_;
     }
+    // How many values expire at most before the command of the next entry.
+    std::size_t expiring_per_entry() const {
+        return version_ >= short_turns_version && has_overdue() ? backlog_values_per_entry
+                                                                : expiry_limits(version_).values;
+    }
     // The number of values, including overdue ones.
     std::size_t size() const { return usage().values; }
-    Usage usage() const { return dropped_usage_.value_or(values_.usage()); }
+    Usage usage() const { return dropped_ ? dropped_->usage : values_.usage(); }
+    // The sizes of its parts, which are also known while it is lent.
+    struct Totals {
+        Usage usage;
+        std::size_t outcomes = 0;
+        std::uint64_t outcome_bytes = 0;
+        std::size_t events = 0;
+        std::size_t event_bytes = 0;
+        std::uint64_t pinned_bytes = 0;  // of the values that a snapshot in progress keeps
+    };
+    Totals totals() const;
     // The values and those that a snapshot in progress keeps: how far they are below the limit for
     // the data, and how far the snapshot takes them beyond it.
     std::uint64_t free_bytes() const;
@@ -215,7 +218,13 @@ class StateMachine {
     // the version, the indexes, the times and the total sizes stay. Nothing may be applied or read
     // afterwards.
     StateMachine drop();
-    bool is_dropped() const { return dropped_usage_.has_value(); }
+    bool is_dropped() const { return dropped_.has_value(); }
+    // Like drop(), but the result will be assigned back, with its snapshot in progress. Until then
+    // this object also has the freeze, the write times and the totals. drop() ends the loan.
+    StateMachine lend();
+    bool is_lent() const { return is_lent_; }
+    // Dropped for good: a snapshot will replace it.
+    bool is_discarded() const { return is_dropped() && !is_lent_; }
 
     // Copies the next `count` values after the name `after` to new memory, so that the allocator
     // can close its holes. Changes nothing else. Returns the next `after`; empty: that was all.
@@ -331,7 +340,8 @@ class StateMachine {
     PinnedDeletions* pinned_deletions();
 
     StoredValues values_;
-    std::optional<Usage> dropped_usage_;
+    std::optional<Totals> dropped_;
+    bool is_lent_ = false;
     std::set<Deadline, DeadlineOrder> deadlines_;  // those of values_ that aren't permanent
     // By the name of a lease, the values that end with it.
     std::map<std::string, std::set<const Stored*, NameOrder>, std::less<>> tied_;
@@ -366,9 +376,7 @@ class StateMachine {
     std::int64_t time_ns_ = 0;
     std::int64_t utc_offset_ns_ = 0;
     Version version_ = 1;
-    std::function<void()> on_progress_;
-    mutable std::size_t progress_values_ = 0;  // since its last call
-    std::unique_ptr<PinnedState> pinned_;      // null while no snapshot is taken
+    std::unique_ptr<PinnedState> pinned_;  // null while no snapshot is taken
 };
 
 }  // namespace cairn::fsm

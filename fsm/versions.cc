@@ -110,7 +110,6 @@ void StateMachine::forget_until(Index index) {
     forgotten_index_ = std::max(forgotten_index_, index);
     history_.forget(index);
     for (const Stored& each : values_) {
-        note_progress();
         if (each.past().size() == 0) {
             continue;
         }
@@ -123,7 +122,6 @@ void StateMachine::forget_until(Index index) {
     }
     // Taking each out and adding it again keeps their order, and serves a snapshot in progress.
     for (std::size_t left = deleted_.in_order().size(); left > 0; --left) {
-        note_progress();
         if (deleted_.oldest().deletion.index <= index) {
             forget(deleted_.oldest());
             continue;

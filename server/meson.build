@@ -50,6 +50,7 @@ store_sources = files(
   'store/lineage.cc',
   'store/procedure.cc',
   'store/replica.cc',
+  'store/state_lender.cc',
   'store/token_keeper.cc',
   'store/history/history_copier.cc',
   'store/history/history_keeper.cc',
@@ -76,7 +77,6 @@ store_sources = files(
 
 # what a process has once: the stores, the members and the disk
 node_sources = history_sources + store_sources + files(
-  'node/busy_members.cc',
   'node/catalog_client.cc',
   'node/catalog_follower.cc',
   'node/cluster_access.cc',

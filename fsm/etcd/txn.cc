@@ -183,7 +183,6 @@ bool holds(const Compare& compare, const StateMachine& machine, std::size_t& loo
     const std::size_t looked_at_max = txn_looked_at_max(machine.version());
     for (; cursor.get() != nullptr && looked_at <= looked_at_max; cursor.next()) {
         looked_at += work;
-        machine.note_progress(work);
         if (!holds_for(compare, cursor.get())) {
             return false;
         }

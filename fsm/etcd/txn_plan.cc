@@ -81,7 +81,6 @@ void TxnPlan::add_delete(const etcdserverpb::DeleteRangeRequest& remove) {
     for (RangeCursor cursor(machine_.values(), names); cursor.get() != nullptr; cursor.next()) {
         const Stored& stored = *cursor.get();
         deleted_ += 1 + machine_.tied_count(stored.name());
-        machine_.note_progress();
         if (deleted_ > etcd_keys_max(machine_.version())) {
             return refuse(Refusal::too_many_keys);
         }
@@ -108,7 +107,6 @@ void TxnPlan::add_range(const etcdserverpb::RangeRequest& range) {
     const bool compares_values = range.sort_target() == etcdserverpb::RangeRequest::VALUE;
     std::vector<std::size_t> sizes;  // of all that it might return
     const auto add = [&](std::string_view name, std::size_t bytes) {
-        machine_.note_progress();
         sizes.push_back(name.size() + (range.keys_only() ? 0 : bytes));
         path_.looked_at += 1 + (compares_values ? bytes / compared_bytes_per_value : 0);
     };

@@ -117,6 +117,7 @@ bool Node::process(bool may_apply) {
     }
     transport_.flush();
     for (const Entry& entry : ready_.committed) {
+        may_apply = may_apply && handler_.is_ready_for(entry);
         if (!may_apply || !handler_.on_committed(entry)) {
             core_.hand_out_again_after(may_apply ? entry.index : entry.index - 1);
             break;

@@ -58,6 +58,8 @@ class ClusterClock {
 class NodeHandler {
  public:
     virtual ~NodeHandler() = default;
+    // Before on_committed(). After false, this entry and the rest come in a later process().
+    virtual bool is_ready_for(const Entry& /*entry*/) { return true; }
     // In index order, each once per run of the program. After false, the rest comes in a later
     // process().
     virtual bool on_committed(const Entry& entry) = 0;

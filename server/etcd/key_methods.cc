@@ -116,8 +116,17 @@ Awaitable<Reply> read_txn(Call& call, std::shared_ptr<const TxnRequest> request,
 template <class Select>
 Awaitable<Reply> write(Call& call, WriteEtcd write, Select select) {
     Result<EtcdWritten> written = co_await ask(call.service, call.context, std::move(write));
-    co_return written ? success(call, written->revision, select(*written->output.mutable_txn()))
-                      : failure(call, written.error());
+    if (!written) {
+        co_return failure(call, written.error());
+    }
+    const auto render = [&] {
+        v1::EtcdOutput output = std::move(written->output);  // freeing many keys takes long, too
+        return success(call, written->revision, select(*output.mutable_txn()));
+    };
+    if (call.context.receipt.answer_bytes <= Worker::small_result_bytes_max) {
+        co_return render();  // saves a coroutine for each put
+    }
+    co_return co_await call.service.worker().run(true, render);
 }
 
 // An empty one if the leader's output lacks it.

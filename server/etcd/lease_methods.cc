@@ -53,14 +53,18 @@ Awaitable<Reply> lease_time_to_live(Call& call, std::string_view bytes) {
     if (!lease) {
         co_return failure(call, lease.error());
     }
-    etcdserverpb::LeaseTimeToLiveResponse response;
-    response.set_id(request.id());
-    response.set_ttl(lease->exists ? lease->left_s : -1);
-    response.set_grantedttl(lease->granted_ttl_s);
-    for (std::string& name : lease->names) {
-        response.add_keys(std::move(name));
-    }
-    co_return success(call, call.context.receipt.served->revision, response);
+    const auto render = [&] {
+        etcdserverpb::LeaseTimeToLiveResponse response;
+        response.set_id(request.id());
+        response.set_ttl(lease->exists ? lease->left_s : -1);
+        response.set_grantedttl(lease->granted_ttl_s);
+        for (std::string& name : std::exchange(lease->names, {})) {
+            response.add_keys(std::move(name));
+        }
+        return success(call, call.context.receipt.served->revision, response);
+    };
+    constexpr std::size_t few_names_max = 2'500;
+    co_return co_await call.service.worker().run(lease->names.size() > few_names_max, render);
 }
 
 Awaitable<Reply> list_leases(Call& call, std::string_view bytes) {

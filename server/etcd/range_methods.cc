@@ -24,14 +24,6 @@ std::size_t append_items(std::span<const fsm::RangeItem> items, std::string* out
     return bytes;
 }
 
-std::size_t memory_bytes_of(std::span<const fsm::RangeItem> items) {
-    std::size_t bytes = 0;
-    for (const fsm::RangeItem& item : items) {
-        bytes += RangeReader::bytes_of(item);
-    }
-    return bytes;
-}
-
 // A sorted range can be all data. Most of that is values that it shares with the node.
 std::size_t kept_bytes_max(const Service& service) {
     return service.pool().limits().bytes_max / 4;
@@ -103,7 +95,7 @@ class PagedStream : public Stream, public std::enable_shared_from_this<PagedStre
         const std::optional<Problem> problem = co_await self->reader_->read(call, bytes_max);
         self->is_reading_ = false;
         self->has_page_ = !problem;
-        self->hold(call.context.room.factor * memory_bytes_of(self->reader_->page));
+        self->hold(call.context.room.factor * self->reader_->page_memory_bytes);
         // A response that has begun goes on when there is room, however long that takes.
         const bool goes_on =
             !problem || (problem->cause == Cause::overloaded && self->reader_->head.has_header());
@@ -126,7 +118,7 @@ class RangePieces final : public PagedStream {
         : PagedStream(call, call.service.shared_from_this()), rest_bytes_(keys_bytes) {
         reader_ = std::move(reader);
         has_page_ = reader_->is_done();
-        hold(memory_bytes_of(reader_->page));
+        hold(reader_->page_memory_bytes);
     }
 
     std::size_t rest_bytes() const override { return has_sent_head_ ? rest_bytes_ : 0; }
@@ -193,7 +185,7 @@ class RangeStream final : public PagedStream {
         }
         const std::string head = reader_->is_done() ? reader_->head.SerializeAsString() : "";
         append_field_head(etcdserverpb::RangeStreamResponse::kRangeResponseFieldNumber,
-                          head.size() + append_items(reader_->page, nullptr), &out);
+                          head.size() + reader_->page_sent_bytes, &out);
         out += head;
         append_items(reader_->page, &out);
         drop_page();
@@ -212,6 +204,7 @@ Awaitable<Reply> range_in_pieces(Call& call, std::unique_ptr<RangeReader> reader
     Charge kept_charge(Use::response, charge.account());
     bool keeps = true;
     std::size_t keys_bytes = 0;
+    std::size_t memory_bytes = 0;
 
     Waiting& waiting = *call.waiting;
     // The read in progress may still wait for room, so the pages are freed before it ends.
@@ -230,8 +223,9 @@ Awaitable<Reply> range_in_pieces(Call& call, std::unique_ptr<RangeReader> reader
         if (waiting.is_client_gone) {
             co_return Reply{{GrpcCode::cancelled, "context canceled"}};
         }
-        keys_bytes += append_items(reader->page, nullptr);
-        const std::size_t bytes = memory_bytes_of(reader->page);
+        keys_bytes += reader->page_sent_bytes;
+        const std::size_t bytes = reader->page_memory_bytes;
+        memory_bytes += bytes;
         charge.set(0);
         keeps = keeps &&
                 (!reader->can_rewind() || account.balance.of(Use::response) + bytes <= bytes_max);
@@ -254,6 +248,7 @@ Awaitable<Reply> range_in_pieces(Call& call, std::unique_ptr<RangeReader> reader
         co_return Reply{status_for({.refusal = fsm::Refusal::result_too_large})};
     }
     reader->page = std::move(kept);
+    reader->page_memory_bytes = keeps ? memory_bytes : 0;
     if (!keeps) {
         reader->rewind();
     }
@@ -272,7 +267,7 @@ Awaitable<Reply> range(Call& call, std::string_view bytes) {
     if (const std::optional<Problem> problem = co_await reader->read(call, SIZE_MAX)) {
         co_return failure(call, *problem);
     }
-    const std::size_t keys_bytes = append_items(reader->page, nullptr);
+    const std::size_t keys_bytes = reader->page_sent_bytes;
     if (!reader->is_done() ||
         (keys_bytes > RangeReader::page_bytes_max(call.service) && reader->page.size() > 1)) {
         co_return co_await range_in_pieces(call, std::move(reader));

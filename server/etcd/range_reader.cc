@@ -4,6 +4,8 @@
 #include <memory>
 #include <utility>
 
+#include "server/etcd/key_value.h"
+
 namespace cairn::server::etcd {
 
 // Large pages need fewer reads of the past. But Kubernetes lists dozens of ranges at once.
@@ -52,15 +54,29 @@ Awaitable<std::optional<Problem>> RangeReader::read(Call call, std::size_t bytes
         rest_.set_revision(rest_.revision() > 0 ? rest_.revision() : head.header().revision());
     }
     if (is_one_page_) {
-        const auto arrange = [&] { return fsm::arrange(rest_, result.items); };
+        const auto arrange = [&] {
+            const bool has_more = fsm::arrange(rest_, result.items);
+            page = std::move(result.items);
+            measure_page();
+            return has_more;
+        };
         const bool is_large = std::cmp_greater(result.items.size(), first_page_keys_max);
         head.set_more(co_await call.service.worker().run(is_large, arrange));
-        page = std::move(result.items);
         is_done_ = true;
     } else {
         take(result, bytes_max);
+        measure_page();
     }
     co_return std::nullopt;
+}
+
+void RangeReader::measure_page() {
+    page_sent_bytes = page_memory_bytes = 0;
+    for (const fsm::RangeItem& item : page) {
+        page_sent_bytes += append_key_value(etcdserverpb::RangeResponse::kKvsFieldNumber, item.name,
+                                            item.value, nullptr);
+        page_memory_bytes += bytes_of(item);
+    }
 }
 
 // Without sorting, the items are in the order of their names.

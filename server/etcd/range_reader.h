@@ -35,9 +35,13 @@ class RangeReader {
     void rewind();
 
     std::vector<fsm::RangeItem> page;
+    // Of the page as it was read: in a response, and by bytes_of().
+    std::size_t page_sent_bytes = 0;
+    std::size_t page_memory_bytes = 0;
     etcdserverpb::RangeResponse head;  // all but the keys, from the first read on
 
  private:
+    void measure_page();
     void take(fsm::RangeResult& result, std::size_t bytes_max);
 
     static constexpr std::int64_t first_page_keys_max = 1000;

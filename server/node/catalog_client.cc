@@ -50,8 +50,9 @@ AskedPointer<Query> CatalogClient::submit(fsm::StoreId store, Query query,
 
 // ---- reads
 
-Procedure<Failure> CatalogClient::read_barrier(fsm::StoreId store, std::int64_t deadline_ns) {
-    const AskedPointer<ConfirmTokens> read = submit(store, ConfirmTokens{}, deadline_ns);
+Procedure<Failure> CatalogClient::read_barrier(fsm::StoreId store, std::int64_t deadline_ns,
+                                               ConfirmTokens query) {
+    const AskedPointer<ConfirmTokens> read = submit(store, query, deadline_ns);
     co_await procedures_.until([&] { return OwnRequests::is_answered(*read); });
     co_return read->failure;
 }
@@ -75,14 +76,14 @@ Procedure<> CatalogClient::run_round(Round round, Round previous) {
     next_round_ns_ =
         procedures_.now_ns() + pause_ns_per_store * std::ssize(metadata_.catalog()->stores());
     has_round_begun_ = true;
-    Confirmation result{
-        co_await read_barrier(ClusterMetadata::group(), std::exchange(round_deadline_ns_, 0))};
+    Confirmation result{co_await read_barrier(
+        ClusterMetadata::group(), std::exchange(round_deadline_ns_, 0), {.ignores_values = true})};
     // One store that doesn't respond must leave time for the others' results.
     const std::int64_t deadline_ns = procedures_.now_ns() + 2 * ns_per_s;
     std::map<std::string, AskedPointer<ConfirmTokens>> reads;
     for (const auto& [id, store] : metadata_.catalog()->stores()) {
         if (store.is_published() && result.failure == Failure::none) {
-            reads[store.name] = submit(id, ConfirmTokens{}, deadline_ns);
+            reads[store.name] = submit(id, ConfirmTokens{.ignores_values = true}, deadline_ns);
         }
     }
     for (const auto& each : reads) {

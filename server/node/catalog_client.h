@@ -55,7 +55,8 @@ class CatalogClient {
     void serve(std::shared_ptr<Request> request, Procedure<bool> procedure, Failure if_stopped);
 
     // After a success, this node has applied all that the store had committed at the call.
-    Procedure<Failure> read_barrier(fsm::StoreId store, std::int64_t deadline_ns);
+    Procedure<Failure> read_barrier(fsm::StoreId store, std::int64_t deadline_ns,
+                                    ConfirmTokens query = {});
     // The same for the metadata and then for all published stores. Calls share rounds of reads.
     Procedure<Confirmation> confirm_all(std::int64_t deadline_ns);
 

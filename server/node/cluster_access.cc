@@ -37,8 +37,8 @@ void ClusterAccess::renew_lease() {
 
 Procedure<> ClusterAccess::confirm_metadata() {
     const std::int64_t began_ns = clock_.steady_ns();
-    renewal_failure_ =
-        co_await node_.catalog.read_barrier(ClusterMetadata::group(), began_ns + 5 * ns_per_s);
+    renewal_failure_ = co_await node_.catalog.read_barrier(
+        ClusterMetadata::group(), began_ns + 5 * ns_per_s, {.ignores_values = true});
     if (renewal_failure_ == Failure::none) {
         lease_end_ns_ = began_ns + lease_ns;
     } else {

@@ -159,7 +159,7 @@ std::string NodeHost::why_not_ready(const Replica& store, Failure failure) const
     if (store.is_damaged()) {
         return std::string(store_is_damaged);
     }
-    if (store.state_machine().is_dropped()) {
+    if (store.state_machine().is_discarded()) {
         return "This node is loading a snapshot.";
     }
     if (failure == Failure::timeout || failure == Failure::no_leader) {

@@ -47,12 +47,14 @@ void HostedStore::start(raft::CoreStart log, fsm::StateMachine state, NodeState&
             request(delay_ns);
         };
     }
-    if (options.disk_history.run) {
-        options.disk_history.run = [this, run = options.disk_history.run](
-                                       std::function<void()> work, std::function<void()> done) {
-            ++jobs_;
-            run(std::move(work), counted(std::move(done)));
-        };
+    for (auto* const runner : {&options.disk_history.run, &options.long_jobs.run}) {
+        if (*runner) {
+            *runner = [this, run = *runner](std::function<void()> work,
+                                            std::function<void()> done) {
+                ++jobs_;
+                run(std::move(work), counted(std::move(done)));
+            };
+        }
     }
     replica_ = std::make_unique<Replica>(
         raft::Core(setup_.core, std::move(log)), std::move(state), options,

@@ -59,7 +59,6 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
       limits_(metadata_.core(), node_.transport, options_.limits),
       disk_(stores_, node_.storage, node_.runner, options_.disk, steady_ns_),
       disks_(metadata_.node(), node_.transport),
-      busy_(metadata_.core(), node_.transport),
       links_(node_.transport, metadata_.core().id(), steady_ns_),
       heartbeat_(stores_, metadata_, node_.transport),
       health_(stores_, metadata_, heartbeat_, state_, 4 * options_.disk.stall_ns),
@@ -71,9 +70,6 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
       creator_(parts_, uploads_, node_.runner, options_, state_) {
     procedures_.turn(steady_ns_);
     state_.answer_status = std::bind_front(&NodeHost::answer_status, this);
-    state_.on_progress = [this](std::int64_t began_ns) {
-        busy_.on_progress(began_ns, node_.clock.steady_ns());
-    };
     membership_.leaves_stores = std::bind_front(&NodeHost::leaves_stores, this);
     membership_.removal_refusal = std::bind_front(&NodeHost::removal_refusal, this);
 }
@@ -190,7 +186,6 @@ void NodeHost::tick() {
     disk_.tick(steady_ns_);
     history_space_.tick(steady_ns_, uploads_.bytes());
     watch_disks();
-    busy_.tick(steady_ns_, [this](raft::NodeId member) { on_receiving(member, true); });
     count_receiving();
     state_.have_peers_had_time = links_.is_due(steady_ns_);
     if (state_.have_peers_had_time) {
@@ -355,8 +350,6 @@ bool NodeHost::on_node_note(raft::NodeId from) {
         limits_.on_told(from, fsm::decode_limits(note_.limits()));
     } else if (note_.has_disk()) {
         disks_.on_report(from, note_.disk().state(), steady_ns_);
-    } else if (note_.has_busy()) {
-        busy_.on_report(from, node_.clock.steady_ns());
     } else if (note_.has_heartbeat()) {
         heartbeat_.on_heartbeat(from, note_.heartbeat(), node_.clock.steady_ns());
         disks_.on_heard(from, steady_ns_);
@@ -392,7 +385,6 @@ void NodeHost::on_peer_connected(raft::NodeId peer) {
 
 void NodeHost::on_peer_disconnected(raft::NodeId peer) {
     stores_.for_each([peer](Replica& replica) { replica.on_peer_disconnected(peer); });
-    busy_.on_disconnected(peer);
 }
 
 void NodeHost::on_removed(raft::NodeId by) {

@@ -10,7 +10,6 @@
 #include <string>
 #include <vector>
 
-#include "server/node/busy_members.h"
 #include "server/node/catalog_follower.h"
 #include "server/node/cluster_access.h"
 #include "server/node/commit_saver.h"
@@ -137,7 +136,6 @@ class NodeHost final : public raft::TransportReceiver {
     MemberLimits limits_;
     DiskMonitor disk_;
     MemberDisks disks_;
-    BusyMembers busy_;
     LinkProbe links_;
     SharedHeartbeat heartbeat_;
     StoreHealth health_;

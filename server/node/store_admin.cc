@@ -1,6 +1,7 @@
 #include "server/node/store_admin.h"
 
 #include <algorithm>
+#include <map>
 #include <numeric>
 
 #include "server/base/duration.h"
@@ -29,6 +30,20 @@ Procedure<bool> StoreAdmin::run(Asked<ListStores>& asked) {
     asked.served.consistency = asked.query.read.consistency;
     if (asked.query.read.consistency != Consistency::local) {
         asked.failure = (co_await node_.catalog.confirm_all(asked.deadline_ns)).failure;
+        // That didn't wait for long entries, which change the sizes of their stores.
+        std::map<fsm::StoreId, raft::Index> committed;
+        node_.stores.for_each([&](const Replica& replica) {
+            committed[replica.id()] = replica.core().commit_index();
+        });
+        const std::int64_t until_ns =
+            std::min(asked.deadline_ns, node_.procedures.now_ns() + 2 * ns_per_s);
+        for (const auto& each : committed) {
+            const auto is_applied = [&] {
+                const Replica* const replica = node_.stores.replica_of(each.first);
+                return replica == nullptr || replica->core().handed_out_commit() >= each.second;
+            };
+            co_await node_.procedures.until(is_applied, until_ns);
+        }
     } else {
         // After a restart, the catalog lacks the stores that are still in the log.
         const raft::Core& core = node_.metadata.core();

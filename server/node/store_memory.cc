@@ -54,10 +54,10 @@ void StoreMemory::turn(std::int64_t steady_ns) {
 void StoreMemory::evict(std::int64_t steady_ns) {
     const auto versions = [](const Replica& each) { return each.state_machine().history_bytes(); };
     const auto outcomes = [](const Replica& each) {
-        return each.state_machine().kept().outcomes().size();
+        return each.state_machine().totals().outcomes;
     };
     const auto outcome_bytes = [](const Replica& each) {
-        return each.state_machine().kept().bytes();
+        return each.state_machine().totals().outcome_bytes;
     };
     const fsm::Limits& limits = limits_;
     const fsm::Limits level{.versions_bytes_max = level_of(limits.versions_bytes_max, versions),
@@ -72,7 +72,7 @@ void StoreMemory::evict(std::int64_t steady_ns) {
     stores_.for_each([&](Replica& replica) {
         const fsm::StateMachine& state = replica.state_machine();
         // Results expire only with an entry, which an idle store doesn't get.
-        const bool has_expired = lacks_outcomes && outcomes(replica) > 0 &&
+        const bool has_expired = lacks_outcomes && !state.kept().outcomes().empty() &&
                                  state.kept().outcomes().begin()->second.deadline_ns <=
                                      replica.node().log_time_ns(steady_ns);
         const bool has_too_much = versions(replica) > level.versions_bytes_max ||

@@ -39,14 +39,14 @@ struct StoreGauges {
         held_bytes.add(replica.writes().held_bytes());
         reply_bytes.add(replica.writes().reply_bytes());
         waiting_reads.add(replica.reads().waiting());
-        history_events.add(replica.history().size());
-        history_bytes.add(replica.history().bytes());
+        history_events.add(state.totals().events);
+        history_bytes.add(state.totals().event_bytes);
         history_disk_bytes.add(replica.disk_history().status().bytes);
         values.add(state.size());
         values_bytes.add(state.bytes());
         data_bytes.add(state.usage().bytes);
-        outcomes.add(state.kept().outcomes().size());
-        outcome_bytes.add(state.kept().bytes());
+        outcomes.add(state.totals().outcomes);
+        outcome_bytes.add(state.totals().outcome_bytes);
         snapshot_bytes.add(replica.snapshots().statistics().last_bytes);
         snapshot_ns = std::max(snapshot_ns, replica.snapshots().statistics().last_duration_ns);
         for (const raft::Progress& peer : core.progress()) {

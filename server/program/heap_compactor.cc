@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <utility>
 
 #include <spdlog/spdlog.h>
 
@@ -44,9 +45,13 @@ void HeapCompactor::check() {
 }
 
 void HeapCompactor::relocate_some() {
+    Replica* const replica = stores_.replica_of(relocated_store_);
+    if (replica != nullptr && replica->state_machine().is_lent()) {
+        // Waiting for it would let one store keep the holes of all others.
+        has_skipped_ = true;
+    }
     // The cache would put each value into the hole that the one before it has left.
     const bool had_cache = use_thread_cache(false);
-    Replica* const replica = stores_.replica_of(relocated_store_);
     relocated_up_to_ =
         replica != nullptr ? replica->relocate_values(relocated_up_to_, relocated_per_turn) : "";
     use_thread_cache(had_cache);
@@ -58,7 +63,9 @@ void HeapCompactor::relocate_some() {
         continue_with(&HeapCompactor::relocate_some, relocation_pause);
         return;
     }
-    lasting_holes_bytes_ = heap_holes_bytes();
+    if (!std::exchange(has_skipped_, false)) {
+        lasting_holes_bytes_ = heap_holes_bytes();
+    }
     continue_with(&HeapCompactor::check, holes_check_interval);
 }
 

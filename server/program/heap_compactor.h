@@ -37,6 +37,7 @@ class HeapCompactor {
     std::uint64_t checked_bytes_ = 0;        // Replica::Statistics::changed_bytes
     fsm::StoreId relocated_store_ = 0;       // 0: before the first
     std::string relocated_up_to_;
+    bool has_skipped_ = false;  // a store in this pass, so the holes that are left may not last
 };
 
 }  // namespace cairn::server

@@ -104,6 +104,7 @@ RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
             [] {});
     };
     start_history(options_.replica.disk_history);
+    options_.replica.long_jobs.run = std::bind_front(&RaftThread::run_long_job, this);
     options_.replica.disk.directory = &directory;
     options_.replica.disk.was_damaged_at_start = data.was_damaged;
     options_.replica.disk.on_lost = raft::DiskThread::end_process;
@@ -131,6 +132,8 @@ RaftThread::~RaftThread() {
     metrics_.stop();
     history_thread_.stop();
     history_thread_.join();
+    long_job_threads_.stop();
+    long_job_threads_.join();
     runner_->stop();
     disk_->stop();
     node_->commits().save_now();
@@ -146,6 +149,15 @@ void RaftThread::start_history(DiskHistoryOptions& history) {
             boost::asio::post(context_, done);
         });
     };
+}
+
+void RaftThread::run_long_job(std::function<void()> work, std::function<void()> done) {
+    boost::asio::post(long_job_threads_, [this, work = std::move(work), done = std::move(done)] {
+        pthread_setname_np(pthread_self(), "cairn-long");
+        share_main_arena();  // the Raft thread later replaces the values that it allocates
+        work();
+        boost::asio::post(context_, done);
+    });
 }
 
 std::string RaftThread::start(const std::string& http_address, const std::string& etcd_url) {

@@ -59,6 +59,7 @@ class RaftThread {
     class Runner;
 
     void start_history(DiskHistoryOptions& history);
+    void run_long_job(std::function<void()> work, std::function<void()> done);
     void make_metrics(AskedPointer<GetMetrics> asked);
     void request_turn();
     void request_turn_in(std::chrono::nanoseconds delay);
@@ -77,6 +78,8 @@ class RaftThread {
     std::unique_ptr<raft::DiskThread> disk_;
     std::unique_ptr<Runner> runner_;
     boost::asio::thread_pool history_thread_{1};
+    // With several, a store's long job rarely waits for that of another.
+    boost::asio::thread_pool long_job_threads_{4};
     MetricsThread metrics_;
     std::unique_ptr<NodeHost> node_;
     // How late the ticks were because the thread was busy.

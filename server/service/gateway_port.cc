@@ -31,7 +31,15 @@ std::size_t size_of(const fsm::Event& event) {
     return event_overhead_bytes + content_bytes_of(event);
 }
 
+// Such a batch would fill the mailbox for all stores. Instead, only its own store's events wait.
+bool is_huge(const EventBatch& batch) {
+    return batch.events.size() > GatewayPort::untaken_bytes_max / event_overhead_bytes;
+}
+
 std::size_t size_of(const EventBatch& batch) {
+    if (is_huge(batch)) {
+        return 0;
+    }
     std::size_t bytes = event_overhead_bytes;
     for (const fsm::Event& event : batch.events) {
         bytes += size_of(event);
@@ -153,22 +161,31 @@ void GatewayPort::published(const std::shared_ptr<const EventBatch>& batch) {
             batch->events.empty() ? batch->applied_index : batch->events.front().at_index - 1;
         behind_.try_emplace(batch->store, Behind{{sent}, batch->applied_ns});
     } else if (!behind_.contains(batch->store)) {
-        send(batch);
+        is_huge(*batch) ? send_huge(batch) : send(batch);
     }
+}
+
+void GatewayPort::send_huge(const std::shared_ptr<const EventBatch>& batch) {
+    const auto owner = std::make_shared<std::shared_ptr<const EventBatch>>(batch);
+    behind_[batch->store] = {{batch->applied_index}, batch->applied_ns, owner};
+    send({owner, batch.get()});
 }
 
 void GatewayPort::installed(fsm::StoreId store, fsm::Index last) {
     behind_.try_emplace(store, Behind{{last}});
 }
 
-void GatewayPort::send_from_history() {
+bool GatewayPort::send_from_history() {
     auto next = behind_.upper_bound(last_resent_);
     next = next == behind_.end() ? behind_.begin() : next;
     last_resent_ = next->first;
     const Replica* const replica = node_.stores().replica_of(next->first);
     if (replica == nullptr) {
         behind_.erase(next);
-        return;
+        return true;
+    }
+    if (!next->second.huge_batch.expired() || replica->state_machine().is_lent()) {
+        return false;
     }
     const std::shared_ptr<EventBatch> batch =
         replica->events_after(next->second.sent, batch_events_max);
@@ -179,6 +196,7 @@ void GatewayPort::send_from_history() {
         behind_.erase(next);
     }
     send(batch);
+    return true;
 }
 
 void GatewayPort::send(std::shared_ptr<const EventBatch> batch) {
@@ -187,8 +205,9 @@ void GatewayPort::send(std::shared_ptr<const EventBatch> batch) {
 }
 
 void GatewayPort::flush() {
-    while (!behind_.empty() && untaken_bytes_ <= untaken_bytes_max) {
-        send_from_history();
+    for (std::size_t skipped = 0;
+         skipped < behind_.size() && untaken_bytes_ <= untaken_bytes_max;) {
+        skipped = send_from_history() ? 0 : skipped + 1;
     }
     if (outgoing_.empty()) {
         return;

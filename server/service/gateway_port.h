@@ -57,8 +57,9 @@ class GatewayPort final : public Backend, public ReplyChannel {
 
     // The next events of a store are in its history.
     struct Behind {
-        fsm::Cursor sent;           // all events up to here
-        std::int64_t since_ns = 0;  // EventBatch::applied_ns
+        fsm::Cursor sent;                           // all events up to here
+        std::int64_t since_ns = 0;                  // EventBatch::applied_ns
+        std::weak_ptr<const void> huge_batch = {};  // expires when the gateway has delivered it
     };
 
     // A store's events and large results, in order.
@@ -72,7 +73,9 @@ class GatewayPort final : public Backend, public ReplyChannel {
     void start(AnyRequest request);
     void schedule_tick();
     void take_questions();
-    void send_from_history();
+    // Serves the next store that is behind. Returns false if that store has to wait.
+    bool send_from_history();
+    void send_huge(const std::shared_ptr<const EventBatch>& batch);
     void send(std::shared_ptr<const EventBatch> batch);
     void take_answers();
     bool is_delivering() { return !taken_answers_.empty() || !bulk_.empty(); }

@@ -1,8 +1,10 @@
-// Applies committed entries to the state machine, as many as fit into one turn.
+// Applies committed entries to the state machine, as many as fit into one turn. An entry that
+// takes long is applied on another thread.
 //
 // Owned by the replica, on the Raft thread.
 #pragma once
 
+#include <memory>
 #include <span>
 #include <vector>
 
@@ -11,6 +13,7 @@
 #include "raft/core/core.h"
 #include "server/base/clock.h"
 #include "server/store/history/history_keeper.h"
+#include "server/store/state_lender.h"
 
 namespace cairn::server {
 
@@ -25,13 +28,18 @@ class Applier {
 
     // `work_max` is ReplicaOptions::applied_per_turn_max.
     Applier(const raft::Core& core, fsm::StateMachine& state_machine, HistoryKeeper& history,
-            Clock& clock, std::size_t work_max)
+            StateLender& lender, Clock& clock, std::size_t work_max)
         : core_(core),
           state_machine_(state_machine),
           history_(history),
+          lender_(lender),
           clock_(clock),
           work_max_(work_max) {}
 
+    // Whether apply() would be quick. If not, it submits the entry to the lender, which isn't busy.
+    bool prepare(const raft::Entry& entry);
+    // The state includes such an entry now. It must be the next for apply(), in this turn.
+    bool has_long_result() const { return long_result_ != nullptr; }
     fsm::Output apply(const raft::Entry& entry);
     // The events of the last entry.
     std::span<const fsm::Event> last_events() const {
@@ -39,22 +47,39 @@ class Applier {
     }
     // Whether the turn has time for another entry after the one with this output.
     bool may_continue(const fsm::Output& output) const;
-    // Returns the events of the turn, which the caller takes out.
-    std::vector<fsm::Event>& end_turn();
+    // The events of the turn, which the caller takes out.
+    std::vector<fsm::Event>& events() { return events_; }
+    // Returns the sum of their memory_bytes().
+    std::size_t end_turn();
+    // While the state is lent: the last committed entry up to which its tokens and catalog stay the
+    // same.
+    raft::Index same_tokens_index();
 
     const Statistics& statistics() const { return statistics_; }
 
  private:
+    struct LongResult {
+        fsm::Output output;
+        std::vector<fsm::Event> events;
+        std::size_t event_bytes = 0;
+        raft::Index previous_index = 0;
+        std::int64_t began_ns = 0;
+    };
+
     void prefetch_from(raft::Index first);
 
     const raft::Core& core_;
     fsm::StateMachine& state_machine_;
     HistoryKeeper& history_;
+    StateLender& lender_;
     Clock& clock_;
     const std::size_t work_max_;
     const raft::Index recovered_index_ = core_.log().last_index();
     std::vector<fsm::Event> events_;
     std::size_t first_event_ = 0;
+    std::size_t event_bytes_ = 0;
+    std::shared_ptr<LongResult> long_result_;
+    raft::Index same_tokens_index_ = 0;
     std::size_t work_ = 0;       // in this turn
     std::int64_t began_ns_ = 0;  // the steady time of its first entry
     raft::Index prefetched_index_ = 0;

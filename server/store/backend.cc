@@ -41,11 +41,7 @@ std::size_t value_bytes(const fsm::TxnReading& reading) {
 }
 
 std::size_t value_bytes(const GetLease::Answer& answer) {
-    std::size_t total = 0;
-    for (const std::string& name : answer.names) {
-        total += name.size();
-    }
-    return total;
+    return answer.name_bytes;
 }
 
 // A deleted value is sent twice.

@@ -40,6 +40,7 @@ struct GetLease {
         std::int64_t granted_ttl_s = 0;
         std::int64_t left_s = 0;
         std::vector<std::string> names;  // of the tied values that the sender may read
+        std::size_t name_bytes = 0;
     };
 };
 

@@ -48,8 +48,6 @@ struct NodeState {
 
     // Answers a GetStatus once it is confirmed, or has failed.
     std::function<void(const Replica&, AskedPointer<GetStatus>, Failure)> answer_status;
-    // Called while one request keeps the thread busy, with the steady time when its turn began.
-    std::function<void(std::int64_t)> on_progress;
 };
 
 }  // namespace cairn::server

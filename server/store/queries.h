@@ -133,6 +133,8 @@ struct GetUsage {
 // Answered once NodeView::tokens is up to date.
 struct ConfirmTokens {
     bool of_all_stores = false;  // and the list of stores; otherwise only the request's store
+    // Only the tokens and the catalog must be current, so it doesn't wait for a long entry.
+    bool ignores_values = false;
 
     struct Answer {};
 };

@@ -40,7 +40,7 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
       history_keeper_(state_machine_, options.disk_history, clock_, request_turn_),
       history_reads_(state_machine_, history_keeper_, host_.permits),
       history_copier_(node_, transport_, history_keeper_, history_reads_),
-      reads_(node_, state_machine_, history_reads_, view_, clock_, options.reads,
+      reads_(node_, state_machine_, lender_, history_reads_, view_, clock_, options.reads,
              {.status =
                   [this](AskedPointer<GetStatus> asked, Failure failure) {
                       host_.answer_status(*this, std::move(asked), failure);
@@ -57,7 +57,8 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
       lineage_(node_, transport_, options.lineage, clock_.steady_ns()),
       versions_(node_, transport_, state_machine_, writes_, options.supported_version),
       clock_keeper_(node_, state_machine_, writes_, clock_),
-      applier_(node_.core(), state_machine_, history_keeper_, clock_, options.applied_per_turn_max),
+      applier_(node_.core(), state_machine_, history_keeper_, lender_, clock_,
+               options.applied_per_turn_max),
       leadership_(node_, transport_, host_, clock_, snapshots_.log_prefix,
                   {surroundings.hand_over_pause_ns, options.reads.hold_ns}, request_turn_),
       tokens_(node_.core(), state_machine_, options.operator_token, options.needs_tokens,
@@ -140,7 +141,7 @@ bool Replica::has_memory_for(const Write& write) const {
 
 void Replica::start(const AskedPointer<GetStatus>& asked) {
     if (!host_.is_disk_stalled && !storage_.is_full() && lineage_.refusal().empty() &&
-        !state_machine_.is_dropped() && !is_damaged_) {
+        !state_machine_.is_discarded() && !is_damaged_) {
         reads_.submit(asked);
     } else {
         // Not ready, whatever the leader says; it may be unreachable.
@@ -174,16 +175,15 @@ void Replica::open_backup(AskedPointer<CreateBackup> asked, Failure failure) {
 
 void Replica::turn() {
     steady_ns_ = clock_.steady_ns();
+    lender_.turn();
     clock_keeper_.turn(may_propose(), steady_ns_);
     take_share();
     // Not the turn's time: a lease is valid only for reads that came before.
     reads_.start_turn(clock_.steady_ns());
-    const bool more = node_.process(!state_machine_.is_dropped() && log_room_.may_apply() &&
-                                    history_keeper_.may_apply());
-    history_keeper_.append(reads_.publish(applier_.end_turn(), steady_ns_));
+    const bool more = apply_committed();
     history_keeper_.turn(steady_ns_, node_.core().configuration().inherited_index);
 
-    snapshots_.turn(steady_ns_);
+    snapshots_.turn(steady_ns_, !lender_.is_busy());
     lineage_.turn(state_machine_.version(), steady_ns_);
 
     if (versions_.turn(steady_ns_)) {
@@ -201,6 +201,20 @@ void Replica::turn() {
     show_state();
     writes_.send_held_replies();
     request_next_turn(more);
+}
+
+bool Replica::apply_committed() {
+    const bool has_more = node_.process(
+        applier_.has_long_result() ||
+        (!state_machine_.is_dropped() && log_room_.may_apply() && history_keeper_.may_apply()));
+    RAFT_ASSERT(!applier_.has_long_result());
+    const std::size_t event_bytes = applier_.end_turn();
+    auto events = reads_.publish(applier_.events(), steady_ns_);
+    if (events && lender_.is_long(events->size())) {
+        lender_.dispose(events);
+    }
+    history_keeper_.append(std::move(events), event_bytes);
+    return has_more;
 }
 
 // Tells its parts what the other stores leave of the node's limits, and proposes what fits.
@@ -243,7 +257,7 @@ void Replica::show_state() {
                 .unapplied_bytes = log_memory_bytes(core.log(), core.handed_out_commit()),
                 .log_bytes = log_memory_bytes(core.log()) + state_machine_.excess_bytes(),
                 .write_bytes = writes_.memory_bytes(),
-                .event_bytes = history().bytes(),
+                .event_bytes = state_machine_.totals().event_bytes,
                 .backlog_bytes = history_keeper_.backlog_bytes(),
                 .token_bytes = state_machine_.tokens()->memory_bytes()});
     has_caught_up_ = has_caught_up();
@@ -263,9 +277,9 @@ bool Replica::has_caught_up() const {
 
 // The steady time at which it needs a turn although nothing has happened.
 std::int64_t Replica::next_turn_ns() {
-    const bool is_idle = writes_.idle() && writes_.reply_bytes() == 0 && snapshots_.is_idle() &&
-                         backups_.is_idle() && history_reads_.is_idle() && leadership_.is_idle() &&
-                         tokens_.are_known();
+    const bool is_idle = lender_.is_idle() && writes_.idle() && writes_.reply_bytes() == 0 &&
+                         snapshots_.is_idle() && backups_.is_idle() && history_reads_.is_idle() &&
+                         leadership_.is_idle() && tokens_.are_known();
     const std::int64_t deadline_ns = leads() ? state_machine_.next_deadline_ns() : 0;
     const std::int64_t left_ns =
         deadline_ns == 0
@@ -279,6 +293,9 @@ std::int64_t Replica::next_turn_ns() {
 void Replica::serve_reads() {
     history_copier_.turn(state_machine_.version(), steady_ns_);
     reads_.serve(steady_ns_);
+    if (state_machine_.is_lent()) {
+        reads_.serve_without_values(applier_.same_tokens_index());
+    }
     if (history_reads_.turn(steady_ns_, history_copier_.is_copying()) || reads_.has_ranges()) {
         request_turn_();
     }
@@ -302,7 +319,7 @@ void Replica::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
     }
     if (lineage_.tick(steady_ns, utc_ns)) {
         node_.set_may_campaign(!host_.is_disk_stalled && lineage_.may_lead() &&
-                               !state_machine_.is_dropped());
+                               !state_machine_.is_discarded());
         node_.on_tick(steady_ns);
     }
     const raft::Core& core = node_.core();
@@ -356,7 +373,6 @@ bool Replica::may_propose() const {
 
 void Replica::adopt_state() {
     state_machine_.limit_history(options_.history);
-    state_machine_.set_progress_handler([this] { host_.on_progress(steady_ns_); });
     note_version();
 }
 

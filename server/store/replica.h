@@ -49,6 +49,7 @@ struct ReplicaOptions {
     ReadLimits reads;
     fsm::HistoryOptions history;
     DiskHistoryOptions disk_history;
+    LongJobOptions long_jobs;
     SnapshotLimits snapshots;
     BackupLimits backups;
     std::size_t token_bytes_max = std::size_t{64} << 20U;  // for the tokens of all stores
@@ -142,7 +143,7 @@ class Replica final : public raft::NodeHandler {
     // Whether the configuration or the leader has changed since the last call.
     bool take_configuration_change() { return std::exchange(has_configuration_changed_, false); }
     // For channels that missed something: the next events after a place, at most `events_max`. If
-    // that many, there may be more.
+    // that many, there may be more. Not while the state is lent.
     std::shared_ptr<EventBatch> events_after(const fsm::Cursor& place,
                                              std::size_t events_max) const;
 
@@ -169,6 +170,7 @@ class Replica final : public raft::NodeHandler {
     const TokenKeeper& tokens() const { return tokens_; }
 
     // raft::NodeHandler
+    bool is_ready_for(const raft::Entry& entry) override { return applier_.prepare(entry); }
     bool on_committed(const raft::Entry& entry) override;
     void on_read(const raft::ReadState& read) override { reads_.on_read(read); }
     void on_leadership_changed() override;
@@ -198,6 +200,8 @@ class Replica final : public raft::NodeHandler {
     void start(std::shared_ptr<SomeRead> read);
     void open_backup(AskedPointer<CreateBackup> asked, Failure failure);
 
+    // Returns whether more entries wait for the next turn.
+    bool apply_committed();
     void take_share();
     bool has_memory_for(const Write& write) const;
     void report_use(const MemoryUse& use);
@@ -219,6 +223,7 @@ class Replica final : public raft::NodeHandler {
     std::function<void()> request_turn_;
 
     fsm::StateMachine state_machine_;
+    StateLender lender_{state_machine_, options_.long_jobs, request_turn_};
     raft::Node node_;
     LogRoom log_room_;
     WriteQueue writes_;

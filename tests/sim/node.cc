@@ -250,12 +250,21 @@ void SimNode::add_handlers(server::NodeOptions& options) {
     options.on_members = [this](const auto& members) {
         save([members](raft::DataDirectory& directory) { return directory.note_members(members); });
     };
+    options.long_jobs.short_values_max = world_.swarm.short_values_max;
+    options.long_jobs.run = [this](std::function<void()> work, std::function<void()> done) {
+        const bool is_slow = mischief_ && random_.chance(300);
+        schedule(random_.around(is_slow ? 1 * second : 500 * us),
+                 [work = std::move(work), done = std::move(done)] {
+                     work();
+                     done();
+                 });
+    };
     options.on_applied = std::bind_front(&SimNode::on_applied, this);
     // A new cluster doesn't wait for founders that never started. It is upgraded then.
     options.on_unsupported = [this, version = options.supported_version](const std::string& why) {
         const bool is_unreadable =
             (flipped_ || has_failing_disk_) && has_replica([](const server::Replica& each) {
-                return each.state_machine().is_dropped();
+                return each.state_machine().is_discarded();
             });
         require(version < fsm::latest_version || is_unreadable, "node ", id_, " stops: ", why);
         world_.trace.sometimes(is_unreadable ? "snapshot unreadable" : "old program left behind");

@@ -203,7 +203,10 @@ void Observer::check_applied(Watched& one, const server::Replica& replica) {
     require(applied <= reference_.last_index(), "node ", replica.node().core().id(),
             " applied what isn't committed");
     one.applied = applied;
-    if (machine.is_dropped()) {
+    if (machine.is_lent()) {
+        trace_.sometimes("state lent");
+    }
+    if (machine.is_discarded()) {
         require(!replica.leads(), "node ", replica.node().core().id(), " leads without a state");
         trace_.sometimes("state dropped");
     }

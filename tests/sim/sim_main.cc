@@ -62,6 +62,7 @@ const char* const wanted[] = {
     "log truncated",
     "snapshot installed",
     "state dropped",
+    "state lent",
     "torn tail cut",
     "damaged node repaired",
     "member added",

@@ -133,7 +133,7 @@ void SimStore::describe_unrest(raft::NodeId id, const raft::Core& leading,
         return;
     }
     const fsm::StateMachine& state = replica->state_machine();
-    if (state.applied_index() < reference().last_index()) {
+    if (state.is_lent() || state.applied_index() < reference().last_index()) {
         unrest << "node " << id << " has applied " << state.applied_index() << " of "
                << reference().last_index() << "; ";
     }

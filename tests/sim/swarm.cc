@@ -56,6 +56,8 @@ void draw_bounds(Swarm& swarm, Random random) {
     draw(swarm.large_write_bytes, 100);
     draw(swarm.writes_work_max, 4);
     draw(swarm.log_memory_bytes_max, 100'000);
+    draw(swarm.short_values_max, 2);
+    draw(swarm.short_values_max, 0);
 }
 
 void draw_history(Swarm& swarm, Random random) {

@@ -41,6 +41,7 @@ struct Swarm {
     std::size_t uncommitted_bytes_max = 64U << 20;
     std::size_t pending_reads_max = 4096;
     std::size_t committed_entries_max = 2048;
+    std::size_t short_values_max = 4000;
     std::size_t applied_per_turn_max = 1000;
     std::size_t large_write_bytes = 64U << 10;
     std::size_t writes_work_max = 16384;

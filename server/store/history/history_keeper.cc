@@ -64,16 +64,15 @@ void HistoryKeeper::note_entry(std::string_view command) {
     }
 }
 
-void HistoryKeeper::append(std::shared_ptr<const std::vector<fsm::Event>> events) {
+void HistoryKeeper::append(std::shared_ptr<const std::vector<fsm::Event>> events,
+                           std::size_t bytes) {
     if (!is_on()) {
         return;
     }
     pending_.last = {{state_machine_.applied_index()}, state_machine_.utc_ns()};
     if (events) {
         pending_bytes_ += sizeof(fsm::Event) * (events->capacity() - events->size() + 1);
-        for (const fsm::Event& event : *events) {
-            pending_bytes_ += event.memory_bytes();
-        }
+        pending_bytes_ += bytes;
         pending_.events.push_back(std::move(events));
     }
 }

@@ -45,8 +45,8 @@ class HistoryKeeper {
             note_entry(command);
         }
     }
-    // After the entries of a turn, with their events or null.
-    void append(std::shared_ptr<const std::vector<fsm::Event>> events);
+    // After the entries of a turn, with their events or null, and their memory_bytes().
+    void append(std::shared_ptr<const std::vector<fsm::Event>> events, std::size_t bytes);
     // The state goes on after this entry, without the events in between.
     void skip_to(fsm::Index index, std::int64_t utc_ns);
     // `inherited_index`: that of the cluster's configuration.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "fsm/command_cost.h"
 #include "server/base/duration.h"
 
 namespace cairn::server {
@@ -15,6 +16,18 @@ constexpr std::size_t later_step_work = 10'000;
 constexpr std::size_t ranges_reading_max = 4;
 constexpr std::size_t ranges_waiting_max = 10'000;
 constexpr std::size_t leases_per_page = 2'500;
+
+void add_tied_names(const fsm::StateMachine& state, const GetLease& query,
+                    GetLease::Answer& found) {
+    const fsm::Token* const sender = state.tokens()->find(query.sender);
+    found.names = state.tied_names(fsm::lease_name(query.id));
+    std::erase_if(found.names, [sender](const std::string& name) {
+        return sender != nullptr && !sender->allows(fsm::Access::read, name);
+    });
+    for (const std::string& name : found.names) {
+        found.name_bytes += name.size();
+    }
+}
 
 }  // namespace
 
@@ -62,13 +75,57 @@ class EtcdReads::DiskStep final : public HistoryRead {
 };
 
 std::shared_ptr<fsm::TxnReader> EtcdReads::reader_for(const ReadRanges& query) const {
-    return std::make_shared<fsm::TxnReader>(
-        *query.txn, state_machine_, history_ == nullptr ? std::nullopt : history_->oldest_on_disk(),
-        query.is_page);
+    return std::make_shared<fsm::TxnReader>(*query.txn, state_machine_, oldest_on_disk(),
+                                            query.is_page);
+}
+
+std::optional<fsm::Index> EtcdReads::oldest_on_disk() const {
+    return history_ == nullptr ? std::nullopt : history_->oldest_on_disk();
+}
+
+bool EtcdReads::is_long(const GetLease& query) const {
+    return lender_ != nullptr && query.with_names &&
+           lender_->is_long(state_machine_.tied_count(fsm::lease_name(query.id)));
+}
+
+bool EtcdReads::has_long_compares(const ReadRanges& query) const {
+    return lender_ != nullptr && lender_->is_long(fsm::work_of_compares(
+                                     state_machine_, *query.txn, lender_->short_values_max()));
+}
+
+void EtcdReads::compare_in_job(Unfinished range) {
+    const auto reader = std::make_shared<std::shared_ptr<fsm::TxnReader>>();
+    const auto compare = [reader, query = range.asked->query,
+                          oldest = oldest_on_disk()](const fsm::StateMachine& state) {
+        *reader = std::make_shared<fsm::TxnReader>(*query.txn, state, oldest, query.is_page);
+    };
+    comparing_ = std::move(range);
+    // If the state was discarded, turn() starts the range over.
+    lender_->submit(compare, [this, reader](bool /*is_valid*/) {
+        if (comparing_) {
+            comparing_->reader = std::move(*reader);
+            reading_.push_back(std::move(*comparing_));
+            comparing_.reset();
+        }
+    });
+}
+
+void EtcdReads::list_in_job(AskedPointer<GetLease> asked) {
+    const auto found = std::make_shared<GetLease::Answer>(asked->answer);
+    const auto list = [found, query = asked->query](const fsm::StateMachine& state) {
+        add_tied_names(state, query, *found);
+    };
+    listing_ = std::move(asked);
+    lender_->submit(list, [this, found](bool is_valid) {
+        if (AskedPointer<GetLease> listed = std::exchange(listing_, nullptr)) {
+            listed->answer = std::move(*found);
+            answer(listed, is_valid ? Failure::none : Failure::dropped);
+        }
+    });
 }
 
 bool EtcdReads::has_room() {
-    return reading_.size() + on_disk_.size() < ranges_reading_max &&
+    return reading_.size() + on_disk_.size() + (comparing_ ? 1 : 0) < ranges_reading_max &&
            permits_.ranges.try_acquire(next_permit_);
 }
 
@@ -86,12 +143,13 @@ std::size_t EtcdReads::serve(AskedPointer<ReadRanges> asked) {
     if (is_refused(asked)) {
         return 1;
     }
-    std::shared_ptr<fsm::TxnReader> reader = reader_for(asked->query);
-    std::size_t work_left = first_step_work;
-    if (reader->step(state_machine_, work_left)) {
+    std::shared_ptr<fsm::TxnReader> reader =
+        has_long_compares(asked->query) ? nullptr : reader_for(asked->query);
+    std::size_t work_left = reader ? first_step_work : 0;
+    if (reader && reader->step(state_machine_, work_left)) {
         asked->answer = std::move(reader->reading());
         answer(asked);
-    } else if (waiting_.empty() && has_room()) {
+    } else if (reader && waiting_.empty() && has_room()) {
         reading_.push_back({std::move(asked), std::move(reader), std::move(next_permit_)});
     } else if (waiting_.size() + waiting_large_.size() < ranges_waiting_max) {
         waiting_.push_back(std::move(asked));
@@ -102,11 +160,11 @@ std::size_t EtcdReads::serve(AskedPointer<ReadRanges> asked) {
 }
 
 bool EtcdReads::turn(std::int64_t now_ns) {
-    for (; state_machine_.is_dropped() && !reading_.empty(); reading_.pop_back()) {
+    for (; state_machine_.is_discarded() && !reading_.empty(); reading_.pop_back()) {
         waiting_.push_front(std::move(reading_.back().asked));
     }
     start_waiting(now_ns);
-    if (reading_.empty()) {
+    if (!wants_turn()) {
         return false;
     }
     Unfinished next = std::move(reading_.front());
@@ -129,10 +187,10 @@ void EtcdReads::start_waiting(std::int64_t now_ns) {
     const bool wants_small = !waiting_.empty() && !state_machine_.is_dropped();
     const bool may_be_large = wants_large && permits_.large_range.try_acquire(next_large_permit_);
     if (may_be_large && has_room()) {
-        start_first(waiting_large_, std::move(next_large_permit_));
+        start_first(waiting_large_, true);
     }
     if (wants_small && has_room()) {
-        start_first(waiting_, {});
+        start_first(waiting_, false);
     }
     // Other stores may wait for what this one can't use.
     if (!wants_large) {
@@ -143,11 +201,16 @@ void EtcdReads::start_waiting(std::int64_t now_ns) {
     }
 }
 
-void EtcdReads::start_first(Line& line, Semaphore::Permit large_permit) {
-    std::shared_ptr<fsm::TxnReader> reader = reader_for(line.front()->query);
-    reading_.push_back({std::move(line.front()), std::move(reader), std::move(next_permit_),
-                        std::move(large_permit)});
+void EtcdReads::start_first(Line& line, bool is_large) {
+    const bool needs_job = has_long_compares(line.front()->query);
+    if (needs_job && lender_->is_busy()) {
+        return;
+    }
+    std::shared_ptr<fsm::TxnReader> reader = needs_job ? nullptr : reader_for(line.front()->query);
+    Unfinished range{std::move(line.front()), std::move(reader), std::move(next_permit_),
+                     is_large ? std::move(next_large_permit_) : nullptr};
     line.pop_front();
+    needs_job ? compare_in_job(std::move(range)) : reading_.push_back(std::move(range));
 }
 
 void EtcdReads::step(Unfinished range) {
@@ -169,6 +232,12 @@ void EtcdReads::step(Unfinished range) {
 }
 
 void EtcdReads::stop() {
+    if (std::optional<Unfinished> compared = std::exchange(comparing_, std::nullopt)) {
+        answer(compared->asked, Failure::draining);
+    }
+    if (AskedPointer<GetLease> listed = std::exchange(listing_, nullptr)) {
+        answer(listed, Failure::draining);
+    }
     next_permit_.reset();
     next_large_permit_.reset();
     for (Unfinished& unfinished : std::exchange(reading_, {})) {
@@ -201,13 +270,15 @@ std::size_t EtcdReads::serve(AskedPointer<GetLease> asked, std::int64_t log_time
                            : std::clamp<std::int64_t>((lease->deadline_ns() - now_ns) / ns_per_s, 0,
                                                       found.granted_ttl_s);
     }
-    if (found.exists && asked->query.with_names) {
-        found.names = state_machine_.tied_names(lease->name());
+    if (found.exists && is_long(asked->query)) {
+        list_in_job(std::move(asked));
+        return 1;
     }
-    const std::size_t work = 1 + found.names.size();
-    std::erase_if(found.names, [sender](const std::string& name) {
-        return sender != nullptr && !sender->allows(fsm::Access::read, name);
-    });
+    std::size_t work = 1;
+    if (found.exists && asked->query.with_names) {
+        add_tied_names(state_machine_, asked->query, found);
+        work += state_machine_.tied_count(lease->name());
+    }
     answer(asked);
     return work;
 }

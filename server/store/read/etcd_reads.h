@@ -2,7 +2,8 @@
 //
 // Owned by the read service, on the Raft thread. A long range is read in many turns. A few of them
 // take turns, so that a very long one doesn't hold up the others. The rest wait without memory, and
-// then start over at a later revision. So do all when the state is dropped.
+// then start over at a later revision. So do all when the state is discarded. Comparisons of
+// many keys, and listing many keys of a lease, need one state throughout, so they borrow it.
 //
 // Only one of the node at a time may be large: hold more than a sixteenth of `bytes_max`. It is
 // refused if it needs more than `bytes_max` and what the data leaves of its own limit.
@@ -13,11 +14,13 @@
 #include <deque>
 #include <list>
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include "fsm/state_machine.h"
 #include "server/store/backend.h"
 #include "server/store/history/history_reads.h"
+#include "server/store/state_lender.h"
 
 namespace cairn::server {
 
@@ -25,12 +28,16 @@ class EtcdReads {
  public:
     // `history` is stopped first; without it, only memory has the past.
     explicit EtcdReads(const fsm::StateMachine& state_machine, std::size_t bytes_max = SIZE_MAX,
-                       HistoryReads* history = nullptr, NodePermits permits = {})
+                       HistoryReads* history = nullptr, NodePermits permits = {},
+                       StateLender* lender = nullptr)
         : state_machine_(state_machine),
           bytes_max_(bytes_max),
           history_(history),
+          lender_(lender),
           permits_(std::move(permits)) {}
 
+    // If not, the request has to wait for a later turn.
+    bool can_serve(const GetLease& query) const { return !is_long(query) || !lender_->is_busy(); }
     // These return their work, in units of the time for one value.
     std::size_t serve(AskedPointer<ReadRanges> asked);
     std::size_t serve(AskedPointer<GetLease> asked, std::int64_t log_time_ns);
@@ -39,7 +46,7 @@ class EtcdReads {
     // Goes on with a long range. Returns whether it needs another turn. The time is steady.
     bool turn(std::int64_t now_ns);
     bool is_idle() const { return reading_.empty() && waiting_.empty() && waiting_large_.empty(); }
-    bool wants_turn() const { return !reading_.empty(); }
+    bool wants_turn() const { return !reading_.empty() && !state_machine_.is_lent(); }
     void stop();
 
  private:
@@ -57,20 +64,29 @@ class EtcdReads {
     bool is_refused(AskedPointer<Query>& asked) const;
     // Whether another range can begin. It then takes next_permit_.
     bool has_room();
+    bool is_long(const GetLease& query) const;
+    bool has_long_compares(const ReadRanges& query) const;
+    void compare_in_job(Unfinished range);
+    void list_in_job(AskedPointer<GetLease> asked);
+    std::optional<fsm::Index> oldest_on_disk() const;
     std::shared_ptr<fsm::TxnReader> reader_for(const ReadRanges& query) const;
     void start_waiting(std::int64_t now_ns);
-    void start_first(Line& line, Semaphore::Permit large_permit);
+    void start_first(Line& line, bool is_large);
     void step(Unfinished range);
 
     const fsm::StateMachine& state_machine_;
     const std::size_t bytes_max_;
     HistoryReads* const history_;
+    StateLender* const lender_;  // null: no read counts as long
     NodePermits permits_;
     // A store has one request of each kind at a time, so that the stores take turns.
     Semaphore::Permit next_permit_;
     Semaphore::Permit next_large_permit_;
     std::deque<Unfinished> reading_;
     std::list<Unfinished> on_disk_;  // they keep their places
+    // The request of the lender's job, if any.
+    std::optional<Unfinished> comparing_;
+    AskedPointer<GetLease> listing_;
     Line waiting_;
     Line waiting_large_;
 };

@@ -38,6 +38,9 @@ class Freshness {
         stuck_ns_ = 0;
     }
 
+    // Another thread works on the state, so the node isn't stuck.
+    void on_busy() { stuck_ns_ = 0; }
+
     bool is_leaderless() const { return leaderless_ns_ >= leaderless_ns_max; }
     // Waiting here is useless. A node that lags behind, but is catching up, isn't cut off.
     bool is_cut_off() const {

@@ -27,6 +27,9 @@ void ReadService::answer_changed(const std::vector<fsm::Event>& events) {
     if (polls_.empty()) {
         return;
     }
+    if (events.size() > ReadLimits().long_polls_max) {  // then there are fewer polls than events
+        return answer_changed(polls_.begin(), polls_.end());
+    }
     std::set<std::string_view> names;
     for (const fsm::Event& event : events) {
         if (polls_.find(event.name) != polls_.end()) {
@@ -69,6 +72,9 @@ void ReadService::end_wait(const EndWait& end) {
 }
 
 void ReadService::sweep_polls() {
+    if (state_machine_.is_lent()) {
+        return;  // the entry may change their values
+    }
     auto& polls = polls_.get<by_deadline>();
     // Once is enough: while the node is cut off, only local polls are added.
     const bool cuts = !std::exchange(has_cut_polls_, freshness_.is_cut_off()) && has_cut_polls_;

@@ -116,6 +116,18 @@ void ReadQueue::take_ready(raft::Index applied_index, std::size_t count_max,
     });
 }
 
+void ReadQueue::take_without_values(raft::Index same_tokens_index, std::vector<Read>& ready) {
+    count_ -= move_if(applying_, ready, [&](const Read& read) {
+        if (const auto* const status = std::get_if<AskedPointer<GetStatus>>(&read.request)) {
+            return read.needed_index <= node_.core().commit_index() &&
+                   (*status)->query.read.min_index <= node_.core().handed_out_commit();
+        }
+        const auto* const confirm = std::get_if<AskedPointer<ConfirmTokens>>(&read.request);
+        return confirm != nullptr && (*confirm)->query.ignores_values &&
+               read.needed_index <= same_tokens_index;
+    });
+}
+
 void ReadQueue::take_expired(std::int64_t now_ns, std::int64_t leaderless_ns,
                              std::vector<Read>& expired) {
     for (std::vector<Read>* list : lists()) {

@@ -71,6 +71,9 @@ class ReadQueue {
     // Moves the reads that need at most `applied_index`, or whose doubt is settled, to `ready`, up
     // to `count_max` of them.
     void take_ready(raft::Index applied_index, std::size_t count_max, std::vector<Read>& ready);
+    // Moves the requests for the status, and those only for the tokens, to `ready` without waiting
+    // for entries that don't concern them. The tokens stay the same up to `same_tokens_index`.
+    void take_without_values(raft::Index same_tokens_index, std::vector<Read>& ready);
     // Moves the reads past their deadline to `expired`, and those that waited too long for a
     // leader. None has been known for `leaderless_ns`.
     void take_expired(std::int64_t now_ns, std::int64_t leaderless_ns, std::vector<Read>& expired);

@@ -73,7 +73,7 @@ bool asks(const Read& read) {
 }  // namespace
 
 ReadService::ReadService(raft::Node& node, const fsm::StateMachine& state_machine,
-                         HistoryReads& history, StoreView& view, Clock& clock,
+                         StateLender& lender, HistoryReads& history, StoreView& view, Clock& clock,
                          const ReadLimits& limits, Confirmed confirmed,
                          std::function<void()> request_turn, const NodePermits& permits)
     : node_(node),
@@ -85,7 +85,7 @@ ReadService::ReadService(raft::Node& node, const fsm::StateMachine& state_machin
       confirmed_(std::move(confirmed)),
       request_turn_(std::move(request_turn)),
       queue_(node, limits),
-      etcd_(state_machine, limits.range_bytes_max, &history, permits),
+      etcd_(state_machine, limits.range_bytes_max, &history, permits, &lender),
       is_catching_up_(node.core().needs_copy()),
       recovered_index_(node.core().has_more_committed() ? node.core().commit_index() : 0) {
     show_freshness();
@@ -335,6 +335,15 @@ void ReadService::serve(std::int64_t now_ns) {
     ready_.clear();
 }
 
+void ReadService::serve_without_values(raft::Index same_tokens_index) {
+    freshness_.on_busy();
+    queue_.take_without_values(same_tokens_index, ready_);
+    for (Read& read : ready_) {
+        serve(read);
+    }
+    ready_.clear();
+}
+
 void ReadService::serve(Read& read) {
     with_request(read, [&](const auto& request) { note_served(*request, read.lease); });
     std::visit([&](auto& request) { serve(request, read); }, read.request);
@@ -425,7 +434,10 @@ void ReadService::serve(AskedPointer<ReadRanges>& ranges, Read& /*read*/) {
     }
 }
 
-void ReadService::serve(AskedPointer<GetLease>& get, Read& /*read*/) {
+void ReadService::serve(AskedPointer<GetLease>& get, Read& read) {
+    if (!etcd_.can_serve(get->query)) {
+        return queue_for_next_turn(std::move(read));
+    }
     count_served(*get);
     looked_at_ += etcd_.serve(std::move(get), node_.log_time_ns(now_ns_));
 }

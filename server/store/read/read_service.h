@@ -44,9 +44,10 @@ class ReadService {
         std::function<void()> on_tokens;     // the state has the current tokens
     };
 
-    ReadService(raft::Node& node, const fsm::StateMachine& state_machine, HistoryReads& history,
-                StoreView& view, Clock& clock, const ReadLimits& limits, Confirmed confirmed,
-                std::function<void()> request_turn, const NodePermits& permits = {});
+    ReadService(raft::Node& node, const fsm::StateMachine& state_machine, StateLender& lender,
+                HistoryReads& history, StoreView& view, Clock& clock, const ReadLimits& limits,
+                Confirmed confirmed, std::function<void()> request_turn,
+                const NodePermits& permits = {});
 
     void submit(AskedPointer<Get> get);
     void submit(AskedPointer<List> list);
@@ -78,6 +79,8 @@ class ReadService {
     // A snapshot replaced the state as it was at entry `last`.
     void on_installed(fsm::Index last);
     void serve(std::int64_t now_ns);
+    // While the state is lent; see ReadQueue::take_without_values().
+    void serve_without_values(raft::Index same_tokens_index);
     void sweep(std::int64_t now_ns, std::int64_t leaderless_ns);
     void stop();
 

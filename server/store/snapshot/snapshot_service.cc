@@ -32,18 +32,24 @@ SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage,
                std::bind_front(&SnapshotService::on_damaged, this), [this] { ++statistics_.sent; },
                request_turn_}) {}
 
-void SnapshotService::turn(std::int64_t now_ns) {
+void SnapshotService::turn(std::int64_t now_ns, bool may_load) {
     now_ns_ = now_ns;
     if (receiving_ == 0 && !loading_) {
         install_permit_.reset();
     }
-    start_loading();
+    if (may_load) {
+        start_loading();
+    }
     if (wanted_index_ != 0 && wanted_index_ <= last_index_) {
         wanted_index_ = 0;
         storage_.release(node_.core().options().group, last_index_ + 1);
     }
-    maybe_begin();
-    write_slices();
+    if (!state_machine_.is_lent()) {
+        maybe_begin();
+        write_slices();
+    } else if (!taking_) {
+        permit_.reset();  // other stores can use it
+    }
     if (sender_.turn(now_ns) &&
         node_.core().log().base().index + limits_.entries_kept < last_index_) {
         trimmer_.plan(last_index_, sender_.oldest_index(), now_ns);
@@ -293,7 +299,8 @@ std::shared_ptr<SnapshotService::Taking> SnapshotService::end_taking() {
     std::shared_ptr<Taking> taking = std::exchange(taking_, nullptr);
     taking->abandoned = true;
     permit_.reset();
-    if (state_machine_.snapshot_in_progress()) {
+    // Another thread frees a deleted store, with the values that the snapshot has kept.
+    if (state_machine_.snapshot_in_progress() && !is_closed_) {
         state_machine_.end_snapshot();
     }
     return taking;

@@ -56,7 +56,8 @@ class SnapshotService {
     std::string log_prefix;
 
     // After the turn's entries have been applied.
-    void turn(std::int64_t now_ns);
+    // `may_load` is false while a job still has the old state.
+    void turn(std::int64_t now_ns, bool may_load = true);
     // Takes a snapshot now. `done` gets its index, or 0 and an error. There is no timeout.
     using Taken = std::function<void(raft::Index index, const std::string& error)>;
     void take(Taken done);

@@ -45,6 +45,10 @@ WritePacer::Cost WritePacer::cost_of(fsm::TokenId owner, std::string_view comman
 }
 
 bool WritePacer::admits(const Cost& cost, std::string_view command) {
+    // Other writes enter the log while the state is lent, so that leases are renewed in time.
+    if (cost.returned_bytes > 0 && !estimator_.knows_values()) {
+        return false;
+    }
     if (!work_.admits(cost.writer, cost.work) || !log_room_.admits(cost.writer, command)) {
         return false;
     }

@@ -227,19 +227,14 @@ TEST_CASE("etcd: a write returns no more than 4 MiB, unless that is one value") 
     }
 }
 
-TEST_CASE("etcd: a large delete forgets versions as it goes, from version 12 on") {
+TEST_CASE("etcd: a large delete keeps the newest versions that fit") {
     for (const Version version : {large_deletes_version - 1, large_deletes_version}) {
         EtcdTeams teams({.versions_bytes_max = 10'000}, version);
         teams.fill(10'000);
-        std::uint64_t most_bytes = 0;
-        teams.machine.set_progress_handler(
-            [&] { most_bytes = std::max(most_bytes, teams.machine.history_bytes()); });
         teams.refusal(txn_of({delete_op("k/", "k0")}));
         CHECK(teams.machine.size() == 0);
         CHECK(teams.machine.history_bytes() <= 10'000);
         CHECK(teams.machine.versions("k/09999").size() == 2);
-        CHECK((most_bytes < versions_excess_bytes_max + 11'000) ==
-              (version == large_deletes_version));
     }
 }
 

@@ -97,7 +97,11 @@ class HistoryNode final : public Clock {
         std::vector<fsm::Event> events;
         machine.apply(machine.applied_index() + 1, entry.stamp_ns, entry.command, events);
         keeper_->on_applied(entry.command);
-        keeper_->append(std::make_shared<const std::vector<fsm::Event>>(events));
+        std::size_t bytes = 0;
+        for (const fsm::Event& event : events) {
+            bytes += event.memory_bytes();
+        }
+        keeper_->append(std::make_shared<const std::vector<fsm::Event>>(events), bytes);
         keeper_->turn(steady_ns(), 0);
         run_jobs();
         return events;
