@@ -113,6 +113,16 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} rejects requests because it is overloaded"}
+      - alert: CairnClientsRejected
+        expr: increase(cairn_http_rejections_total[5m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} rejects connections or watches (limit {{ $labels.limit }}); its log says what to change"}
+      - alert: CairnConnectionsNearLimit
+        expr: cairn_http_connections / cairn_http_connections_limit > 0.85 or cairn_http_connection_bytes / cairn_http_connection_limit_bytes > 0.85
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its capacity for connections"}
       - alert: CairnInvalidTokens
         expr: rate(cairn_http_wrong_tokens_total[5m]) > 0.1
         for: 1m

@@ -507,6 +507,10 @@ bool TlsSession::has_pending() const {
     return SSL_has_pending(session_) == 1;
 }
 
+bool TlsSession::awaits_record_body() const {
+    return std::string_view(SSL_rstate_string(session_)) == "RB";
+}
+
 void TlsSession::shut_down() {
     ERR_clear_error();
     SSL_shutdown(session_);

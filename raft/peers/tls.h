@@ -128,6 +128,8 @@ class TlsSession {
     bool wants_write() const { return wants_write_; }
     // Whether read() may have something without the socket, which then doesn't become readable.
     bool has_pending() const;
+    // Whether read() has got the header of a record, but not all of the rest.
+    bool awaits_record_body() const;
     // Sets the error that read() would return, and takes nothing.
     void peek(boost::system::error_code& error);
     // Tells the other side that nothing follows, if the socket takes it at once.

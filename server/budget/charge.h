@@ -41,6 +41,9 @@ class Charge {
         if (bytes > bytes_ && !account_->allows(use_, bytes_, bytes)) {
             // Nothing that can be cut would make room for the other uses.
             account_->pool->denials += use_ >= Use::call && use_ != Use::write ? 1 : 0;
+            if (use_ == Use::watch || use_ == Use::long_poll) {
+                account_->count_rejection(ClientLimit::watch_memory);
+            }
             return false;
         }
         set(bytes);

@@ -62,23 +62,25 @@ void WaitingCharge::cancel() {
 
 bool ChargeQueue::serve(std::chrono::steady_clock::time_point now) {
     // By the user, too, so that the order doesn't depend on addresses.
-    std::vector<std::tuple<std::size_t, User, Key>> order;
+    std::vector<std::tuple<std::size_t, std::size_t, User, Key>> order;
     order.reserve(lines_.size());
     for (const auto& [key, line] : lines_) {
         // A write waits with its body, which must not put it behind several smaller ones.
-        const Balance& balance = key.first->balance;
-        order.emplace_back(key.second == Use::write ? balance.of(Use::write) : balance.transient(),
-                           key.first->user, key);
+        const auto size = [use = key.second](const Holdings& of) {
+            return use == Use::write ? of.balance.of(Use::write) : of.balance.transient();
+        };
+        order.emplace_back(size(key.first->tenant()), size(*key.first), key.first->user, key);
     }
     std::ranges::sort(order);
     std::size_t wanted_bytes = 0;
-    for (const auto& [bytes, user, key] : order) {
+    for (const auto& [tenant_bytes, bytes, user, key] : order) {
         const WaitingCharge* const first = serve_line(key, now);
         if (first != nullptr && first->use() != Use::write && first->account()->is_light()) {
             wanted_bytes = std::max(wanted_bytes, first->wanted_bytes_);
             reserve(std::max(wanted_bytes, reserved_bytes_));
             // A user whose watches and connections fill the pool gets no client cut that reads.
-            const bool is_small = first->account()->bytes() <= pool_->limits.bytes_max / 3;
+            const bool is_small = pool_->pooled_bytes(first->account()->tenant().balance) <=
+                                  pool_->limits.bytes_max / 3;
             pool_->urgent_denials += is_small && now - *first->since_ >= Pressure::patience ? 1 : 0;
         }
     }

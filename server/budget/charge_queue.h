@@ -1,5 +1,5 @@
-// Charges that wait for room. Those of one account and use keep their order, and the smallest
-// account is served first.
+// Charges that wait for room. Those of one account and use keep their order. The smallest store is
+// served first, and in it the smallest account.
 //
 // One queue belongs to one gateway thread, and so do its charges. Other threads give memory back
 // without telling it, so its owner calls serve() often while it isn't empty.

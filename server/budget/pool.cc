@@ -8,14 +8,41 @@
 
 namespace cairn::server {
 
-SharedAccount Pool::account_of(User user) {
+Ranking::Ranking(const std::vector<SharedAccount>& accounts, Measure measure) : measure_(measure) {
+    for (const SharedAccount& account : accounts) {
+        const PoolState& pool = *account->pool;
+        if (const std::size_t bytes = measure(pool, account->balance); bytes > 0) {
+            tenant_bytes_min_ =
+                std::max(tenant_bytes_min_, measure(pool, account->tenant().balance) / 2);
+            Users& users = users_[account->of_store.get()];
+            users.bytes += bytes;
+            ++users.count;
+        }
+    }
+}
+
+bool Ranking::is_of_large_tenant(const Account& account) const {
+    return measure_(*account.pool, account.tenant().balance) >= tenant_bytes_min_;
+}
+
+bool Ranking::is_large_in_tenant(const Account& account) const {
+    const auto found = users_.find(&account.tenant());
+    return found == users_.end() || measure_(*account.pool, account.balance) >=
+                                        found->second.bytes / found->second.count / 2;
+}
+
+SharedAccount Pool::account_of(User user, fsm::StoreId store) {
     const std::lock_guard lock(mutex_);
     if (accounts_.size() >= prune_at_size_) {
         prune();
     }
-    SharedAccount& account = accounts_[user];
+    SharedAccount& account = accounts_[{user, store}];
     if (!account) {
-        account = std::make_shared<Account>(state_, user);
+        std::shared_ptr<Holdings>& of_store = stores_[user == unauthenticated_user ? 0 : store];
+        if (!of_store) {
+            of_store = std::make_shared<Holdings>();
+        }
+        account = std::make_shared<Account>(state_, user, store, of_store);
     }
     return account;
 }
@@ -23,21 +50,22 @@ SharedAccount Pool::account_of(User user) {
 void Pool::prune() {
     constexpr std::size_t idle_accounts_max = 512;
     const Period now = current_period();
-    std::vector<std::pair<std::uint64_t, User>> idle;  // with their load
-    for (const auto& [user, account] : accounts_) {
+    std::vector<std::pair<std::uint64_t, Key>> idle;  // with their load
+    for (const auto& [key, account] : accounts_) {
         if (account.use_count() == 1) {
-            idle.emplace_back(account->activity.load(0, now), user);
+            idle.emplace_back(account->activity.load(0, now), key);
         }
     }
     std::ranges::sort(idle, std::greater());
     for (std::size_t rank = 0; rank < idle.size(); ++rank) {
-        if (const auto [load, user] = idle[rank]; load == 0 || rank >= idle_accounts_max) {
-            if (const Activity& activity = accounts_.at(user)->activity; activity.is_token()) {
-                former_tokens_[user] = activity.last_used_s();
+        if (const auto [load, key] = idle[rank]; load == 0 || rank >= idle_accounts_max) {
+            if (const Activity& activity = accounts_.at(key)->activity; activity.is_token()) {
+                former_tokens_[key.first] = activity.last_used_s();
             }
-            accounts_.erase(user);
+            accounts_.erase(key);
         }
     }
+    std::erase_if(stores_, [](const auto& store) { return store.second.use_count() == 1; });
     prune_at_size_ = accounts_.size() + accounts_.size() / 2 + 64;
 
     if (former_tokens_.size() > 2 * fsm::tokens_max) {
@@ -58,7 +86,7 @@ std::vector<SharedAccount> Pool::accounts() const {
     const std::lock_guard lock(mutex_);
     std::vector<SharedAccount> all;
     all.reserve(accounts_.size());
-    for (const auto& [user, account] : accounts_) {
+    for (const auto& [key, account] : accounts_) {
         all.push_back(account);
     }
     return all;
@@ -66,16 +94,54 @@ std::vector<SharedAccount> Pool::accounts() const {
 
 std::optional<Pressure> Pool::pressure(Seen& seen,
                                        std::chrono::steady_clock::time_point now) const {
-    const Seen before = std::exchange(seen, {state_->denials, state_->urgent_denials});
+    const Seen before = std::exchange(seen, seen_now());
     if (seen.denials == before.denials && !is_overdrawn()) {
         return std::nullopt;
     }
-    Pressure pressure{
-        .now = now, .bytes_min = 1, .is_urgent = seen.urgent_denials != before.urgent_denials};
-    for (const SharedAccount& account : accounts()) {
-        pressure.bytes_min = std::max(pressure.bytes_min, account->ranked_bytes() / 2);
+    // Pressure cuts no idle watch or connection, so they count only beside much else to give up.
+    const auto ranked_bytes = [](const PoolState& pool, const Balance& of) {
+        return pool.is_light(of) ? of.transient() : pool.pooled_bytes(of);
+    };
+    return Pressure{.now = now,
+                    .ranking = {accounts(), ranked_bytes},
+                    .is_urgent = seen.urgent_denials != before.urgent_denials};
+}
+
+std::map<SharedAccount, std::size_t> Pool::connection_levels() const {
+    // The memory plan leaves this much for the buffers of sockets.
+    const std::size_t bytes_max =
+        lasting_bytes_max() + std::min(balance().of(Use::socket), limits().bytes_max / 2);
+    // Above the limit, it covers long polls and racing threads. Below, it lets small stores
+    // connect.
+    const std::size_t margin_bytes = limits().bytes_max / 16;
+    if (connected_bytes(balance()) <= bytes_max + margin_bytes) {
+        return {};
     }
-    return pressure;
+    const std::vector<SharedAccount> all = accounts();
+    std::map<const Holdings*, std::vector<SharedAccount>> by_store;
+    for (const SharedAccount& account : all) {
+        by_store[account->of_store.get()].push_back(account);
+    }
+    std::vector<std::uint64_t> sizes;
+    sizes.reserve(all.size());
+    for (const auto& [store, users] : by_store) {
+        sizes.push_back(connected_bytes(store->balance));
+    }
+    const std::uint64_t store_level = fair_level(sizes, bytes_max - margin_bytes);
+    std::map<SharedAccount, std::size_t> levels;
+    for (const auto& [store, users] : by_store) {
+        sizes.clear();
+        for (const SharedAccount& user : users) {
+            sizes.push_back(connected_bytes(user->balance));
+        }
+        const std::uint64_t level = fair_level(sizes, store_level);
+        for (const SharedAccount& user : users) {
+            if (connected_bytes(user->balance) > level) {
+                levels.emplace(user, level);
+            }
+        }
+    }
+    return levels;
 }
 
 }  // namespace cairn::server

@@ -1,9 +1,12 @@
 #include "server/connections/client_socket.h"
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
+#include <cstdint>
 #include <span>
 
+#include <linux/sock_diag.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
@@ -29,6 +32,7 @@ std::size_t ClientSocket::count_received(std::size_t bytes) {
 }
 
 std::size_t ClientSocket::count_sent(std::size_t bytes) {
+    is_active_ = true;
     if (const SharedAccount& account = slot_.account(); account && bytes + uncounted_bytes_ > 0) {
         const Period now = current_period();
         account->activity.bytes_in.add(std::exchange(uncounted_bytes_, 0), now);
@@ -63,6 +67,27 @@ void ClientSocket::keep_alive(int timeout_ms) {
         !set(IPPROTO_TCP, TCP_USER_TIMEOUT, timeout_ms)) {
         spdlog::debug("can't set TCP keepalive for a client: errno {}", errno);
     }
+}
+
+std::size_t ClientSocket::buffer_bytes() {
+    constexpr std::size_t tls_buffer_bytes = 20 * 1024;
+    std::array<std::uint32_t, SK_MEMINFO_VARS> kernel{};
+    socklen_t size = sizeof kernel;
+    if (::getsockopt(socket_.native_handle(), SOL_SOCKET, SO_MEMINFO, kernel.data(), &size) != 0) {
+        spdlog::debug("can't get the memory of a client's socket: errno {}", errno);
+    }
+    const std::size_t unsent_bytes = kernel[SK_MEMINFO_WMEM_QUEUED];
+    // OpenSSL keeps a buffer for each direction only while it is in the middle of a record.
+    const std::size_t tls_buffers =
+        tls_ ? std::size_t{tls_->has_pending() || tls_->awaits_record_body()} +
+                   std::size_t{unsent_bytes > tls_buffer_bytes}
+             : 0;
+    return unsent_bytes + kernel[SK_MEMINFO_RMEM_ALLOC] + tls_buffers * tls_buffer_bytes;
+}
+
+void ClientSocket::discard_on_close() {
+    error_code ignored;  // the kernel then frees them after its own timeout
+    socket_.set_option(net::socket_base::linger(true, 0), ignored);
 }
 
 void ClientSocket::shutdown_send() {

@@ -48,6 +48,13 @@ class ClientSocket {
     // hasn't answered for this long.
     void keep_alive(int timeout_ms);
 
+    // The memory of unsent and unread bytes, in the kernel and in OpenSSL. Costs a system call.
+    std::size_t buffer_bytes();
+    // Whether it has sent or received anything since the last call.
+    bool take_activity() { return std::exchange(is_active_, false); }
+    // Makes close() reset the connection, so that the kernel frees the unsent bytes at once.
+    void discard_on_close();
+
     // What is possible now; otherwise would_block.
     std::size_t read_some(const net::mutable_buffer& into, error_code& error);
     template <class Buffers>
@@ -178,6 +185,7 @@ class ClientSocket {
     std::unique_ptr<raft::TlsSession> tls_;  // null also after close()
     std::size_t uncounted_bytes_ = 0;        // of the last read
     bool is_drained_ = false;                // the last read would have blocked
+    bool is_active_ = true;
 };
 
 }  // namespace cairn::server

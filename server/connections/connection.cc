@@ -5,6 +5,20 @@
 #include "server/base/address.h"
 
 namespace cairn::server {
+namespace {
+
+// Counts a socket for the context's account. Returns why not, with static storage.
+std::optional<std::string_view> take_slot_for(const Context& context, const GatewayOptions& options,
+                                              ClientSocket& socket) {
+    using Owner = ConnectionSlot::Owner;
+    const Caller::State state = context.caller.state();
+    const Owner owner = state == Caller::State::anyone  ? Owner::address
+                        : state == Caller::State::known ? Owner::token
+                                                        : Owner::strangers;
+    return socket.slot().take(context.account, owner, context.address_key, options.tls != nullptr);
+}
+
+}  // namespace
 
 std::uint64_t address_key(const net::ip::address& address) {
     // Not the start of any IPv6 address in use.
@@ -60,21 +74,49 @@ std::optional<Problem> Connection::change_slot(const Context& context,
     if (const auto refusal = take_slot_for(context, gateway_->options, socket_); !refusal) {
         excess_place_.unlink();
     } else if (!gateway_->excess.enter(excess_place_, purpose)) {
-        gateway_->statistics->connections_refused.add();
+        count_refusal();
         return too_many_connections(*refusal);
     }
     gateway_->statistics->connections_accepted.add(was_taken ? 0 : 1);
     return std::nullopt;
 }
 
-std::optional<std::string_view> take_slot_for(const Context& context, const GatewayOptions& options,
-                                              ClientSocket& socket) {
-    using Owner = ConnectionSlot::Owner;
-    const Caller::State state = context.caller.state();
-    const Owner owner = state == Caller::State::anyone  ? Owner::address
-                        : state == Caller::State::known ? Owner::token
-                                                        : Owner::strangers;
-    return socket.slot().take(context.account, owner, context.address_key, options.tls != nullptr);
+void Connection::count_refusal() {
+    gateway_->statistics->connections_refused.add();
+    account_->count_rejection(socket_.slot().exceeded_limit());
+}
+
+void Connection::reject(ClientLimit limit) {
+    account_->count_rejection(limit);
+    account_->activity.refused.add(1, current_period());
+    socket_.discard_on_close();
+    close();
+    socket_.slot().release();
+}
+
+void Connection::review_memory(bool is_measured) {
+    constexpr std::uint32_t sweeps_per_review = 4;  // of an idle connection
+    idle_sweeps_ = socket_.take_activity() ? 0 : idle_sweeps_ + 1;
+    if (idle_sweeps_ == sweeps_per_review) {
+        trim();
+    }
+    // The kernel also receives for a connection that the node doesn't read.
+    if (!is_measured || is_closed_) {
+        socket_.slot().set_buffer_bytes(0);
+    } else if (idle_sweeps_ == 0 || (idle_sweeps_ + place_) % sweeps_per_review == 0) {
+        socket_.slot().set_buffer_bytes(socket_.buffer_bytes() + buffer_bytes());
+    }
+}
+
+void take_first_slot(GatewayState& gateway, ClientSocket& socket) {
+    Context context{.address_key = address_key(socket.remote().address())};
+    context.caller.set_certificate(socket.common_name());
+    context.caller.refresh(gateway.service->view().tokens);
+    gateway.service->open_account(context);
+    const bool was_taken = socket.slot().is_taken();
+    if (!take_slot_for(context, gateway.options, socket) && !was_taken) {
+        gateway.statistics->connections_accepted.add();
+    }
 }
 
 void write_access_line(Connection& connection, AccessLine line, int status, const Caller& caller) {

@@ -105,6 +105,14 @@ class Connection {
     // The tokens have changed: ends it if its client isn't admitted any more.
     virtual void review_access() {}
 
+    // Counts that the node refuses it, after its slot was denied.
+    void count_refusal();
+    // Closes it, frees its slot and its socket's buffers at once, and counts that.
+    void reject(ClientLimit limit);
+    // Once in each sweep: trims it if it has become idle, and updates its charge for Use::socket.
+    void review_memory(bool is_measured);
+
+    TimePoint opened_at() const { return opened_at_; }
     GatewayState& gateway() const { return *gateway_; }
     ClientSocket& socket() { return socket_; }
     const net::ip::tcp::endpoint& remote() const { return socket_.remote(); }
@@ -129,6 +137,11 @@ class Connection {
     void clear_deadline() { deadline_ = TimePoint::max(); }
 
  protected:
+    // What it holds beyond its idle size, and has no other charge for.
+    virtual std::size_t buffer_bytes() const { return 0; }
+    // Frees what an idle connection doesn't need.
+    virtual void trim() {}
+
     // Counts the connection for the user of a request. If that is one too many, it loses its slot
     // and must end after the response, and this returns why unless the purpose is served anyway.
     template <class GetPurpose>
@@ -154,12 +167,14 @@ class Connection {
     TimePoint waiting_since_ = TimePoint::max();
     std::size_t place_;  // in gateway_->connections
     TimePoint deadline_ = TimePoint::max();
+    const TimePoint opened_at_ = gateway_->now;
+    std::uint32_t idle_sweeps_ = 0;
     bool is_closed_ = false;
 };
 
-// Counts a socket for the context's account. Returns why not, with static storage.
-std::optional<std::string_view> take_slot_for(const Context& context, const GatewayOptions& options,
-                                              ClientSocket& socket);
+// Counts a socket that has sent no request: for the user of its certificate, or else like a request
+// without a token. If that is one too many, it has no slot.
+void take_first_slot(GatewayState& gateway, ClientSocket& socket);
 
 // If there is an access log. `line` has what only the request knows.
 void write_access_line(Connection& connection, AccessLine line, int status,

@@ -18,7 +18,11 @@ bool ExcessConnections::enter(Place& place, Purpose purpose) {
     const auto is_open = [](const Place& other) { return !other.connection.is_closed(); };
     const std::size_t places = (purpose == Purpose::unknown ? unknown_factor : 1) * places_;
     if (std::cmp_greater_equal(std::count_if(others.begin(), others.end(), is_open), places)) {
-        std::find_if(others.begin(), others.end(), is_open)->connection.turn_away();
+        Connection& oldest = std::find_if(others.begin(), others.end(), is_open)->connection;
+        if (is_served || purpose == Purpose::unknown) {  // the others were counted with their 503
+            oldest.count_refusal();
+        }
+        oldest.turn_away();
     }
     place.entered_at = std::chrono::steady_clock::now();
     others.push_back(place);
@@ -28,6 +32,7 @@ bool ExcessConnections::enter(Place& place, Purpose purpose) {
 void ExcessConnections::expire(std::chrono::steady_clock::time_point entered_before) {
     for (const Place& place : places_for(Purpose::unknown)) {
         if (place.entered_at < entered_before && !place.connection.is_closed()) {
+            place.connection.count_refusal();
             place.connection.turn_away();
         }
     }

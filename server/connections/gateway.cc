@@ -11,6 +11,7 @@
 
 #include "raft/peers/listening.h"
 #include "server/base/address.h"
+#include "server/connections/connection_limits.h"
 #include "server/connections/tls_handshake.h"
 
 namespace cairn::server {
@@ -60,6 +61,7 @@ struct Gateway::Sweeper {
 
     std::shared_ptr<GatewayState> state;
     Timer timer;
+    ConnectionLimits limits{*state};
     TimePoint drain_deadline = TimePoint::max();
     std::uint64_t reviewed_tokens = 0;  // TokenView::version()
     Pool::Seen seen_denials;
@@ -90,8 +92,9 @@ void Gateway::Sweeper::sweep() {
     }
     state->handshakes.schedule();
     state->excess.expire(state->now - std::chrono::milliseconds(state->options.linger_timeout_ms));
+    limits.sweep();
     GatewayStatistics& statistics = *state->statistics;
-    statistics.pool_bytes.set(pool.balance().total());
+    statistics.pool_bytes.set(pool.pooled_bytes());
     statistics.pool_bytes_max.set(pool.limits().bytes_max);
     statistics.buffered_bytes.set(pool.balance().buffered());
     statistics.events_bytes.set(pool.balance().of(Use::events));
@@ -186,13 +189,7 @@ void Gateway::take(const std::shared_ptr<GatewayState>& state, ClientSocket sock
     if (!prepare(socket.plain(), state->options)) {
         return;  // the client has disconnected
     }
-    Context stranger{.address_key = address_key(socket.remote().address())};
-    stranger.caller.refresh(state->service->view().tokens);
-    state->service->open_account(stranger);
-    // Otherwise it becomes an excess connection.
-    if (!take_slot_for(stranger, state->options, socket)) {
-        state->statistics->connections_accepted.add();
-    }
+    take_first_slot(*state, socket);
     if (state->options.tls) {
         TlsHandshake::start(state, std::move(socket), front_end);
     } else {

@@ -23,6 +23,7 @@ class HttpConnection : public Connection {
  protected:
     HttpConnection(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
 
+    std::size_t buffer_bytes() const override { return reader_.uncharged_bytes(); }
     // For a request whose head has come, and which has this token.
     void identify(std::optional<std::string_view> credentials);
     // Counts a response that exists now, instead of the room that was made for it. False if its

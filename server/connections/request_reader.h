@@ -48,6 +48,11 @@ class RequestReader {
     // What has arrived and wasn't consumed. After read_head() it begins with the head, valid or
     // not.
     std::string_view received() const;
+    // The memory of a large head. A body has its own charge.
+    std::size_t uncharged_bytes() const {
+        return without(input_.capacity() + head_input_.capacity(),
+                       small_buffer_bytes_max + body_charge_.bytes());
+    }
     // Whether the client has sent more than this request.
     bool has_more() const { return input_.size() > used_bytes_; }
 

@@ -56,6 +56,7 @@ Task TlsHandshake::run(std::shared_ptr<TlsHandshake> self) {
         status = handshake.step();
         if (status == Status::done) {
             handshake.socket_.secure(std::move(handshake.tls_));
+            take_first_slot(*handshake.gateway_, handshake.socket_);
             handshake.front_end_.start(handshake.gateway_, handshake.hand_over());
             co_return;
         }
@@ -76,12 +77,6 @@ Status TlsHandshake::step() {
         set_deadline(std::chrono::milliseconds(gateway_->options.head_timeout_ms));
     }
     return tls_->handshake();
-}
-
-// An answer would need the handshake.
-void TlsHandshake::turn_away() {
-    gateway_->statistics->connections_refused.add();
-    close();
 }
 
 void TlsHandshake::fail() {

@@ -20,13 +20,14 @@ class TlsHandshake : public Connection, private HandshakeQueue::Handshake {
     ~TlsHandshake() override;
 
     void close() override;
-    void turn_away() override;
     void drain() override { close(); }
 
  private:
     static Task run(std::shared_ptr<TlsHandshake> self);
     void take_step() override { turn_.resume(); }
-    void give_way() override { close(); }
+    void give_way() override { reject(ClientLimit::handshakes); }
+    // OpenSSL has buffers for a message and for a record in each direction.
+    std::size_t buffer_bytes() const override { return tls_ ? 48 * 1024 : 0; }
     raft::TlsSession::Status step();
     void fail();
 

@@ -180,7 +180,7 @@ struct GrpcSession::Callbacks {
         nghttp2_option_set_stream_reset_rate_limit(options, UINT32_MAX, UINT32_MAX);
 
         nghttp2_session* http2 = nullptr;
-        require_success(nghttp2_session_server_new2(&http2, callbacks, &session, options));
+        require_success(session.http2_memory_.new_session(&http2, callbacks, &session, options));
         return http2;
     }
 };
@@ -241,7 +241,8 @@ void GrpcSession::expire() {
     }
     check_at(write_deadline_);
     if (calls_.empty() && idle_deadline_ <= now) {
-        go_away();
+        // Clients would only connect again. TCP keepalives find those that are gone.
+        has_preface_&& review_user() ? begin_idling() : go_away();
     } else if (calls_.empty()) {
         check_at(idle_deadline_);
     }
@@ -264,7 +265,32 @@ void GrpcSession::drain() {
     }
 }
 
+// An entry of the client's header table takes about four times its nominal size.
+std::size_t GrpcSession::buffer_bytes() const {
+    return 4 * nghttp2_session_get_hd_inflate_dynamic_table_size(http2_.get()) +
+           header_block_bytes_ + without(output_.capacity(), output_charge_.bytes());
+}
+
+void GrpcSession::trim() {
+    if (output_.empty() && nghttp2_session_want_write(http2_.get()) == 0) {
+        std::string().swap(output_);
+        http2_memory_.trim();
+    }
+}
+
+bool GrpcSession::review_user() {
+    context_.caller.refresh(gateway_->service->view().tokens);
+    if (context_.caller.is_admitted() && !has_user_ && socket_.slot().is_taken() &&
+        take_slot(context_, [] { return ExcessConnections::Purpose::refused; })) {
+        go_away();
+    }
+    return context_.caller.is_admitted();
+}
+
 void GrpcSession::review_access() {
+    if (account()->user == unauthenticated_user) {
+        review_user();
+    }
     for (GrpcCall& call : calls_) {
         call.review_access();
     }
@@ -281,8 +307,9 @@ void GrpcSession::go_away() {
 }
 
 Task GrpcSession::read_all(std::shared_ptr<GrpcSession> self, std::string input) {
-    constexpr std::size_t input_bytes = 4096;
     GrpcSession& session = *self;
+    // OpenSSL reads ahead, so with TLS a small buffer costs no further system call.
+    const std::size_t input_bytes = session.socket_.is_secure() ? 511 : 4095;
     // Also after an exception.
     const auto end = [](GrpcSession* ended) {
         ended->close();
@@ -520,7 +547,7 @@ void GrpcSession::touch(Http2Stream& call) {
 void GrpcSession::remove(GrpcCall& call) {
     calls_.erase(call.place);
     if (calls_.empty()) {
-        begin_idling();
+        check_at(idle_deadline_);
     }
 }
 

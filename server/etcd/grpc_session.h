@@ -17,6 +17,7 @@
 
 #include "server/connections/connection.h"
 #include "server/etcd/grpc_call.h"
+#include "server/etcd/http2_memory.h"
 #include "server/etcd/transport.h"
 
 namespace cairn::server::etcd {
@@ -50,6 +51,12 @@ class GrpcSession final : public Connection,
     struct Callbacks;
 
     static Task read_all(std::shared_ptr<GrpcSession> self, std::string input);
+
+    std::size_t buffer_bytes() const override;
+    void trim() override;
+    // Whether its certificate or last token is valid. Either can have become so since it was sent,
+    // and then the connection moves to that user's account.
+    bool review_user();
 
     // Whether so much waits for the client that nothing more is read from it.
     bool is_backed_up() const;
@@ -87,6 +94,7 @@ class GrpcSession final : public Connection,
     std::size_t call_count_ = 0;  // for calls_max
     AutoUnlinkList<Http2Stream> touched_;
     std::list<GrpcCall> calls_;
+    Http2Memory http2_memory_;
     std::unique_ptr<nghttp2_session, void (*)(nghttp2_session*)> http2_;
 
     // For frames that do no work: pings, settings, priorities and the like.
@@ -100,7 +108,7 @@ class GrpcSession final : public Connection,
     Charge output_charge_;                         // of what the socket hasn't taken
     Event output_taken_;                           // the reader waits while too much is left
     TimePoint write_deadline_ = TimePoint::max();  // while the socket takes nothing
-    TimePoint idle_deadline_;                      // counts while there are no calls
+    TimePoint idle_deadline_;                      // for review_user(), while there are no calls
     bool has_preface_ = false;
     bool is_blocked_ = false;  // it waits for the socket
     bool is_going_away_ = false;

@@ -44,14 +44,6 @@ void JsonSession::close() {
     waiting_.notify();
 }
 
-// Which protocol the client speaks may not be known yet.
-void JsonSession::turn_away() {
-    if (reader_.is_reading_head()) {
-        gateway_->statistics->connections_refused.add();
-    }
-    close();
-}
-
 void JsonSession::drain() {
     HttpConnection::drain();
     stream_ready_.notify();

@@ -28,7 +28,6 @@ class JsonSession : public HttpConnection, public std::enable_shared_from_this<J
     JsonSession(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
 
     void close() override;
-    void turn_away() override;
     void drain() override;
     void review_access() override;
 

@@ -227,8 +227,8 @@ Awaitable<Reply> range_in_pieces(Call& call, std::unique_ptr<RangeReader> reader
         const std::size_t bytes = reader->page_memory_bytes;
         memory_bytes += bytes;
         charge.set(0);
-        keeps = keeps &&
-                (!reader->can_rewind() || account.balance.of(Use::response) + bytes <= bytes_max);
+        keeps = keeps && (!reader->can_rewind() ||
+                          account.tenant().balance.of(Use::response) + bytes <= bytes_max);
         kept_charge.set(keeps ? std::min(kept_charge.bytes() + bytes, bytes_max) : 0);
         if (!keeps) {
             kept = std::vector<fsm::RangeItem>();

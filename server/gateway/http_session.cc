@@ -61,7 +61,6 @@ HttpSession::HttpSession(std::shared_ptr<GatewayState> gateway, ClientSocket soc
 
 void HttpSession::turn_away() {
     if (reader_.is_reading_head()) {
-        gateway_->statistics->connections_refused.add();
         gateway_->statistics->count_problem(Code::overloaded);
         HttpResponse response(too_many_connections(too_many_connections_detail));
         add_node_headers(gateway_->service->view(), 0, response);

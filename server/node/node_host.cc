@@ -160,6 +160,7 @@ void NodeHost::turn() {
     membership_.turn(steady_ns_, metadata_.catalog()->leaving_member());
     heartbeat_.turn(steady_ns_);
     procedures_.turn(steady_ns_);
+    node_.view.all_data_bytes.store(state_.used.data_bytes, std::memory_order_relaxed);
     node_.view.freed_bytes.store(data_peak_.freed(state_.used.data_bytes, steady_ns_),
                                  std::memory_order_relaxed);
     node_.transport.flush();

@@ -45,49 +45,26 @@ void add_requests(const GatewayStatisticsList& gateways, MetricsBuilder& out) {
     }
 }
 
-}  // namespace
-
-void add_gateway_metrics(const GatewayStatisticsList& gateways, MetricsBuilder& out) {
-    add_requests(gateways, out);
-    out.counter("cairn_http_problems_total", "HTTP error responses, by error code.");
-    for (std::size_t code = 0; code < code_count; ++code) {
-        out.add(sum(gateways, [&](const auto& g) -> auto& { return g.problems[code]; }),
-                {{"code", std::string(name_of(static_cast<Code>(code)))}});
+// All gateways report the node's pool alike.
+void add_client_limits(const GatewayStatistics& any, MetricsBuilder& out) {
+    out.gauge("cairn_http_connections_limit", "Limit for client connections.",
+              any.connections_max.value());
+    out.gauge("cairn_http_connection_bytes", "Memory used by client connections and watches.",
+              any.connection_bytes.value());
+    out.gauge("cairn_http_connection_limit_bytes",
+              "Memory that the data leaves for client connections and watches.",
+              any.connection_bytes_max.value());
+    out.counter("cairn_http_rejections_total",
+                "Connections and watches that a limit refused or ended.");
+    for (std::size_t limit = 0; limit < client_limit_names.size(); ++limit) {
+        out.add(any.rejections[limit].value(), {{"limit", std::string(client_limit_names[limit])}});
     }
-    const auto total = [&](auto member) {
-        return sum(gateways, [&](const auto& g) -> auto& { return g.*member; });
-    };
-    const auto of_pool = [&](auto member) {
-        return gateways.empty() ? 0 : ((*gateways.front()).*member).value();
-    };
-    out.gauge("cairn_http_connections", "Open client connections.",
-              total(&GatewayStatistics::connections));
-    out.counter("cairn_http_connections_accepted_total", "Accepted client connections.",
-                total(&GatewayStatistics::connections_accepted));
-    out.counter("cairn_http_connections_refused_total",
-                "Client connections rejected because there were too many.",
-                total(&GatewayStatistics::connections_refused));
-    out.counter("cairn_http_handshakes_failed_total", "TLS handshakes of clients that failed.",
-                total(&GatewayStatistics::handshakes_failed));
-    out.counter("cairn_http_wrong_tokens_total", "Requests with an invalid access token.",
-                total(&GatewayStatistics::wrong_tokens));
-    out.gauge("cairn_http_buffered_bytes",
-              "Memory used by large requests in progress and by unread responses.",
-              of_pool(&GatewayStatistics::buffered_bytes));
-    out.counter("cairn_http_received_bytes_total",
-                "Bytes received from clients, without WebSocket messages.",
-                total(&GatewayStatistics::received_bytes));
+}
+
+void add_stream_metrics(const GatewayStatisticsList& gateways, MetricsBuilder& out) {
     const auto streams = [&](auto member) {
         return sum(gateways, [&](const auto& g) -> auto& { return g.streams.*member; });
     };
-    const MetricsBuilder::Labels events{{"queue", "stream_bytes"}};
-    const MetricsBuilder::Labels pool{{"queue", "client_bytes"}};
-    out.gauge("cairn_queue_depth", "");  // begun in node_metrics.cc
-    out.add(of_pool(&GatewayStatistics::events_bytes), events);
-    out.add(of_pool(&GatewayStatistics::pool_bytes), pool);
-    out.gauge("cairn_queue_limit", "");
-    out.add(of_pool(&GatewayStatistics::events_bytes_max), events);
-    out.add(of_pool(&GatewayStatistics::pool_bytes_max), pool);
     out.gauge("cairn_streams", "Open streams, by kind and transport.");
     for (std::size_t kind = 0; kind < stream_kind_names.size(); ++kind) {
         for (std::size_t i = 0; i < stream_transport_names.size(); ++i) {
@@ -117,6 +94,52 @@ void add_gateway_metrics(const GatewayStatisticsList& gateways, MetricsBuilder& 
     }
     out.histogram("cairn_stream_lag_seconds",
                   "Time from applying a change to sending it on a stream.", lag);
+}
+
+}  // namespace
+
+void add_gateway_metrics(const GatewayStatisticsList& gateways, MetricsBuilder& out) {
+    add_requests(gateways, out);
+    if (!gateways.empty()) {
+        add_client_limits(*gateways.front(), out);
+    }
+    out.counter("cairn_http_problems_total", "HTTP error responses, by error code.");
+    for (std::size_t code = 0; code < code_count; ++code) {
+        out.add(sum(gateways, [&](const auto& g) -> auto& { return g.problems[code]; }),
+                {{"code", std::string(name_of(static_cast<Code>(code)))}});
+    }
+    const auto total = [&](auto member) {
+        return sum(gateways, [&](const auto& g) -> auto& { return g.*member; });
+    };
+    const auto of_pool = [&](auto member) {
+        return gateways.empty() ? 0 : ((*gateways.front()).*member).value();
+    };
+    out.gauge("cairn_http_connections", "Open client connections.",
+              total(&GatewayStatistics::connections));
+    out.counter("cairn_http_connections_accepted_total", "Accepted client connections.",
+                total(&GatewayStatistics::connections_accepted));
+    out.counter("cairn_http_connections_refused_total",
+                "Client connections rejected because there were too many.",
+                total(&GatewayStatistics::connections_refused));
+    out.counter("cairn_http_handshakes_failed_total", "TLS handshakes of clients that failed.",
+                total(&GatewayStatistics::handshakes_failed));
+    out.counter("cairn_http_wrong_tokens_total", "Requests with an invalid access token.",
+                total(&GatewayStatistics::wrong_tokens));
+    out.gauge("cairn_http_buffered_bytes",
+              "Memory used by large requests in progress and by unread responses.",
+              of_pool(&GatewayStatistics::buffered_bytes));
+    out.counter("cairn_http_received_bytes_total",
+                "Bytes received from clients, without WebSocket messages.",
+                total(&GatewayStatistics::received_bytes));
+    const MetricsBuilder::Labels events{{"queue", "stream_bytes"}};
+    const MetricsBuilder::Labels pool{{"queue", "client_bytes"}};
+    out.gauge("cairn_queue_depth", "");  // begun in node_metrics.cc
+    out.add(of_pool(&GatewayStatistics::events_bytes), events);
+    out.add(of_pool(&GatewayStatistics::pool_bytes), pool);
+    out.gauge("cairn_queue_limit", "");
+    out.add(of_pool(&GatewayStatistics::events_bytes_max), events);
+    out.add(of_pool(&GatewayStatistics::pool_bytes_max), pool);
+    add_stream_metrics(gateways, out);
 }
 
 }  // namespace cairn::server

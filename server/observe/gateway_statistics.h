@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include "raft/base/statistics.h"
+#include "server/base/client_limit.h"
 #include "server/base/problem_code.h"
 
 namespace cairn::server {
@@ -83,6 +84,10 @@ class GatewayStatistics {
     raft::Counter buffered_bytes;  // its large requests and responses
     raft::Counter events_bytes;
     raft::Counter events_bytes_max;
+    raft::Counter connections_max;
+    raft::Counter connection_bytes;  // with watches and the buffers of sockets
+    raft::Counter connection_bytes_max;
+    std::array<raft::Counter, client_limit_names.size()> rejections{};
     raft::Counter received_bytes;  // from clients, before a connection becomes a stream
     std::array<raft::Counter, code_count> problems{};
     StreamStatistics streams;

@@ -70,20 +70,6 @@ std::uint64_t raise_file_limit() {
     return limit.rlim_cur;
 }
 
-// Limits client connections so that files are left for the log: a node that can't write it stops.
-std::size_t connections_max(const ClientLimits& limits, std::uint64_t files_max) {
-    const std::size_t wanted = limits.pool.connections_max;
-    const std::uint64_t left = files_max - std::min(files_max - 1, files_kept_back(limits));
-    if (wanted <= left) {
-        return wanted;
-    }
-    spdlog::warn(
-        "accepting at most {} client connections instead of {}: only {} files may be open; raise "
-        "the limit with ulimit -n",
-        left, wanted, files_max);
-    return left;
-}
-
 // The parts of a node, in the order in which they depend on each other.
 class App {
  public:
@@ -301,11 +287,13 @@ std::optional<StartRefusal> App::start() {
                 1, "--access-log: can't open " + options_.access_log + ": " + std::strerror(errno)};
         }
     }
-    spdlog::info("{}", memory_summary(options_, plan_));
+    if (const auto warning = fit_to_files(options_, raise_file_limit(), limits_)) {
+        spdlog::warn("{}", *warning);
+    }
+    spdlog::info("{}", memory_summary(options_, plan_, limits_.pool));
     for (const std::string& warning : memory_warnings(options_, plan_)) {
         spdlog::warn("{}", warning);
     }
-    limits_.pool.connections_max = connections_max(limits_, raise_file_limit());
     raft_ = std::make_unique<RaftThread>(raft_options(), node_data_.take_data(),
                                          node_data_.directory(), view_);
     build_gateways();

@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -27,8 +28,10 @@ struct ClientLimits {
 
 ClientLimits plan_client_limits(const ServeOptions& options, const MemoryPlan& plan);
 
-// The files that the node needs beside the connections that count against the limit.
-std::uint64_t files_kept_back(const ClientLimits& limits);
+// Limits the connections so that files are left for the log: a node that can't write it stops.
+// Returns a warning if that leaves fewer than the operator can expect.
+std::optional<std::string> fit_to_files(const ServeOptions& options, std::uint64_t files_max,
+                                        ClientLimits& limits);
 
 // The last two are for each of the gateways. The service gets a new pool.
 void set_client_limits(const ClientLimits& limits, ReadLimits& reads);
@@ -38,7 +41,8 @@ void set_client_limits(const ServeOptions& options, const ClientLimits& limits,
                        GatewayOptions& gateway);
 
 // For the log: the memory, and the limits that follow from it.
-std::string memory_summary(const ServeOptions& options, const MemoryPlan& plan);
+std::string memory_summary(const ServeOptions& options, const MemoryPlan& plan,
+                           const PoolLimits& pool);
 // One for each option that allows more than fits.
 std::vector<std::string> memory_warnings(const ServeOptions& options, const MemoryPlan& plan);
 

@@ -3,6 +3,7 @@
 //
 // The allocator rounds a value up by about a quarter at worst, so the data can need five eighths of
 // the memory. The other parts together could exceed the rest, but only a few are full at a time.
+// Connections borrow what the data doesn't use (PoolLimits::data_bytes_max).
 #pragma once
 
 #include <cstdint>

@@ -33,14 +33,24 @@ void Caller::identify(std::optional<std::string_view> credentials, const TokenVi
     if (credentials != credentials_ || tokens.version() != version_ || has_wrong_store()) {
         credentials_ = credentials;
         has_store_ = false;
-        look_up(tokens);
+        look_up(tokens, false);
     }
 }
 
-void Caller::look_up(const TokenView& tokens) {
+void Caller::look_up(const TokenView& tokens, bool has_same_credentials) {
     version_ = tokens.version();
-    access_ = tokens.state();
-    authenticate();
+    // It keeps home_ and token_ valid until they are replaced.
+    const std::shared_ptr<const AccessState> before = std::exchange(access_, tokens.state());
+    // A new token makes every stream refresh its caller, and searching all stores takes too long.
+    const std::shared_ptr<const VisibleStore> home =
+        has_same_credentials && home_ != nullptr ? access_->find(home_->name) : nullptr;
+    if (home && home->tokens == home_->tokens && access_->cluster_tokens &&
+        !access_->cluster_tokens->empty()) {
+        home_ = home.get();
+        state_ = State::known;
+    } else {
+        authenticate();
+    }
     if (is_admitted()) {
         find_store();
     }

@@ -48,7 +48,7 @@ class Caller {
     // Looks its token up again if the tokens have changed. It never moves to another store.
     void refresh(const TokenView& tokens) {
         if (tokens.version() != version_) {
-            look_up(tokens);
+            look_up(tokens, version_ != 0);
         }
     }
 
@@ -119,7 +119,7 @@ class Caller {
     const fsm::Token* find_login(std::string_view secret) const;
 
  private:
-    void look_up(const TokenView& tokens);
+    void look_up(const TokenView& tokens, bool has_same_credentials);
     void authenticate();
     void find_store();
     void set_store(std::shared_ptr<const VisibleStore> store);

@@ -76,7 +76,7 @@ ClientReport make_client_report(const Pool& pool, const AllBusyNames& names, con
         const Activity& activity = account->activity;
         const fsm::StoreId store = account->store;
         const fsm::Token* token = find_token(store, account->user);
-        if (caller.is_tenant() && token == nullptr) {
+        if (!tokens.contains(store) || (caller.is_tenant() && token == nullptr)) {
             continue;
         }
         const bool is_visitor =

@@ -136,7 +136,7 @@ void GatewayPort::take_questions() {
 
 void GatewayPort::finished(std::shared_ptr<Request> request) {
     if (const std::size_t bytes = request->copied_bytes(); bytes > overtaking_bytes_max) {
-        Charge charge(Use::call, pool_->account_of(request->user));
+        Charge charge(Use::call, pool_->account_of(request->user, request->store));
         if (charge.try_set(bytes)) {
             request->memory = std::make_shared<Charge>(std::move(charge));
         } else {

@@ -147,6 +147,15 @@ void Service::complete_write(Write& write, const Context& context, const Claim& 
     write.trace_id = context.trace_id;
 }
 
+void Service::change_account(Context& context) const {
+    const Caller& caller = context.caller;
+    context.account = pool().account_of(context.user(), caller.store_id());
+    if (caller.is_admitted()) {
+        pool().set_store_count(view_.tokens.state()->stores.size());
+        context.account->is_only_user = caller.is_tenant() && caller.store().tokens->size() == 1;
+    }
+}
+
 bool Service::begin_poll(const AskedPointer<Get>& poll, NodeWait& wait) const {
     wait.poll_charge.set_account(wait.context.account);
     if (!wait.poll_charge.try_set(long_poll_charge_bytes)) {

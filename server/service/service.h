@@ -98,9 +98,9 @@ class Service : public std::enable_shared_from_this<Service> {
 
     // Sets and returns the account of the context's caller, who may have changed.
     const SharedAccount& open_account(Context& context) const {
-        if (const User user = context.user(); !context.account || context.account->user != user) {
-            context.account = options_.pool->account_of(user);
-            context.account->store.store(context.caller.store_id(), std::memory_order_relaxed);
+        if (!context.account || context.account->user != context.user() ||
+            context.account->store != context.caller.store_id()) {
+            change_account(context);
         }
         return context.account;
     }
@@ -144,6 +144,7 @@ class Service : public std::enable_shared_from_this<Service> {
     std::size_t stream_count() const { return hubs_.size(); }
 
  private:
+    void change_account(Context& context) const;
     static Task sweep(std::shared_ptr<Service> self);
     static Task serve_charges(std::shared_ptr<Service> self);
 

@@ -170,10 +170,9 @@ void StreamHub::drop_backlogs(const std::optional<Pressure>& pressure) {
     // A reader that keeps up has this much now and then.
     const std::size_t usual_bytes_max = pool_.limits().events_bytes_max / 256;
     // When the pool is overdrawn, all accounts are over their share, but not all have caused it.
-    std::size_t largest_bytes = 0;
-    for (const SharedAccount& account : pool_.accounts()) {
-        largest_bytes = std::max(largest_bytes, account->balance.transient());
-    }
+    const Ranking ranking(pool_.accounts(), [](const PoolState& /*pool*/, const Balance& of) {
+        return of.transient();
+    });
     AutoUnlinkList<Backlog> kept;
     while (!backlogs_.empty()) {
         Backlog& backlog = backlogs_.front();
@@ -181,7 +180,8 @@ void StreamHub::drop_backlogs(const std::optional<Pressure>& pressure) {
         const bool is_excess =
             (backlog.charge().bytes() > usual_bytes_max || pool_.is_overdrawn()) &&
             account.is_over(Use::events) &&
-            (!account.is_light() || account.balance.transient() >= largest_bytes / 2);
+            (!account.is_light() || ranking.is_of_large_tenant(account)) &&
+            (!account.pool->is_light(account.balance) || ranking.is_large_in_tenant(account));
         const bool is_cut = pressure && pressure->cuts(account, backlog.active_at);
         if (is_excess || is_cut) {
             backlog.drop();
@@ -200,7 +200,10 @@ void StreamHub::tick(std::chrono::steady_clock::time_point now) {
         discard(std::move(backlog), event_count);
     }
     beat(now);
-    if (const std::optional<Pressure> pressure = pool_.pressure(seen_denials_, now)) {
+    if (backlogs_.empty()) {  // so that hundreds of idle stores don't each rank all accounts
+        seen_denials_ = pool_.seen_now();
+        pool_.set_freed_bytes(view_.freed_bytes);
+    } else if (const std::optional<Pressure> pressure = pool_.pressure(seen_denials_, now)) {
         drop_backlogs(pressure);
     }
 }

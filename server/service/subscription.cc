@@ -93,6 +93,7 @@ void Subscription::add_first_marks(const StreamOpen& part, bool is_first) {
 // The client of a new stream waits for its status. All others ask again.
 void Subscription::give_up_waiting() {
     if (state_ == State::opening && request_.format != nullptr) {
+        account()->count_rejection(ClientLimit::watch_memory);
         end(State::failed, Failure::overloaded);
     } else {
         signal();

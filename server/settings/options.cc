@@ -237,7 +237,7 @@ void add_client_options(CLI::App& app, ServeOptions& options) {
              "the cores and the memory that this process may use",
              "gateway-threads", std::string()));
     add(app, "max-connections", "N", options.max_connections, whole_number(1, 1'000'000),
-        "Client connections, 1 to 1000000. The default is 10000, or less\n"
+        "Client connections, 1 to 1000000. The default is 60000, or less\n"
         "with little memory");
     add(app, "default-timeout-ms", "MS", options.default_timeout_ms, whole_number(1, 60'000),
         "Timeout of requests that don't set one, 1 to 60000");

@@ -118,7 +118,8 @@ class MemberAddresses {
 
 // The default store's view, and what the node has once.
 struct NodeView : StoreView {
-    std::atomic<std::uint64_t> freed_bytes{0};  // what the data has shrunk by in the last minute
+    std::atomic<std::uint64_t> all_data_bytes{0};  // of all stores
+    std::atomic<std::uint64_t> freed_bytes{0};     // what the data has shrunk by in the last minute
     std::atomic<bool> draining{false};
     std::atomic<bool> is_contended{false};  // several stores are active
     MemberAddresses http_addresses;         // of the members, as far as known

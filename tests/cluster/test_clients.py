@@ -289,7 +289,7 @@ def test_a_small_node_serves_large_requests_of_a_few_clients(make_cluster):
 def test_a_node_says_what_fits_into_its_memory(make_cluster):
     log = small_node(make_cluster, "--max-buffered-bytes", str(64 * MEBIBYTE), "--max-data-bytes", "100MiB").log_tail()
     assert "may use 256.0 MiB of memory; its limit for the data is 100.0 MiB, " in log, log
-    assert "clients get 64.0 MiB and 563 connections" in log, log
+    assert "clients get 64.0 MiB and 3839 connections" in log, log
     assert "--max-data-bytes is 100.0 MiB, but only 85.3 MiB fits" in log, log
     assert "--max-buffered-bytes is 64.0 MiB, but only 44.0 MiB fits" in log, log
 

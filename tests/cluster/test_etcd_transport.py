@@ -339,8 +339,7 @@ def test_slow_and_idle_clients(make_cluster):
         unread = client.begin("Range", framed("Range", key="a"))
         assert client.finish(short).status[0] == client.finish(unsent).status[0] == DEADLINE_EXCEEDED
         assert client.finish(unread).reset == INTERNAL_ERROR
-        idle.wait_closed()
-        assert idle.goaway == (0, NO_ERROR)
+        idle.ping()
         client.open_window(watch, MIB)
         client.wait(lambda: len(client.calls[watch].messages("Watch")) == 2)
     with etcd.client(node) as gateway:

@@ -35,6 +35,11 @@ tests:
       - {series: 'cairn_process_open_fds{job="cairn", instance="a"}', values: "800x80"}
       - {series: 'cairn_process_max_fds{job="cairn", instance="a"}', values: "1000x80"}
       - {series: 'cairn_http_problems_total{job="cairn", instance="a", code="OVERLOADED"}', values: "7x80"}
+      - {series: 'cairn_http_rejections_total{job="cairn", instance="a", limit="connections"}', values: "7x80"}
+      - {series: 'cairn_http_connections{job="cairn", instance="a"}', values: "50x80"}
+      - {series: 'cairn_http_connections_limit{job="cairn", instance="a"}', values: "100x80"}
+      - {series: 'cairn_http_connection_bytes{job="cairn", instance="a"}', values: "800x80"}
+      - {series: 'cairn_http_connection_limit_bytes{job="cairn", instance="a"}', values: "1000x80"}
       - {series: 'cairn_http_problems_total{job="cairn", instance="a", code="NOT_FOUND"}', values: "0+100x80"}
       - {series: 'cairn_http_wrong_tokens_total{job="cairn", instance="a"}', values: "0+1x80"}
       - {series: 'cairn_stream_overflows_total{job="cairn", instance="a"}', values: "7x80"}
@@ -87,6 +92,11 @@ tests:
       - {series: 'cairn_process_open_fds{job="cairn", instance="a"}', values: "950x80"}
       - {series: 'cairn_process_max_fds{job="cairn", instance="a"}', values: "1000x80"}
       - {series: 'cairn_http_problems_total{job="cairn", instance="a", code="OVERLOADED"}', values: "0+1x80"}
+      - {series: 'cairn_http_rejections_total{job="cairn", instance="a", limit="connections"}', values: "0+1x80"}
+      - {series: 'cairn_http_connections{job="cairn", instance="a"}', values: "50x80"}
+      - {series: 'cairn_http_connections_limit{job="cairn", instance="a"}', values: "100x80"}
+      - {series: 'cairn_http_connection_bytes{job="cairn", instance="a"}', values: "900x80"}
+      - {series: 'cairn_http_connection_limit_bytes{job="cairn", instance="a"}', values: "1000x80"}
       - {series: 'cairn_http_wrong_tokens_total{job="cairn", instance="a"}', values: "0+10x80"}
       - {series: 'cairn_stream_overflows_total{job="cairn", instance="a"}', values: "0+1x80"}
       - {series: 'cairn_stores_data_bytes{job="cairn", instance="a"}', values: "800x80"}
@@ -133,6 +143,8 @@ tests:
           - {labels: '{alertname="CairnMemoryHigh"}', value: 1}
           - {labels: '{alertname="CairnFileDescriptorsLow"}', value: 1}
           - {labels: '{alertname="CairnOverloaded"}', value: 1}
+          - {labels: '{alertname="CairnClientsRejected"}', value: 1}
+          - {labels: '{alertname="CairnConnectionsNearLimit"}', value: 1}
           - {labels: '{alertname="CairnInvalidTokens"}', value: 1}
           - {labels: '{alertname="CairnStreamsInterrupted"}', value: 1}
           - {labels: '{alertname="CairnStoreNoLeader"}', value: 1}

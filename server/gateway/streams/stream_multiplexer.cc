@@ -126,6 +126,7 @@ Task StreamMultiplexer::subscribe(std::uint64_t id, const v1::Subscribe& subscri
     Result<StreamRequest> request =
         is_in_use(id) ? invalid(id_in_use) : parse_subscribe(subscribe, encoding_);
     if (request && channels_.size() >= limits_.subscriptions_max) {
+        context_.account->count_rejection(ClientLimit::subscriptions);
         request =
             Problem{Cause::overloaded,
                     "A WebSocket can have at most " + std::to_string(limits_.subscriptions_max) +

@@ -360,6 +360,70 @@ TEST_CASE("budget: one large response is not cut for a user whose watches fill t
     CHECK((second && second->cuts(*single.account(), budget_epoch)));
 }
 
+TEST_CASE("budget: a store with many tokens gets what a store with one gets") {
+    for (const Use use : {Use::connection, Use::watch, Use::call, Use::request, Use::write,
+                          Use::response, Use::events}) {
+        CAPTURE(static_cast<int>(use));
+        Pool pool({.bytes_max = 64'000});
+        pool.set_store_count(3);
+        std::deque<Charge> charges;
+        const SharedAccount only = pool.account_of(1, 2);
+        only->is_only_user = true;
+        const std::size_t of_one = fill_account(only, use, 100, charges);
+        charges.clear();
+        for (User user = 2; user < 50; ++user) {
+            const std::size_t bytes = fill_account(pool.account_of(user, 3), use, 100, charges);
+            CHECK((bytes > 0 || user > 3));
+        }
+        CHECK(pool.balance().total() == of_one);
+        CHECK(only->allows(use, 0, 100));
+    }
+}
+
+TEST_CASE("budget: the largest store waits longest and is cut, however small its tokens are") {
+    WaitingBench bench;
+    bench.pool.set_store_count(2);
+    bench.filler.set(1);
+    std::deque<Charge> charges;
+    for (User user = 1; user <= 30; ++user) {
+        charges.push_back(held_charge(bench.pool, user, Use::response, 50));
+    }
+    WaitingCharge other(bench.queue, Use::response, bench.pool.account_of(50, 2));
+    other.set(100);
+    bench.wait("large", 1, 10);
+    REQUIRE_FALSE(other.take_or_wait(110, [&bench] { bench.ended += "small+"; }));
+    Pool::Seen seen;
+    const auto pressure = bench.pool.pressure(seen, budget_epoch + Pressure::patience);
+    CHECK((pressure && pressure->cuts(*charges.front().account(), budget_epoch)));
+    CHECK((pressure && !pressure->cuts(*bench.filler.account(), budget_epoch)));
+    CHECK((pressure && !pressure->cuts(*other.account(), budget_epoch)));
+    while (charges.size() > 5) {
+        charges.pop_back();
+    }
+    bench.queue.serve(budget_epoch);
+    CHECK(bench.ended == "small+large+");
+}
+
+TEST_CASE("budget: connections borrow from the data, and the largest store gives it back") {
+    Pool pool({.bytes_max = 64'000, .data_bytes_max = 200'000});
+    pool.set_store_count(2);
+    pool.set_data_bytes(0);
+    std::deque<Charge> charges;
+    CHECK(charges.emplace_back(Use::connection, pool.account_of(50, 2)).try_set(14'000));
+    for (User user = 1; user <= 20; ++user) {
+        CHECK(charges.emplace_back(Use::connection, pool.account_of(user)).try_set(9000));
+    }
+    CHECK(pool.pooled_bytes() == 0);
+    CHECK(pool.connection_levels().empty());
+    {
+        const Charge unsent = held_charge(pool, 1, Use::socket, 100'000);
+        CHECK(pool.connection_levels().size() == 1);
+    }
+    pool.set_data_bytes(200'000);
+    CHECK(pool.connection_levels().size() == 20);
+    CHECK(pool.connection_levels().at(pool.account_of(1)) == 1500);
+}
+
 TEST_CASE("connection slot: a user gets 7/8 of what the others leave, and strangers half") {
     using Owner = ConnectionSlot::Owner;
     Pool pool({.connections_max = 640});

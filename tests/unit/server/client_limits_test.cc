@@ -17,20 +17,33 @@ TEST_CASE("client limits: defaults shrink with the memory") {
     ServeOptions options;
     options.gateway_threads = 16;
     const ClientLimits large = plan_client_limits(options, mebibytes(32'768));
-    CHECK(large.pool.connections_max == 10'000);
+    CHECK(large.pool.connections_max == 60'000);
     CHECK(large.pool.bytes_max == mebibytes(32'768).client_bytes);
     CHECK(large.gateway_threads == 16);
-    const std::string summary = memory_summary(options, mebibytes(32'768));
+    const std::string summary = memory_summary(options, mebibytes(32'768), large.pool);
     CHECK(summary.starts_with("this node may use 32.0 GiB of memory; its limit for the data is "));
-    CHECK(summary.ends_with(", and clients get 4.0 GiB and 10000 connections"));
+    CHECK(summary.ends_with(", and clients get 4.0 GiB and 60000 connections"));
     CHECK(plan_client_limits(options, mebibytes(2048)).gateway_threads == 9);
     const ClientLimits small = plan_client_limits(options, mebibytes(256));
-    CHECK(small.pool.connections_max == 563);
+    CHECK(small.pool.busy_connections_max == 563);
+    CHECK(small.pool.connections_max == 3839);
     CHECK(small.pool.bytes_max == mebibytes(256).client_bytes);
     CHECK(small.gateway_threads == 1);
     CHECK(memory_warnings(options, mebibytes(256)).empty());
     options.tls_cert = "a.crt";
-    CHECK(plan_client_limits(options, mebibytes(256)).pool.connections_max == 281);
+    CHECK(plan_client_limits(options, mebibytes(256)).pool.busy_connections_max == 281);
+}
+
+TEST_CASE("client limits: connections leave files, with a warning only if they get few") {
+    ServeOptions options;
+    options.gateway_threads = 0;
+    ClientLimits limits = plan_client_limits(options, mebibytes(32'768));
+    CHECK_FALSE(fit_to_files(options, 65'536, limits));
+    CHECK_FALSE(limits.pool.lacks_files);
+    CHECK_FALSE(fit_to_files(options, 20'000, limits));
+    CHECK((limits.pool.lacks_files && limits.pool.connections_max < 19'500));
+    CHECK(fit_to_files(options, 1024, limits));
+    CHECK(limits.pool.connections_max < 900);
 }
 
 TEST_CASE("client limits: options that are given win, with a warning if they don't fit") {
@@ -44,7 +57,7 @@ TEST_CASE("client limits: options that are given win, with a warning if they don
     const ClientLimits limits = plan_client_limits(options, mebibytes(256));
     CHECK(limits.gateway_threads == 4);
     CHECK(limits.pool.connections_max == 5000);
-    CHECK(limits.pool.bytes_max > 5000 * connection_charge_bytes(false));
+    CHECK(limits.pool.loan_bytes_min > 5000 * connection_charge_bytes(false));
     CHECK(limits.pool.buffered_bytes_max == 100U << 20U);
     const std::vector<std::string> warnings = memory_warnings(options, mebibytes(256));
     REQUIRE(warnings.size() == 4);
