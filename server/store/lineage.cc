@@ -34,7 +34,7 @@ Lineage::Lineage(raft::Node& node, const raft::Transport& transport, LineageOpti
                  std::int64_t steady_ns)
     : node_(node),
       transport_(transport),
-      options_(std::move(options)),
+      options_(options),
       waits_until_ns_(is_about_to_found_alone(node.core()) ? steady_ns + options_.founding_wait_ns
                                                            : 0) {}
 
