@@ -40,14 +40,16 @@ class Connection:
 
 
 class Http(Connection):
-    """Writes to Cairn's own API, one at a time."""
+    """Requests to Cairn's own API, one at a time."""
 
     def __init__(self, port, _kind):
         super().__init__(port)
         self.began = None
 
     @staticmethod
-    def encode(_kind, name, value):
+    def encode(kind, name, value):
+        if kind == "get":
+            return b"GET /v1/values/%s HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n" % name
         body = b'{"value":"%s"}' % value
         return (b"PUT /v1/values/%s HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\n"
                 b"Content-Length: %d\r\n\r\n%s" % (name, len(body), body))
@@ -92,7 +94,7 @@ class Grpc(Connection):
     FRAME_BYTES_MAX = 16384
     WINDOW_BYTES = (1 << 31) - 1
     HEAD = struct.Struct(">IBI")  # length and type, flags, stream
-    METHODS = {"put": b"KV/Put", "get": b"KV/Range", "txn": b"KV/Txn", "watch": b"Watch/Watch"}
+    METHODS = {"put": b"KV/Put", "get": b"KV/Range", "txn": b"KV/Txn"}
 
     def __init__(self, port, kind, metadata=()):
         super().__init__(port)
@@ -243,10 +245,10 @@ def run(protocol, kind, ports, connections, in_flight, seconds, keys, value_byte
     return result_of(opened, latencies, duration_us)
 
 
-def run_at_rate(protocol, ports, connections, per_second, seconds, keys, value_bytes):
-    """Writes at fixed times, each on a connection that is free. A latency counts from the time when the write was due."""
-    requests = itertools.cycle(requests_of(protocol, "put", keys, value_bytes))
-    opened = [protocol(ports[number % len(ports)], "put") for number in range(connections)]
+def run_at_rate(protocol, ports, connections, per_second, seconds, keys, value_bytes, kind="put"):
+    """Sends at fixed times, each on a connection that is free. A latency counts from the time when it was due."""
+    requests = itertools.cycle(requests_of(protocol, kind, keys, value_bytes))
+    opened = [protocol(ports[number % len(ports)], kind) for number in range(connections)]
     free, busy, latencies = list(opened), {}, []
     began = time.monotonic()
     due_times = collections.deque(began + number / per_second for number in range(per_second * seconds))

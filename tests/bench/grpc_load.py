@@ -17,8 +17,8 @@ class Calls(Grpc):
     """Keeps calls in flight. `requests` yields pairs of a framed message and a function that checks the response: it gets
     the response's size, its first 64 bytes and its last 16."""
 
-    def __init__(self, port, kind, requests, in_flight, metadata=()):
-        super().__init__(port, kind, metadata)
+    def __init__(self, port, kind, requests, in_flight):
+        super().__init__(port, kind)
         self.buffer = memoryview(bytearray(1 << 18))
         self.filled = 0
         self.unacknowledged_bytes = 0

@@ -109,20 +109,29 @@ class Peer:
 
 
 class Etcd(Peer):
-    def __init__(self, program, delay_ms=None):
+    """With `certs`, a folder of `cairn certs`, the members use TLS, and serve clients with certificates on `tls_ports`."""
+
+    def __init__(self, program, delay_ms=None, certs=None):
         super().__init__()
+        self.certs = certs
+        self.tls_ports = [harness.free_port() for _ in range(3)] if certs else []
         self.program = program
         self.delay_ms = delay_ms
 
     def start(self):
         own_ports = [harness.free_port() for _ in range(3)]
-        peers = [f"http://127.0.0.1:{port}" for port in delayed(own_ports, self.delay_ms)]
+        scheme, tls = "http", []
+        if self.certs:
+            options = (f"cert-file={self.certs}/127.0.0.1.crt", f"key-file={self.certs}/127.0.0.1.key",
+                       f"trusted-ca-file={self.certs}/ca.crt", "client-cert-auth")
+            scheme, tls = "https", [prefix + option for prefix in ("--", "--peer-") for option in options]
+        peers = [f"{scheme}://127.0.0.1:{port}" for port in delayed(own_ports, self.delay_ms)]
         members = ",".join(f"n{i}={peer}" for i, peer in enumerate(peers))
         for i, (port, peer) in enumerate(zip(self.client_ports, peers)):
-            client = f"http://127.0.0.1:{port}"
+            client = f"http://127.0.0.1:{port}" + (f",https://127.0.0.1:{self.tls_ports[i]}" if tls else "")
             self.spawn(self.program, "--name", f"n{i}", "--data-dir", os.path.join(self.directory, f"data-{i}"),
-                       "--listen-client-urls", client, "--advertise-client-urls", client,
-                       "--listen-peer-urls", f"http://127.0.0.1:{own_ports[i]}", "--initial-advertise-peer-urls", peer,
+                       "--listen-client-urls", client, "--advertise-client-urls", client, *tls,
+                       "--listen-peer-urls", f"{scheme}://127.0.0.1:{own_ports[i]}", "--initial-advertise-peer-urls", peer,
                        "--initial-cluster", members, "--initial-cluster-token", "bench",
                        "--logger", "zap", "--log-level", "error", "--quota-backend-bytes", str(8 << 30))
         for port in self.client_ports:
