@@ -11,7 +11,7 @@
 namespace cairn::raft {
 namespace {
 
-constexpr std::size_t waiting_files_max = 8;
+constexpr std::size_t waiting_files_max = 4;  // each has two descriptors
 
 // Linux grants a write lease only if no other descriptor of any process has the file open. If a
 // process opens it meanwhile, the lease sends a signal: SIGURG is ignored by default.

@@ -77,9 +77,10 @@ std::optional<std::string> fit_to_files(const ServeOptions& options, std::uint64
                                         ClientLimits& limits) {
     // No part depends on the number of stores: see NodePermits and raft::FileDisposer.
     constexpr std::uint64_t basic_files = 24;  // the log, the history, listeners and the system
-    constexpr std::uint64_t snapshot_files = 3 + 16 + 16 + 18;  // new, installs, backups, deleted
+    constexpr std::uint64_t snapshot_files = 3 + 16 + 16 + 10;  // new, installs, backups, deleted
     constexpr std::uint64_t member_files = 2 + 4;  // connections, and snapshots that it is sent
-    constexpr std::uint64_t other_members = 8;
+    // Members can join at any time. The usual limit of 1024 files provides for nine.
+    const auto other_members = std::clamp<std::uint64_t>(files_max / 128, 2, 30);
     constexpr std::uint64_t event_loop_files = 3;
     const std::uint64_t own_files = basic_files + snapshot_files + other_members * member_files +
                                     limits.gateways() * event_loop_files;
