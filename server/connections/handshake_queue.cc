@@ -1,5 +1,7 @@
 #include "server/connections/handshake_queue.h"
 
+#include <algorithm>
+
 namespace cairn::server {
 
 void HandshakeQueue::wait_for_turn(Handshake& handshake) {
@@ -17,6 +19,13 @@ void HandshakeQueue::wait_for_client(Handshake& handshake, bool has_client_hello
     move(handshake, &stalled_, handshake.grace_until_ns_ <= now_ns);
 }
 
+void HandshakeQueue::record_authenticated(const Handshake& handshake) {
+    const std::int64_t now_ns = clock_.steady_ns();
+    if (handshake.grace_until_ns_ != 0 && handshake.grace_until_ns_ - now_ns < grace_ns / 2) {
+        extended_until_ns_ = now_ns + grace_ns;
+    }
+}
+
 void HandshakeQueue::remove(Handshake& handshake) {
     move(handshake, nullptr);
 }
@@ -28,9 +37,11 @@ void HandshakeQueue::schedule() {
 }
 
 bool HandshakeQueue::has_step() const {
-    return !ready_.empty() ||
-           (!fresh_.empty() &&
-            (!is_full() || stalled_.front()->grace_until_ns_ <= clock_.steady_ns()));
+    if (!ready_.empty() || fresh_.empty() || !is_full()) {
+        return !ready_.empty() || !fresh_.empty();
+    }
+    const std::int64_t until_ns = stalled_.front()->grace_until_ns_;
+    return until_ns == 0 || std::max(until_ns, extended_until_ns_) <= clock_.steady_ns();
 }
 
 void HandshakeQueue::take_turn() {

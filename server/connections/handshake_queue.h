@@ -42,6 +42,10 @@ class HandshakeQueue final : private Sender {
     void wait_for_turn(Handshake& handshake);
     // After a step that didn't end it.
     void wait_for_client(Handshake& handshake, bool has_client_hello);
+    // It has ended with a valid client certificate. If that took long, the other clients are
+    // probably busy, too, and get more time. Otherwise each could lose its slot just before its
+    // response, and none would get in.
+    void record_authenticated(const Handshake& handshake);
     // Required before its destruction.
     void remove(Handshake& handshake);
     // To be called a few times in each grace_ns.
@@ -58,9 +62,10 @@ class HandshakeQueue final : private Sender {
 
     SendTurns& turns_;
     Clock& clock_;
-    std::list<Handshake*> fresh_;    // wait for their first step
-    std::list<Handshake*> ready_;    // wait for a later step
-    std::list<Handshake*> stalled_;  // wait for their clients; the first gives way first
+    std::list<Handshake*> fresh_;         // wait for their first step
+    std::list<Handshake*> ready_;         // wait for a later step
+    std::list<Handshake*> stalled_;       // wait for their clients; the first gives way first
+    std::int64_t extended_until_ns_ = 0;  // no grace ends before
     std::atomic<bool> has_backlog_{false};
 };
 

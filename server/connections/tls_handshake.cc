@@ -56,6 +56,9 @@ Task TlsHandshake::run(std::shared_ptr<TlsHandshake> self) {
         status = handshake.step();
         if (status == Status::done) {
             handshake.socket_.secure(std::move(handshake.tls_));
+            if (!handshake.socket_.common_name().empty()) {
+                queue.record_authenticated(handshake);
+            }
             take_first_slot(*handshake.gateway_, handshake.socket_);
             handshake.front_end_.start(handshake.gateway_, handshake.hand_over());
             co_return;

@@ -4,6 +4,7 @@ Its argument has the tenants as JSON. It responds to every line of input with it
 updates. It has only as much of HTTP/2 and protobuf as it needs, so that the nodes get most of the CPU time.
 """
 import collections
+import contextlib
 import itertools
 import json
 import random
@@ -65,7 +66,16 @@ class Channel:
         self.load, self.tls, self.port = load, tls, port
         self.socket, self.is_ready, self.is_secure = None, False, False
         self.calls, self.input, self.streams = {}, b"", None
-        load.closed[port].append(self)
+        self.session = self.incoming = self.outgoing = None
+        load.unprepared.append(self)
+
+    def prepare(self):
+        """Computes the ClientHello in advance, so that all can arrive at once."""
+        self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self.session = self.tls.wrap_bio(self.incoming, self.outgoing)
+        with contextlib.suppress(ssl.SSLWantReadError):
+            self.session.do_handshake()
+        self.load.prepared[self.port].append(self)
 
     def connect(self):
         self.socket = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
@@ -75,20 +85,25 @@ class Channel:
         self.load.channels[self.socket.fileno()] = self
         self.load.poll.register(self.socket, select.EPOLLOUT | select.EPOLLONESHOT)
 
+    def send_hello(self):
+        self.load.poll.modify(self.socket, select.EPOLLIN | select.EPOLLONESHOT)
+        self.send(b"")
+
+    def read(self):
+        if not self.incoming.write(self.socket.recv(1 << 16)):
+            raise ConnectionResetError
+
     def shake_hands(self):
-        descriptor = self.socket.fileno()
         try:
-            if not isinstance(self.socket, ssl.SSLSocket):
-                self.socket.getpeername()  # raises if the connection was refused
-                self.socket = self.tls.wrap_socket(self.socket, do_handshake_on_connect=False)
-            self.socket.do_handshake()
+            self.read()
+            self.session.do_handshake()
         except ssl.SSLWantReadError:
-            self.load.poll.modify(descriptor, select.EPOLLIN | select.EPOLLONESHOT)
+            self.load.poll.modify(self.socket, select.EPOLLIN | select.EPOLLONESHOT)
         except OSError:
             self.close()
         else:
             self.is_secure = True
-            self.load.poll.modify(descriptor, select.EPOLLIN)
+            self.load.poll.modify(self.socket, select.EPOLLIN)
             self.send(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0, struct.pack(">HI", 4, WINDOW_BYTES))
                       + frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", WINDOW_BYTES)))
 
@@ -98,13 +113,15 @@ class Channel:
         del self.load.channels[self.socket.fileno()]
         self.socket.close()
         self.socket, self.is_ready, self.is_secure = None, False, False
-        self.load.closed[self.port].append(self)
+        self.load.unprepared.append(self)
         while self.calls:
             self.calls.popitem()[1][0](None)
 
     def send(self, frames):
         try:
-            self.socket.sendall(frames)
+            if frames:
+                self.session.write(frames)
+            self.socket.sendall(self.outgoing.read())
         except OSError:
             self.close()
 
@@ -119,14 +136,13 @@ class Channel:
 
     def receive(self):
         try:
-            received = self.socket.recv(1 << 14)  # a whole TLS record
+            self.read()
+            while self.incoming.pending and (record := self.session.read(1 << 14)):
+                self.input += record
         except ssl.SSLWantReadError:
-            return
+            pass  # the rest of the record follows
         except OSError:
-            received = b""
-        if not received:
             self.close()
-        self.input += received
         while self.socket and len(self.input) >= HEAD.size:
             first, flags, stream = HEAD.unpack_from(self.input)
             end = HEAD.size + (first >> 8)
@@ -268,20 +284,25 @@ class Tenant:
 class Load:
     def __init__(self, tenants):
         self.poll, self.counters, self.channels = select.epoll(), collections.Counter(), {}
-        self.closed = collections.defaultdict(list)  # by port
+        self.unprepared, self.prepared = [], collections.defaultdict(list)  # closed channels; the latter by port
         self.handshakes = collections.deque()  # whose sockets are ready
         self.is_finishing, self.unrenewed = False, set()
         self.tenants = [Tenant(self, **tenant) for tenant in tenants]
 
     def connect(self):
         """All clients of a node connect at the same moment, which is harder on it than gRPC's backoff."""
-        for port in list(self.closed):
+        for port in list(self.prepared):
+            if self.unprepared or len(self.channels) - self.counters["connections"] > 1000:
+                return  # one node at a time
             with socket.socket() as probe:
                 probe.settimeout(0.01)
                 if probe.connect_ex(("127.0.0.1", port)) != 0:
                     continue
-            for channel in self.closed.pop(port):
+            for channel in self.prepared.pop(port):
                 channel.connect()
+                with contextlib.suppress(OSError):  # otherwise the node's backlog is full
+                    channel.socket.getpeername()
+                    channel.send_hello()
 
     def respond(self, command):
         if command == "finish":
@@ -289,13 +310,14 @@ class Load:
             for tenant in self.tenants:
                 tenant.renew_at = 0
         missing = sum(len(tenant.written - tenant.seen) for tenant in self.tenants)
-        print(json.dumps({**self.counters, "missing_events": missing, "unrenewed_leases": len(self.unrenewed)}), flush=True)
+        print(json.dumps({**self.counters, "missing_events": missing, "unrenewed_leases": len(self.unrenewed),
+                          "unprepared": len(self.unprepared)}), flush=True)
 
     def run(self):
         self.poll.register(sys.stdin, select.EPOLLIN)
         ticks, due = itertools.cycle([self.connect, *(tenant.tick for tenant in self.tenants)]), time.monotonic()
         while True:
-            for descriptor, _ in self.poll.poll(0 if self.handshakes else max(due - time.monotonic(), 0)):
+            for descriptor, _ in self.poll.poll(0 if self.handshakes or self.unprepared else max(due - time.monotonic(), 0)):
                 channel = self.channels.get(descriptor)
                 if descriptor == sys.stdin.fileno():
                     if not (line := sys.stdin.readline()):
@@ -303,8 +325,12 @@ class Load:
                     self.respond(line.strip())
                 elif channel and channel.is_secure:
                     channel.receive()
-                elif channel:  # real clients have their own machines, so one that has begun doesn't wait for the others
-                    self.handshakes.insert(0 if isinstance(channel.socket, ssl.SSLSocket) else len(self.handshakes), channel)
+                elif channel and channel.outgoing.pending:
+                    channel.send_hello()
+                elif channel:
+                    self.handshakes.append(channel)
+            for _ in range(min(len(self.unprepared), 64)):
+                self.unprepared.pop().prepare()
             for _ in range(min(len(self.handshakes), 16)):
                 self.handshakes.popleft().shake_hands()
             now = time.monotonic()

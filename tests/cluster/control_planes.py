@@ -24,7 +24,7 @@ class ApiServers:
         parts = [tenants[first:first + TENANTS_PER_PROCESS] for first in range(0, len(tenants), TENANTS_PER_PROCESS)]
         commands = [[sys.executable, api_server_load.__file__, json.dumps(part)] for part in parts]
         self.processes = [subprocess.Popen(harness.dying_with_parent(command), stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                           text=True) for command in commands]
+                                           text=True, start_new_session=True) for command in commands]
 
     def counters(self, command="count"):
         total = collections.Counter()
@@ -98,6 +98,7 @@ class ControlPlanes(stores.Certified):
         """Returns the seconds from the node's start until all its clients are back, and the elections since its start.
         The handover of each store that the node gets back doesn't count."""
         stop(node)
+        servers.wait_for(connections=servers.complete["connections"] // 3 * 2, unprepared=0)
         self.spread_leaders()
         before, began = self.leader_changes(), time.monotonic()
         node.start()

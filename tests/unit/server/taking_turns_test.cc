@@ -142,6 +142,10 @@ TEST_CASE("turns: handshakes beyond the limit wait, and only stalled ones give w
     CHECK(all[limit + 1].steps == 1);
     CHECK(all[limit + 2].steps == 0);
     clock.pass(HandshakeQueue::grace_ns);
+    queue.record_authenticated(all[0]);
+    run();
+    CHECK_FALSE(all[1].is_closed);
+    clock.pass(HandshakeQueue::grace_ns);
     run();
     CHECK(all[1].is_closed);
     CHECK(all[limit + 2].steps == 1);
