@@ -1,9 +1,11 @@
 """Requests that keep their store busy for long, and how long another store waits meanwhile."""
+import collections
 import concurrent.futures
 import time
 
 import cluster as harness
 import etcd_grpc
+import metrics
 import stores
 from etcd import prefix
 
@@ -79,6 +81,18 @@ def requests(store, count, groups=None):
     with store.nodes[0].etcd_client(etcd_grpc.Grpc) as client:
         for group in groups or GROUPS:
             yield from GROUPS[group](store, client, count)
+
+
+def turns(cluster):
+    """Counts the delays of the Raft threads by their upper bound in seconds. Only a thread's own CPU time adds to them."""
+    counts = collections.Counter()
+    for node in cluster.nodes:
+        shorter = 0
+        for suffix, labels, count in metrics.of(node)["cairn_raft_thread_delay_seconds"].samples:
+            if suffix == "_bucket":
+                counts[float(labels["le"])] += count - shorter
+                shorter = count
+    return counts
 
 
 def time_beside(neighbor, send, settle_seconds):

@@ -1,16 +1,8 @@
 """A request on very many keys makes only its own store wait."""
 import cluster as harness
 import long_requests
-import metrics
 import stores
 from etcd_grpc import Grpc
-
-
-def long_turns(node):
-    """How often the Raft thread computed for more than 100 ms at once. Other processes don't add to that."""
-    delays = metrics.of(node)["cairn_raft_thread_delay_seconds"]
-    return delays.value("_count") - max(count for suffix, labels, count in delays.samples
-                                        if suffix == "_bucket" and float(labels["le"]) <= 0.1)
 
 
 def test_a_large_delete_leaves_the_raft_thread_to_the_other_stores(make_cluster):
@@ -18,12 +10,12 @@ def test_a_large_delete_leaves_the_raft_thread_to_the_other_stores(make_cluster)
     (node,), count = cluster.nodes, 250_000
     with stores.create(cluster, "heavy").on(node).etcd_client(Grpc) as client:
         long_requests.fill(client, count)
-        before = long_turns(node)
+        before = long_requests.turns(cluster)
         deletion = harness.in_background(lambda: client.call("DeleteRange", **long_requests.KEYS))
         while left := client.call("Range", **long_requests.KEYS, count_only=True, serializable=True).get("count"):
             assert left == count, "a read saw a part of the delete"
         assert deletion()["deleted"] == count
-        assert long_turns(node) == before
+        assert max(long_requests.turns(cluster) - before) <= 0.1, "seconds of CPU time in one turn"
 
 
 @harness.long
