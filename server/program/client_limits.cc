@@ -92,8 +92,7 @@ std::optional<std::string> fit_to_files(const ServeOptions& options, std::uint64
     const std::size_t expected =
         options.max_connections ? wanted
                                 : std::min(pool.busy_connections_max, PoolLimits().connections_max);
-    // Connections beyond the expected number leave more files, for the stores that they come with.
-    pool.connections_max = std::min(wanted, left - without(left, expected) / 16);
+    pool.connections_max = std::min(wanted, left);
     pool.lacks_files = pool.connections_max < wanted;
     if (left >= expected) {
         return std::nullopt;

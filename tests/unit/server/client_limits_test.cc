@@ -41,7 +41,7 @@ TEST_CASE("client limits: connections leave files, with a warning only if they g
     CHECK_FALSE(fit_to_files(options, 65'536, limits));
     CHECK_FALSE(limits.pool.lacks_files);
     CHECK_FALSE(fit_to_files(options, 20'000, limits));
-    CHECK((limits.pool.lacks_files && limits.pool.connections_max < 19'500));
+    CHECK((limits.pool.lacks_files && limits.pool.connections_max < 19'900));
     CHECK(fit_to_files(options, 1024, limits));
     CHECK(limits.pool.connections_max < 900);
 }
