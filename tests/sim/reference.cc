@@ -315,6 +315,9 @@ void Reference::take_command(const raft::Entry& entry, const fsm::Output& output
     if (command.has_tokens() && output.status == fsm::Status::ok) {
         take_tokens(command.tokens(), entry);
     }
+    if (command.has_evict()) {
+        trace_.sometimes("store gave way to others");
+    }
     if (command.has_forget() && output.status == fsm::Status::ok) {
         forgotten_.emplace(entry.index, std::max(forgotten_at(entry.index), command.forget()));
     }
@@ -338,6 +341,7 @@ void Reference::check_freeze(const server::v1::Command& command, const fsm::Outp
     if (!command.has_freeze()) {
         const raft::Index reservation = command.tokens().reservation();
         const bool is_internal = command.has_clock() || command.has_version() ||
+                                 command.has_evict() ||
                                  command.command_case() == server::v1::Command::COMMAND_NOT_SET;
         const bool is_barred =
             (successor_ != 0 && !is_internal) || (reservation != 0 && reservation <= fenced_index_);

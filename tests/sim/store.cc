@@ -1,7 +1,6 @@
 #include "tests/sim/store.h"
 
 #include <algorithm>
-#include <bit>
 #include <sstream>
 
 namespace cairn::sim {
@@ -62,7 +61,7 @@ const server::Replica* SimStore::leader() const {
     return found;
 }
 
-// Each store has its part of the smallest limits of the voters, and its quota.
+// Each store has the smallest limits of the voters, and its quota.
 fsm::Limits SimStore::expected_limits() const {
     constexpr std::uint64_t none = fsm::Limits::none;
     const fsm::StateMachine& first = world_.observers.of_default().reference().machine();
@@ -70,15 +69,18 @@ fsm::Limits SimStore::expected_limits() const {
         return first.limits();
     }
     const fsm::StoreEntry* const entry = first.catalog()->find(world_.store());
-    const std::uint64_t parts = std::bit_ceil(first.catalog()->stores().size() + 1);
+
     fsm::Limits smallest{entry != nullptr && entry->max_bytes != 0 ? entry->max_bytes : none, none,
                          none, none};
     for (const raft::NodeId id : cluster().voters) {
-        const fsm::Limits all = nodes_.at(id)->limits();
-        const fsm::Limits part{all.data_bytes_max, all.versions_bytes_max / parts,
-                               all.outcomes_max / parts, all.outcome_bytes_max / parts};
         // A voter that stays away may be the reason for lower ones.
-        smallest = fsm::smallest_of(smallest, faults_.is_aside(id) ? first.limits() : part);
+        smallest = fsm::smallest_of(
+            smallest, faults_.is_aside(id) ? first.limits() : nodes_.at(id)->limits());
+    }
+    if (first.version() < fsm::eviction_version && !first.catalog()->stores().empty()) {
+        fsm::Limits earlier = first.limits();  // they don't grow until the stores can evict
+        earlier.data_bytes_max = none;
+        smallest = fsm::smallest_of(smallest, earlier);
     }
     return smallest;
 }

@@ -83,6 +83,15 @@ int VersionModel::make_room() {
     return forgotten;
 }
 
+void VersionModel::evict(std::uint64_t bytes_max) {
+    if (bytes() > bytes_max) {
+        grace_bytes_ = 0;
+        std::swap(bytes_max, bytes_max_);
+        make_room();
+        std::swap(bytes_max, bytes_max_);
+    }
+}
+
 std::string VersionModel::first_to_go() const {
     std::vector<Item> items;
     for (const auto& [name, past] : past_) {
@@ -144,12 +153,22 @@ void ResultModel::keep(const std::string& key, const Kept& kept, const Limits& l
         if (kept_.size() < limits.outcomes_max && bytes() <= limits.outcome_bytes_max) {
             break;
         }
-        const std::string first = first_to_go();
-        freed_bytes += kept_.extract(first).mapped().bytes;
-        ++times_forgotten_[first];
-        ++forgotten_;
+        freed_bytes += forget_one();
     }
     kept_[key] = kept;
+}
+
+void ResultModel::evict(const Limits& sizes) {
+    while (kept_.size() > sizes.outcomes_max || bytes() > sizes.outcome_bytes_max) {
+        forget_one();
+    }
+}
+
+std::uint64_t ResultModel::forget_one() {
+    const std::string first = first_to_go();
+    ++times_forgotten_[first];
+    ++forgotten_;
+    return kept_.extract(first).mapped().bytes;
 }
 
 void ResultModel::expire(std::int64_t time_ns) {

@@ -33,6 +33,8 @@ class VersionModel {
     void set_limit(std::uint64_t bytes_max);
     // After each entry. Returns how many versions and deleted names it forgot.
     int make_room();
+    // Forgets until `bytes_max` are left. The limit stays.
+    void evict(std::uint64_t bytes_max);
 
     // Newest first. `current` is the text of the name's value, if it has one.
     std::vector<std::string> texts(const std::string& name,
@@ -69,6 +71,7 @@ class ResultModel {
     const Kept* find(const std::string& key) const;
     void keep(const std::string& key, const Kept& kept, const Limits& limits);
     void expire(std::int64_t time_ns);
+    void evict(const Limits& sizes);
 
     std::size_t size() const { return kept_.size(); }
     // How often a result with this key had to go before its deadline.
@@ -78,6 +81,8 @@ class ResultModel {
  private:
     std::uint64_t bytes() const;
     std::string first_to_go() const;
+    // Returns the result's bytes.
+    std::uint64_t forget_one();
 
     std::map<std::string, Kept> kept_;
     std::map<std::string, std::size_t> times_forgotten_;

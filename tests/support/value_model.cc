@@ -202,6 +202,14 @@ std::string ValueModel::run(std::string_view command) {
     if (parsed.has_version()) {
         run(parsed.version());
     }
+    if (parsed.has_evict()) {
+        if (version_ < eviction_version) {
+            return "invalid";
+        }
+        results.evict({.outcomes_max = parsed.evict().outcomes_max(),
+                       .outcome_bytes_max = parsed.evict().outcome_bytes_max()});
+        past.evict(parsed.evict().versions_bytes_max());
+    }
     return parsed.has_tokens() ? "?" : "none";
 }
 

@@ -205,6 +205,27 @@ std::string random_command(std::mt19937& random) {
                       random() % 2 == 0 ? std::to_string(random()) : "");
 }
 
+std::string evict_command(const Limits& sizes) {
+    server::v1::Command command;
+    encode_limits(sizes, *command.mutable_evict());
+    return command.SerializeAsString();
+}
+
+TEST_CASE("shares: an eviction shrinks a store once, and needs its cluster version") {
+    const std::string evict = evict_command({.versions_bytes_max = 4000, .outcomes_max = 2});
+    CHECK(Teams(small, eviction_version - 1).apply(evict).status == Status::invalid);
+    Teams teams(small);
+    for (int round = 0; round < 2; ++round) {
+        for (std::size_t i = 0; i < all_versions; ++i) {
+            teams.set(heavy, "h", 850, std::to_string(teams.machine.applied_index()));
+        }
+        REQUIRE(teams.versions("h") == all_versions);
+        CHECK(teams.apply(evict).status == Status::ok);
+        CHECK(teams.machine.history_bytes() == 4000);
+        CHECK(teams.machine.kept().outcomes().size() == 2);
+    }
+}
+
 TEST_CASE("shares: a node that starts from a snapshot, or moves its values, forgets the same") {
     std::mt19937 random(3);
     Teams live({}, limits_version - 1);
@@ -220,7 +241,9 @@ TEST_CASE("shares: a node that starts from a snapshot, or moves its values, forg
         live.now_ns += second_ns / 2;
         live.machine.begin_snapshot();
         for (bool has_more = true; has_more || commands.size() < 150;) {
-            live.apply(commands.emplace_back(random_command(random)));
+            live.apply(commands.emplace_back(
+                random() % 100 == 0 ? evict_command({.versions_bytes_max = 9000, .outcomes_max = 9})
+                                    : random_command(random)));
             has_more = has_more && live.machine.read_snapshot(2000, snapshot);
         }
         live.machine.end_snapshot();
