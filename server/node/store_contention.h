@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <utility>
 
-#include "fsm/types.h"
+#include "fsm/catalog.h"
 #include "server/base/duration.h"
 
 namespace cairn::server {
