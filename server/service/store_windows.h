@@ -22,10 +22,10 @@ namespace cairn::server {
 
 class StoreWindows {
  public:
-    static constexpr std::size_t slots_max = 32;  // of each store
+    static constexpr std::size_t slots_max = 16;  // of each store
     // A request loses its slot after this time. It probably waits for a leader, a disk or a distant
     // node then, which costs the neighbors nothing.
-    static constexpr std::int64_t slot_ns_max = 8'000'000;
+    static constexpr std::int64_t slot_ns_max = 5'000'000;
 
     // `start` passes a request to the node, and must not call this object.
     StoreWindows(Clock& clock, std::function<void(AnyRequest)> start)
