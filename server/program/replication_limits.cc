@@ -40,7 +40,8 @@ void fit_transit(std::uint64_t transit_bytes, std::uint64_t value_bytes_max,
         std::max(raft.transport.outbox_bytes_max, 4 * value_bytes_max);
 }
 
-void fit_history(const ServeOptions& options, const MemoryPlan& plan, DiskHistoryOptions& history) {
+void fit_disk(const ServeOptions& options, const MemoryPlan& plan, NodeOptions& node) {
+    DiskHistoryOptions& history = node.disk_history;
     std::error_code unknown;
     const std::uint64_t disk_bytes = std::filesystem::space(options.data_dir, unknown).capacity;
     history.archive.keep_ns = options.history_ns;
@@ -51,6 +52,10 @@ void fit_history(const ServeOptions& options, const MemoryPlan& plan, DiskHistor
     lower(history.index_bytes_max, plan.memory_bytes / 64);
     // Two more segments of the log.
     history.log_bytes = 2 * std::max(raft::WalOptions().segment_bytes, 4 * options.max_value_bytes);
+    // On a small disk, the log of the busy stores would displace even the smallest histories.
+    if (disk_bytes != 0) {
+        lower(node.log_disk_bytes_max, std::max(disk_bytes / 10, 2 * history.log_bytes));
+    }
 }
 
 }  // namespace
@@ -69,7 +74,7 @@ void set_replication_limits(const ServeOptions& options, const MemoryPlan& plan,
     // Not max_value_bytes: other nodes, or the log, can have larger values.
     raft.transport.frame_bytes_max = 2 * fsm::value_bytes_max + (std::uint64_t{1} << 20U);
     fit_log(plan.log_bytes, raft);
-    fit_history(options, plan, raft.replica.disk_history);
+    fit_disk(options, plan, raft.replica);
     fit_transit(plan.transit_bytes, options.max_value_bytes, raft);
 }
 
