@@ -209,6 +209,7 @@ class Tenant:
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE  # saves CPU time, and makes no difference to a node
         tls.load_cert_chain(*files)
+        tls.set_ecdh_curve("prime256v1")  # about as fast as Go's X25519; a system's default can be far slower
         tls.set_alpn_protocols(["h2"])
         self.load, self.counters = load, load.counters
         self.clients = [[Channel(load, tls, port) for port in ports] for _ in range(CONNECTIONS)]
