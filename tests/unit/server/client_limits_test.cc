@@ -57,7 +57,8 @@ TEST_CASE("client limits: options that are given win, with a warning if they don
     const ClientLimits limits = plan_client_limits(options, mebibytes(256));
     CHECK(limits.gateway_threads == 4);
     CHECK(limits.pool.connections_max == 5000);
-    CHECK(limits.pool.loan_bytes_min > 5000 * connection_charge_bytes(false));
+    CHECK(limits.pool.loan_bytes_min + limits.pool.lasting_bytes_max() >
+          5000 * connection_charge_bytes(false));
     CHECK(limits.pool.buffered_bytes_max == 100U << 20U);
     const std::vector<std::string> warnings = memory_warnings(options, mebibytes(256));
     REQUIRE(warnings.size() == 4);

@@ -165,7 +165,7 @@ TEST_CASE("writes: a client's large command moves into the log without a copy") 
 TEST_CASE("writes: the queues of other stores lower the limit, but leave this store its share") {
     const auto held_beside = [](std::size_t others_bytes) {
         Rig rig({1, 2, 3}, {.held_bytes_max = 1600});
-        rig.queue.set_share( others_bytes);
+        rig.queue.set_share(others_bytes);
         while (rig.port.done.empty()) {
             rig.submit(std::string(10, 'a'));
         }
@@ -191,7 +191,7 @@ TEST_CASE("writes: without a leader they are bounded in bytes; each end gives ro
 
     rig.submit("12345");
     rig.submit("1");
-    rig.submit("12");  // would leave too little for others
+    rig.submit("123");  // would leave too little for others
     REQUIRE(rig.port.done.size() == 3);
     CHECK(rig.port.done[2]->failure == Failure::overloaded);
     rig.submit("1");
@@ -210,7 +210,7 @@ TEST_CASE("writes: without a leader they are bounded in bytes; each end gives ro
 
 TEST_CASE("writes: what was passed on counts until it is answered, however that goes") {
     WriteLimits limits;
-    limits.held_bytes_max = 14;
+    limits.held_bytes_max = 13;
     Rig rig({1, 2, 3}, limits);
     rig.node.follow(1);
     rig.submit("1234");
