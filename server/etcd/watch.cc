@@ -87,7 +87,8 @@ Watch::Next Watch::poll() {
     // The size of a response that has begun is known, like that of a measured revision.
     if (event != nullptr &&
         (large_ || event->at_index <= std::max(sent_index_, subscription_->received_index()))) {
-        return Next::events;
+        const bool needs_size = !large_ && event->at_index > sent_index_ && !event->last_of_index;
+        return needs_size ? measure_ahead(*event) : Next::events;
     }
     if (event != nullptr && subscription_->has_large_entry()) {
         large_ = std::make_unique<LargeRevision>(fsm::Cursor::before(*event));
@@ -121,6 +122,37 @@ Watch::Next Watch::measure_large_revision() {
         subscription_->skip();
     }
     return Next::later;
+}
+
+Watch::Next Watch::measure_ahead(const fsm::Event& first) {
+    const fsm::Cursor begin = fsm::Cursor::before(first);
+    const fsm::Cursor far{begin.index, begin.position + std::uint32_t{response_events_max}};
+    bool is_long = false;
+    subscription_->for_each_queued(far, [&](const fsm::Event& event) {
+        is_long = event.at_index == begin.index;
+        return false;
+    });
+    if (!is_long) {
+        return Next::events;
+    }
+    if (!ahead_ || ahead_->begin != begin) {
+        ahead_ = std::make_unique<LargeRevision>(begin);
+    }
+    std::size_t count = 0;
+    subscription_->for_each_queued(ahead_->measured_to, [&](const fsm::Event& event) {
+        if (event.at_index != begin.index) {
+            return false;
+        }
+        ahead_->bytes += append(event, nullptr);
+        ahead_->measured_to = fsm::Cursor::after(event);
+        return ++count < skipped_events_max;
+    });
+    if (count == skipped_events_max) {
+        return Next::later;
+    }
+    ahead_->is_measured = true;
+    large_ = std::move(ahead_);
+    return Next::events;
 }
 
 fsm::Index Watch::complete_index() const {

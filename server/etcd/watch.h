@@ -70,9 +70,12 @@ class Watch {
         fsm::Cursor begin;  // the place before the first event that the client wants
         std::size_t bytes = 0;
         bool is_measured = false;
+        fsm::Cursor measured_to = begin;  // by measure_ahead()
     };
 
     Next measure_large_revision();
+    // Measures a long revision in steps, without taking its events. All of them have come.
+    Next measure_ahead(const fsm::Event& first);
     // Like the functions of key_value.h; 0 if the client doesn't want the event.
     std::size_t append(const fsm::Event& event, std::string* out) const;
     std::size_t next_fragment_bytes(std::size_t bytes_max) const;
@@ -82,6 +85,7 @@ class Watch {
     fsm::Index start_revision_;
     std::unique_ptr<Subscription> subscription_;
     std::unique_ptr<LargeRevision> large_;  // null once its response has begun
+    std::unique_ptr<LargeRevision> ahead_;  // becomes large_ once it is measured
     fsm::Index sent_index_ = 0;
     bool wants_puts_ = true;
     bool wants_deletes_ = true;

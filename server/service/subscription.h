@@ -87,6 +87,13 @@ class Subscription : public AutoUnlinkHook {
             topic_->for_each_after(seen_, use);
         }
     }
+    // The same for those after `place`, but none while it has events from the history.
+    template <class UseEvent>
+    void for_each_queued(const fsm::Cursor& place, UseEvent use) const {
+        if (topic_ != nullptr && caught_up().empty()) {
+            topic_->for_each_after(place, use);
+        }
+    }
     // All events of the entries up to this one have come. An entry's events can arrive in steps.
     fsm::Index received_index() const;
     // The entry of the next event doesn't fit into one part. The rest of it comes only after the

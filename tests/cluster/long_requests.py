@@ -49,8 +49,7 @@ def _ranges(store, client, count):
 
 def _lease(store, client, count):
     def expire():
-        touch = {"touch": {"name": f".etcd-leases/{lease:016x}", "ttl": "100ms"}}
-        stores.expect(store.client().request("POST", "/v1/txn", {"operations": [touch]}), 200)
+        stores.expect(store.client().request("PATCH", f"/v1/values/.etcd-leases/{lease:016x}", {"ttl": "100ms"}), 200)
         stores.eventually(lambda: not client.get("/0000000"), "the lease expires")
 
     fill(client, count, lease := client.grant(6000))
