@@ -95,9 +95,12 @@ void Connection::reject(ClientLimit limit) {
 }
 
 void Connection::review_memory(bool is_measured) {
-    constexpr std::uint32_t sweeps_per_review = 4;  // of an idle connection
+    constexpr std::uint32_t sweeps_before_trim = 4;
+    // Large buffers drain without a call, and a stale charge could get others closed.
+    const std::uint32_t sweeps_per_review =
+        socket_.slot().buffer_bytes() > 2 * small_buffer_bytes_max ? 2 : 16;
     idle_sweeps_ = socket_.take_activity() ? 0 : idle_sweeps_ + 1;
-    if (idle_sweeps_ == sweeps_per_review) {
+    if (idle_sweeps_ == sweeps_before_trim) {
         trim();
     }
     // The kernel also receives for a connection that the node doesn't read.
