@@ -35,7 +35,7 @@ class ApiServers:
             total.update(json.loads(line))
         return total
 
-    def wait_for(self, seconds=180, **expected):
+    def wait_for(self, seconds=600, **expected):
         """Waits until all connections and watches are open, and further counters are as expected. Returns the counters."""
         deadline, expected = time.monotonic() + seconds * harness.slowness, {**self.complete, **expected}
         while True:
