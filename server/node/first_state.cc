@@ -30,8 +30,9 @@ bool FirstState::load(raft::FileSystem& files, const std::string& path,
     if (loader_->data_bytes() > data_bytes_max) {
         refusal_ = {StoreOutcome::Refusal::no_room,
                     "The backup needs more than " + byte_size_text(data_bytes_max) +
-                        ", which is the store's quota or the room left in the cluster. A store "
-                        "that is being replaced still takes room."};
+                        ", which is the store's quota or the room left in the cluster. Raise the "
+                        "quota (--max-bytes), or free some room; a store that is being replaced "
+                        "still takes its own."};
     } else if (has_more) {
         return true;
     } else {
