@@ -125,6 +125,11 @@ class PosixFile final : public File {
         return result_of(uninterrupted([&] { return ::fdatasync(descriptor_.number()); }));
     }
 
+    void start_writeback(std::uint64_t bytes) override {
+        ::sync_file_range(descriptor_.number(), 0, static_cast<off_t>(bytes),
+                          SYNC_FILE_RANGE_WRITE);
+    }
+
     IoResult<std::uint64_t> size() override {
         struct stat status{};
         RAFT_RETURN_IF_FAILED(result_of(::fstat(descriptor_.number(), &status)));

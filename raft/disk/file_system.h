@@ -40,6 +40,8 @@ class File {
     virtual IoResult<void> read_at(std::uint64_t offset, std::size_t size, std::string& out) = 0;
     // Makes data, and the size when it changed, durable (fdatasync).
     virtual IoResult<void> sync() = 0;
+    // A hint to begin writing the first `bytes` (not 0) to the disk. sync() reports any failure.
+    virtual void start_writeback(std::uint64_t /*bytes*/) {}
     virtual IoResult<std::uint64_t> size() = 0;
     // For a log: from now on the file isn't read, and a write may also fill the rest of its last
     // block of 4096 bytes with zeros. Writes can then bypass the page cache, which would have to

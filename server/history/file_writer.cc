@@ -144,6 +144,12 @@ IoResult<void> FileWriter::write_buffer(std::size_t bytes_min) {
     const std::string_view part = buffer_;
     RAFT_RETURN_IF_FAILED(file_->write_at(written_bytes_, {&part, 1}));
     written_bytes_ += part.size();
+    // Otherwise seal() would write the whole file at once, and the log's syncs would wait for it.
+    constexpr std::uint64_t writeback_bytes = std::uint64_t{256} << 10;
+    if (const std::uint64_t rest = written_bytes_ % writeback_bytes;
+        options_.sync && rest < part.size()) {
+        file_->start_writeback(written_bytes_ - rest);
+    }
     buffer_.clear();
     return {};
 }
