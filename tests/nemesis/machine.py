@@ -5,8 +5,8 @@ import subprocess
 import time
 
 import cluster as harness
+import disks
 import stores
-import test_full_disk
 from client import wait_until
 
 SMALL_DISK_MEBIBYTES = 300
@@ -104,7 +104,7 @@ class TormentedCluster(harness.Cluster):
         """Returns why not, or None. The first node keeps the whole log, so it must not fall behind and get a snapshot."""
         try:
             for node in choose.sample(self.nodes[1:], count):
-                node.disk = test_full_disk.SmallDisk(node.data_dir, "tmpfs", SMALL_DISK_MEBIBYTES)
+                node.disk = disks.SmallDisk(node.data_dir, "tmpfs", SMALL_DISK_MEBIBYTES)
         except PermissionError as error:
             return f"no file system can be mounted ({error})"
         return None
