@@ -86,7 +86,7 @@ std::string_view name_in(std::string_view message) {
     return first_field(message).bytes;
 }
 
-// Of an operation, whose name is either its first field or the field `bytes_number`.
+// Returns the operation's name, which is either its first field or the field `bytes_number`.
 std::string_view name_in(std::string_view operation, int bytes_number) {
     const Field first = first_field(operation);
     return first.number == 1 ? first.bytes : find_field(operation, bytes_number).bytes;

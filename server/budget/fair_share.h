@@ -11,7 +11,7 @@
 
 namespace cairn::server {
 
-// Who shares the node's limits with others: see Caller::user().
+// Identifies a client that shares the limits with others; see Caller::user().
 using User = std::uint64_t;
 
 // For what can't be taken back: a holder may grow while it has at most `factor` times what stays

@@ -35,7 +35,7 @@ class RangeReader {
     void rewind();
 
     std::vector<fsm::RangeItem> page;
-    // Of the page as it was read: in a response, and by bytes_of().
+    // The size of the page as it was read: in a response, and in memory (bytes_of()).
     std::size_t page_sent_bytes = 0;
     std::size_t page_memory_bytes = 0;
     etcdserverpb::RangeResponse head;  // all but the keys, from the first read on
