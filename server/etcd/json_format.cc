@@ -16,7 +16,7 @@
 #include "server/base/append.h"
 #include "server/base/json_text.h"
 #include "server/connections/http/http_problem.h"
-#include "server/connections/http/json_hints.h"
+#include "server/connections/http/json_errors.h"
 #include "server/etcd/transport.h"
 
 namespace cairn::server::etcd {

@@ -3,12 +3,10 @@ import json
 import os
 import pty
 import re
-import shlex
 import subprocess
 import unittest
 
 import cluster as harness
-from client import WebSocketStream
 
 
 class Shell:
@@ -35,11 +33,6 @@ class Shell:
         result = self.run(line)
         assert (result.returncode, result.stdout, result.stderr.count("\n")) == (status, "", 1), result
         return result.stderr.rstrip("\n")
-
-    def detail(self, line: str, status: int) -> str:
-        problem = json.loads(self.out(line))
-        assert problem.get("status") == status, (line, problem)
-        return problem["detail"]
 
     def on_terminal(self, line: str) -> str:
         """What the command writes to standard error if that is a terminal."""
@@ -152,11 +145,6 @@ def test_no_hint_destroys_data(cluster: harness.Cluster, directory: str) -> None
                   "sync empty kept/ --prun --allow-empty", "sync empty kept/ --prun --allow-empty --exclude --dry-run"):
         line = suggestion(shell.error("cairn " + typed))
         assert line.endswith(" --dry-run") and shell.run(line).returncode in (0, 4), line
-    for typed, status in (("-X DELETE $BASE/v1/values/kept/", 400), ("-X DELETE $BASE/v1/kv/kept/a", 404),
-                          ("-X DELETE $BASE/v1/kv/kept?recurse", 404), ("-X DELETE $BASE/v1/values/kept//a", 400),
-                          ("-X PATCH --json '{\"port\":80}' $BASE/v1/values/kept/a", 400),
-                          ("-d '{\"operations\":[{\"delete\":{\"name\":\"kept/a\"}}]}' $BASE/v1/txn", 415)):
-        assert "curl -X" not in shell.detail("curl " + typed, status), typed
     assert shell.out("cairn get kept/a") == "1"
 
 
@@ -187,112 +175,6 @@ def test_hints_on_a_terminal_keep_to_the_token(make_cluster, directory: str) -> 
     assert "dir/a" in shell.out(line + " --count 1"), line
 
 
-# Options and path of a curl command, its status, and the value of w/a after the suggested line.
-WRITES = (
-    ("-d '{\"value\":\"1\"}' $BASE/v1/values/w/a", 415, "1"),
-    ("--json '{\"value\":\"it'\\''s\"}' $BASE/v1/values/w/a", 400, "it's"),
-    ("-X PUT -d '{\"value\":\"3\"}' \"$BASE/v1/values/?name=w/a\"", 415, "3"),
-    ("-X PUT --json '{\"value\":42,\"ttl\":300}' $BASE/v1/values/w/a", 400, "42"),
-    ("-X PUT --json '{\"value\":{\"a\":1}}' $BASE/v1/values/w/a", 400, '{"a":1}'),
-    ("-X PUT --json '{\"port\":80}' $BASE/v1/values/w/a", 400, '{"port":80}'),
-    ("-X PUT -d hello \"$BASE/v1/values/w/a?ttl=5m\"", 400, "hello"),
-    ("-X PUT --json '{\"value\":\"q\"}' \"$BASE/v1/values/w/a?ttl=300\"", 400, "q"),
-    ("-X PUT -d 'my value' $BASE/v1/values/w/a", 415, "my value"),
-    ("-d posted $BASE/v1/raw/w/a", 405, "posted"),
-    ("-X PUT -d '{\"value\":1}' $BASE/v1/kv/w/a", 404, '{"value":1}'),
-    ("-X PUT -d value=old+etcd -d ttl=300 $BASE/v2/keys/w/a", 404, "old etcd"),
-    ("-d '{\"operations\":[{\"put\":{\"name\":\"w/a\",\"value\":\"t\"}}]}' $BASE/v1/txn", 415, "t"),
-    ("-X PATCH -d '{\"ttl\":\"5m\"}' $BASE/v1/values/w/a", 415, "t"),
-)
-
-# The same with a part of the suggested line's output.
-READS = (
-    ("$BASE/v1/values/w/", 400, '"values":[{"name":"w/a"'),
-    ("$BASE/v1/values/", 400, '"name":"w/a"'),
-    ("$BASE/v1/values/w?recurse", 400, '"values":[{"name":"w/a"'),
-    ("$BASE/v1/kv/w/a", 404, '"value":"t"'),
-    ("$BASE/v1/kv/w/?keys", 404, '{"name":"w/a","index"'),
-    ("$BASE/v2/keys/w?recursive=true", 404, '"values":['),
-    ("$BASE/v1/status/leader", 404, '"leader"'),
-    ("$BASE/v1/cluster/members", 405, '"members"'),
-    ("$BASE/health", 404, ""),
-    ("-X PUT --json '{\"value\":\"x\"}' $BASE/v1/values/w//b", 400, '"name":"w//b"'),
-    ("-X DELETE $BASE/v1/values/w/", 400, '"values":[{"name":"w//b"'),
-)
-
-
-def test_a_rejected_request_shows_one_that_works(cluster: harness.Cluster, directory: str) -> None:
-    shell = Shell(cluster, directory)
-    client = cluster.nodes[0].client()
-    for typed, status, value in WRITES:
-        detail = shell.detail("curl " + typed, status)
-        assert "AtomicValueInput" not in detail, detail
-        shell.out(suggestion(detail) + " --fail")
-        assert client.get("w/a").json["value"] == value, (typed, detail)
-    line = suggestion(shell.detail("curl $BASE/v1/watch/w/", 400))
-    assert suggestion(shell.detail("curl $BASE/v2/keys/w/?wait=true", 404)) == line
-    with subprocess.Popen(shlex.split(line), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
-                          env=shell.environment) as curl:
-        try:
-            assert any(b'"w/a"' in message for message in curl.stdout), line
-        finally:
-            curl.kill()
-    for typed, status, output in READS:
-        assert output in shell.out(suggestion(shell.detail("curl " + typed, status)) + " --fail"), typed
-    document = json.dumps({"value": list(range(100))})
-    assert "/v1/raw/" in shell.detail(f"curl -X PUT --json '{document}' $BASE/v1/values/w/a", 400)
-    assert shell.detail("curl $BASE/v1/histroy/w/a", 404).endswith("The closest one is /v1/history/w/a")
-
-
-def test_a_hint_never_drops_a_condition_or_changes_a_value(cluster: harness.Cluster, directory: str) -> None:
-    shell = Shell(cluster, directory)
-    line = suggestion(shell.detail("curl -X PUT -d '{\"value\":\"x\"}' -H 'If-Match: \"1\"' $BASE/v1/values/c", 415))
-    shell.detail(line, 412)
-    for typed, status in (("-X PUT -d x $BASE/v1/kv/c?cas=1", 404), ("-X DELETE $BASE/v1/kv/c?cas=1", 404),
-                          ("-X DELETE $BASE/v1/kv/?recurse", 404),
-                          ("-X DELETE -H 'If-Match: \"1\"' $BASE/v1/values/c/", 400),
-                          ("-X PUT --json '{\"vaule\":\"x\"}' $BASE/v1/values/c", 400),
-                          ("-X PUT --json '{\"value\":1.10}' $BASE/v1/values/c", 400)):
-        detail = shell.detail("curl " + typed, status)
-        assert "curl" not in detail and "1.1" not in detail, detail
-
-
-def test_members_of_the_wrong_type_everywhere(cluster: harness.Cluster, name: str) -> None:
-    node = cluster.nodes[0]
-    client = node.client()
-    stream = WebSocketStream(node.http_port, "/v1/stream")
-
-    def on_socket(message: dict) -> dict:
-        stream.socket.send(json.dumps({"id": 1, "name": name, **message}))
-        answer = json.loads(stream.socket.recv())
-        return answer.get("error", answer)
-
-    ways = (
-        lambda put: client.request("PUT", "/v1/values/" + name, put).json,
-        lambda put: client.request("POST", "/v1/txn", {"operations": [{"put": {"name": name, **put}}]}).json,
-        lambda put: client.post(name, {"set": put}).json,
-        lambda put: on_socket({"input": {"set": put}}),
-        lambda put: on_socket({"txn": {"operations": [{"put": {"name": name, **put}}]}}))
-    for send in ways:
-        for put, value in (({"value": 42}, "42"), ({"value": {"a": 1}}, '{"a":1}'), ({"value": "", "ttl": 300}, "")):
-            detail = send(put)["detail"]
-            member = re.search(r'write ("\w+":"(?:[^"\\]|\\.)*")\.', detail)
-            assert member, detail
-            assert "detail" not in send({**put, **json.loads("{" + member.group(1) + "}")}), detail
-            stored = client.get(name).json
-            assert stored["value"] == value and ("expire" in stored) == ("ttl" in put), stored
-    for send in ways[:2]:
-        for text, fault in (("hi there", "it has ' ' at byte 3"), ("aGk", "multiple of 4"), ("aGk=\n", "line break"),
-                            ("_-8=", "use + and /"), ("eB==", "last character")):
-            detail = send({"value_base64": text})["detail"]
-            assert '"value_base64" is not valid base64' in detail and fault in detail, detail
-        assert '"lease_base64" is not valid base64' in send({"value": "", "lease_base64": "!"})["detail"]
-    for send in ways[2:]:
-        assert 'For the text "hi there!", write "value":"aGkgdGhlcmUh".' in send({"value": "hi there!"})["detail"]
-        assert 'write "ttl":"5400.5s".' in send({"value": "", "ttl": "1h30m500ms"})["detail"]
-    stream.close()
-
-
 def test_backups_through_pipes(cluster: harness.Cluster, make_cluster, directory: str) -> None:
     shell = Shell(cluster, directory)
     # More than one piece of the reader.
@@ -310,13 +192,3 @@ def test_backups_through_pipes(cluster: harness.Cluster, make_cluster, directory
         assert message.startswith("cairn: standard input: ") and reason in message, message
     assert not os.path.exists(os.path.join(directory, "new"))
     assert "is a terminal" in shell.on_terminal("cairn verify - <&2")
-
-
-def test_a_key_that_is_not_base64_on_the_etcd_port(make_cluster, directory: str) -> None:
-    cluster = make_cluster(size=1, etcd=True)
-    shell = Shell(cluster, directory)
-    url = f"http://{cluster.nodes[0].etcd_address}/v3/kv/put"
-    message = json.loads(shell.out(f"""curl -d '{{"key":"my.key"}}' {url}"""))["message"]
-    assert "\"key\" is not valid base64: it has '.' at byte 3" in message, message
-    member = message.rpartition("write ")[2].removesuffix(".")
-    shell.out(f"curl --fail -d '{{{member}}}' {url} && cairn get my.key")

@@ -12,7 +12,7 @@
 #include "server/base/base64.h"
 #include "server/base/duration.h"
 #include "server/base/find_byte.h"
-#include "server/connections/http/json_hints.h"
+#include "server/connections/http/json_errors.h"
 
 namespace cairn::server {
 namespace {
@@ -202,7 +202,7 @@ std::optional<Problem> take_put_member(const std::string& name, nlohmann::json& 
             Reason::unknown_member);
     }
     if (!member.is_string()) {
-        return invalid(name == "value" ? value_member_error(member)
+        return invalid(name == "value" ? "\"value\" must be a string."
                        : name == "ttl" ? ttl_member_error(member)
                                        : base64_member_error(name, member));
     }
@@ -270,11 +270,7 @@ std::optional<Problem> parse_put_body(std::string_view body, Put& result) {
     std::string fault;
     nlohmann::json json = parse_json_body(body, fault);
     if (!fault.empty()) {
-        const bool is_document =
-            fault.starts_with("has more than") || fault.starts_with("is nested");
-        return invalid(
-            "The body " + fault + "." +
-            (is_document ? " To store a JSON document as it is, PUT it to /v1/raw/NAME." : ""));
+        return invalid("The body " + fault + ".");
     }
     if (!json.is_object()) {
         return invalid("The body must be a JSON object.");
@@ -326,9 +322,8 @@ std::optional<std::string> parse_touch_body(std::string_view body, std::int64_t&
 }
 
 std::string ttl_error(std::string_view text) {
-    const std::string seconds = std::string(text) + "s";
     return "ttl must be a positive duration of at most 100 years, such as 30s or 1h30m, not " +
-           shown(text) + (parse_duration(seconds) ? "; for seconds, write " + seconds : "") + ".";
+           shown(text) + ".";
 }
 
 }  // namespace cairn::server

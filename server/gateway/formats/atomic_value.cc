@@ -8,7 +8,7 @@
 #include "fsm/command.h"
 #include "server/base/name_check.h"
 #include "server/connections/http/json_body.h"
-#include "server/connections/http/json_hints.h"
+#include "server/connections/http/json_errors.h"
 
 namespace cairn::server {
 
@@ -25,10 +25,10 @@ Result<AtomicValueInput> parse_input(std::string_view body, bool is_binary) {
         return invalid("The body " + checked.fault + ".");
     }
     if (const auto error = parse_protobuf_json(body, input)) {
-        return invalid(
-            find_protobuf_json_error(body, *AtomicValueInput::descriptor())
-                .value_or("The body is not a valid AtomicValueInput in protobuf's JSON mapping: " +
-                          *error));
+        return invalid(find_protobuf_json_error(body, *AtomicValueInput::descriptor())
+                           .value_or("Plain values are set with PUT. The body of this POST is not "
+                                     "a valid AtomicValueInput in protobuf's JSON mapping: " +
+                                     *error));
     }
     return input;
 }

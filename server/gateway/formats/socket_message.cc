@@ -6,7 +6,7 @@
 #include "server/base/json_text.h"
 #include "server/connections/http/http_problem.h"
 #include "server/connections/http/json_body.h"
-#include "server/connections/http/json_hints.h"
+#include "server/connections/http/json_errors.h"
 #include "server/gateway/formats/atomic_value.h"
 #include "server/gateway/formats/transaction_json.h"
 #include "server/gateway/formats/value_json.h"

@@ -7,7 +7,7 @@
 #include "server/base/json_text.h"
 #include "server/base/rfc3339.h"
 #include "server/connections/http/json_body.h"
-#include "server/connections/http/json_hints.h"
+#include "server/connections/http/json_errors.h"
 #include "server/gateway/formats/value_json.h"
 
 namespace cairn::server {

@@ -8,7 +8,6 @@
 #include "server/base/name_check.h"
 #include "server/base/percent.h"
 #include "server/connections/http/request_trace.h"
-#include "server/gateway/routes/request_hints.h"
 #include "server/gateway/streams/stream_transport.h"
 
 namespace cairn::server {
@@ -248,7 +247,6 @@ void explain_problem(const ApiRequest& request, int status, Problem& problem) {
             " If-Match has a weak entity tag (W/), which never matches. Proxies that compress "
             "responses make tags weak; send the tag without W/.";
     }
-    add_request_hint(request, status, problem.detail);
 }
 
 bool is_event_source(const HttpRequest& request) {

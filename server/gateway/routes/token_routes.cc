@@ -16,7 +16,7 @@
 #include "server/base/rfc3339.h"
 #include "server/connections/http/credentials.h"
 #include "server/connections/http/json_body.h"
-#include "server/connections/http/json_hints.h"
+#include "server/connections/http/json_errors.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/token_calls.h"
 

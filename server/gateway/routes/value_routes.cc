@@ -254,7 +254,7 @@ Awaitable<HttpResponse> post_input(ApiRequest& request) {
     if (!request.has_content_type(protobuf_type) && !request.has_content_type(json_type)) {
         co_return unsupported_media_type(
             "Send an AtomicValueInput as application/json (protobuf's JSON mapping) or "
-            "application/x-protobuf.");
+            "application/x-protobuf. Plain values are set with PUT.");
     }
     Result<AtomicValueInput> input = co_await request.parse(parse_post);
     if (!input) {

@@ -1,6 +1,4 @@
-// What to write instead of a JSON member that has the wrong type or encoding. Cairn converts
-// nothing: a value of 42 would be read back as "42", and a TTL of 30 can be seconds or
-// milliseconds.
+// Error messages for a JSON member that has the wrong type or encoding.
 //
 // Pure functions for any thread; any bytes may come in. Only for requests that have already failed.
 #pragma once
@@ -17,13 +15,7 @@ class Descriptor;
 
 namespace cairn::server {
 
-// The string that was probably meant by a "value" or a "ttl". None if it would be long, or might
-// differ from what the client wrote, as 1.1 does from 1.10.
-std::optional<std::string> value_meant(const nlohmann::json& value);
-std::optional<std::string> ttl_meant(const nlohmann::json& ttl);
-
-// Sentences about a member that isn't a string, or not a valid one.
-std::string value_member_error(const nlohmann::json& value);
+// Each returns a sentence about a member that isn't a string, or not a valid one.
 std::string ttl_member_error(const nlohmann::json& ttl);
 std::string base64_member_error(std::string_view name, const nlohmann::json& member);
 
