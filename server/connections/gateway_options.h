@@ -23,6 +23,7 @@ struct ApiOptions {
     std::vector<std::string> allowed_hosts;
     AllowedOrigins origins;  // in addition to the node's own
     std::span<const DashboardFile> dashboard = dashboard_files();
+    std::string cluster_name = {};  // empty: none
 };
 
 // Of one WebSocket of GET /v1/stream.

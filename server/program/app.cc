@@ -214,6 +214,7 @@ GatewayOptions App::gateway_options() const {
     GatewayOptions gateway;
     gateway.access_log = access_log_;
     gateway.tls = security_.clients();
+    gateway.api.cluster_name = options_.cluster_name;
     gateway.api.allowed_hosts = options_.allowed_hosts;
     gateway.api.allowed_hosts.push_back(options_.http.host);
     gateway.api.allowed_hosts.push_back(node_data_.advertised_address(options_).host);

@@ -28,6 +28,19 @@ Claim claim_of(const CheckHealth& /*call*/) {
     return {.who = Claim::Who::anybody};
 }
 
+Result<GetStatus> query_of(GetHomeStatus& /*call*/, const Terms& /*terms*/) {
+    return GetStatus{{Consistency::local}};
+}
+
+Claim claim_of(const GetHomeStatus& call) {
+    return {.store = call.store};
+}
+
+Result<ClusterStatus> result_of(const GetHomeStatus& /*call*/, ClusterStatus& answer,
+                                const Context& /*context*/) {
+    return std::move(answer);
+}
+
 Claim claim_of(const TransferLeadership& call) {
     return {.who = Claim::Who::cluster, .is_change = true, .name = std::to_string(call.member)};
 }

@@ -17,6 +17,17 @@ struct CheckHealth : GetStatus {};
 Result<GetStatus> query_of(CheckHealth& call, const Terms& terms);
 Claim claim_of(const CheckHealth& call);
 
+// Gets this node's view of the store that has the caller's token. The token's deadline is in the
+// log time of that store, whichever store the caller has chosen.
+struct GetHomeStatus {
+    fsm::StoreId store = fsm::default_store_id;
+};
+
+Result<GetStatus> query_of(GetHomeStatus& call, const Terms& terms);
+Claim claim_of(const GetHomeStatus& call);
+Result<ClusterStatus> result_of(const GetHomeStatus& call, ClusterStatus& answer,
+                                const Context& context);
+
 // The service sets the `sender` of these two.
 Claim claim_of(const TransferLeadership& call);
 Claim claim_of(const ChangeMember& call);

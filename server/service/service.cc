@@ -2,14 +2,46 @@
 
 #include <algorithm>
 #include <chrono>
+#include <set>
 #include <string>
 
 #include "fsm/command.h"
 #include "fsm/etcd/leases.h"
 #include "fsm/write_engine.h"
 #include "server/base/name_check.h"
+#include "server/base/printable.h"
 
 namespace cairn::server {
+namespace {
+
+// The limits of a token's grants bound the length of the result.
+std::string readable_prefixes_text(const fsm::Token& token) {
+    std::set<std::string_view> prefixes;
+    for (const fsm::Grant& grant : token.grants) {
+        if (fsm::takes_prefix(grant.access)) {
+            prefixes.insert(grant.prefix);
+        }
+    }
+    std::string list;
+    for (const std::string_view prefix : prefixes) {
+        list += (list.empty() ? "" : ", ") + in_quotes(prefix);
+    }
+    return list.empty() ? "It can't read any names."
+                        : "It can read names that start with " + list + ".";
+}
+
+Problem forbidden_use(const fsm::Token& token, const Claim::Use& use) {
+    const bool is_read = use.access == fsm::Access::read;
+    std::string detail =
+        std::string("Your token doesn't allow ") + (is_read ? "reading " : "writing ") +
+        (use.is_prefix ? "all names that start with " : "") + shown(use.name) + ".";
+    if (is_read && use.is_prefix) {
+        detail += " " + readable_prefixes_text(token);
+    }
+    return {Cause::forbidden, std::move(detail)};
+}
+
+}  // namespace
 
 NodeWait::NodeWait(const Executor& executor, Context& call_context, std::shared_ptr<Request> asked)
     : context(call_context), request(std::move(asked)), done(executor) {
@@ -115,11 +147,7 @@ std::optional<Problem> Service::authorize(Context& context, const Claim& claim) 
     }
     for (const Claim::Use& use : claim.uses) {
         if (!caller.allows(use.access, use.name)) {
-            return Problem{Cause::forbidden,
-                           std::string("Your token doesn't allow ") +
-                               (use.access == fsm::Access::read ? "reading " : "writing ") +
-                               (use.is_prefix ? "all names that start with " : "") +
-                               shown(use.name) + "."};
+            return forbidden_use(*caller.token(), use);
         }
     }
     return std::nullopt;

@@ -45,6 +45,17 @@ ParseResult<std::string> parse_allowed_origin(std::string_view text) {
     return ParseResult<std::string>(std::move(origin));
 }
 
+ParseResult<std::string> parse_cluster_name(std::string_view text) {
+    constexpr std::size_t cluster_name_bytes_max = 64;
+    if (text.empty() || text.size() > cluster_name_bytes_max || printable(text) != text ||
+        text.starts_with('-') || text.starts_with(' ') || text.ends_with(' ')) {
+        return parse_error(in_quotes(text) +
+                           " is not a name of 1 to 64 bytes of printable UTF-8, without a leading "
+                           "hyphen or surrounding spaces");
+    }
+    return ParseResult<std::string>(std::string(text));
+}
+
 ParseResult<std::int64_t> parse_history(std::string_view text) {
     const std::optional<std::int64_t> duration_ns =
         text == "0" || text == "0s" ? 0 : parse_duration(text);
@@ -88,6 +99,9 @@ void add_switch(CLI::App& app, const std::string& name, bool& value, const std::
 void add_cluster_options(CLI::App& app, ServeOptions& options) {
     app.option_defaults()->group("Cluster and addresses");
     add(app, "id", "ID", options.id, parse_node_id, "Id of this node, unique in the cluster");
+    add(app, "cluster-name", "NAME", options.cluster_name, parse_cluster_name,
+        "Name that cairn status, cairn whoami and the dashboard show, such\n"
+        "as production. Give every node the same one");
     add(app, "data-dir", "DIR", options.data_dir, parse_path,
         "Directory for the log, snapshots and history; created if missing");
     add(

@@ -24,6 +24,7 @@ namespace cairn::server {
 
 struct ServeOptions {
     std::uint64_t id = 1;
+    std::string cluster_name;  // empty: none
     std::string data_dir = "./cairn-data";
     Address http{"127.0.0.1", 8080};  // port 0: any free one
     Address raft{"127.0.0.1", 7080};

@@ -53,7 +53,11 @@ Awaitable<HttpResponse> get_cluster(ApiRequest& request) {
     if (!status) {
         co_return status.error();
     }
-    co_return compressed_if_accepted(request, json_response(with_launcher(cluster_json(*status))));
+    nlohmann::ordered_json json = with_launcher(cluster_json(*status));
+    if (!request.options.cluster_name.empty()) {
+        json["cluster_name"] = request.options.cluster_name;
+    }
+    co_return compressed_if_accepted(request, json_response(json));
 }
 
 Awaitable<HttpResponse> get_livez(ApiRequest& /*request*/) {

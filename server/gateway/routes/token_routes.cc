@@ -18,6 +18,7 @@
 #include "server/connections/http/json_body.h"
 #include "server/connections/http/json_errors.h"
 #include "server/gateway/routes/route.h"
+#include "server/service/cluster_calls.h"
 #include "server/service/token_calls.h"
 
 namespace cairn::server {
@@ -193,22 +194,25 @@ Awaitable<HttpResponse> post_token(ApiRequest& request) {
     co_return token_response(success_status(*created), json);
 }
 
+Json token_json(const fsm::Token& token, std::int64_t utc_offset_ns) {
+    Json json = {{"id", hexadecimal(token.id)},
+                 {"name", token.name},
+                 {"grants", grants_json(token)},
+                 {"index", token.index}};
+    if (!token.certificate.empty()) {
+        json["certificate"] = token.certificate;
+    }
+    if (token.deadline_ns != 0) {
+        json["expire"] = rfc3339_text(token.deadline_ns + utc_offset_ns);
+    }
+    return json;
+}
+
 HttpResponse tokens_response(const fsm::TokenTable& tokens, std::int64_t utc_offset_ns) {
     Json list = Json::array();
-    for (const fsm::Token* each : tokens.tokens()) {
-        const fsm::Token& token = *each;
-        if (token.kind != fsm::Token::Kind::token) {
-            continue;
-        }
-        Json& json = list.emplace_back(Json{{"id", hexadecimal(token.id)},
-                                            {"name", token.name},
-                                            {"grants", grants_json(token)},
-                                            {"index", token.index}});
-        if (!token.certificate.empty()) {
-            json["certificate"] = token.certificate;
-        }
-        if (token.deadline_ns != 0) {
-            json["expire"] = rfc3339_text(token.deadline_ns + utc_offset_ns);
+    for (const fsm::Token* token : tokens.tokens()) {
+        if (token->kind == fsm::Token::Kind::token) {
+            list.push_back(token_json(*token, utc_offset_ns));
         }
     }
     return token_response(200, {{"tokens", std::move(list)}});
@@ -236,6 +240,25 @@ Awaitable<HttpResponse> delete_token(ApiRequest& request) {
         co_return revoked.error();
     }
     co_return token_response(200, {{"id", text}});
+}
+
+Awaitable<HttpResponse> get_whoami(ApiRequest& request) {
+    const Caller& caller = request.context.caller;
+    const Result<ClusterStatus> status = co_await request.call(
+        GetHomeStatus{caller.is_tenant() ? caller.store_id() : fsm::default_store_id});
+    if (!status) {
+        co_return status.error();
+    }
+    Json json = {{"cluster_id", hexadecimal(status->cluster_id)}};
+    if (!request.options.cluster_name.empty()) {
+        json["cluster_name"] = request.options.cluster_name;
+    }
+    json["store"] = caller.store().name;
+    if (const fsm::Token* const token = caller.owner()) {
+        json["token"] = token_json(*token, request.utc_offset_ns());
+        json["token"]["store"] = caller.home_of(*token).name;
+    }
+    co_return token_response(200, json);
 }
 
 // ---- sessions
@@ -302,6 +325,7 @@ std::span<const Route> token_routes() {
         {"/v1/tokens", "GET", Input::timeout, get_tokens},
         {"/v1/tokens", "POST", Input::timeout | Input::body, post_token},
         {"/v1/tokens/{id}", "DELETE", Input::timeout, delete_token},
+        {"/v1/whoami", "GET", Input::timeout, get_whoami},
         {"/v1/session", "POST", Input::timeout, post_session, true},
         {"/v1/session", "DELETE", Input::timeout, delete_session, true},
     };

@@ -26,6 +26,7 @@ export interface Member {
 
 export interface Cluster {
   cluster_id: string;
+  cluster_name?: string;
   /** The leader, term, indexes and usage are those of this store. Missing: the default store. */
   store?: string;
   node: number;

@@ -129,6 +129,7 @@ export function App() {
   const { status: session_status } = useStore(session);
   const views = useViews(state.has_stores);
   const store = currentStore();
+  const cluster_name = state.cluster?.cluster_name;
   const [theme, toggleTheme] = useTheme();
   // Before the first picture is drawn: the answers take longer.
   useLayoutEffect(() => {
@@ -136,8 +137,8 @@ export function App() {
     return () => stops.forEach((stop) => stop());
   }, []);
   useEffect(() => {
-    document.title = `${titles[here.view]} – ${store ? `${store} – ` : ""}Cairn`;
-  }, [here.view, store]);
+    document.title = [titles[here.view], store, cluster_name, "Cairn"].filter(Boolean).join(" – ");
+  }, [here.view, store, cluster_name]);
   const must_sign_in = !state.cluster && (session_status === "ended" || session_status === "stranded");
   return (
     <>
@@ -150,6 +151,7 @@ export function App() {
       <header class="top">
         <img src="/dashboard/icon.svg" alt="" width="22" height="22" />
         <h1>Cairn</h1>
+        {cluster_name && <strong class="cluster-name cut" title={`Cluster ${cluster_name}`}>{cluster_name}</strong>}
         {!must_sign_in && <StoreName may_choose={views.includes("stores")} />}
         {!must_sign_in && (
           <nav aria-label="Views">
