@@ -280,6 +280,8 @@ executable(
 
 # For the nemesis, which changes the clocks of nodes.
 shared_library('shifted_clock', 'nemesis/shifted_clock.cc')
+# For tests of file systems that don't count their space.
+shared_library('odd_statvfs', 'support/odd_statvfs.cc')
 
 subdir('checker')
 subdir('sim')

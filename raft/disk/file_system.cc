@@ -383,8 +383,9 @@ class PosixFileSystem final : public FileSystem {
     std::optional<std::uint64_t> free_bytes(const std::string& directory) override {
         struct statvfs status{};
         const int result = uninterrupted([&] { return ::statvfs(directory.c_str(), &status); });
-        // File systems without such figures report zeros.
-        if (result != 0 || status.f_blocks == 0) {
+        // File systems without such figures report 0 or -1.
+        if (result != 0 || status.f_blocks == 0 || status.f_frsize == 0 ||
+            status.f_bavail > UINT64_MAX / 2 / status.f_frsize) {
             return std::nullopt;
         }
         return std::uint64_t{status.f_bavail} * status.f_frsize;

@@ -1,13 +1,19 @@
 #include "server/client/files/git_ignored.h"
 
-#include <array>
+#include <cerrno>
+#include <csignal>
+#include <cstdlib>
 #include <filesystem>
+#include <fstream>
 #include <map>
 #include <optional>
+#include <sstream>
+#include <string_view>
 #include <system_error>
+#include <utility>
 
-#include <fcntl.h>
 #include <spawn.h>
+#include <strings.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -22,9 +28,16 @@ namespace {
 
 namespace fs = std::filesystem;
 
-std::optional<fs::path> work_tree_of(fs::path folder) {
-    for (std::error_code error; !fs::exists(folder / ".git", error);
-         folder = folder.parent_path()) {
+bool is_work_tree(const fs::path& folder) {
+    std::error_code error;
+    const fs::path git = folder / ".git";
+    return fs::is_directory(git, error) ? fs::exists(git / "objects", error) || error
+                                        : fs::exists(fs::symlink_status(git, error));
+}
+
+// Returns the nearest work tree at or above `folder`. The search also ends at `top`.
+std::optional<fs::path> work_tree_of(fs::path folder, const fs::path& top = {}) {
+    for (; folder != top && !is_work_tree(folder); folder = folder.parent_path()) {
         if (folder == folder.root_path()) {
             return std::nullopt;
         }
@@ -32,17 +45,43 @@ std::optional<fs::path> work_tree_of(fs::path folder) {
     return folder;
 }
 
-// Only git knows which files are tracked, and the user's global patterns. In `input` and in the
-// result, each path ends with a NUL byte. None: git has failed.
-std::optional<std::string> run_check_ignore(const fs::path& work_tree, const std::string& input) {
-    const Descriptor in(::memfd_create("paths", MFD_CLOEXEC));
-    const Descriptor out(::memfd_create("ignored", MFD_CLOEXEC));
-    if (!out.is_open() || !write_whole(in.get(), input) || ::lseek(in.get(), 0, SEEK_SET) != 0) {
-        return std::nullopt;
+// Leaves out the variables that choose another repository, as in a hook, or change git's input
+// and output.
+std::vector<char*> git_environment() {
+    std::vector<char*> variables;
+    for (char** each = environ; *each != nullptr; ++each) {
+        const std::string_view variable = *each;
+        if (!variable.starts_with("GIT_") || variable.starts_with("GIT_CONFIG")) {
+            variables.push_back(*each);
+        }
+    }
+    variables.push_back(nullptr);
+    return variables;
+}
+
+bool read_captured(const Descriptor& file, std::string& bytes) {
+    const off_t size = ::lseek(file.get(), 0, SEEK_END);
+    bytes.resize(size < 0 ? 0 : static_cast<std::size_t>(size));
+    return size >= 0 && ::pread(file.get(), bytes.data(), bytes.size(), 0) == size;
+}
+
+struct GitResult {
+    std::set<std::string> paths = {};
+    std::string fault = {};  // why `paths` may be incomplete; printable
+};
+
+// In `input` and in git's output, each path ends with a NUL byte.
+GitResult run_git(const fs::path& work_tree, std::vector<std::string> words,
+                  const std::string& input = {}) {
+    const Descriptor in(::memfd_create("input", MFD_CLOEXEC));
+    const Descriptor out(::memfd_create("output", MFD_CLOEXEC));
+    const Descriptor err(::memfd_create("errors", MFD_CLOEXEC));
+    if (!out.is_open() || !err.is_open() || !write_whole(in.get(), input) ||
+        ::lseek(in.get(), 0, SEEK_SET) != 0) {
+        return {.fault = system_error("can't run git")};
     }
     // A repository's configuration could name any program as its file system monitor.
-    auto words = std::to_array<std::string>({"git", "-C", work_tree.native(), "-c",
-                                             "core.fsmonitor=", "check-ignore", "-z", "--stdin"});
+    words.insert(words.begin(), {"git", "-C", work_tree.native(), "-c", "core.fsmonitor="});
     std::vector<char*> arguments(words.size() + 1);
     for (std::size_t i = 0; i < words.size(); ++i) {
         arguments[i] = words[i].data();
@@ -51,20 +90,107 @@ std::optional<std::string> run_check_ignore(const fs::path& work_tree, const std
     ::posix_spawn_file_actions_init(&actions);
     ::posix_spawn_file_actions_adddup2(&actions, in.get(), STDIN_FILENO);
     ::posix_spawn_file_actions_adddup2(&actions, out.get(), STDOUT_FILENO);
-    ::posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
+    ::posix_spawn_file_actions_adddup2(&actions, err.get(), STDERR_FILENO);
+    std::signal(SIGCHLD, SIG_DFL);  // if the parent ignored it, the exit status would be lost
     pid_t pid = 0;
-    const int error = ::posix_spawnp(&pid, "git", &actions, nullptr, arguments.data(), environ);
+    const int error =
+        ::posix_spawnp(&pid, "git", &actions, nullptr, arguments.data(), git_environment().data());
     ::posix_spawn_file_actions_destroy(&actions);
+    errno = error;
     int status = 0;
-    // Status 1 means that nothing is ignored.
-    if (error != 0 || ::waitpid(pid, &status, 0) != pid || !WIFEXITED(status) ||
-        WEXITSTATUS(status) > 1) {
-        return std::nullopt;
+    std::string output;
+    std::string errors;
+    if (error != 0 || ::waitpid(pid, &status, 0) != pid || !read_captured(out, output) ||
+        !read_captured(err, errors)) {
+        return {.fault = system_error("can't run git")};
     }
-    std::string output(input.size(), '\0');
-    const ssize_t size = ::pread(out.get(), output.data(), output.size(), 0);
-    return size < 0 ? std::nullopt
-                    : std::optional(output.substr(0, static_cast<std::size_t>(size)));
+    GitResult result;
+    std::istringstream paths(output);
+    for (std::string path; std::getline(paths, path, '\0');) {
+        result.paths.insert(path);
+    }
+    // Status 1 means that nothing is ignored. For an unreadable ignore file, git only warns.
+    if (!errors.empty()) {
+        result.fault = "git: " + server::in_quotes(errors.substr(0, errors.find('\n')), 200);
+    } else if (!WIFEXITED(status) || WEXITSTATUS(status) > 1) {
+        result.fault = "git failed without a message";
+    }
+    return result;
+}
+
+// Returns no lines if the file can't be read.
+std::vector<std::string> lines_of_git_file(const fs::path& path) {
+    std::vector<std::string> lines;
+    if (std::error_code error; fs::is_regular_file(path, error)) {
+        std::ifstream file(path);
+        for (std::string line; std::getline(file, line);) {
+            lines.push_back(line.substr(0, line.find('\r')));
+        }
+    }
+    return lines;
+}
+
+// Returns the patterns of the user's global ignore file and of .git/info/exclude. It understands
+// only plain settings, without includes or escapes.
+std::vector<std::string> patterns_outside(const fs::path& work_tree) {
+    const auto variable = [](const char* name, const fs::path& otherwise) {
+        const char* const value = ::secure_getenv(name);
+        return value != nullptr && *value != '\0' ? fs::path(value) : otherwise;
+    };
+    const fs::path home = variable("HOME", "/");
+    const fs::path folder = variable("XDG_CONFIG_HOME", home / ".config") / "git";
+    fs::path global = folder / "ignore";
+    for (const fs::path& settings :
+         {folder / "config", variable("GIT_CONFIG_GLOBAL", home / ".gitconfig"),
+          work_tree / ".git/config"}) {
+        for (std::string& line : lines_of_git_file(settings)) {
+            constexpr char key[] = "excludesfile";
+            line.erase(0, line.find_first_not_of(" \t"));
+            if (::strncasecmp(line.c_str(), key, sizeof(key) - 1) == 0) {
+                line.erase(0, line.find_first_not_of(" \t=\"", sizeof(key) - 1));
+                line.erase(line.find_last_not_of(" \t\"") + 1);
+                global = line.starts_with("~/") ? home / line.substr(2) : work_tree / line;
+            }
+        }
+    }
+    std::vector<std::string> patterns = lines_of_git_file(global);
+    const std::vector<std::string> local = lines_of_git_file(work_tree / ".git/info/exclude");
+    patterns.insert(patterns.end(), local.begin(), local.end());
+    // IgnoreRules would let these override a .gitignore, which git doesn't.
+    std::erase_if(patterns, [](const std::string& line) { return line.starts_with('!'); });
+    return patterns;
+}
+
+// Maps paths within one work tree to the caller's paths that they decide.
+using TreePaths = std::multimap<std::string, std::string>;
+
+// Returns the paths that match an ignore rule, tracked or not, each with "./" in front.
+GitResult match_ignore_rules(const fs::path& tree, const TreePaths& paths) {
+    GitResult result;
+    std::vector<std::string> patterns;
+    if (is_work_tree(tree)) {
+        std::string input;
+        for (const auto& [path, rest] : paths) {
+            input += "./" + path + '\0';  // a leading colon would be pathspec magic
+        }
+        // With the index, one path inside a submodule would make git fail.
+        result = run_git(tree, {"check-ignore", "--no-index", "-z", "--stdin"}, input);
+        if (result.fault.empty()) {
+            return result;
+        }
+        patterns = patterns_outside(tree);
+    }
+    Faults unreadable;
+    IgnoreRules rules(tree, ".gitignore", patterns, unreadable);
+    for (const auto& [path, rest] : paths) {
+        if (std::error_code error; rules.excludes(path, fs::is_directory(tree / path, error))) {
+            result.paths.insert("./" + path);
+        }
+    }
+    if (result.fault.empty() && !unreadable.empty()) {
+        result.fault = "a .gitignore can't be read";
+    }
+    return result;
 }
 
 }  // namespace
@@ -73,40 +199,50 @@ std::set<std::string> ignored_by_git(const std::string& directory,
                                      const std::vector<std::string>& paths) {
     std::error_code error;
     const fs::path root = fs::canonical(directory, error);
-    const std::optional<fs::path> work_tree = error ? std::nullopt : work_tree_of(root);
-    const fs::path top = work_tree.value_or(root);
-    // git takes no path that leads through a link. "./" keeps a colon from being pathspec magic.
-    std::multimap<std::string, std::string> asked;
+    const fs::path top = work_tree_of(root).value_or(root);
+    std::map<fs::path, TreePaths> by_tree;
+    const auto add = [&](const fs::path& path, const fs::path& below, const std::string& rest) {
+        if (const auto tree = work_tree_of(below.parent_path(), top); tree && *tree != below) {
+            by_tree[*tree].emplace(path.lexically_relative(*tree).native(), rest);
+        }
+    };
     for (const std::string& rest : paths) {
-        const fs::path path = root / rest;
-        const fs::path entry = fs::weakly_canonical(path.parent_path(), error) / path.filename();
-        for (const fs::path& real : std::set{entry, fs::weakly_canonical(path, error)}) {
-            const fs::path inside = real.lexically_relative(top);
-            if (!inside.empty() && *inside.begin() != "..") {
-                asked.emplace("./" + inside.native(), rest);
+        // git takes no path that leads through a link, so each link on the way counts separately.
+        fs::path real = root;
+        for (const fs::path& part : fs::path(rest)) {
+            real /= part;
+            if (fs::is_symlink(real, error)) {
+                add(real, real, rest);
+                real = fs::canonical(real, error);
+            }
+            if (real.empty()) {
+                break;
             }
         }
-    }
-    std::string input;
-    for (const auto& [path, rest] : asked) {
-        input += path + '\0';
+        add(real, real, rest);
     }
     std::set<std::string> ignored;
-    if (const auto output = work_tree ? run_check_ignore(top, input) : std::nullopt) {
-        for (std::size_t at = 0; at < output->size();) {
-            const std::string path = output->substr(at, output->find('\0', at) - at);
-            for (auto [each, end] = asked.equal_range(path); each != end; ++each) {
-                ignored.insert(each->second);
-            }
-            at += path.size() + 1;
+    for (bool has_warned = false; !by_tree.empty();) {
+        // A nested work tree sorts after the one around it, to which it passes its paths on.
+        const auto node = by_tree.extract(std::prev(by_tree.end()));
+        const fs::path& tree = node.key();
+        const GitResult matched = match_ignore_rules(tree, node.mapped());
+        const GitResult tracked =
+            is_work_tree(tree) ? run_git(tree, {"ls-files", "-z"}) : GitResult();
+        const std::string& fault = matched.fault.empty() ? tracked.fault : matched.fault;
+        if (!fault.empty() && !std::exchange(has_warned, true)) {
+            complain("warning: can't check all ignore rules in " +
+                     server::printable(tree.native()) + " (" + fault +
+                     "), so ignored files may go unnoticed");
         }
-        return ignored;
-    }
-    Faults unreadable;  // git also goes on without such a file
-    IgnoreRules rules(top, ".gitignore", {}, unreadable);
-    for (const auto& [path, rest] : asked) {
-        if (rules.excludes(path.substr(2), false)) {
-            ignored.insert(rest);
+        for (const auto& [path, rest] : node.mapped()) {
+            const bool is_tracked = tracked.paths.contains(path);
+            if (!is_tracked && matched.paths.contains("./" + path)) {
+                ignored.insert(rest);
+            } else if (tree != top) {
+                // A tracked file is ignored only if its whole repository is.
+                add(is_tracked ? tree : tree / path, tree, rest);
+            }
         }
     }
     return ignored;

@@ -7,8 +7,9 @@
 
 namespace cairn::client {
 
-// Those of `paths` within `directory` that git ignores, or that are links to such files. They need
-// not exist. If git isn't installed or refuses to answer, only the .gitignore files count.
+// Returns those of `paths` within `directory` that git ignores, or that are links to such files.
+// They need not exist. The rules of a repository also apply to the untracked files of its nested
+// repositories. If git fails, this prints a warning and reads the usual ignore files itself.
 std::set<std::string> ignored_by_git(const std::string& directory,
                                      const std::vector<std::string>& paths);
 

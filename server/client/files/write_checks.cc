@@ -41,7 +41,7 @@ std::string existing_above(const std::string& path) {
     return above;
 }
 
-// As statx(2) has them. None, if the kernel doesn't say.
+// Returns the attributes of statx(2), or 0 if the kernel doesn't say.
 std::uint64_t attributes_of(const std::string& path) {
     struct statx status{};
     return ::statx(AT_FDCWD, path.c_str(), AT_SYMLINK_NOFOLLOW, 0, &status) == 0
@@ -55,6 +55,14 @@ std::string unwritable_fault(const std::string& folder) {
     }
     // Files get their names by a rename, which such a folder refuses.
     return (attributes_of(folder + "/") & STATX_ATTR_APPEND) != 0 ? error_at(folder, EPERM) : "";
+}
+
+// Whether the file system refuses a new file with this content. The file has no name, so trying
+// leaves no trace.
+bool has_no_space_for(const std::string& folder, std::string_view bytes) {
+    const Descriptor trial(::open(folder.c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600));
+    return (!trial.is_open() || !write_whole(trial.get(), bytes)) &&
+           (errno == ENOSPC || errno == EDQUOT);
 }
 
 }  // namespace
@@ -120,13 +128,25 @@ DiskSpace::Free& DiskSpace::free_at(const std::string& path) {
     const auto [entry, is_new] =
         by_device_.try_emplace(::stat(folder.c_str(), &status) == 0 ? status.st_dev : 0);
     Free& room = entry->second;
-    // A file system that doesn't count blocks or files reports a total of 0.
-    if (struct statvfs system{}; is_new && ::statvfs(folder.c_str(), &system) == 0) {
-        room.block_bytes = std::max<std::uint64_t>(system.f_frsize, 1);
-        if (system.f_blocks != 0) {
-            room.blocks = ::geteuid() == 0 ? system.f_bfree : system.f_bavail;
-        }
-        room.files = system.f_files != 0 ? system.f_favail : room.files;
+    struct statvfs system{};
+    if (!is_new || ::statvfs(folder.c_str(), &system) != 0) {
+        return room;
+    }
+    // A file system that doesn't count blocks or files reports 0 or -1, as the total or as the free
+    // number. Only a trial tells that from a full one.
+    const auto is_credible = [&](std::uint64_t available, std::uint64_t total,
+                                 std::string_view trial) {
+        return total != 0 && available <= total &&
+               (available != 0 || has_no_space_for(folder, trial));
+    };
+    const std::uint64_t blocks =
+        ::geteuid() == 0 ? std::max(system.f_bfree, system.f_bavail) : system.f_bavail;
+    if (system.f_frsize != 0 && is_credible(blocks, system.f_blocks, "x")) {
+        room.block_bytes = system.f_frsize;
+        room.blocks = std::min(room.blocks, blocks);
+    }
+    if (is_credible(system.f_favail, system.f_files, "")) {
+        room.files = std::min<std::uint64_t>(room.files, system.f_favail);
     }
     return room;
 }

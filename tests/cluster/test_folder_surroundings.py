@@ -1,0 +1,84 @@
+"""sync and export don't rely on git or the file system to give a usable response."""
+import os
+import pathlib
+import subprocess
+import unittest
+
+import cluster as harness
+from disks import SmallDisk
+from greedy import skip_with_sanitizer
+
+
+def cairn(cluster: harness.Cluster, *words: object, **variables: str) -> subprocess.CompletedProcess:
+    environment = harness.clean_environment(CAIRN_ENDPOINT=f"127.0.0.1:{cluster.nodes[0].http_port}", **variables)
+    return subprocess.run([harness.binary, *map(str, words)], env=environment, capture_output=True, text=True,
+                          check=False, timeout=30 * harness.slowness)
+
+
+def make_repository(home: str, script: str) -> dict[str, str]:
+    """Runs `script` in the new repository `home`/top. Returns the variables of a user who ignores .env globally."""
+    user = {"HOME": home, "XDG_CONFIG_HOME": f"{home}/.config", "GIT_CONFIG_GLOBAL": f"{home}/.gitconfig"}
+    start = """git config --global user.name a; git config --global user.email a@example.com
+               git config --global core.excludesFile '~/ignored'; echo .env > ignored
+               git init top; cd top; echo hunter2 > .env; echo shown > plain
+            """
+    subprocess.run(["sh", "-ec", start + script], cwd=home, env={"PATH": os.environ["PATH"], **user},
+                   capture_output=True, check=True)
+    return user
+
+
+def test_nested_repositories_hide_no_ignore_rule(cluster: harness.Cluster, name: str, directory: str) -> None:
+    user = make_repository(directory, """
+        for each in sub nested vault gone; do
+            git init $each; (cd $each; echo $each-text > tracked.key; git add .; git commit -m first)
+        done
+        git submodule add ./sub; git submodule add ./gone; rm -rf gone/.git gone/tracked.key
+        printf '*.key\\nvault/\\n' > .gitignore; echo own > nested/.git/info/exclude
+        echo hunter2 | tee sub/.env sub/new.key nested/own gone/.env vault/tracked.key""")
+    listed = '".env", "gone/.env", "nested/own", "sub/.env", "sub/new.key", "vault/tracked.key", but'
+    for more in ({}, {"GIT_DIR": f"{directory}/top/sub/.git"}, {"GIT_LITERAL_PATHSPECS": "1"}):
+        result = cairn(cluster, "sync", f"{directory}/top", name, "--dry-run", **user, **more)
+        assert listed in result.stderr and "can't check" not in result.stderr, result
+        assert "hunter2" not in result.stdout and "+ sub-text" in result.stdout, result
+    above = cairn(cluster, "sync", directory, name, "--dry-run", **user)
+    assert '"top/.env"' in above.stderr and "hunter2" not in above.stdout, above
+
+
+def test_a_failure_of_git_is_reported(cluster: harness.Cluster, name: str, directory: str) -> None:
+    for number, (script, more) in enumerate((
+            ("", {"PATH": "/none"}), ("echo damaged > .git/index", {}), ("echo [ > .git/config", {}),
+            ("rm -rf .git; echo 'gitdir: ../moved' > .git", {}))):
+        home = f"{directory}/{number}"
+        os.mkdir(home)
+        result = cairn(cluster, "sync", f"{home}/top", f"{name}/{number}", **make_repository(home, script), **more)
+        assert "can't check all ignore rules" in result.stderr and 'git ignores ".env"' in result.stderr, result
+        assert result.returncode == 0 and "hunter2" not in result.stdout and "+ shown" in result.stdout, result
+
+
+def test_export_to_a_file_system_that_does_not_count(cluster: harness.Cluster, name: str, directory: str) -> None:
+    skip_with_sanitizer()
+    library = pathlib.Path(harness.binary).resolve().parents[1] / "tests/libodd_statvfs.so"
+    if not library.exists():
+        raise unittest.SkipTest(f"{library} is not built")
+    assert cluster.nodes[0].client().put(f"{name}/new", "x" * 5000).status == 201
+    for figures, status in (("4096 99 99 99 0", 0), ("4096 99 99 99 -1", 0), ("4096 99 99 -1 -1", 0), ("4096 99 0 0 0", 0),
+                            ("4096 -1 -1 0 0", 0), ("0 99 99 0 0", 0), ("1 99 1 99 99", 1)):
+        out = pathlib.Path(directory, figures)
+        out.mkdir()
+        (out / "old").write_text("x" if status == 0 else "")
+        result = cairn(cluster, "export", name, "--dir", out, "--prune", LD_PRELOAD=str(library), ODD_STATVFS=figures)
+        assert (result.returncode, os.listdir(out)) == (status, ["old" if status else "new"]), result
+
+
+def test_a_dry_run_notices_a_full_disk(cluster: harness.Cluster, name: str, directory: str) -> None:
+    assert cluster.nodes[0].client().put(f"{name}/new", "x").status == 201
+    try:
+        disk = SmallDisk(f"{directory}/disk", "tmpfs", 1)
+    except PermissionError as error:
+        raise unittest.SkipTest(f"no tmpfs can be mounted here ({error})") from None
+    try:
+        disk.fill()
+        result = cairn(cluster, "export", name, "--dir", f"{disk.path}/out", "--dry-run")
+        assert result.returncode == 1 and "No space left" in result.stderr, result
+    finally:
+        disk.unmount()
