@@ -98,7 +98,7 @@ TEST_CASE("access: what each route requires") {
             return Needs::nothing;
         }
         if (path == "/v1/cluster" || path == "/metrics" || path == "/v1/stream" ||
-            path == "/v1/changes") {  // it shows what the token may read
+            path == "/v1/whoami" || path == "/v1/changes") {  // it shows what the token may read
             return Needs::token;
         }
         if (path.starts_with("/v1/values") || path.starts_with("/v1/raw") ||
