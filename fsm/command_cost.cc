@@ -248,8 +248,9 @@ std::size_t work_of_entry(const StateMachine& machine, std::int64_t stamp_ns,
     } else if (body.number == Command::kClockFieldNumber) {
         more_expiring = backlog_values_per_clock;
     } else if (body.number == Command::kForgetFieldNumber) {
-        counter.work =
-            machine.size() + machine.history().size() + machine.history_bytes() / sizeof(PastValue);
+        counter.work = machine.size() + machine.history().size() +
+                       machine.kept().outcomes().size() +
+                       (machine.history_bytes() + machine.kept().bytes()) / sizeof(PastValue);
     }
     if (counter.has_overdue && !is_etcd_command(command)) {
         counter.add_expiry(machine.expiring_per_entry() + more_expiring, now_ns);

@@ -1,8 +1,12 @@
 #include "fsm/idempotency.h"
 
+#include <algorithm>
 #include <limits>
+#include <optional>
 #include <utility>
+#include <vector>
 
+#include "cairn/server/v1/command.pb.h"
 #include "fsm/invariant.h"
 #include "fsm/name_hash.h"
 
@@ -24,6 +28,43 @@ std::size_t bytes_of(const KeptOutcome& outcome) {
 
 Shares<Index>::Key share_of(const KeptOutcome& outcome) {
     return outcome.owner << 1U | (bytes_of(outcome) >= large_item_bytes_min ? 1U : 0U);
+}
+
+// Calls `erases` with the index and the bytes of each value in `output` that isn't empty. Returns a
+// copy in which the chosen values are empty, or nullopt if it chose none.
+template <class Erases>
+std::optional<Output> with_erased_values(Output output, const Erases& erases) {
+    std::optional<Value>& value = output.value ? output.value : output.prev_value;
+    if (!value || value->bytes.size() == 0) {
+        return std::nullopt;
+    }
+    if (output.kind != Output::Kind::transaction) {
+        if (!erases(value->index, *value->bytes)) {
+            return std::nullopt;
+        }
+        value->bytes = Bytes(std::string_view(""));
+        return output;
+    }
+    server::v1::TransactionOutput message;
+    if (!message.ParseFromArray(value->bytes.data(), static_cast<int>(value->bytes.size()))) {
+        return std::nullopt;  // only a forged backup has such a result
+    }
+    bool has_erased = false;
+    for (server::v1::TransactionResult& result : *message.mutable_results()) {
+        auto* const found = result.get().has_value() ? result.mutable_get()->mutable_value()
+                            : result.put().has_prev_value()
+                                ? result.mutable_put()->mutable_prev_value()
+                                : nullptr;
+        if (found != nullptr && !found->value().empty() && erases(found->index(), found->value())) {
+            found->clear_value();
+            has_erased = true;
+        }
+    }
+    if (!has_erased) {
+        return std::nullopt;
+    }
+    value->bytes = Bytes(message.SerializeAsString());
+    return output;
 }
 
 }  // namespace
@@ -51,6 +92,7 @@ const KeptOutcome* IdempotencyTable::find(std::string_view key, std::int64_t tim
 void IdempotencyTable::keep(Index index, std::int64_t time_ns, std::string key,
                             std::uint64_t fingerprint, const Output& output, PinnedOutcomes* pinned,
                             std::uint64_t owner) {
+    FSM_INVARIANT(outcomes_.empty() || outcomes_.rbegin()->first < index);
     // An old outcome that expire() hasn't removed yet.
     if (const auto* const old = by_key_.find(key)) {
         FSM_INVARIANT(old->second.deadline_ns <= time_ns);
@@ -106,17 +148,54 @@ void IdempotencyTable::expire(std::int64_t time_ns, PinnedOutcomes* pinned, std:
     }
 }
 
+// A current value has to stay: a client could base a successful compare-and-set on the empty one.
+// Outcomes have no names, so values are recognized by their index and bytes.
+void IdempotencyTable::erase_values(Index last, const StoredValues& current,
+                                    PinnedOutcomes* pinned) {
+    const auto end = outcomes_.upper_bound(last);
+    std::vector<Index> indexes;
+    for (auto next = outcomes_.begin(); next != end; ++next) {
+        with_erased_values(next->second.output, [&](Index index, std::string_view /*bytes*/) {
+            indexes.push_back(index);
+            return false;
+        });
+    }
+    if (indexes.empty()) {
+        return;
+    }
+    std::ranges::sort(indexes);
+    std::vector<std::pair<Index, std::string_view>> staying;
+    for (const Stored& stored : current) {
+        if (std::ranges::binary_search(indexes, stored.index())) {
+            staying.emplace_back(stored.index(), *stored.bytes());
+        }
+    }
+    std::ranges::sort(staying);
+    const auto has_ended = [&](Index index, std::string_view bytes) {
+        return !std::ranges::binary_search(staying, std::pair(index, bytes));
+    };
+    for (auto next = outcomes_.begin(); next != end;) {
+        const auto found = next++;
+        if (std::optional<Output> erased = with_erased_values(found->second.output, has_ended)) {
+            auto [index, outcome] = *found;
+            outcome.output = std::move(*erased);
+            forget(found, pinned);
+            insert(index, std::move(outcome));
+        }
+    }
+}
+
 bool IdempotencyTable::restore(Index index, KeptOutcome outcome) {
     if (by_key_.find(outcome.key) != nullptr ||
         (!is_shared_fairly_ && !is_within_limits(1, bytes_of(outcome)))) {
         return false;
     }
+    FSM_INVARIANT(outcomes_.empty() || outcomes_.rbegin()->first < index);
     insert(index, std::move(outcome));
     return true;
 }
 
 void IdempotencyTable::insert(Index index, KeptOutcome outcome) {
-    FSM_INVARIANT(outcomes_.empty() || outcomes_.rbegin()->first < index);
     bytes_ += bytes_of(outcome);
     shares_.add(share_of(outcome), index, outcome_overhead_bytes + bytes_of(outcome));
     const auto inserted = outcomes_.emplace_hint(outcomes_.end(), index, std::move(outcome));

@@ -16,6 +16,7 @@
 #include "fsm/limits.h"
 #include "fsm/name_table.h"
 #include "fsm/shares.h"
+#include "fsm/stored_values.h"
 #include "fsm/types.h"
 
 namespace cairn::fsm {
@@ -45,7 +46,7 @@ std::string private_key(std::uint64_t owner, std::string_view key);
 std::int64_t idempotency_deadline_ns(std::int64_t time_ns);
 
 // A snapshot still has to read the outcomes after `read` up to `last`. Those that are forgotten
-// before are moved here.
+// or changed before are moved here.
 struct PinnedOutcomes {
     Index read = 0;
     Index last = 0;
@@ -72,6 +73,10 @@ class IdempotencyTable {
 
     // Forgets outcomes whose deadline has passed, oldest first, at most `count_max`.
     void expire(std::int64_t time_ns, PinnedOutcomes* pinned, std::size_t count_max);
+
+    // Empties the values in the outcomes up to the entry `last`, except those that are still in
+    // `current`. Keys, statuses and indexes stay, so a retry still isn't applied twice.
+    void erase_values(Index last, const StoredValues& current, PinnedOutcomes* pinned);
 
     // Adds an outcome from a snapshot, in order. False, and nothing changes, if the key is already
     // there or, before version 8, a limit is exceeded.

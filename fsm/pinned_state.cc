@@ -185,6 +185,9 @@ void StateMachine::PinnedState::read_outcomes(const StateMachine& machine, Part&
             write_outcome(live->first, live->second, part);
             ++live;
         } else {
+            if (live_left && live->first == forgotten.begin()->first) {
+                ++live;  // written as it was
+            }
             const auto first = forgotten.extract(forgotten.begin());
             outcomes_.read = first.key();
             write_outcome(first.key(), first.mapped(), part);

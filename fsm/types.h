@@ -42,8 +42,9 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //  14  stores (catalog.h); snapshots say which entries left overdue values
 //  15  stores can be frozen (freeze.h); the catalog has reservations
 //  16  the command to evict old versions and idempotency results
+//  17  forgetting also erases the values in idempotency results
 using Version = std::uint32_t;
-constexpr Version latest_version = 16;
+constexpr Version latest_version = 17;
 constexpr Version tokens_version = 4;
 constexpr Version transactions_version = 5;
 constexpr Version short_turns_version = 6;
@@ -58,6 +59,7 @@ constexpr Version history_version = 13;
 constexpr Version stores_version = 14;
 constexpr Version freeze_version = 15;
 constexpr Version eviction_version = 16;
+constexpr Version erased_results_version = 17;
 
 using Index = std::uint64_t;
 

@@ -109,6 +109,9 @@ void StateMachine::forget(DeletedValue& deleted) {
 void StateMachine::forget_until(Index index) {
     forgotten_index_ = std::max(forgotten_index_, index);
     history_.forget(index);
+    if (version_ >= erased_results_version) {
+        kept_.erase_values(index, values_, pinned_outcomes());
+    }
     for (const Stored& each : values_) {
         if (each.past().size() == 0) {
             continue;

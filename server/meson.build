@@ -84,6 +84,7 @@ node_sources = history_sources + store_sources + files(
   'node/cluster_status.cc',
   'node/commit_saver.cc',
   'node/disk_monitor.cc',
+  'node/file_eraser.cc',
   'node/first_state.cc',
   'node/history_space.cc',
   'node/hosted_store.cc',

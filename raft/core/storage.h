@@ -32,6 +32,9 @@ struct OldEntries {
     std::uint64_t log_bytes = 0;  // of all segments
     // Each group's last entry that is needed in the older half of the segments.
     std::map<GroupId, Index> last_index;
+    // The same for the segments that Storage::purge_log() is waiting to delete.
+    std::map<GroupId, Index> blocking_purge;
+    std::uint64_t finished_purge = 0;  // the latest purge's number, once it has finished; else 0
 };
 
 // As `first_needed`: the group is gone for good, with its term and vote.
@@ -59,6 +62,9 @@ class Storage {
     // submitted batches, which then count as durable.
     // NOLINTNEXTLINE(performance-unnecessary-value-param)
     virtual void rewrite_log(std::vector<GroupLog> /*content*/) {}
+    // Continues the log in a new file, and deletes all present files once their entries are
+    // released. Each check_log() does a step. `number` counts the calls, from 1.
+    virtual void purge_log(std::uint64_t /*number*/) {}
     // As it was at the last check_log().
     virtual OldEntries old_entries() const { return {}; }
 

@@ -176,12 +176,7 @@ void DiskThread::do_some() {
     }
     if (std::holds_alternative<CheckLog>(taken_.front())) {
         taken_.pop_front();
-        is_check_queued_ = false;
-        wal_->check(check_step_bytes);
-        note_log();
-        OldEntries old = wal_->old_entries();
-        const std::lock_guard lock(mutex_);
-        std::swap(old_entries_, old);
+        check();
         return;
     }
     if (const auto* release = std::get_if<Release>(&taken_.front())) {
@@ -220,6 +215,20 @@ void DiskThread::do_some() {
     if (reserve_due_bytes_ >= reserve_step_bytes || is_full()) {
         fill_reserve(std::max(std::exchange(reserve_due_bytes_, 0), reserve_step_bytes));
     }
+}
+
+void DiskThread::check() {
+    is_check_queued_ = false;
+    wal_->check(check_step_bytes);
+    // The next check repeats a step that a full disk has prevented.
+    if (const IoResult<void> purged = wal_->purge(purge_number_, check_step_bytes);
+        wal_->failed()) {
+        return fail("can't replace the files of the Raft log: " + purged.error().message());
+    }
+    note_log();
+    OldEntries old = wal_->old_entries();
+    const std::lock_guard lock(mutex_);
+    std::swap(old_entries_, old);
 }
 
 // Appends parts_. Returns whether they are durable.

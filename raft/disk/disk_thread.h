@@ -62,6 +62,7 @@ class DiskThread final : public Storage {
     void release(GroupId group, Index first_needed) override;
     void reset_log(GroupId group, Index log_start) override;
     void check_log() override;
+    void purge_log(std::uint64_t number) override { purge_number_ = number; }
     LogState log_state() const override { return log_state_.load(); }
     void rewrite_log(std::vector<GroupLog> content) override;
     OldEntries old_entries() const override;
@@ -97,6 +98,7 @@ class DiskThread final : public Storage {
     bool take_queue();
     bool fill_reserve(std::uint64_t bytes);
     void do_some();
+    void check();
     bool append();
     void rewrite();
     bool wait_for_disk();
@@ -129,6 +131,7 @@ class DiskThread final : public Storage {
 
     std::atomic<bool> disk_full_{false};
     std::atomic<bool> is_check_queued_{false};
+    std::atomic<std::uint64_t> purge_number_{0};
     std::atomic<LogState> log_state_{LogState::intact};
     DurationHistogram append_durations_;
     Counter batches_;

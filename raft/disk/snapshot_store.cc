@@ -159,6 +159,18 @@ void SnapshotStore::keep_newest(std::size_t count) {
     }
 }
 
+bool SnapshotStore::purge_older() {
+    if (!valid_.empty() && receiver_.last_included_index() <= id_of(valid_.back()).index) {
+        receiver_.abandon();
+    }
+    delete_older();
+    const IoResult<void> synced = options_.sync ? files_.sync_directory(path_) : IoResult<void>();
+    if (!synced) {
+        spdlog::warn("can't sync {}: {}", path_, synced.error().message());
+    }
+    return synced && valid_.size() <= 1;
+}
+
 IoResult<void> SnapshotStore::delete_damaged() {
     const std::size_t count = std::erase_if(
         damaged_, [this](const DamagedSnapshot& each) { return remove_or_warn(each.id); });

@@ -102,6 +102,7 @@ class SnapshotReceiver {
     void abandon() { writer_.abandon(); }
 
     bool is_receiving() const { return writer_.is_writing(); }
+    Index last_included_index() const { return meta_.last_included_index; }
     bool is_complete() const {
         return is_receiving() && writer_.content().bytes == announced_.bytes;
     }
@@ -150,6 +151,9 @@ class SnapshotStore {
     std::string check_latest(std::uint64_t bytes_max);
     // Deletes all snapshots but latest(), for example after it has replaced a damaged one.
     void delete_older() { keep_newest(1); }
+    // The same durably, and also for a partly received snapshot that latest() has overtaken.
+    // Returns whether it succeeded; otherwise the log says why.
+    bool purge_older();
     // Deletes the damaged ones durably, also those that are newer than latest().
     IoResult<void> delete_damaged();
 

@@ -12,7 +12,6 @@
 #include "raft/disk/wal.h"
 
 #include <algorithm>
-#include <array>
 #include <ranges>
 #include <utility>
 
@@ -34,24 +33,6 @@ constexpr std::uint64_t no_limit = ~std::uint64_t{0};
 std::uint64_t in_whole_blocks(std::uint64_t bytes) {
     constexpr std::uint64_t block = wal_segment_header_bytes;
     return (bytes + block - 1) / block * block;
-}
-
-std::uint64_t bytes_of(std::span<const WalPendingRecord> records) {
-    std::uint64_t bytes = 0;
-    for (const WalPendingRecord& record : records) {
-        bytes += wal_record_bytes(record.payload.size());
-    }
-    return bytes;
-}
-
-IoResult<void> write_zeros(File& file, std::uint64_t offset, std::uint64_t bytes) {
-    static constexpr std::array<char, wal_segment_header_bytes> zeros{};
-    std::vector<std::string_view> parts;
-    while (bytes > 0) {
-        parts.emplace_back(zeros.data(), std::min<std::uint64_t>(bytes, zeros.size()));
-        bytes -= parts.back().size();
-    }
-    return file.write_at(offset, parts);
 }
 
 std::string check_options(const WalOptions& options) {
@@ -97,7 +78,12 @@ class WalImpl final : public Wal {
                 .written_bytes = written_bytes_};
     }
 
-    OldEntries old_entries() const override { return log_.old_entries(released_); }
+    OldEntries old_entries() const override {
+        OldEntries old = log_.old_entries(released_, last_purged_);
+        old.finished_purge =
+            is_purging() || log_.has_unsynced_names || !damage_.empty() ? 0 : purge_number_;
+        return old;
+    }
 
     IoResult<void> append(std::span<const WalAppend> parts) override {
         if (failed_ || !damage_.empty()) {
@@ -140,6 +126,11 @@ class WalImpl final : public Wal {
         return damage_.empty() ? judged(provide_reserve(bytes_max)) : true;
     }
 
+    IoResult<void> purge(std::uint64_t number, std::uint64_t bytes_max) override {
+        return failed_ || !damage_.empty() ? IoResult<void>()
+                                           : judged(step_purge(number, bytes_max));
+    }
+
     void check(std::uint64_t bytes_max) override {
         if (!failed_ && damage_.empty()) {
             forget_missing_reserves();
@@ -157,7 +148,7 @@ class WalImpl final : public Wal {
         if (!rewritten) {
             damage_ = cause.empty() ? directory_ + ": " + rewritten.error().message() : cause;
             log_.file.reset();
-            delete_reserves();  // snapshots may need the room
+            static_cast<void>(delete_reserves());  // snapshots may need the room
         }
         return rewritten;
     }
@@ -219,21 +210,6 @@ class WalImpl final : public Wal {
 
     // ---- room in a segment
 
-    // How many of the records, from the first on, `bytes` hold.
-    static std::size_t fitting_records(std::span<const WalPendingRecord> records,
-                                       std::uint64_t bytes) {
-        std::size_t count = 0;
-        for (const WalPendingRecord& record : records) {
-            const std::uint64_t size = wal_record_bytes(record.payload.size());
-            if (size > bytes) {
-                break;
-            }
-            bytes -= size;
-            ++count;
-        }
-        return count;
-    }
-
     std::uint64_t head_bytes() const { return log_.hard_states.size() * wal_record_header_bytes; }
 
     // For records, in the current segment; room for end_of_segment always stays.
@@ -277,18 +253,12 @@ class WalImpl final : public Wal {
         return {};
     }
 
-    // One append of all `records`, which fit.
+    // One append of all `records`, which fit. Only the first of a segment may have none.
     IoResult<void> write(std::span<const WalPendingRecord> records) {
         RAFT_RETURN_IF_FAILED(settle());
         std::vector<WalPendingRecord> head;
         if (!log_.has_append) {
-            for (const auto& [group, state] : log_.hard_states) {
-                head.push_back({hard_state_record(group, state), {}});
-                if (const auto next = log_.next_index.find(group);
-                    next != log_.next_index.end() && log_.hard_states.size() > 1) {
-                    head.back().header.stamp_ns = static_cast<std::int64_t>(next->second);
-                }
-            }
+            head = segment_head(log_, log_.hard_states.size() > 1 || is_purging());
         }
         const std::uint64_t bytes = bytes_of(head) + bytes_of(records);
         log_.remains_end = log_.position + bytes;
@@ -358,7 +328,7 @@ class WalImpl final : public Wal {
     // it.
     IoResult<void> replace_segments(std::span<const WalAppend> parts) {
         RAFT_RETURN_IF_FAILED(files_.create_directories(directory_));
-        delete_reserves();
+        static_cast<void>(delete_reserves());
         IoResult<std::vector<std::string>> old = files_.list(directory_);
         RAFT_RETURN_IF_FAILED(old);
         std::erase_if(*old, [](const std::string& name) { return !parse_wal_segment_name(name); });
@@ -381,18 +351,11 @@ class WalImpl final : public Wal {
         return sync_directory();
     }
 
-    bool is_wanted(const WalSegmentContent& segment) const {
-        return std::any_of(
-            segment.last_index.begin(), segment.last_index.end(), [&](const auto& content) {
-                const auto released = released_.find(content.first);
-                return released == released_.end() || content.second >= released->second;
-            });
-    }
-
     // Returns whether no unwanted segment is left.
     IoResult<bool> recycle(std::size_t segments_max) {
         owes_recycling_ = false;
-        while (log_.segments.size() > 1 && log_.has_append && !is_wanted(log_.segments.front())) {
+        while (log_.segments.size() > 1 && log_.has_append &&
+               !log_.segments.front().is_wanted(released_)) {
             if (segments_max-- == 0) {
                 return false;
             }
@@ -410,8 +373,8 @@ class WalImpl final : public Wal {
         const WalSegmentContent& oldest = log_.segments.front();
         const std::string path = path_of(wal_segment_name(oldest.number));
         const std::size_t reserves = log_.reserves.size() + (filling_ == nullptr ? 0 : 1);
-        const bool keep =
-            oldest.segment_bytes == segment_bytes_ && reserves < options_.reserves_max;
+        const bool keep = !is_purging() && oldest.segment_bytes == segment_bytes_ &&
+                          reserves < options_.reserves_max;
         const std::string reserve = wal_reserve_name(++log_.reserve_number);
         RAFT_RETURN_IF_FAILED(keep ? files_.rename(path, path_of(reserve)) : files_.remove(path));
         if (keep) {
@@ -419,6 +382,34 @@ class WalImpl final : public Wal {
         }
         log_.segments.pop_front();
         return sync_directory();
+    }
+
+    bool is_purging() const {
+        return !log_.segments.empty() && log_.segments.front().number <= last_purged_;
+    }
+
+    // A recycled file keeps its old bytes, so the log has to continue in a new one.
+    IoResult<void> step_purge(std::uint64_t number, std::uint64_t bytes_max) {
+        if (number != purge_number_) {
+            RAFT_RETURN_IF_FAILED(delete_reserves());
+            purge_number_ = number;
+            last_purged_ = log_.segments.back().number;
+        }
+        if (!is_purging()) {
+            return {};
+        }
+        if (log_.segments.back().number == last_purged_) {
+            RAFT_RETURN_IF_FAILED(provide_reserve(bytes_max));
+            if (log_.reserves.empty()) {
+                return {};
+            }
+            RAFT_RETURN_IF_FAILED(roll());
+        }
+        if (!log_.has_append && !log_.hard_states.empty() && free_bytes() > 0) {
+            RAFT_RETURN_IF_FAILED(write({}));
+        }
+        RAFT_RETURN_IF_FAILED(recycle(1));
+        return {};
     }
 
     // ---- reserves
@@ -436,18 +427,22 @@ class WalImpl final : public Wal {
     }
 
     // Also those that this log doesn't know. The next start handles those that can't be deleted.
-    void delete_reserves() {
+    IoResult<void> delete_reserves() {
         filling_.reset();
         filling_name_.clear();
         log_.reserves.clear();
         gave_up_reserve_ = false;
         const IoResult<std::vector<std::string>> names = files_.list(directory_);
-        for (const std::string& name : names ? *names : std::vector<std::string>()) {
+        RAFT_RETURN_IF_FAILED(names);
+        IoResult<void> result;
+        for (const std::string& name : *names) {
             if (const std::optional<std::uint64_t> number = parse_wal_reserve_name(name)) {
                 log_.reserve_number = std::max(log_.reserve_number, *number);
-                static_cast<void>(files_.remove(path_of(name)));
+                const IoResult<void> removed = files_.remove(path_of(name));
+                result = removed ? result : removed;
             }
         }
+        return result;
     }
 
     IoResult<bool> provide_reserve(std::uint64_t bytes_max) {
@@ -557,6 +552,8 @@ class WalImpl final : public Wal {
 
     std::map<GroupId, Index> released_;  // first index that is still needed
     bool owes_recycling_ = false;        // a full disk interrupted it
+    std::uint64_t purge_number_ = 0;
+    std::uint64_t last_purged_ = 0;  // segments up to this number are deleted, not recycled
 
     WalBatch batch_;  // the current append
     WalRecordWriter writer_;

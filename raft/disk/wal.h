@@ -115,6 +115,10 @@ class Wal {
     // nothing if the disk has too little space for it, which leaves that space to snapshots.
     virtual IoResult<bool> prepare_reserve(std::uint64_t bytes_max) = 0;
 
+    // Does a step of Storage::purge_log(), which writes about `bytes_max`. A new `number` begins a
+    // purge; 0: none. old_entries() shows the progress. A purge ends when the log is closed.
+    virtual IoResult<void> purge(std::uint64_t number, std::uint64_t bytes_max) = 0;
+
     // Reads about `bytes_max` of the log back; the next call continues there. See damage().
     virtual void check(std::uint64_t bytes_max) = 0;
     // One line about a file that is missing or corrupt; empty if none is known.

@@ -9,6 +9,27 @@ WalRecordHeader hard_state_record(GroupId group, const HardState& state) {
             .index = state.voted_for};
 }
 
+std::uint64_t bytes_of(std::span<const WalPendingRecord> records) {
+    std::uint64_t bytes = 0;
+    for (const WalPendingRecord& record : records) {
+        bytes += wal_record_bytes(record.payload.size());
+    }
+    return bytes;
+}
+
+std::size_t fitting_records(std::span<const WalPendingRecord> records, std::uint64_t bytes) {
+    std::size_t count = 0;
+    for (const WalPendingRecord& record : records) {
+        const std::uint64_t size = wal_record_bytes(record.payload.size());
+        if (size > bytes) {
+            break;
+        }
+        bytes -= size;
+        ++count;
+    }
+    return count;
+}
+
 IoResult<void> WalBatch::collect(std::span<const WalAppend> parts, const Indexes& next_index,
                                  const Indexes& released) {
     records_.clear();

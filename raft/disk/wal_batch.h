@@ -13,6 +13,10 @@
 namespace cairn::raft {
 
 WalRecordHeader hard_state_record(GroupId group, const HardState& state);
+// The size of the records in a segment.
+std::uint64_t bytes_of(std::span<const WalPendingRecord> records);
+// How many of the records, from the first on, `bytes` hold.
+std::size_t fitting_records(std::span<const WalPendingRecord> records, std::uint64_t bytes);
 
 class WalBatch {
  public:

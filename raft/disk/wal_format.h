@@ -69,8 +69,8 @@ struct WalRecordHeader {
     GroupId group = 0;
     Term term = 0;
     std::uint64_t index = 0;  // hard state: voted_for
-    // In a hard state at the start of a segment, while there are several groups: the group's next
-    // index. An idle group's entries get recycled, and the loss of its snapshot must still show.
+    // In a hard state at the start of a segment, with several groups or during a purge: the
+    // group's next index. The loss of its snapshot must show even if none of its entries is left.
     std::int64_t stamp_ns = 0;
     std::uint64_t append_sequence = 0;
     friend bool operator==(const WalRecordHeader&, const WalRecordHeader&) = default;

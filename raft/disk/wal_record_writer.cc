@@ -1,5 +1,6 @@
 #include "raft/disk/wal_record_writer.h"
 
+#include <algorithm>
 #include <array>
 
 namespace cairn::raft {
@@ -11,6 +12,28 @@ constexpr std::size_t copied_payload_bytes_max = 512;
 constexpr std::size_t block_bytes_max = 512U << 10;
 
 }  // namespace
+
+IoResult<void> write_zeros(File& file, std::uint64_t offset, std::uint64_t bytes) {
+    static constexpr std::array<char, wal_segment_header_bytes> zeros{};
+    std::vector<std::string_view> parts;
+    while (bytes > 0) {
+        parts.emplace_back(zeros.data(), std::min<std::uint64_t>(bytes, zeros.size()));
+        bytes -= parts.back().size();
+    }
+    return file.write_at(offset, parts);
+}
+
+std::vector<WalPendingRecord> segment_head(const WalState& log, bool has_next_indexes) {
+    std::vector<WalPendingRecord> head;
+    for (const auto& [group, state] : log.hard_states) {
+        head.push_back({hard_state_record(group, state), {}});
+        if (const auto next = log.next_index.find(group);
+            next != log.next_index.end() && has_next_indexes) {
+            head.back().header.stamp_ns = static_cast<std::int64_t>(next->second);
+        }
+    }
+    return head;
+}
 
 IoResult<void> WalRecordWriter::write(const WalState& log, std::span<const WalPendingRecord> head,
                                       std::span<const WalPendingRecord> records) {
@@ -25,7 +48,7 @@ IoResult<void> WalRecordWriter::write(const WalState& log, std::span<const WalPe
             if (block_.size() + wal_record_bytes(copied_payload_bytes_max) > block_bytes_max) {
                 RAFT_RETURN_IF_FAILED(flush(*log.file));
             }
-            add(log, record, &record == &records.back());
+            add(log, record, &record == &(records.empty() ? head : records).back());
         }
     }
     return flush(*log.file);

@@ -19,9 +19,14 @@ struct WalPendingRecord {
     std::string_view payload;
 };
 
+IoResult<void> write_zeros(File& file, std::uint64_t offset, std::uint64_t bytes);
+
+// The records that begin a segment: the hard states of all groups.
+std::vector<WalPendingRecord> segment_head(const WalState& log, bool has_next_indexes);
+
 class WalRecordWriter {
  public:
-    // Writes `head` and then `records`, which must not be empty, as the next append of `log`.
+    // Writes `head` and then `records`, which must not both be empty, as the next append of `log`.
     // Doesn't sync. After an error, any part of the append may be in the file.
     IoResult<void> write(const WalState& log, std::span<const WalPendingRecord> head,
                          std::span<const WalPendingRecord> records);

@@ -197,6 +197,13 @@ class Recovery {
 
 }  // namespace
 
+bool WalSegmentContent::is_wanted(const std::map<GroupId, Index>& released) const {
+    return std::ranges::any_of(last_index, [&](const auto& content) {
+        const auto first_needed = released.find(content.first);
+        return first_needed == released.end() || content.second >= first_needed->second;
+    });
+}
+
 void WalState::note(const WalRecordHeader& record) {
     switch (record.type) {
         case WalRecordType::hard_state:
@@ -240,16 +247,20 @@ void WalState::forget(GroupId group) {
     next_index.erase(group);
 }
 
-OldEntries WalState::old_entries(const std::map<GroupId, Index>& released) const {
+OldEntries WalState::old_entries(const std::map<GroupId, Index>& released,
+                                 std::uint64_t last_purged) const {
     OldEntries old;
     for (std::size_t i = 0; i < segments.size(); ++i) {
         old.log_bytes += segments[i].segment_bytes;
-        if (i >= segments.size() / 2) {
-            continue;
-        }
         for (const auto& [group, last] : segments[i].last_index) {
             const auto first_needed = released.find(group);
-            if (first_needed == released.end() || last >= first_needed->second) {
+            if (first_needed != released.end() && last < first_needed->second) {
+                continue;
+            }
+            if (segments[i].number <= last_purged) {
+                old.blocking_purge[group] = last;
+            }
+            if (i < segments.size() / 2) {
                 old.last_index[group] = last;
             }
         }

@@ -24,6 +24,9 @@ struct WalSegmentContent {
     std::uint32_t seed = 0;                               // its wal_record_seed
     std::uint64_t end_offset = wal_segment_header_bytes;  // after its last append
     std::map<GroupId, Index> last_index = {};  // largest index of a group's entries in it
+
+    // Whether it has entries that aren't released.
+    bool is_wanted(const std::map<GroupId, Index>& released) const;
 };
 
 // What is in the log's directory, so that a log can go on with it.
@@ -47,8 +50,10 @@ struct WalState {
     void note(const WalRecordHeader& record);
     // No segment is needed for this group any more, and later ones don't get its term and vote.
     void forget(GroupId group);
-    // `released`: the first index of each group that is still needed.
-    OldEntries old_entries(const std::map<GroupId, Index>& released) const;
+    // `released`: the first index of each group that is still needed. `last_purged`: the number
+    // of the newest segment that a purge deletes.
+    OldEntries old_entries(const std::map<GroupId, Index>& released,
+                           std::uint64_t last_purged) const;
 };
 
 // Reads and repairs the log in `directory`. Returns whether it succeeded, else fills `failure`.

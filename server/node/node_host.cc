@@ -211,6 +211,7 @@ void NodeHost::tend_stores() {
     have_stores_caught_up_ = have_stores_caught_up_ || health_.have_all_caught_up();
     leads_any_ = std::ranges::any_of(
         stores_.running(), [](const HostedStore* store) { return store->replica()->leads(); });
+    eraser_.tick();  // it must see a deleted store before the next line removes it
     follower_.tick(steady_ns_);
     memory_.tick();
     commits_.tick(steady_ns_);

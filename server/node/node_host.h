@@ -13,6 +13,7 @@
 #include "server/node/catalog_follower.h"
 #include "server/node/cluster_access.h"
 #include "server/node/commit_saver.h"
+#include "server/node/file_eraser.h"
 #include "server/node/history_space.h"
 #include "server/node/link_probe.h"
 #include "server/node/member_disks.h"
@@ -146,6 +147,7 @@ class NodeHost final : public raft::TransportReceiver {
     StoreAdmin admin_;
     Uploads uploads_;
     StoreCreator creator_;
+    FileEraser eraser_{stores_, procedures_, uploads_, options_, node_, state_};
     RecentPeak data_peak_;
     StoreContention contention_;
 

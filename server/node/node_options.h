@@ -29,6 +29,8 @@ struct NodeOptions : ReplicaOptions {
     // How often a busy node saves its commit indexes. Each save syncs a directory, which delays the
     // log.
     std::int64_t save_interval_ns = 10'000'000'000;
+    // The shortest pause between two rounds of the FileEraser.
+    std::int64_t erase_pause_ns = 20'000'000'000;
     // On the Raft thread: the members have changed; this node was removed.
     std::function<void(const Membership::Members&)> on_members = [](const auto&) {};
     std::function<void()> on_removed = [] {};

@@ -125,7 +125,8 @@ void Uploads::tick(std::int64_t now_ns) {
     for (const std::string& path : std::exchange(unremoved_, {})) {
         remove(path);
     }
-    remove_idle_since(now_ns - idle_ns_max);
+    remove_idle_since(now_ns - (expires_early_ ? short_idle_ns_max : idle_ns_max));
+    expires_early_ = expires_early_ && !uploads_.empty();
 }
 
 bool Uploads::remove_idle_since(std::int64_t steady_ns) {

@@ -18,6 +18,7 @@ class Uploads {
  public:
     static constexpr std::size_t uploads_max = 256;
     static constexpr std::int64_t idle_ns_max = 600 * ns_per_s;
+    static constexpr std::int64_t short_idle_ns_max = 30 * ns_per_s;
     // An upload that has been idle this long gives way to one that would be refused.
     static constexpr std::int64_t abandoned_ns = 10 * ns_per_s;
 
@@ -33,6 +34,8 @@ class Uploads {
     void remove(const std::string& path);
     // Deletes the upload, if there is one.
     void discard(std::uint64_t id);
+    // Applies short_idle_ns_max until no upload is left, because one may have a forgotten value.
+    void expire_early() { expires_early_ = true; }
     void tick(std::int64_t now_ns);
     // The size of those that haven't been taken.
     std::uint64_t bytes() const;
@@ -55,6 +58,7 @@ class Uploads {
     std::vector<std::string> unremoved_;  // paths; the snapshot thread's queue was full
     std::uint64_t file_count_ = 0;
     std::uint64_t idle_removals_ = 0;
+    bool expires_early_ = false;
 };
 
 StoreOutcome missing_upload();

@@ -168,7 +168,14 @@ void SimStorage::work() {
         for (std::uint64_t step = 0; step <= wal_->figures().segments / 32; ++step) {
             wal_->check(swarm_.segment_bytes / 2);
         }
+        if (!wal_->purge(purge_number_, swarm_.segment_bytes) && wal_->failed()) {
+            failed_ = true;
+            return failure_.on_disk_failed();
+        }
         old_entries_ = wal_->old_entries();
+        if (old_entries_.finished_purge != 0) {
+            trace_.sometimes("log purged");
+        }
         ++check_count_;
     }
     if (const auto job = find_rewrite(); job != jobs_.end()) {

@@ -74,6 +74,7 @@ class SimStorage final : public raft::Storage {
     void release(raft::GroupId group, raft::Index first_needed) override;
     void reset_log(raft::GroupId group, raft::Index log_start) override;
     void check_log() override;
+    void purge_log(std::uint64_t number) override { purge_number_ = number; }
     raft::LogState log_state() const override { return log_state_; }
     void rewrite_log(std::vector<raft::GroupLog> logs) override;
     raft::OldEntries old_entries() const override { return old_entries_; }
@@ -133,6 +134,7 @@ class SimStorage final : public raft::Storage {
     bool full_ = false;
     bool check_wanted_ = false;
     std::uint64_t check_count_ = 0;
+    std::uint64_t purge_number_ = 0;
     raft::LogState log_state_ = raft::LogState::intact;
     raft::OldEntries old_entries_;
     bool reserve_wanted_ = true;

@@ -320,6 +320,15 @@ void Reference::take_command(const raft::Entry& entry, const fsm::Output& output
     }
     if (command.has_forget() && output.status == fsm::Status::ok) {
         forgotten_.emplace(entry.index, std::max(forgotten_at(entry.index), command.forget()));
+        for (const auto& [index, kept] : machine_.kept().outcomes()) {
+            if (index <= command.forget() && model_.results.find(kept.key) != nullptr &&
+                kept.output.value_bytes() < at(index).output.value_bytes()) {
+                fsm::Output erased = kept.output;
+                erased.replayed = false;
+                model_.results.replace(index, fsm::test::text(erased),
+                                       circumstances_of({}, erased).result_bytes);
+            }
+        }
     }
     if (command.has_value()) {
         check_access(command, entry, output);
@@ -447,6 +456,10 @@ void Reference::take_keyed(const Command& command, const raft::Entry& entry,
         keyed.first_index = output.first_applied_index;
     }
     fsm::Output answer = output;
+    if (output.replayed && output.first_applied_index <= forgotten_at(entry.index)) {
+        answer.value = at(output.first_applied_index).output.value;  // they may have been erased
+        answer.prev_value = at(output.first_applied_index).output.prev_value;
+    }
     answer.replayed = false;
     answer.first_applied_index = 0;
     keyed.outcome = digest_of(answer, {});

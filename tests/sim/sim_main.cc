@@ -115,6 +115,7 @@ const char* const wanted[] = {
     "revert left a value out",
     "restored across a failover",
     "forgotten past refused",
+    "log purged",
     "read at the forgotten moment",
     "forget checked on a node that was down",
     "etcd transaction",

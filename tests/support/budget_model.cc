@@ -164,6 +164,15 @@ void ResultModel::evict(const Limits& sizes) {
     }
 }
 
+void ResultModel::replace(Index index, const std::string& output, std::uint64_t value_bytes) {
+    for (auto& [key, kept] : kept_) {
+        if (kept.index == index) {
+            kept.output = output;
+            kept.bytes = key.size() + value_bytes;
+        }
+    }
+}
+
 std::uint64_t ResultModel::forget_one() {
     const std::string first = first_to_go();
     ++times_forgotten_[first];

@@ -72,6 +72,8 @@ class ResultModel {
     void keep(const std::string& key, const Kept& kept, const Limits& limits);
     void expire(std::int64_t time_ns);
     void evict(const Limits& sizes);
+    // The model has no rules for the command to forget, so it is given the changed results.
+    void replace(Index index, const std::string& output, std::uint64_t value_bytes);
 
     std::size_t size() const { return kept_.size(); }
     // How often a result with this key had to go before its deadline.

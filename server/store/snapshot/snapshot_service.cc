@@ -23,7 +23,6 @@ SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage,
       install_(std::move(install)),
       request_turn_(std::move(request_turn)),
       last_index_(std::min(node.core().log().base().index, state_machine.applied_index())),
-      forgotten_index_(state_machine.forgotten_index()),
       trimmer_(node, storage, limits, last_index_),
       permits_(permits.snapshots),
       installs_(permits.installs),
@@ -117,7 +116,6 @@ void SnapshotService::maybe_begin() {
     // Only a success shows that the disk works again.
     const bool due =
         has_members && (!waiting_.empty() || is_damaged_ || has_failed_ || is_log_long() ||
-                        state_machine_.forgotten_index() > forgotten_index_ ||
                         (wanted_index_ > last_index_ && wanted_index_ <= applied));
     // The log of a restored cluster may begin after the state until its first entry is applied.
     const bool is_possible = applied >= last_index_ + (is_damaged_ || has_failed_ ? 0 : 1) &&
@@ -161,8 +159,6 @@ void SnapshotService::begin() {
         taking_ = nullptr;  // the next turn tries again
         return;
     }
-    taking->forgets =
-        std::exchange(forgotten_index_, state_machine_.forgotten_index()) < forgotten_index_;
     preparation.begin();
     state_machine_.begin_snapshot();
 }
@@ -248,19 +244,13 @@ void SnapshotService::commit() {
     if (taking->is_committing || preparation.is_running()) {
         return;
     }
-    taking->is_committing = run_taking(
-        [forgets = taking->forgets](raft::SnapshotStore& store) {
-            const boost::system::error_code error = store.writer().commit().error();
-            if (!error && forgets) {
-                store.delete_older();
-            }
-            return error;
-        },
-        [this, taking] {
-            if (!taking->abandoned) {
-                finish_taking(taking->error);
-            }
-        });
+    taking->is_committing =
+        run_taking([](raft::SnapshotStore& store) { return store.writer().commit().error(); },
+                   [this, taking] {
+                       if (!taking->abandoned) {
+                           finish_taking(taking->error);
+                       }
+                   });
 }
 
 void SnapshotService::finish_taking(const std::string& error) {

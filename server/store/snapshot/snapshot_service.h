@@ -115,7 +115,6 @@ class SnapshotService {
         std::string error;
         bool read_all = false;
         bool is_committing = false;
-        bool forgets = false;  // it is the first after the past was forgotten
         bool abandoned = false;
         std::string job_error;  // used by jobs only: the first error
     };
@@ -166,8 +165,7 @@ class SnapshotService {
     std::int64_t retry_at_ns_ = 0;
     raft::Index last_index_ = 0;    // of the newest snapshot on disk
     raft::Index wanted_index_ = 0;  // by release_log_until(); 0: done
-    fsm::Index forgotten_index_;    // of the state when the last one began
-    bool is_damaged_ = false;       // that one
+    bool is_damaged_ = false;       // the newest snapshot
     bool has_failed_ = false;       // the last one that was taken
     std::int64_t receiving_fails_until_ns_ = 0;
     LogTrimmer trimmer_;

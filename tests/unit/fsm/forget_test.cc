@@ -24,7 +24,7 @@ Index write_past(Teams& teams) {
     teams.set(light, "changed", 2);
     teams.set(light, "changed", 3);
     teams.set(light, "deleted early", 4);
-    teams.run(light, Operations().remove("deleted early"));
+    teams.run(light, Operations().remove("deleted early").get("kept").get("changed"), "key");
     teams.set(light, "deleted late", 5);
     teams.set(light, "deleted late", 6);
     const Index index = teams.machine.applied_index();
@@ -61,6 +61,22 @@ TEST_CASE("forget: what had ended by then is gone, also after a restart") {
     CHECK(forget(teams, teams.machine.applied_index()) == Status::ok);
     CHECK(teams.machine.history_bytes() == 0);
     CHECK(teams.machine.size() == 2);
+}
+
+TEST_CASE("forget: since version 17, idempotency results keep only current values") {
+    for (const Version version : {erased_results_version - 1, erased_results_version}) {
+        Teams teams({}, version);
+        REQUIRE(forget(teams, write_past(teams)) == Status::ok);
+        teams.reload();
+        const Output retry = teams.apply(command_of(Operations().remove("kept"), light, "key"));
+        REQUIRE(retry.replayed);
+        server::v1::TransactionOutput output;
+        REQUIRE(
+            output.ParseFromString(std::string(retry.value.value_or(Value()).bytes.or_empty())));
+        CHECK(output.results(1).get().value().value() == "x");
+        CHECK(output.results(2).get().value().value().empty() ==
+              (version == erased_results_version));
+    }
 }
 
 TEST_CASE("forget: values that were overdue stay hidden, also if a snapshot lacks the entry") {

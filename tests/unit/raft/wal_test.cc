@@ -99,6 +99,33 @@ TEST_CASE("wal: it names the idle group that keeps old segments, until that rele
     CHECK(log.opened.wal->old_entries().log_bytes < old.log_bytes / 2);
 }
 
+TEST_CASE("wal: a purge waits for needed entries, and leaves only the vote and the next index") {
+    MemoryFileSystem files;
+    Logged log(files);
+    log.append({{.group = 1, .hard_state = HardState{.term = 2, .voted_for = 3}}});
+    for (Index index = 1; index <= 40; ++index) {
+        log.append({{.group = 1, .entries = {make_entry(index, 1, std::string(1000, 's'))}}});
+        log.release(1, index);
+    }
+    const auto purge = [&] {
+        REQUIRE(log.opened.wal->purge(1, log.options.segment_bytes).has_value());
+        return log.opened.wal->old_entries();
+    };
+    CHECK(purge().blocking_purge == std::map<GroupId, Index>{{1, 40}});
+    log.reopen();
+    CHECK(purge().finished_purge == 0);
+    log.release(1, 41);
+    CHECK(purge().finished_purge == 1);
+    for (const std::string& path : files.paths()) {
+        std::string content;
+        const auto file = files.open(path, FileSystem::OpenMode::read);
+        REQUIRE(file.value()->read_at(0, log.options.segment_bytes, content).has_value());
+        CHECK(content.find("ssssssss") == std::string::npos);
+    }
+    log.reopen();
+    CHECK(log.opened.recovered.at(1).next_index == 41);
+}
+
 TEST_CASE("wal: a fresh log is empty, what is appended is recovered, for all groups") {
     MemoryFileSystem files;
     Logged log(files);
