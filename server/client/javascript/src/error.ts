@@ -9,13 +9,13 @@ export class CairnError extends Error {
   readonly code: string;
   /** Finer than `code`, such as `value_too_large`. Missing if no node responded, and for most errors of older nodes. */
   readonly reason: string | undefined;
-  /** Of a write. `not_applied`: nothing changed. `unknown`: it may have been applied. */
+  /** A write's effect. `not_applied`: nothing changed. `unknown`: it may have been applied, even with the code OVERLOADED. */
   readonly outcome: "not_applied" | "unknown" | undefined;
   /** Of the value, if a condition failed. */
   readonly currentIndex: number | undefined;
   /** The conditions of a transaction that failed. */
   readonly failed: readonly FailedCondition[] | undefined;
-  /** Seconds after which it may succeed. */
+  /** Seconds after which the call may succeed. Check `outcome` before you repeat a write. */
   readonly retryAfter: number | undefined;
 
   constructor(message: string, about: ErrorDetails) {
