@@ -229,7 +229,8 @@ bool History::replay(Index after_index, std::uint32_t after_position, std::strin
     std::size_t left = events_max;
     const auto end = first_after(std::max(after, until));
     for (auto event = first_after(after); event != end && left > 0; ++event) {
-        if (prefix ? event->name.starts_with(name) : event->name == name) {
+        if ((prefix ? event->name.starts_with(name) : event->name == name) &&
+            !event->only_adds_ttl()) {
             if (!event->value.bytes) {
                 out.resize(out.size() - (events_max - left));
                 return false;

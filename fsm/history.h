@@ -78,7 +78,7 @@ class History {
     // Appends the first `events_max` events after a place (see Cursor) to `out`: those of the value
     // `name`, or with `prefix` those of all names that start with it. False, and nothing is
     // appended, when events after that place have been dropped, or the values of those to append.
-    // It looks at no event after `until`.
+    // It looks at no event after `until`, and skips those that streams don't send.
     bool replay(Index after_index, std::uint32_t after_position, std::string_view name, bool prefix,
                 std::vector<Event>& out, std::size_t events_max = SIZE_MAX,
                 const Cursor& until = {UINT64_MAX}) const;

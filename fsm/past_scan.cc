@@ -22,8 +22,9 @@ EndedValues::EndedValues(const PastQuery& query)
     : followed{query.at_index}, query_(query), first_name_(query.names.first) {}
 
 bool EndedValues::wants(std::string_view name, Index index) const {
+    // A value that got a TTL is in two events. The first has it as it was.
     return index != 0 && index <= query_.at_index && name >= first_name_ &&
-           names().contains(name) && !is_after_window(name);
+           names().contains(name) && !is_after_window(name) && !values_.contains(name);
 }
 
 void EndedValues::keep(const Event& event, bool is_copy) {

@@ -1,9 +1,10 @@
 // Reads a range of names as it was after one entry, in as many steps as that takes. Entries can be
 // applied between the steps. Lists, single values and the ranges of the etcd API all use it.
 //
-// It needs no copy of the past: a value with an older index is unchanged, and each value that is
-// gone since is in the event that ended it. Where memory no longer has those events, the caller
-// lets the history on disk go on with ended(), on any thread, and then makes the next step.
+// It needs no copy of the past: each value that has ended or got a TTL since is in the event that
+// did so, and all others with an older index are unchanged. Where memory no longer has those
+// events, the caller lets the history on disk go on with ended(), on any thread, and then makes the
+// next step.
 #pragma once
 
 #include <cstddef>

@@ -67,12 +67,14 @@ bool Redo::carry_out(const Event& event) {
     }
     if (stored == nullptr) {
         machine_.create(event.name, {event.value}, caused_);
+    } else if (event.only_adds_ttl()) {
+        machine_.touch(*stored, event.value.deadline_ns, caused_);
     } else if (event.kind == Event::Kind::updated) {
         machine_.replace(*stored, {event.value}, caused_);
     } else {
         machine_.remove(*stored, event.expired, caused_);
     }
-    return true;
+    return !caused_.empty();
 }
 
 bool Redo::begin_entry(Index index, std::int64_t utc_ns) {

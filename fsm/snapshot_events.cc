@@ -25,11 +25,15 @@ bool SnapshotLoader::is_event(const snapshot::EventHead& head) const {
         return value.index != 0 && value.index <= head.at_index && is_deadline(value.deadline_ns);
     };
     const snapshot::ValueHead& prev = head.prev_value;
+    const bool only_adds_ttl = header_.version >= ttl_events_version &&
+                               prev.index == head.value.index && prev.deadline_ns == 0 &&
+                               head.value.deadline_ns != 0;
     return is_index(head.at_index) && head.at_position != Cursor::whole_entry &&
            head.overdue_ns >= 0 && head.overdue_ns <= header_.time_ns &&
            (head.overdue_ns == 0 || head.at_index < header_.applied_index) &&
            (is_update || is_deletion || head.kind == 0) && (is_deletion || !head.expired) &&
-           is_value(head.value) && (is_deletion || head.value.index == head.at_index) &&
+           is_value(head.value) &&
+           (is_deletion || only_adds_ttl || head.value.index == head.at_index) &&
            (is_update ? is_value(prev)
                       : prev.bytes == 0 && prev.index == 0 && prev.deadline_ns == 0 &&
                             !extras_.prev_lease);

@@ -485,6 +485,18 @@ void StateMachine::set_deadline(Stored& stored, std::int64_t deadline_ns) {
     stored.put(std::move(value));
 }
 
+void StateMachine::touch(Stored& stored, std::int64_t deadline_ns, std::vector<Event>& events) {
+    if (stored.deadline_ns() == 0 && version_ >= ttl_events_version &&
+        !is_reserved(stored.name())) {
+        events.push_back({.kind = Event::Kind::updated,
+                          .name = std::string(stored.name()),
+                          .value = stored.value(),
+                          .prev_value = stored.value()});
+        events.back().value.deadline_ns = deadline_ns;
+    }
+    set_deadline(stored, deadline_ns);
+}
+
 // Most writes don't change the deadline.
 void StateMachine::move_deadline(const Stored& stored, std::int64_t from_ns, std::int64_t to_ns) {
     if (from_ns == to_ns) {

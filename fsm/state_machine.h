@@ -302,6 +302,8 @@ class StateMachine {
     void move_deadline(const Stored& stored, std::int64_t from_ns, std::int64_t to_ns);
     // Nothing else changes, and there is no event.
     void set_deadline(Stored& stored, std::int64_t deadline_ns);
+    // Sets the deadline, with an event if the value had none.
+    void touch(Stored& stored, std::int64_t deadline_ns, std::vector<Event>& events);
     void tie(const Stored& stored);
     void untie(const Stored& stored);
     void count_lease(const Stored& stored, int change);

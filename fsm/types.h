@@ -42,7 +42,8 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //  14  stores (catalog.h); snapshots say which entries left overdue values
 //  15  stores can be frozen (freeze.h); the catalog has reservations
 //  16  the command to evict old versions and idempotency results
-//  17  forgetting also erases the values in idempotency results
+//  17  forgetting also erases the values in idempotency results; giving a permanent value a TTL is
+//      an event (Event::only_adds_ttl)
 using Version = std::uint32_t;
 constexpr Version latest_version = 17;
 constexpr Version tokens_version = 4;
@@ -60,6 +61,7 @@ constexpr Version stores_version = 14;
 constexpr Version freeze_version = 15;
 constexpr Version eviction_version = 16;
 constexpr Version erased_results_version = 17;
+constexpr Version ttl_events_version = 17;
 
 using Index = std::uint64_t;
 
@@ -211,6 +213,12 @@ struct Event {
     // The ended value had been overdue, and so hidden from lists, since this entry. 0: it hadn't.
     Index overdue_index = 0;
 
+    // Whether it is an update that gave a permanent value a deadline and kept its index. The
+    // history has such events, but streams don't send them, and etcd's revision doesn't count them.
+    bool only_adds_ttl() const {
+        return prev_value && prev_value->index == value.index && prev_value->deadline_ns == 0 &&
+               value.deadline_ns != 0;
+    }
     // The value that it replaced or deleted, or null.
     const Value* ended() const {
         return kind == Kind::deleted ? &value : prev_value ? &*prev_value : nullptr;

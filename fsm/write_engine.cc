@@ -225,7 +225,7 @@ Write::Result StateMachine::WriteEngine::apply(const Operation& operation) {
             return {.found = put(operation, deadline_ns)};
         case Action::touch: {
             Stored& stored = *machine_.values_.find(operation.name);
-            machine_.set_deadline(stored, deadline_ns);
+            machine_.touch(stored, deadline_ns, events_);
             return {.found = stored.value()};
         }
         case Action::remove:

@@ -68,6 +68,9 @@ IoResult<void> replay_file(ChangeFile& file, Replay& replay) {
         if (!event) {
             return {boost::system::in_place_error, damage_error()};
         }
+        if (event->only_adds_ttl()) {
+            return true;
+        }
         if (!replay.needs_ended_values && event->ended() != nullptr) {
             static const fsm::Bytes empty("");
             (event->prev_value ? *event->prev_value : event->value).bytes = empty;

@@ -9,7 +9,7 @@ namespace {
 
 constexpr std::size_t crc_bytes = 4;
 constexpr std::size_t fixed_bytes = record_prefix_bytes + 9;
-constexpr std::size_t numbers_bytes_max = fixed_bytes + 16 * varint_bytes_max;
+constexpr std::size_t numbers_bytes_max = fixed_bytes + 17 * varint_bytes_max;
 constexpr unsigned kind_mask = 3;
 constexpr unsigned expired_flag = 4;
 constexpr unsigned last_flag = 8;
@@ -74,7 +74,8 @@ void append_record(const fsm::Event& event, std::string& out) {
         (event.prev_value ? event.prev_value->lease.or_empty().size() : 0);
     const auto put_body = [&event](char* next) {
         next = put_value(event.value, put_varint(event.overdue_index, next));
-        return event.prev_value ? put_value(*event.prev_value, next) : next;
+        next = event.prev_value ? put_value(*event.prev_value, next) : next;
+        return event.only_adds_ttl() ? put_varint(event.value.index, next) : next;
     };
     append_with_body(record_of(event), event.value_bytes() + lease_bytes, put_body, out);
 }
@@ -133,6 +134,12 @@ std::optional<fsm::Event> event_of(const Record& record) {
     event.value = take_value(reader, is_deletion ? record.ended_index : record.end.index);
     if (record.kind == Record::Kind::updated) {
         event.prev_value = take_value(reader, record.ended_index);
+        if (!reader.rest().empty()) {
+            event.value.index = reader.number();
+            if (!event.only_adds_ttl()) {
+                return std::nullopt;
+            }
+        }
     }
     return reader.is_complete() && reader.rest().empty() ? std::optional(std::move(event))
                                                          : std::nullopt;

@@ -9,6 +9,8 @@
 // front. The body of an event is its overdue_index, its value, and for an update the previous one:
 //
 //   deadline_ns first_index overwrites lease bytes
+//
+// An update that only adds a TTL ends with the index that the value keeps.
 #pragma once
 
 #include <cstdint>

@@ -111,7 +111,9 @@ void StreamHub::on_events(const std::shared_ptr<const EventBatch>& batch) {
     }
     statistics_.late_events.add(batch->is_late ? batch->events.size() : 0);
     for (const fsm::Event& event : batch->events) {
-        put(*batch, event);
+        if (!event.only_adds_ttl()) {
+            put(*batch, event);
+        }
     }
     if (!awaiting_progress_.empty()) {
         std::ranges::for_each(std::exchange(awaiting_progress_, {}), &Subscription::signal);

@@ -59,7 +59,7 @@ scenario("history: unit: moments as people type them, and what an undo or a reve
   const stored = (values) => new Map(Object.entries(values).map(([name, more]) => [name, { value: "1", index: 7, ...more }]));
   const told = (steps) => steps.map(({ name, omission, is_newer }) => `${name}:${is_newer ? "newer" : omission}`).join();
   const past = stored({ ".etcd-leases/1": {}, gone: {}, lock: { expire: "t" }, same: {}, taken: {}, tied: { lease: "l" } });
-  const steps = revertSteps(past, stored({ holder: {}, live: { lease: "l" }, new: {}, same: { index: 9 }, taken: { expire: "t" } }));
+  const steps = revertSteps(past, stored({ holder: {}, live: { lease: "l" }, new: {}, same: { index: 9 }, taken: { expire: "t", index: 9 } }));
   const plan = planOf(steps, new Set(["holder"]), null);
   equal(told(plan.steps), ".etcd-leases/1:an etcd lease,gone:,holder:other values are tied to it,live:tied to a lease,lock:had a TTL,new:,taken:has a TTL,tied:was tied to a lease", "a revert");
   same(transactionsOf(plan.steps).map(told), ["new:,gone:"], "deletions come first");
@@ -68,6 +68,9 @@ scenario("history: unit: moments as people type them, and what an undo or a reve
   const changes = [change("again", "deleted"), change("ended", "deleted", { expired: true }), change("later", "updated"), change("renewed", "created")];
   const currents = stored({ later: { index: 8 }, renewed: { expire: "t" } });
   equal(told(undoSteps(changes, currents, new Set(["again"]))), "again:newer,ended:expired,later:newer,renewed:has a TTL", "an undo");
+  equal(told(revertSteps(stored({ a: {} }), stored({ a: { expire: "t" } }))), "a:", "a revert of an added TTL");
+  const ttls = ["deleted", "expired", "live", "written"].map((name) => change(name, "updated", { index: 8, expire: "t", expiryChanged: true, valueIndex: 7 }));
+  equal(told(undoSteps(ttls, stored({ live: { expire: "t" }, written: { index: 9 } }), new Set(["deleted"]))), "deleted:newer,expired:,live:,written:newer", "added TTLs");
   const many = Array.from({ length: 10_001 }, (_, i) => ({ name: `n${i}`, current: null, wanted: "", omission: "" }));
   same([planOf(many, new Set(), null).needs_command, planOf(many.slice(1), new Set(), null).refusal], [true, ""], "the limit");
 });
@@ -97,6 +100,29 @@ scenario("history: the client reads changes and earlier moments, page by page", 
   equal((await cairn.get("x", { at: "1000h" }).catch((error) => error)).status, 410, "before the history");
   const wrong = [{ at: -1 }, { at: 1.5 }, { at: "" }, { at: new Date(NaN) }, { at: null }, { at: 5, search: "x" }];
   for (const options of wrong) good((await all(cairn.list("", options)).catch((error) => error)) instanceof TypeError, JSON.stringify(options));
+});
+
+scenario("history: an added TTL is listed and undone, under the cluster's name", async (browser) => {
+  const cluster = await startCluster(1);
+  const cairn = connect(cluster.base);
+  await cairn.txn([{ put: { name: "first", value: "0" } }]);
+  const { index } = await cairn.set("kept", "1");
+  const { page, close } = await open(browser, cluster, "#/events");
+  const status = await cairn.request({ method: "GET", path: "/v1/cluster" });
+  await shows(page, "kept,first");
+  await cairn.request({ ...json("/v1/values/kept", { ttl: "1h" }), method: "PATCH" });
+  const [added] = await all(cairn.changes({ since: index }));
+  same([added.expiryChanged, added.valueIndex], [true, index], "the client's change");
+  await cairn.set("other", "2");
+  await row(page, "TTL added").click();
+  await button(panel(page), "Undo…").click();
+  await dialog(page).getByText("loses its TTL").waitFor();
+  await dialog(page).getByRole("button", { name: /^Undo/ }).click();
+  await until("a permanent value", async () => (await cairn.get("kept")).expire === undefined);
+  await page.route(/\/v1\/cluster(\?|$)/, (route) => route.fulfill({ json: { ...status, cluster_name: "staging" } }));
+  await page.locator("header.top").getByText("staging").waitFor();
+  await until("the title", async () => (await page.title()) === "Events – staging – Cairn");
+  await close();
 });
 
 scenario("history: a transaction is found by name, time and token, and undone", async (browser) => {

@@ -98,7 +98,9 @@ std::string judge_streams(const std::vector<fsm::Event>& events,
     std::vector<checker::CanonicalEvent> all;
     all.reserve(events.size());
     for (const fsm::Event& event : events) {
-        all.push_back(canonical(event));
+        if (!event.only_adds_ttl()) {
+            all.push_back(canonical(event));
+        }
     }
     std::vector<std::string> problems = checker::check_canonical_events(all);
     if (!problems.empty()) {

@@ -278,6 +278,9 @@ void Reference::check_limits(const fsm::Limits& limits, std::uint64_t data_bytes
 }
 
 void Reference::take(const fsm::Event& event, std::int64_t stamp_ns, std::int64_t now_ns) {
+    if (event.only_adds_ttl()) {
+        return;  // take_touch() adds the version
+    }
     std::optional<fsm::Value> value;
     if (event.kind != fsm::Event::Kind::deleted) {
         value = event.value;
@@ -376,7 +379,7 @@ void Reference::check_freeze(const server::v1::Command& command, const fsm::Outp
     }
 }
 
-// A new deadline for the same value, without an event.
+// A new deadline for the same value.
 void Reference::take_touch(const server::v1::TransactionCommand& command, raft::Index index) {
     for (const auto& operation : command.transaction().operations()) {
         if (operation.has_touch()) {

@@ -41,7 +41,8 @@ const server::StreamFormat& protobuf_format() {
 }
 
 bool selects(const checker::StreamSelection& selection, const fsm::Event& event) {
-    return selection.prefix ? event.name.starts_with(selection.name) : event.name == selection.name;
+    return !event.only_adds_ttl() && (selection.prefix ? event.name.starts_with(selection.name)
+                                                       : event.name == selection.name);
 }
 
 bool is_unformatted(const std::unique_ptr<server::Subscription>& stream) {

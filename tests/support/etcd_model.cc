@@ -448,6 +448,9 @@ std::vector<ModelChange> EtcdModel::follow(std::span<const Event> events, Index 
                                            Version version) {
     std::vector<ModelChange> changes;
     for (const Event& event : events) {
+        if (event.only_adds_ttl()) {
+            continue;
+        }
         ModelChange& change = changes.emplace_back(ModelChange{index, event.name, {}, {}});
         if (keys_.contains(event.name)) {
             change.before = keys_.at(event.name);
@@ -533,6 +536,9 @@ std::vector<std::string> change_texts(std::span<const ModelChange> changes) {
 std::vector<std::string> change_texts(std::span<const Event> events) {
     std::vector<ModelChange> changes;
     for (const Event& event : events) {
+        if (event.only_adds_ttl()) {
+            continue;
+        }
         ModelChange& change = changes.emplace_back(ModelChange{event.at_index, event.name, {}, {}});
         (event.kind == Event::Kind::deleted ? change.before : change.after) =
             model_key_of(event.value);

@@ -427,8 +427,12 @@ std::string ValueModel::run(const TransactionOperation& operation) {
         return output + ";";
     }
     if (operation.has_touch()) {
-        ModelValue& value = values.at(operation.touch().name());
+        auto& [name, value] = *values.find(operation.touch().name());
+        const ModelValue old = value;
         value.deadline_ns = time_ns + ns_of(operation.touch().ttl());
+        if (old.deadline_ns == 0 && version_ >= ttl_events_version) {
+            events.push_back("updated " + name + " " + value.text() + " was " + old.text());
+        }
         return " put " + number_text(value.index) + ";";
     }
     if (operation.has_get()) {
@@ -577,8 +581,7 @@ std::vector<std::string> texts(const std::vector<Event>& events) {
         const char* kinds[] = {"created ", "updated ", "deleted "};
         std::string line = event.expired ? "expired " : kinds[static_cast<int>(event.kind)];
         line += event.name + " " + text(event.value);
-        line += event.prev_value ? " was " + text(*event.prev_value) : "";
-        lines.push_back(std::move(line));
+        lines.push_back(event.prev_value ? line + " was " + text(*event.prev_value) : line);
     }
     return lines;
 }

@@ -159,6 +159,9 @@ void append_change_json(const fsm::Event& change, std::int64_t utc_offset_ns, st
     } else {
         append_expire_member(change.value, utc_offset_ns, out);
     }
+    if (change.only_adds_ttl()) {
+        append_all(out, ",\"expiry_changed\":true,\"value_index\":", change.value.index);
+    }
     append_lease_member(change.value.lease, out);
     if (const fsm::Value* const ended = change.ended()) {
         out += ",\"prev_value\":{";

@@ -85,6 +85,7 @@ struct Example {
 
 std::vector<Example> examples() {
     return {{"id", "3", "3"},
+            {"cluster-name", "staging", "'staging'"},
             {"data-dir", "/srv/a #b", "\"/srv/a #b\""},
             {"http", "[::1]:0", "\"[::1]:0\""},
             {"advertise-http", "node-3:8", "\"node-3:8\""},
@@ -128,6 +129,7 @@ std::vector<Example> examples() {
 ServeOptions expected_of_examples() {
     ServeOptions options;
     options.id = 3;
+    options.cluster_name = "staging";
     options.data_dir = "/srv/a #b";
     options.http = {"::1", 0};
     options.advertise_http = {"node-3", 8};

@@ -19,9 +19,9 @@ export interface ChangeFilter {
 export interface PastChange extends Expiry {
   type: "created" | "updated" | "deleted";
   name: string;
-  /** Of a deletion: the deleted value. */
+  /** A deletion has the deleted value. */
   value: Bytes;
-  /** Of the write. All changes of a transaction have the same. */
+  /** The index of the write. All changes of a transaction have the same. */
   index: number;
   /** ISO 8601 */
   time: string;
@@ -29,6 +29,10 @@ export interface PastChange extends Expiry {
   by?: string;
   /** A TTL ended the value. */
   expired?: boolean;
+  /** The update only gave a permanent value a TTL. */
+  expiryChanged?: boolean;
+  /** With `expiryChanged`: the index that the value keeps. */
+  valueIndex?: number;
   /** The value that was replaced or deleted. */
   previous?: { value: Bytes; index: number } & Expiry;
 }
@@ -44,7 +48,11 @@ export interface ChangesPage {
   hidden?: number;
 }
 
-type WireChange = Omit<PastChange, "value" | "previous"> & JsonBytes & { prev_value?: JsonBytes & Expiry & { index: number } };
+interface WireChange extends Omit<PastChange, "value" | "previous" | "expiryChanged" | "valueIndex">, JsonBytes {
+  prev_value?: JsonBytes & Expiry & { index: number };
+  expiry_changed?: boolean;
+  value_index?: number;
+}
 
 export function momentText(moment: Moment | undefined): string | undefined {
   return typeof moment === "object" ? moment.toISOString() : moment?.toString();
@@ -70,6 +78,8 @@ function pastChangeOf(wire: WireChange): PastChange {
   const change: PastChange = { type, name, value: decodeValue(wire) ?? "", index, time, ...expiryOf(wire) };
   if (by !== undefined) change.by = by;
   if (expired) change.expired = true;
+  if (wire.expiry_changed) change.expiryChanged = true;
+  if (wire.value_index !== undefined) change.valueIndex = wire.value_index;
   if (prev_value) change.previous = { value: decodeValue(prev_value) ?? "", index: prev_value.index, ...expiryOf(prev_value) };
   return change;
 }

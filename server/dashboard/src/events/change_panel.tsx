@@ -22,7 +22,7 @@ function differenceOf(change: PastChange): NamedDifference {
   const { lease, expire } = (type === "deleted" && previous) || change;
   const remark = lease !== undefined ? `tied to ${visibleName(lease)}` : expire !== undefined && !change.expired ? "with TTL" : "";
   const [old, now] = type === "deleted" ? [value, null] : [previous?.value ?? null, value];
-  return { name, label: kindOf(change), badge: badges[kindOf(change)], remark, old, now };
+  return { name, label: kindOf(change), badge: badges[kindOf(change)], remark: change.expiryChanged ? "TTL added" : remark, old, now };
 }
 
 /** Why Undo is of no use; empty: its dialog decides. */

@@ -51,6 +51,8 @@ export class EventsModel {
   readonly feed: Feed<Write[]>;
   /** The entries cover everything up to this index; 0: nothing was read yet. */
   private seen = 0;
+  /** See Hole.quiet_until. */
+  private quiet_until = 0;
   /** Aborts when nobody sees the list. */
   private shown = AbortSignal.abort();
   private untrimmed_events = 0;
@@ -99,8 +101,8 @@ export class EventsModel {
 
   private async waitForChange(options: FeedOptions): Promise<void> {
     for await (const { type, index } of cairn.events(this.prefix, { ...options, cursor: String(this.seen) })) {
-      // After a long quiet time, `seen` may be older than the history.
-      if (type !== "gap") this.seen = Math.max(this.seen, index - 1);
+      // After a long quiet time, `seen` may be older than the history. It stays, because streams skip added TTLs.
+      if (type !== "gap") this.quiet_until = index - 1;
       return;
     }
   }
@@ -110,7 +112,7 @@ export class EventsModel {
     while (true) {
       try {
         const newest = this.until && this.has_begun ? 0 : await newestIndex(signal);
-        const hole: Hole = { type: "unread", after: this.seen, index: newest, until: this.until || newest };
+        const hole: Hole = { type: "unread", after: this.seen, quiet_until: this.quiet_until, index: newest, until: this.until || newest };
         const writes = newest > this.seen ? await this.fill(hole, signal) : [];
         this.failure = "";
         void onConnection?.(null);
@@ -198,10 +200,10 @@ export class EventsModel {
     // The list has moved on.
     if (position < 0) return [];
     const writes = takePage(hole, page, bytes).filter((write) => write.index > hole.after && this.isAfterSince(write));
-    const { after } = hole;
+    const { after, quiet_until = 0 } = hole;
     const rest: Entry[] = page.next !== undefined ? [hole] : [];
     if (page.oldest && after === 0) this.oldest = page.oldest;
-    else if (page.oldest && page.oldest.index > after) rest.push({ type: "gap", after, index: Math.min(page.oldest.index, hole.index) });
+    else if (page.oldest && page.oldest.index > Math.max(after, quiet_until)) rest.push({ type: "gap", after, index: Math.min(page.oldest.index, hole.index) });
     this.entries.splice(position, 1, ...rest, ...writes);
     for (const { by } of writes) if (by) this.authors.add(by);
     this.feed.draw();

@@ -30,6 +30,8 @@ export interface Hole {
   type: "unread";
   /** They are behind this index; 0: they reach to the beginning of the search. */
   after: number;
+  /** Up to this index, a stream has shown that values have at most got a TTL. */
+  quiet_until?: number;
   /** None of them is newer. */
   index: number;
   /** The upper bound of its requests, and the `next` of its last page. */
@@ -61,8 +63,9 @@ export function kindOf({ type, expired }: PastChange): Kind {
 }
 
 /** The old and the new value if both are short, or else only the new one. */
-function changeText({ type, value, previous }: PastChange): string {
+function changeText({ type, value, previous, expiryChanged }: PastChange): string {
   const now = previewOf(value);
+  if (expiryChanged) return `TTL added: ${now}`;
   if (!previous || type === "deleted") return now;
   const before = previewOf(previous.value);
   return Math.max(now.length, before.length) > both_characters_max || now === before ? now : `${before} → ${now}`;

@@ -33,7 +33,7 @@ function actionOf(step: Step): Action {
 
 function differenceOf(step: Step): NamedDifference {
   const { name, current, wanted, omission, is_newer } = step;
-  const remark = is_newer ? (current ? `written again at index ${current.index}` : "deleted since") : omission;
+  const remark = is_newer ? (current ? `written again at index ${current.index}` : "deleted since") : omission || (current?.expire ? "loses its TTL" : "");
   return { ...actions[actionOf(step)], name, remark, old: current?.value ?? null, now: wanted };
 }
 

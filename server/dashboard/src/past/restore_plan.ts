@@ -54,17 +54,17 @@ function isSame(one: Bytes | null, other: Bytes | null): boolean {
 }
 
 function isRestored({ current, wanted }: Step): boolean {
-  return isSame(current?.value ?? null, wanted);
+  return isSame(current?.value ?? null, wanted) && current?.expire === undefined;
 }
 
 /** Why the history alone rules out taking this change back; empty: it doesn't. */
 export function omissionOfChange(change: PastChange): string {
-  return change.expired ? "expired" : omissionOf(change.name, change.previous ?? null, change.type === "deleted" ? null : change);
+  return change.expired ? "expired" : omissionOf(change.name, change.previous ?? null, change.type === "deleted" || change.expiryChanged ? null : change);
 }
 
 /**
- * `currents` has the present values of the names for which omissionOfChange() is empty. `deleted_again` has those that the
- * write deleted, and that have come and gone since.
+ * `currents` has the present values of the names for which omissionOfChange() is empty. `deleted_again` has those that are
+ * missing now, and that a client has written or deleted since.
  */
 export function undoSteps(changes: readonly PastChange[], currents: ReadonlyMap<string, Stored>, deleted_again: ReadonlySet<string>): Step[] {
   return changes.flatMap((change): Step[] => {
@@ -73,8 +73,12 @@ export function undoSteps(changes: readonly PastChange[], currents: ReadonlyMap<
     const written = type === "deleted" ? null : change;
     const omission = omissionOfChange(change);
     if (omission) return [{ name, current: written, wanted, omission }];
-    if (isSame(written?.value ?? null, wanted)) return [];
     const current = currents.get(name) ?? null;
+    if (change.expiryChanged) {
+      // The value also comes back if this TTL has ended it.
+      return [{ name, current, wanted, omission: "", is_newer: current ? current.index !== change.valueIndex : deleted_again.has(name) }];
+    }
+    if (isSame(written?.value ?? null, wanted)) return [];
     if (current?.index !== written?.index || deleted_again.has(name)) return [{ name, current, wanted, omission: "", is_newer: true }];
     // A value can get a TTL later and keep its index.
     return [{ name, current, wanted, omission: omissionOf(name, null, current) }];
@@ -86,8 +90,10 @@ export function revertSteps(past: ReadonlyMap<string, Stored>, currents: Readonl
   const ends = (value: Stored | null) => value?.expire !== undefined || value?.lease !== undefined;
   return [...new Set([...past.keys(), ...currents.keys()])].sort().flatMap((name) => {
     const [before, current] = [past.get(name) ?? null, currents.get(name) ?? null];
-    const step = { name, current, wanted: before?.value ?? null, omission: omissionOf(name, before, current) };
-    return isRestored(step) && ends(before) === ends(current) ? [] : [step];
+    // The same index means that the value has at most got a TTL, which the revert takes back.
+    const omission = omissionOf(name, before, !ends(before) && current?.index === before?.index ? null : current);
+    const step = { name, current, wanted: before?.value ?? null, omission };
+    return isSame(current?.value ?? null, step.wanted) && ends(before) === ends(current) ? [] : [step];
   });
 }
 

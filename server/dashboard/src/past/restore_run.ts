@@ -43,7 +43,7 @@ async function readCurrents(names: readonly string[], signal: AbortSignal): Prom
   return currents;
 }
 
-/** Those of the names that have changed after the index. Null: their folder has too many changes to search. */
+/** Those of the names that a client has changed after the index. Null: their folder has too many changes to search. */
 async function readChangedSince(names: readonly string[], since: number, signal: AbortSignal): Promise<Set<string> | null> {
   const wanted = new Set(names);
   const changed = new Set<string>();
@@ -53,7 +53,7 @@ async function readChangedSince(names: readonly string[], since: number, signal:
     do {
       if ((pages += 1) > search_pages_max) return null;
       const page = await readChanges({ prefix, since }, { limit: 1000, keys_only: "true", after }, signal);
-      for (const { name } of page.changes) if (wanted.has(name)) changed.add(name);
+      for (const { name, expired } of page.changes) if (!expired && wanted.has(name)) changed.add(name);
       after = page.next;
     } while (after !== undefined);
   }
@@ -82,7 +82,7 @@ export async function planUndo({ index, changes, hidden, is_whole }: LogEntry, s
   const currents = is_whole && (await readCurrents(names, signal));
   if (!currents) return too_large;
   // A missing value has no index that would show a later write.
-  const missing = changes.filter((change) => change.type === "deleted" && !omissionOfChange(change) && !currents.has(change.name));
+  const missing = changes.filter((change) => (change.type === "deleted" || change.expiryChanged) && !omissionOfChange(change) && !currents.has(change.name));
   const deleted_again = await readChangedSince(missing.map(({ name }) => name), index, signal);
   return deleted_again ? completePlan(undoSteps(changes, currents, deleted_again), signal) : too_large;
 }
@@ -107,7 +107,7 @@ async function checkUnchanged(steps: readonly Step[], signal: AbortSignal): Prom
   const leases = await readLeases(deletedNames(steps), signal);
   const [first, ...others] = steps.filter(({ name, current }) => {
     const now = currents.get(name);
-    return now?.index !== current?.index || now?.expire !== undefined || leases.has(name);
+    return now?.index !== current?.index || (now?.expire !== undefined && current?.expire === undefined) || leases.has(name);
   });
   if (first) throw new Error(changedText(first.name, others.length));
 }
