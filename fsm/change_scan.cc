@@ -42,7 +42,8 @@ void ChangeScan::run_out(const TimedCursor& oldest) {
 ScanProgress ChangeScan::step(const History& history, std::size_t& work_left) {
     const TimedCursor& oldest = history.oldest_timed();
     const History::Events events = history.events_before(place);
-    const bool may_have_some = oldest.time_ns <= latest_ns;
+    // The clock may have been set back before `since`.
+    const bool may_have_some = oldest.time_ns <= latest_ns || oldest.place <= since;
     for (auto next = events.end(); may_have_some && next != events.begin() && !is_done();) {
         const Event& event = *--next;
         if (Cursor::before(event) < std::max(oldest.place, since)) {

@@ -40,6 +40,7 @@ history_sources = files(
   'history/change_file.cc',
   'history/file_writer.cc',
   'history/record.cc',
+  'history/timeline.cc',
 )
 
 # what each Raft group has: values kept by Raft, for whoever asks as a Backend
@@ -55,6 +56,7 @@ store_sources = files(
   'store/history/history_copier.cc',
   'store/history/history_keeper.cc',
   'store/history/history_reads.cc',
+  'store/history/moment_search.cc',
   'store/history/past_reads.cc',
   'store/read/etcd_reads.cc',
   'store/read/long_polls.cc',

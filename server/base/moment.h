@@ -12,8 +12,13 @@ namespace cairn::server {
 struct Moment {
     std::uint64_t index = 0;
     std::optional<std::int64_t> utc_ns = {};  // then `index` means nothing
+    std::optional<std::int64_t> ago_ns = {};  // set too if the time was given as a duration
+    bool is_whole_second = false;             // it covers the second that ends at `utc_ns`
 
-    // The index, or the time in RFC 3339 with all its digits: parse_moment() gives the same again.
+    // The beginning of a whole second, otherwise `utc_ns`.
+    std::int64_t earliest_ns() const;
+    // The index, or the time in RFC 3339 with all its digits, for parse_moment(). A whole second
+    // has ten nines as its fraction, which any other reader takes for the end of that second.
     std::string text() const;
     friend bool operator==(const Moment&, const Moment&) = default;
 };
@@ -24,8 +29,11 @@ std::optional<Moment> parse_moment(std::string_view text, std::int64_t now_utc_n
 
 // For the command line: also "14:05", "14:05:30", "2026-12-26" and "2026-12-26 14:05" in the local
 // time zone. A time without a date is the last one before `now_utc_ns`. It also reads
-// what local_time_text() writes.
-std::optional<Moment> parse_local_moment(std::string_view text, std::int64_t now_utc_ns);
+// what local_time_text() writes. Those with seconds cover that whole second, so a printed time
+// includes its change. If it refuses a well-formed local time, it sets `cause`: the time zone is
+// unknown, or the zone skips or repeats that time.
+std::optional<Moment> parse_local_moment(std::string_view text, std::int64_t now_utc_ns,
+                                         std::string* cause = nullptr);
 
 // "2026-12-26 14:05:00 +0100"
 std::string local_time_text(std::int64_t utc_ns);

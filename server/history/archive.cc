@@ -1,6 +1,8 @@
 #include "server/history/archive.h"
 
 #include <algorithm>
+#include <charconv>
+#include <cstdlib>
 #include <utility>
 
 #include <spdlog/spdlog.h>
@@ -22,6 +24,14 @@ std::string sealed_name(const fsm::Cursor& after) {
     return fmt::format("{:020}-{:010}{}", after.index, after.position, sealed_ending);
 }
 
+std::optional<fsm::Cursor> parse_sealed_name(std::string_view name) {
+    fsm::Cursor after;
+    const std::string_view position = name.substr(name.find('-') + 1);
+    std::from_chars(name.data(), name.data() + name.size(), after.index);
+    std::from_chars(position.data(), position.data() + position.size(), after.position);
+    return sealed_name(after) == name ? std::optional(after) : std::nullopt;
+}
+
 Archive::Span span_of(const ChangeFile& file, std::uint64_t bytes) {
     Archive::Span span{file.after(), file.last(), INT64_MAX, std::max(bytes, counted_bytes_min)};
     for (const auto& section : file.footer().sections()) {
@@ -30,11 +40,9 @@ Archive::Span span_of(const ChangeFile& file, std::uint64_t bytes) {
     return span;
 }
 
-// It says nothing about the file.
-bool is_shortage(const boost::system::error_code& error) {
-    using boost::system::errc::errc_t;
-    return error == errc_t::too_many_files_open || error == errc_t::too_many_files_open_in_system ||
-           error == errc_t::not_enough_memory || raft::is_disk_full(error);
+// Other errors, such as missing permissions or a failed read, say nothing about the content.
+bool proves_loss(const boost::system::error_code& error) {
+    return error == damage_error() || raft::is_missing(error);
 }
 
 void remove_file(raft::FileSystem& files, const std::string& path) {
@@ -96,6 +104,16 @@ void Archive::adopt(const std::string& name) {
         return;
     }
     const IoResult<std::unique_ptr<ChangeFile>> file = ChangeFile::open(files, path);
+    if (!file && !proves_loss(file.error())) {
+        spdlog::warn(
+            "the history is shorter: can't read {}: {}; the file is kept, so make it readable and "
+            "restart the node",
+            path, file.error().message());
+        if (const std::optional<fsm::Cursor> after = parse_sealed_name(name)) {
+            unreadable_.insert(*after);
+        }
+        return;
+    }
     if (!file || sealed_name((*file)->after().place) != name) {
         spdlog::warn("the history is shorter: can't read {}: {}", path,
                      (file ? damage_error() : file.error()).message());
@@ -104,13 +122,30 @@ void Archive::adopt(const std::string& name) {
     if ((*file)->footer().disk_id() != options_.file.disk_id) {
         return remove_file(files, path);  // the node has started afresh, or is another one
     }
+    add_clock_steps(**file);
+    // Files overlap after a crash in cut(), or if changes of an unreadable one were written again.
     if (!sealed_.empty() && sealed_.back().last.place > (*file)->after().place) {
-        remove(sealed_.back());  // a crash has interrupted cut()
+        const Span previous = sealed_.back();
+        if (previous.last.place >= (*file)->last().place) {
+            return remove_file(files, path);
+        }
+        cut(previous, previous.after.place, (*file)->after());
     }
     insert(span_of(**file, (*file)->file_bytes()));
 }
 
+void Archive::add_clock_steps(const ChangeFile& file) {
+    for (const server::v1::ClockStep& step : file.footer().clock_steps()) {
+        timeline_.add(step);
+    }
+}
+
+std::int64_t Archive::age_ns(const fsm::TimedCursor& place) const {
+    return timeline_.elapsed_ns(place, {end().place, utc_ns_});
+}
+
 void Archive::insert(const Span& span) {
+    unreadable_.erase(span.after.place);  // the new file has replaced it
     const auto next = std::ranges::partition_point(
         sealed_, [&](const Span& each) { return each.after.place < span.after.place; });
     sealed_.insert(next, span);
@@ -120,6 +155,18 @@ void Archive::insert(const Span& span) {
 void Archive::remove(const Span& span) {
     ++progress_;
     remove_file(*options_.file.files, path_of(span));
+    unlist(span);
+}
+
+void Archive::remove_unreadable_before(const fsm::Cursor& place) {
+    while (!unreadable_.empty() && *unreadable_.begin() < place) {
+        remove_file(*options_.file.files,
+                    options_.file.directory + "/" + sealed_name(*unreadable_.begin()));
+        unreadable_.erase(unreadable_.begin());
+    }
+}
+
+void Archive::unlist(const Span& span) {
     const auto found = std::ranges::partition_point(
         sealed_, [&](const Span& each) { return each.after.place < span.after.place; });
     sealed_bytes_ -= found->bytes;
@@ -129,6 +176,7 @@ void Archive::remove(const Span& span) {
 // ---- writing
 
 void Archive::append(const Applied& applied) {
+    timeline_.add(applied.timeline);
     if (applied.after.place != end().place) {
         note_write(seal(newest_));
         begin_newest(applied.after);
@@ -192,6 +240,7 @@ IoResult<void> Archive::seal(Writer& writer) {
     }
     const IoResult<void> sealed = writer->seal(sealed_name(writer->after().place));
     if (sealed) {
+        add_clock_steps(*writer);
         insert(span_of(*writer, writer->bytes()));
     }
     const std::string_view name = writer == newest_ ? newest_name : filler_name;
@@ -256,7 +305,7 @@ void Archive::retain(const Retention& retention) {
     erase_until({retention.erased_index});
     if (newest_->section_count() > 0 &&
         (newest_->index_bytes() > allowance_.index_bytes ||
-         utc_ns_ - newest_->footer().sections(0).earliest_ns() > file_span_ns())) {
+         std::abs(utc_ns_ - newest_->footer().sections(0).earliest_ns()) > file_span_ns())) {
         note_write(seal(newest_));
     }
     if (filler_ && filler_->index_bytes() > allowance_.index_bytes) {
@@ -265,19 +314,20 @@ void Archive::retain(const Retention& retention) {
     while (!sealed_.empty()) {
         const bool is_too_much = sealed_bytes_ + options_.file.file_bytes > options_.bytes_max ||
                                  sealed_.size() > sealed_files_max;
-        if (!is_too_much && sealed_.front().last.time_ns >= utc_ns_ - options_.keep_ns) {
+        if (!is_too_much && age_ns(sealed_.front().last) <= options_.keep_ns) {
             break;
         }
         if (is_too_much) {
             gave_way_until_ = floor_ = std::max(floor_, sealed_.front().last.place);
         }
+        remove_unreadable_before(sealed_.front().after.place);
         remove(sealed_.front());
     }
     give_way();
     const fsm::TimedCursor first = oldest();
     set_short((is_short_ || first.place <= gave_way_until_) &&
               first.place > fsm::Cursor{retention.erased_index} &&
-              first.time_ns > utc_ns_ - options_.keep_ns / 2);
+              age_ns(first) < options_.keep_ns / 2);
 }
 
 void Archive::give_way() {
@@ -330,6 +380,7 @@ void Archive::set_short(bool is_short) {
 
 void Archive::erase_until(const fsm::Cursor& place) {
     floor_ = std::max(floor_, place);
+    remove_unreadable_before(place);
     if (filler_ && filler_->after().place < place) {
         filler_.reset();
     }
@@ -379,11 +430,11 @@ void Archive::cut(const Span& span, const fsm::Cursor& after, const fsm::TimedCu
         spdlog::warn("the history is shorter: can't copy a part of {}: {}", path_of(span),
                      copied.error().message());
     }
-    if (copied && after == span.after.place) {  // the new file has replaced the old one
-        sealed_bytes_ -= span.bytes;
-        std::erase_if(sealed_, [&](const Span& each) { return each.after.place == after; });
-    } else {
+    if (after != span.after.place || (!copied && proves_loss(copied.error()))) {
         remove(span);
+    } else {  // the new file has replaced the old one, or the next start tries again
+        unlist(span);
+        unreadable_.insert(span.after.place);
     }
     if (copied) {
         insert(span_of(*writer, writer->bytes()));
@@ -410,16 +461,16 @@ ArchiveStatus Archive::status() const {
         .oldest = oldest(),
         .bytes = bytes(),
         .index_bytes = newest_->index_bytes() + (filler_ ? filler_->index_bytes() : 0),
-        .refused_writes = refused_writes_};
+        .refused_writes = refused_writes_,
+        .timeline = timeline_};
     if (is_short_) {
-        status.short_ns = std::max<std::int64_t>(utc_ns_ - status.oldest.time_ns, 0);
+        status.short_ns = std::max<std::int64_t>(age_ns(status.oldest), 0);
     }
     const auto next = std::ranges::partition_point(
         sealed_, [&](const Span& each) { return each.last.place <= status.oldest.place; });
     const fsm::Cursor floor =
         next == sealed_.begin() ? floor_ : std::max(floor_, std::prev(next)->last.place);
-    const bool is_recent =
-        status.oldest.time_ns == 0 || status.oldest.time_ns > utc_ns_ - options_.keep_ns;
+    const bool is_recent = status.oldest.time_ns == 0 || age_ns(status.oldest) < options_.keep_ns;
     const bool has_space = status.bytes < allowance_.disk_bytes &&
                            (allowance_.may_refill || status.oldest.place > gave_way_until_);
     if (floor < status.oldest.place && is_recent && !is_failing_ && has_space) {
@@ -462,14 +513,17 @@ IoResult<void> Archive::read(const Span& span,
     };
     const IoResult<void> used = is_newest ? use_newest() : use_sealed();
     newest_->close();
-    if (used || is_shortage(used.error())) {
+    if (used) {
         return used;
     }
-    spdlog::warn(
-        "the history is shorter: {} is damaged: {}",
-        is_newest ? options_.file.directory + "/" + std::string(newest_name) : path_of(span),
-        used.error().message());
-    is_newest ? begin_newest(end()) : remove(span);
+    const std::string path =
+        is_newest ? options_.file.directory + "/" + std::string(newest_name) : path_of(span);
+    if (proves_loss(used.error())) {
+        spdlog::warn("the history is shorter: {} is damaged: {}", path, used.error().message());
+        is_newest ? begin_newest(end()) : remove(span);
+    } else if (std::exchange(warned_of_, span.after.place) != span.after.place) {
+        spdlog::warn("can't read {}: {}", path, used.error().message());
+    }
     return used;
 }
 

@@ -4,7 +4,8 @@
 // to be filled from another node. The newest file is sealed before each snapshot. So a start needs
 // no recovery: it deletes what is newer than the snapshot, and the log brings those changes again.
 //
-// No error leaves it. A file that can't be written or read makes a hole, with a warning in the log.
+// A file that can't be written, is damaged, or can't be opened at the start makes a hole, with a
+// warning in the log. A read error deletes a file only if it proves damage.
 // For one thread at a time. It blocks, and is told the time. No file stays open between calls.
 #pragma once
 
@@ -13,10 +14,12 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "server/history/file_writer.h"
+#include "server/history/timeline.h"
 
 namespace cairn::history {
 
@@ -32,6 +35,7 @@ struct Applied {
     fsm::TimedCursor last;
     std::vector<std::shared_ptr<const std::vector<fsm::Event>>> events = {};
     std::string side_effects = {};  // records
+    Timeline timeline = {};         // the clock steps among them
     bool seals = false;             // makes it durable
 };
 
@@ -45,7 +49,7 @@ struct Allowance {
 
 // What decides how much is kept, besides the options.
 struct Retention {
-    std::int64_t utc_ns = 0;
+    std::int64_t utc_ns = 0;      // the present, by the clock that stamped the last entry
     fsm::Index erased_index = 0;  // nothing up to this entry may stay
     Allowance allowance = {};
 };
@@ -59,6 +63,7 @@ struct ArchiveStatus {
     std::uint64_t refused_writes = 0;  // counts those that found the disk full
     // How far it reaches back, if a lack of space has made that less than half of `keep_ns`.
     std::optional<std::int64_t> short_ns = {};
+    Timeline timeline = {};
 };
 
 class Archive {
@@ -91,7 +96,7 @@ class Archive {
     // The file with the records right after or before a place, also beyond a hole.
     std::optional<Span> span_after(const fsm::Cursor& place) const;
     std::optional<Span> span_before(const fsm::Cursor& place) const;
-    // Calls `use` with the file. If that fails, the file may be gone afterwards.
+    // Calls `use` with the file. If that fails, the file is gone if it was damaged.
     IoResult<void> read(const Span& span, const std::function<IoResult<void>(ChangeFile&)>& use);
 
  private:
@@ -107,6 +112,11 @@ class Archive {
     void begin_newest(const fsm::TimedCursor& after);
     void insert(const Span& span);
     void remove(const Span& span);
+    // Stops using the file, but leaves it on the disk.
+    void unlist(const Span& span);
+    void remove_unreadable_before(const fsm::Cursor& place);
+    void add_clock_steps(const ChangeFile& file);
+    std::int64_t age_ns(const fsm::TimedCursor& place) const;
     // Keeps only the records of this file between two places.
     void cut(const Span& span, const fsm::Cursor& after, const fsm::TimedCursor& last);
     void erase_until(const fsm::Cursor& place);
@@ -122,6 +132,9 @@ class Archive {
     ArchiveOptions options_;
     std::deque<Span> sealed_;  // in order; they don't overlap
     std::uint64_t sealed_bytes_ = 0;
+    // Where the files begin that wait for the next start, unless they expire or are erased first.
+    std::set<fsm::Cursor> unreadable_;
+    Timeline timeline_;
     Writer newest_;
     Writer filler_;           // null unless a hole is being filled
     fsm::Cursor floor_ = {};  // nothing up to here is wanted
@@ -131,6 +144,7 @@ class Archive {
     std::uint64_t refused_writes_ = 0;
     bool is_short_ = false;
     bool is_failing_ = false;
+    std::optional<fsm::Cursor> warned_of_;  // the file of the last read error in the log
     std::atomic<std::uint64_t> progress_{0};
 };
 

@@ -17,7 +17,7 @@ enum class Progress : std::uint8_t {
     more,
     done,
     too_old,  // the archive doesn't reach back that far
-    failed,   // the process lacks files or memory; a later attempt may work
+    failed,   // a file can't be read; a later attempt may work
 };
 
 // The next events for a stream.

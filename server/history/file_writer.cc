@@ -7,6 +7,7 @@
 
 #include "raft/base/crc32c.h"
 #include "raft/core/little_endian.h"
+#include "server/history/timeline.h"
 #include "server/history/varint.h"
 
 namespace cairn::history {
@@ -65,6 +66,9 @@ void FileWriter::note(const Record& record) {
     ++section_records_;
     last_ = {record.end, record.time_ns};
     if (!record.is_event()) {
+        if (const std::optional<server::v1::ClockStep> step = clock_step_of(record)) {
+            *footer_.add_clock_steps() = *step;
+        }
         return;
     }
     const SectionMask bit = SectionMask{1} << static_cast<unsigned>(section_count() - 1);

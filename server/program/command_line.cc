@@ -112,7 +112,11 @@ void add_recover(CLI::App& app, CommandLineResult& result) {
 }
 
 ParseResult<Moment> parse_restored_moment(const std::string& text) {
-    const std::optional<Moment> moment = parse_local_moment(text, system_clock().utc_ns());
+    std::string cause;
+    const std::optional<Moment> moment = parse_local_moment(text, system_clock().utc_ns(), &cause);
+    if (!cause.empty()) {
+        return parse_error(in_quotes(text) + ": " + cause);
+    }
     if (!moment) {
         return parse_error(in_quotes(text) +
                            " is not an index, a time such as 14:05, or a duration such as 10m");

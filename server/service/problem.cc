@@ -80,6 +80,8 @@ Problem failure_problem(Failure failure, std::string_view error) {
             return {Cause::not_found, std::string(error), Reason::no_such_member};
         case Failure::disk_error:
             return {Cause::internal, std::string(error), Reason::disk_error};
+        case Failure::invalid:
+            return invalid(std::string(error));
         case Failure::too_old:
             return {Cause::too_old, std::string(error)};
         case Failure::timeout:

@@ -43,6 +43,7 @@ enum class Failure : std::uint8_t {
     not_member,
     disk_error,
     too_old,  // the history doesn't have that moment
+    invalid,  // the request can't use that moment
 };
 
 // Of those that a write can have in the log's queue, and that other nodes can report.
@@ -59,7 +60,7 @@ struct Served {
     // Reads: what it got, which isn't always what it asked for. Also set after a failure.
     Consistency consistency = Consistency::linearizable;
     fsm::Index revision = 0;  // reads: fsm::StateMachine::revision()
-    // Reads with details: the clock that deadlines go by, in UTC. 0 without a leader.
+    // Reads with details or of the past: the cluster's clock, in UTC. 0 without a leader.
     std::int64_t now_utc_ns = 0;
 };
 

@@ -109,6 +109,7 @@ struct ListChanges {
     std::string by = {};                    // the name of a token; empty: anybody
     std::size_t limit = 100;
     bool keys_only = false;
+    bool needs_exact_until = false;  // a future or ambiguous time fails with Failure::invalid
 
     struct Answer {
         std::vector<fsm::Event> changes;

@@ -176,7 +176,7 @@ void Replica::open_backup(AskedPointer<CreateBackup> asked, Failure failure) {
 void Replica::turn() {
     steady_ns_ = clock_.steady_ns();
     lender_.turn();
-    clock_keeper_.turn(may_propose(), steady_ns_);
+    clock_keeper_.turn(may_propose(), history_keeper_.awaits_clock(), steady_ns_);
     take_share();
     // Not the turn's time: a lease is valid only for reads that came before.
     reads_.start_turn(clock_.steady_ns());

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 #include <climits>
+#include <set>
 
 #include <spdlog/fmt/fmt.h>
 
@@ -138,13 +139,17 @@ std::vector<BackupRange> BackupDirectory::ranges() const {
             found.push_back({base.last.index, base.time_ns, base.last, base.time_ns});
         }
         BackupRange& range = found.back();
-        range.last_ns = std::max(range.last_ns, base.time_ns);
+        if (base.last == range.end) {
+            range.last_ns = std::max(range.last_ns, base.time_ns);
+        }
         for (; next != changes_.end() && next->after <= range.end; ++next) {
             if (next->last >= range.end) {
                 // The time of an incomplete entry can't be restored.
                 const bool is_whole = next->last.position == fsm::Cursor::whole_entry;
+                const std::int64_t time_ns = next->time_ns - (is_whole ? 0 : ns_per_ms);
+                // A later entry has an earlier time if the clock was set back.
+                range.last_ns = next->last > range.end ? time_ns : std::max(range.last_ns, time_ns);
                 range.end = next->last;
-                range.last_ns = std::max(range.last_ns, next->time_ns - (is_whole ? 0 : ns_per_ms));
             }
         }
     }
@@ -193,9 +198,30 @@ std::optional<v1::HistoryPart> BackupDirectory::read_changes(BackupFile file) {
     } else if (BackupFile::of(part) != file) {
         reject(file, misnamed_backup_file);
     } else {
+        add_clock_steps(part);
         return part;
     }
     return std::nullopt;
+}
+
+// The newest come first, because a running backup soon merges them.
+void BackupDirectory::read_all_changes() {
+    std::set<BackupFile> checked;
+    for (bool is_complete = false; !is_complete;) {
+        const std::vector<BackupFile> files = changes_;
+        is_complete = std::all_of(files.rbegin(), files.rend(), [&](const BackupFile& file) {
+            return !checked.insert(file).second || read_changes(file).has_value();
+        });
+    }
+}
+
+void BackupDirectory::add_clock_steps(const v1::HistoryPart& part) {
+    std::string_view rest = part.records();
+    while (const std::optional<history::Record> record = history::take_record(rest)) {
+        if (const std::optional<v1::ClockStep> step = history::clock_step_of(*record)) {
+            timeline_.add(*step);
+        }
+    }
 }
 
 void BackupDirectory::reject(BackupFile file, std::string what) {

@@ -18,6 +18,7 @@
 
 #include "cairn/server/v1/history.pb.h"
 #include "fsm/history.h"
+#include "server/history/timeline.h"
 #include "server/tools/verify.h"
 
 namespace cairn::server {
@@ -81,6 +82,12 @@ class BackupDirectory {
     // These check the whole file. If they return none, they have called reject().
     std::optional<LoadedSnapshot> read_base(BackupFile file);
     std::optional<v1::HistoryPart> read_changes(BackupFile file);
+    // Calls read_changes() for every file.
+    void read_all_changes();
+
+    // Has the clock steps of the changes that were read or added.
+    const history::Timeline& timeline() const { return timeline_; }
+    void add_clock_steps(const v1::HistoryPart& part);
 
     // Lists the directory again, and counts the file as damaged if it is still there.
     void reject(BackupFile file, std::string what);
@@ -96,6 +103,7 @@ class BackupDirectory {
     std::vector<BackupFile> bases_;
     std::vector<BackupFile> changes_;
     std::map<BackupFile, std::string> damage_;
+    history::Timeline timeline_;
 };
 
 // Whether it is a directory with such files.

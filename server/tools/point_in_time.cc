@@ -1,7 +1,6 @@
 #include "server/tools/point_in_time.h"
 
 #include <algorithm>
-#include <set>
 #include <utility>
 #include <vector>
 
@@ -72,21 +71,37 @@ std::optional<LoadedSnapshot> replay_from_base(BackupDirectory& directory, Backu
     return backup;
 }
 
-// Times count in whole milliseconds, as they are shown.
-bool is_before_range(const Moment& moment, const BackupRange& range) {
-    return moment.utc_ns ? *moment.utc_ns < range.first_ns : moment.index < range.first_index;
+// Says which entries belong to the moment.
+history::StampedTime locate_in_backup(const BackupDirectory& directory, const Moment& moment) {
+    if (!moment.utc_ns) {
+        return {moment.index, moment.index};
+    }
+    const BackupFile oldest = directory.bases().empty() ? BackupFile() : directory.bases().front();
+    return directory.timeline()
+        .find(*moment.utc_ns, {oldest.last, oldest.time_ns})
+        .value_or(history::StampedTime{.last = 0});
 }
 
-bool is_after_range(const Moment& moment, const BackupRange& range) {
-    return moment.utc_ns ? *moment.utc_ns / ns_per_ms > range.last_ns / ns_per_ms
-                         : moment.index > range.last_index();
+bool is_before_range(const BackupDirectory& directory, const Moment& moment,
+                     const BackupRange& range) {
+    return !locate_in_backup(directory, moment).includes(range.first_index, range.first_ns);
+}
+
+// Times count in whole milliseconds or seconds, as they are shown.
+bool is_after_range(const BackupDirectory& directory, const Moment& moment,
+                    const BackupRange& range) {
+    const history::StampedTime time = locate_in_backup(directory, moment);
+    const std::int64_t unit_ns = moment.is_whole_second ? ns_per_s : ns_per_ms;
+    return time.first > range.last_index() || (moment.utc_ns && time.last >= range.last_index() &&
+                                               time.stamp_ns / unit_ns > range.last_ns / unit_ns);
 }
 
 std::optional<BackupRange> backup_range_with(const BackupDirectory& directory,
                                              const Moment& moment) {
     std::optional<BackupRange> found;
     for (const BackupRange& range : directory.ranges()) {
-        if (!is_before_range(moment, range) && !is_after_range(moment, range)) {
+        if (!is_before_range(directory, moment, range) &&
+            !is_after_range(directory, moment, range)) {
             found = range;
         }
     }
@@ -96,10 +111,10 @@ std::optional<BackupRange> backup_range_with(const BackupDirectory& directory,
 // The newest base of the range at or before a moment in it.
 BackupFile base_before(const BackupDirectory& directory, const BackupRange& range,
                        const Moment& moment) {
+    const history::StampedTime time = locate_in_backup(directory, moment);
     BackupFile found;
     for (const BackupFile& base : directory.bases()) {
-        if (base.last <= range.end &&
-            (moment.utc_ns ? base.time_ns <= *moment.utc_ns : base.last.index <= moment.index)) {
+        if (base.last <= range.end && time.includes(base.last.index, base.time_ns)) {
             found = base;
         }
     }
@@ -122,9 +137,9 @@ std::optional<fsm::Index> backup_index_at(BackupDirectory& directory, const Back
     }
     const BackupFile base = base_before(directory, range, moment);
     fsm::Index index = base.last.index;
-    // It doesn't stop at the first later record, because the clock may have been set back.
+    const history::StampedTime time = locate_in_backup(directory, moment);
     const auto take = [&](const history::Record& record) {
-        index = record.time_ns <= *moment.utc_ns ? record.end.index : index;
+        index = time.includes(record.end.index, record.time_ns) ? record.end.index : index;
         return true;
     };
     return visit_backup_records(directory, index, last_index_of_base(directory, base), take)
@@ -184,10 +199,10 @@ std::string backup_range_text(const nlohmann::ordered_json& range) {
 ReadBackup refuse_backup_moment(const BackupDirectory& directory,
                                 const std::optional<Moment>& moment) {
     const std::vector<BackupRange> ranges = directory.ranges();
-    const bool is_outside =
-        moment && !ranges.empty() && directory.damage().empty() &&
-        (is_before_range(*moment, ranges.front()) ||
-         (is_after_range(*moment, ranges.back()) && ranges.back().end == directory.newest()));
+    const bool is_outside = moment && !ranges.empty() && directory.damage().empty() &&
+                            (is_before_range(directory, *moment, ranges.front()) ||
+                             (is_after_range(directory, *moment, ranges.back()) &&
+                              ranges.back().end == directory.newest()));
     std::string error = fmt::format(
         "{}: can't restore {}: {}", directory.path(),
         !moment          ? "the newest moment"
@@ -210,6 +225,9 @@ ReadBackup refuse_backup_moment(const BackupDirectory& directory,
 }  // namespace
 
 ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& moment) {
+    if (moment && moment->utc_ns) {
+        directory.read_all_changes();  // any of them can show that the clock was wrong
+    }
     // Each repetition has one file less to choose from.
     while (true) {
         const std::vector<BackupRange> ranges = directory.ranges();
@@ -233,14 +251,7 @@ ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& 
 }
 
 nlohmann::ordered_json verify_backup_directory(BackupDirectory& directory) {
-    // The newest come first, because a running backup soon merges them.
-    std::set<BackupFile> checked;
-    for (bool is_complete = false; !is_complete;) {
-        const std::vector<BackupFile> changes = directory.changes();
-        is_complete = std::all_of(changes.rbegin(), changes.rend(), [&](const BackupFile& file) {
-            return !checked.insert(file).second || directory.read_changes(file).has_value();
-        });
-    }
+    directory.read_all_changes();
     // An older base has to reach further if a newer one is damaged.
     const std::vector<BackupFile> bases = directory.bases();
     for (auto base = bases.rbegin(); base != bases.rend(); ++base) {

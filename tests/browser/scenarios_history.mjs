@@ -53,6 +53,7 @@ scenario("history: unit: moments as people type them, and what an undo or a reve
   same(["57", "1h 30min ago", "14:05", "16:05:09", "2026-12-24"].map(shown), ["57", "1h30m ago", "2026-12-26 14:05:00", "2026-12-25 16:05:09", "2026-12-24 00:00:00"], "moments");
   equal(parseMoment("2026-12-26 14:05:00.250+01:00", now_ms), "2026-12-26T13:05:00.250Z", "a time with a zone");
   for (const typed of ["soon", "-1", "24:00", "14:60", "14:05:60", "2026-02-30", "2026-02-30T10:00Z", "2026-12-26T25:00Z", "10x"]) equal(parseMoment(typed, now_ms), null, typed);
+  equal(Date.parse(parseMoment("15:00:00", now_ms)), now_ms + 999, "a shown time covers its second");
   equal(Date.parse(fixedMoment("10m", now_ms)), now_ms - 600_000, "a duration as a time");
   equal(searchedPrefix({ prefix: "shop/", search: "\\xff &+␊" }), odd_name, "a name as it is shown");
 

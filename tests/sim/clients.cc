@@ -348,6 +348,7 @@ void Clients::on_answer(Client& client, const server::Asked<server::Write>& writ
         case Failure::conflict:
         case Failure::not_member:
         case Failure::disk_error:
+        case Failure::invalid:
         case Failure::too_old:
             require(false, "a write failed with ", static_cast<int>(write.failure));
     }

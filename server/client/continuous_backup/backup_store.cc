@@ -48,7 +48,8 @@ std::string BackupStore::open() {
     while (!directory_.bases().empty() && !directory_.read_base(directory_.bases().back())) {
     }
     for (const BackupFile& file : std::vector(directory_.changes())) {
-        if (!directory_.bases().empty() && file.last >= directory_.bases().back().last) {
+        if (keep_ns_ ||
+            (!directory_.bases().empty() && file.last >= directory_.bases().back().last)) {
             directory_.read_changes(file);
         }
     }
@@ -73,9 +74,8 @@ bool BackupStore::is_base_due() const {
     for (const BackupFile& file : directory_.changes()) {
         changes_bytes += file.after >= base.last ? bytes_of(file) : 0;
     }
-    return range->end > base.last &&
-           (range->last_ns - base.time_ns > std::min(keep_ns_.value_or(day_ns), day_ns) ||
-            changes_bytes > std::max(bytes_of(base), changes_bytes_min));
+    return range->end > base.last && (age_ns(base) > std::min(keep_ns_.value_or(day_ns), day_ns) ||
+                                      changes_bytes > std::max(bytes_of(base), changes_bytes_min));
 }
 
 std::string BackupStore::add_base(const BackupFile& base) {
@@ -89,6 +89,7 @@ std::string BackupStore::add_base(const BackupFile& base) {
 }
 
 std::string BackupStore::add_changes(const server::v1::HistoryPart& part) {
+    directory_.add_clock_steps(part);
     // Deleting comes first, because the disk may be full.
     std::string error = prune();
     error = error.empty() ? write(part) : error;
@@ -170,22 +171,39 @@ std::string BackupStore::merge() {
     return error.empty() ? remove(files) : error;
 }
 
-// The window ends at the newest moment of the backup, not at this machine's time. So nothing
-// expires while the cluster is down.
+// Counts only the time that the backup covers. So nothing expires because a clock jumps, or while
+// the cluster or the backup is down.
+std::int64_t BackupStore::age_ns(const BackupFile& base) const {
+    std::int64_t sum_ns = 0;
+    for (const server::BackupRange& range : directory_.ranges()) {
+        if (range.end >= base.last) {
+            const fsm::TimedCursor from =
+                range.first_index > base.last.index
+                    ? fsm::TimedCursor{{range.first_index}, range.first_ns}
+                    : fsm::TimedCursor{base.last, base.time_ns};
+            sum_ns += std::clamp<std::int64_t>(
+                directory_.timeline().elapsed_ns(from, {range.end, range.last_ns}), 0,
+                INT64_MAX - sum_ns);
+        }
+    }
+    return sum_ns;
+}
+
 std::string BackupStore::prune() {
-    const std::optional<server::BackupRange> range = newest_range();
-    if (!keep_ns_ || !range) {
+    if (!keep_ns_) {
         return {};
     }
-    const std::int64_t oldest_ns = range->last_ns - *keep_ns_;
-    BackupFile needed = directory_.bases().front();
+    BackupFile needed;
     for (const BackupFile& base : directory_.bases()) {
-        needed = base.time_ns <= oldest_ns ? base : needed;
+        if (age_ns(base) < *keep_ns_) {
+            break;
+        }
+        needed = base;
     }
     std::vector<BackupFile> expired;
     for (const std::vector<BackupFile>* files : {&directory_.bases(), &directory_.changes()}) {
         for (const BackupFile& file : *files) {
-            if (file.last < needed.last && needed.time_ns <= oldest_ns) {
+            if (file.last < needed.last) {
                 expired.push_back(file);
             }
         }

@@ -27,6 +27,7 @@ class BackupStore {
     BackupStore& operator=(const BackupStore&) = delete;
 
     // Creates and locks the directory, and checks the files that the newest moment needs.
+    // With `keep_ns` it reads all changes, because their clock steps decide what has expired.
     std::string open();
 
     const server::BackupDirectory& directory() const { return directory_; }
@@ -46,6 +47,7 @@ class BackupStore {
     std::vector<server::BackupFile> files_to_merge() const;
     std::string merge();
     std::string prune();
+    std::int64_t age_ns(const server::BackupFile& base) const;
     std::uint64_t bytes_of(const server::BackupFile& file) const;
     void warn_of_damage();
 

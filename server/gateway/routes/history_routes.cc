@@ -79,7 +79,8 @@ Awaitable<HttpResponse> post_forget(ApiRequest& request) {
     }
     Forget forget{before->index};
     if (before->utc_ns && request.context.caller.allows(fsm::Access::admin, {})) {
-        FindChanges find{"", {.until = *before, .limit = 1, .keys_only = true}};
+        FindChanges find{
+            "", {.until = *before, .limit = 1, .keys_only = true, .needs_exact_until = true}};
         const Result<ListChanges::Answer> found = co_await request.call(std::move(find));
         if (!found) {
             Problem problem = found.error();

@@ -284,7 +284,9 @@ HttpResponse page_response(const ApiRequest& request, const fsm::Page& found) {
         page.at_index = request.context.receipt.served->index;
     }
     HttpResponse response;
-    add_now_header(request, response);
+    if (parameters.details) {
+        add_now_header(request, response);
+    }
     append_list_json(page, parameters.keys_only, request.utc_offset_ns(), list_bytes_max,
                      response.body);
     return response;

@@ -53,15 +53,37 @@ void HistoryKeeper::note_entry(std::string_view command) {
     if (pending_.after.time_ns == 0) {
         pending_.after.time_ns = state_machine_.utc_ns();
     }
-    if (state_machine_.has_side_effects()) {
+    if (!state_machine_.has_side_effects()) {
+        return;
+    }
+    const bool sets_clock =
+        !command.empty() && (has_leaped_ || state_machine_.utc_offset_ns() != utc_offset_ns_);
+    const std::string clock_step = sets_clock ? record_clock_step() : "";
+    if (is_on()) {
         const std::size_t bytes = pending_.side_effects.size();
         const std::int64_t utc_ns =
             fsm::utc_of(state_machine_.time_ns(), state_machine_.utc_offset_ns());
         history::append_record(
             history::record_of_side_effects(state_machine_.applied_index(), utc_ns),
-            fsm::Redo::side_effects_of(state_machine_, command), pending_.side_effects);
+            fsm::Redo::side_effects_of(state_machine_, command) + clock_step,
+            pending_.side_effects);
         pending_bytes_ += pending_.side_effects.size() - bytes;
     }
+}
+
+// Returns a serialized SideEffects with the step. Protobuf merges messages that are concatenated.
+std::string HistoryKeeper::record_clock_step() {
+    v1::SideEffects effects;
+    v1::ClockStep& step = *effects.mutable_clock_step();
+    step.set_index(state_machine_.applied_index());
+    step.set_before_ns(utc_offset_ns_ == 0 ? 0
+                                           : fsm::utc_of(state_machine_.time_ns(), utc_offset_ns_));
+    step.set_after_ns(state_machine_.utc_ns());
+    utc_offset_ns_ = state_machine_.utc_offset_ns();
+    has_leaped_ = false;
+    timeline_.add(step);
+    pending_.timeline.add(step);
+    return effects.SerializeAsString();
 }
 
 void HistoryKeeper::append(std::shared_ptr<const std::vector<fsm::Event>> events,
@@ -78,6 +100,8 @@ void HistoryKeeper::append(std::shared_ptr<const std::vector<fsm::Event>> events
 }
 
 void HistoryKeeper::skip_to(fsm::Index index, std::int64_t utc_ns) {
+    has_leaped_ = utc_ns == 0;
+    utc_offset_ns_ = has_leaped_ ? 0 : state_machine_.utc_offset_ns();
     if (is_on()) {
         flush();
         pending_.after = pending_.last = beginning_at(index, utc_ns);
@@ -87,6 +111,7 @@ void HistoryKeeper::skip_to(fsm::Index index, std::int64_t utc_ns) {
 
 void HistoryKeeper::turn(std::int64_t now_ns, fsm::Index inherited_index) {
     now_ns_ = now_ns;
+    inherited_index_ = inherited_index;
     if (!is_on()) {
         return;
     }
@@ -144,10 +169,11 @@ void HistoryKeeper::flush(bool is_after_hole) {
     seals_ += seals;
     flushed_ns_ = now_ns_;
     submitted_bytes_.push_back(std::exchange(pending_bytes_, 0));
-    retention_.utc_ns = clock_.utc_ns();
     retention_.allowance = allowance_;
     is_allowance_urgent_ = false;
-    changed_ns_ = pending_.last.place == pending_.after.place ? changed_ns_ : now_ns_;
+    changed_ns_ = pending_.last.place == pending_.after.place && holes == 0 ? changed_ns_ : now_ns_;
+    // The wall clock has no say, because one that is ahead would delete the history.
+    retention_.utc_ns = fsm::utc_of(pending_.last.time_ns, now_ns_ - changed_ns_);
     if (now_ns_ - changed_ns_ >= history_idle_ns) {
         retention_.allowance.index_bytes = std::min(allowance_.index_bytes, idle_index_bytes_max);
     }
@@ -177,7 +203,10 @@ void HistoryKeeper::submit(std::function<void(history::Archive&)> work,
         [this, done = std::move(done), status] {
             --jobs_;
             progress_ns_ = clock_.steady_ns();
-            status_ = *status;
+            if (status->timeline != status_.timeline) {
+                timeline_.add(status->timeline);
+            }
+            status_ = std::move(*status);
             done();
             request_turn_();
         });

@@ -41,13 +41,14 @@ class HistoryKeeper {
 
     // After each entry.
     void on_applied(std::string_view command) {
-        if (is_on() && (state_machine_.has_side_effects() || pending_.after.time_ns == 0)) {
+        if (state_machine_.has_side_effects() || pending_.after.time_ns == 0) {
             note_entry(command);
         }
     }
     // After the entries of a turn, with their events or null, and their memory_bytes().
     void append(std::shared_ptr<const std::vector<fsm::Event>> events, std::size_t bytes);
-    // The state goes on after this entry, without the events in between.
+    // The state goes on after this entry, without the events in between. `utc_ns` is 0 for the
+    // first entry after a restore.
     void skip_to(fsm::Index index, std::int64_t utc_ns);
     // `inherited_index`: that of the cluster's configuration.
     void turn(std::int64_t now_ns, fsm::Index inherited_index);
@@ -73,9 +74,17 @@ class HistoryKeeper {
     // Otherwise a hole is on its way into the status.
     bool is_status_current() const { return unreported_holes_ == 0; }
     fsm::Index erased_index() const { return retention_.erased_index; }
+    // Has the clock steps in memory and on the disk, also while the history on disk is off.
+    const history::Timeline& timeline() const { return timeline_; }
+    // Whether the store was restored, and still has the time of day of its backup.
+    bool awaits_clock() const {
+        return has_leaped_ ||
+               (inherited_index_ != 0 && state_machine_.applied_index() <= inherited_index_);
+    }
 
  private:
     void note_entry(std::string_view command);
+    std::string record_clock_step();
     void flush(bool is_after_hole = false);
     void submit(std::function<void(history::Archive&)> work, std::function<void()> done);
     bool is_stuck() const;
@@ -87,6 +96,10 @@ class HistoryKeeper {
     const std::shared_ptr<history::Archive> archive_;
     history::ArchiveStatus status_;
     history::Retention retention_;
+    history::Timeline timeline_;
+    std::int64_t utc_offset_ns_ = state_machine_.utc_offset_ns();  // after the last step; 0: none
+    fsm::Index inherited_index_ = 0;
+    bool has_leaped_ = false;   // and no entry has set the clock since
     history::Applied pending_;  // not yet submitted
     std::size_t pending_bytes_ = 0;
     std::deque<std::size_t> submitted_bytes_;  // of each job that writes
@@ -102,7 +115,7 @@ class HistoryKeeper {
     std::int64_t now_ns_ = 0;
     std::int64_t progress_ns_ = 0;
     std::int64_t flushed_ns_ = 0;
-    std::int64_t changed_ns_ = 0;  // of the last flush with changes
+    std::int64_t changed_ns_ = now_ns_;  // of the last flush with changes
 };
 
 }  // namespace cairn::server

@@ -33,7 +33,8 @@ std::optional<fsm::Index> HistoryReads::oldest_on_disk() const {
 fsm::TimedCursor HistoryReads::oldest() const {
     const fsm::TimedCursor& in_memory = state_machine_.history().oldest_timed();
     const fsm::TimedCursor& on_disk = keeper_.status().oldest;
-    return has_disk() && on_disk.place <= in_memory.place ? on_disk : in_memory;
+    return keeper_.timeline().corrected(has_disk() && on_disk.place <= in_memory.place ? on_disk
+                                                                                       : in_memory);
 }
 
 bool HistoryReads::turn(std::int64_t now_ns, bool is_copying) {

@@ -57,6 +57,7 @@ class HistoryReads {
     void stop();
 
     bool is_idle() const { return waiting_.empty() && active_.empty() && parked_.empty(); }
+    const HistoryKeeper& keeper() const { return keeper_; }
     bool has_disk() const { return keeper_.is_on(); }
     // The entry after which the disk has all events, or may soon have them. None without a disk.
     std::optional<fsm::Index> oldest_on_disk() const;

@@ -8,6 +8,7 @@
 
 #include "fsm/list.h"
 #include "server/base/rfc3339.h"
+#include "server/store/history/moment_search.h"
 #include "server/store/read/stream_part.h"
 
 namespace cairn::server {
@@ -22,58 +23,6 @@ std::string too_old_text(const fsm::TimedCursor& oldest) {
            std::to_string(oldest.place.index) +
            (oldest.time_ns == 0 ? "" : ", at " + rfc3339_text(oldest.time_ns)) + ".";
 }
-
-// Finds the index that a moment stands for, and whether the changes after it are there.
-class MomentSearch {
- public:
-    MomentSearch(const Moment& moment, fsm::Index applied_index)
-        : moment_(moment),
-          scan_{
-              .latest_ns = moment.utc_ns.value_or(0), .keys_only = true, .place = {applied_index}} {
-    }
-
-    ScanProgress step(const fsm::History& history, std::size_t& work_left) {
-        if (!moment_.utc_ns) {
-            is_found_ = is_found_ || fsm::Cursor{moment_.index} >= history.oldest_timed().place;
-            return is_found_ ? ScanProgress::done : ScanProgress::needs_disk;
-        }
-        if (!is_settled() && scan_.step(history, work_left) == ScanProgress::more) {
-            return is_settled() ? ScanProgress::done : ScanProgress::more;
-        }
-        return is_settled() ? ScanProgress::done : ScanProgress::needs_disk;
-    }
-    Progress read_disk(history::Archive& archive) {
-        if (!moment_.utc_ns) {
-            is_found_ = fsm::Cursor{moment_.index} >= archive.oldest().place;
-            return is_found_ ? Progress::done : Progress::too_old;
-        }
-        const Progress progress = history::scan_changes(archive, scan_);
-        if (scan_.changes.empty() && scan_.is_done()) {
-            scan_.run_out(archive.oldest());
-        }
-        return is_settled()                 ? Progress::done
-               : progress == Progress::done ? Progress::too_old
-                                            : progress;
-    }
-    // Once it is done.
-    fsm::Index index() const {
-        return !moment_.utc_ns         ? moment_.index
-               : scan_.changes.empty() ? scan_.place.index
-                                       : scan_.changes.front().at_index;
-    }
-
- private:
-    // Without a change up to that time, it is the beginning of the history, if that is no later.
-    bool is_settled() {
-        is_found_ = is_found_ || !scan_.changes.empty() ||
-                    (scan_.oldest_ns != 0 && scan_.oldest_ns <= scan_.latest_ns);
-        return is_found_;
-    }
-
-    const Moment moment_;
-    fsm::ChangeScan scan_;
-    bool is_found_ = false;
-};
 
 template <class SomeRequest>
 class RequestRead : public HistoryRead {
@@ -92,9 +41,9 @@ class RequestRead : public HistoryRead {
         answer(request_);
         return ScanProgress::done;
     }
-    ScanProgress refuse(std::string error) {
+    ScanProgress refuse(std::string error, Failure failure = Failure::too_old) {
         request_->error = std::move(error);
-        answer(request_, Failure::too_old);
+        answer(request_, failure);
         return ScanProgress::done;
     }
     ScanProgress refuse_future(fsm::Index applied_index) {
@@ -109,19 +58,23 @@ class RequestRead : public HistoryRead {
 template <class Query>
 class PastValuesRead final : public RequestRead<Asked<Query>> {
  public:
-    using RequestRead<Asked<Query>>::RequestRead;
+    PastValuesRead(AskedPointer<Query> request, const HistoryReads& reads)
+        : RequestRead<Asked<Query>>(std::move(request)), reads_(reads) {}
 
     ScanProgress step(const fsm::StateMachine& state_machine, std::size_t& work_left) override {
         Asked<Query>& asked = *this->request_;
         if (!list_) {
             fsm::Index index = asked.query.at->index;
             if (asked.query.at->utc_ns) {
-                search_ = search_ ? std::move(search_)
-                                  : std::make_unique<MomentSearch>(*asked.query.at,
-                                                                   state_machine.applied_index());
+                search_ =
+                    search_ ? std::move(search_)
+                            : std::make_unique<MomentSearch>(*asked.query.at, asked.served, reads_);
                 const ScanProgress progress = search_->step(state_machine.history(), work_left);
                 if (progress != ScanProgress::done) {
                     return progress;
+                }
+                if (std::string error = search_->future_error(); !error.empty()) {
+                    return this->refuse(std::move(error));
                 }
                 index = search_->index();
             }
@@ -139,6 +92,11 @@ class PastValuesRead final : public RequestRead<Asked<Query>> {
     }
     Progress read_disk(history::Archive& archive) override {
         return list_ ? history::follow(archive, list_->ended()) : search_->read_disk(archive);
+    }
+    ScanProgress on_too_old(const fsm::StateMachine& /*state_machine*/,
+                            const fsm::TimedCursor& oldest) override {
+        return search_ && search_->stop_waiting() ? ScanProgress::more
+                                                  : this->refuse(too_old_text(oldest));
     }
 
  private:
@@ -161,14 +119,17 @@ class PastValuesRead final : public RequestRead<Asked<Query>> {
         }
     }
 
+    const HistoryReads& reads_;
     std::unique_ptr<MomentSearch> search_;
     std::optional<fsm::PastList> list_;
 };
 
 class ChangesRead final : public RequestRead<Asked<ListChanges>> {
  public:
-    explicit ChangesRead(const AskedPointer<ListChanges>& list)
+    ChangesRead(const AskedPointer<ListChanges>& list, const HistoryReads& reads)
         : RequestRead(list),
+          reads_(reads),
+          applied_index_(list->served.index),
           scan_{.prefixes = list->query.prefixes,
                 .by = list->query.by,
                 .limit = list->query.limit,
@@ -184,12 +145,23 @@ class ChangesRead final : public RequestRead<Asked<ListChanges>> {
             if (!moment) {
                 continue;
             }
+            // A local read can't tell an index in the future from one that this node still lacks.
+            if (!moment->utc_ns && moment->index > applied_index_ &&
+                query.read.consistency != Consistency::local) {
+                return refuse_future(applied_index_);
+            }
             if (!search_) {
-                search_.emplace(*moment, request_->served.index);
+                const bool includes_second = stage_ == Stage::since && moment->is_whole_second;
+                search_.emplace(
+                    includes_second ? Moment{.utc_ns = moment->earliest_ns() - 1} : *moment,
+                    request_->served, reads_);
             }
             if (const ScanProgress progress = search_->step(state_machine.history(), work_left);
                 progress != ScanProgress::done) {
                 return progress;
+            }
+            if (std::string error = time_error(*search_); !error.empty()) {
+                return refuse(std::move(error), Failure::invalid);
             }
             take_moment(search_->index());
         }
@@ -203,6 +175,9 @@ class ChangesRead final : public RequestRead<Asked<ListChanges>> {
     }
     ScanProgress on_too_old(const fsm::StateMachine& state_machine,
                             const fsm::TimedCursor& oldest) override {
+        if (search_ && search_->stop_waiting()) {
+            return ScanProgress::more;
+        }
         if (stage_ == Stage::since && oldest.place == fsm::Cursor{0}) {  // nothing is missing
             take_moment(0);
             stage_ = Stage::changes;
@@ -211,7 +186,7 @@ class ChangesRead final : public RequestRead<Asked<ListChanges>> {
         if (stage_ != Stage::changes || request_->query.since) {
             return RequestRead::on_too_old(state_machine, oldest);
         }
-        request_->answer.oldest = {scan_.place, scan_.oldest_ns};
+        request_->answer.oldest = end_of_scan();
         return finish_page(false);
     }
     bool ends_early() override {
@@ -228,6 +203,17 @@ class ChangesRead final : public RequestRead<Asked<ListChanges>> {
  private:
     enum class Stage : std::uint8_t { until, since, changes };
 
+    // A list may end in the future, but can't begin there.
+    std::string time_error(const MomentSearch& search) const {
+        const bool is_exact = request_->query.needs_exact_until;
+        if (is_exact && search.is_repeated()) {
+            return "The leader's clock was set back and showed that time twice; use an index.";
+        }
+        return is_exact || stage_ == Stage::since ? search.future_error() : "";
+    }
+    fsm::TimedCursor end_of_scan() const {
+        return reads_.keeper().timeline().corrected({scan_.place, scan_.oldest_ns});
+    }
     void take_moment(fsm::Index index) {
         search_.reset();
         if (stage_ == Stage::since) {
@@ -244,11 +230,13 @@ class ChangesRead final : public RequestRead<Asked<ListChanges>> {
                 scan_.place.position == 0 ? fsm::Cursor{scan_.place.index - 1} : scan_.place;
         }
         if (!has_more && scan_.place == fsm::Cursor{0} && !request_->query.since) {
-            page.oldest = fsm::TimedCursor{scan_.place, scan_.oldest_ns};
+            page.oldest = end_of_scan();
         }
         return finish();
     }
 
+    const HistoryReads& reads_;
+    const fsm::Index applied_index_;
     Stage stage_ = Stage::until;
     std::optional<MomentSearch> search_;
     fsm::ChangeScan scan_;
@@ -354,16 +342,17 @@ class StreamPartRead final : public RequestRead<StreamOpen> {
 
 }  // namespace
 
-std::shared_ptr<HistoryRead> read_past(AskedPointer<Get> get) {
-    return std::make_shared<PastValuesRead<Get>>(std::move(get));
+std::shared_ptr<HistoryRead> read_past(AskedPointer<Get> get, const HistoryReads& reads) {
+    return std::make_shared<PastValuesRead<Get>>(std::move(get), reads);
 }
 
-std::shared_ptr<HistoryRead> read_past(AskedPointer<List> list) {
-    return std::make_shared<PastValuesRead<List>>(std::move(list));
+std::shared_ptr<HistoryRead> read_past(AskedPointer<List> list, const HistoryReads& reads) {
+    return std::make_shared<PastValuesRead<List>>(std::move(list), reads);
 }
 
-std::shared_ptr<HistoryRead> read_past(const AskedPointer<ListChanges>& list) {
-    return std::make_shared<ChangesRead>(list);
+std::shared_ptr<HistoryRead> read_past(const AskedPointer<ListChanges>& list,
+                                       const HistoryReads& reads) {
+    return std::make_shared<ChangesRead>(list, reads);
 }
 
 std::shared_ptr<HistoryRead> read_past(const AskedPointer<ReadHistory>& read,

@@ -10,9 +10,10 @@
 namespace cairn::server {
 
 // These two have an `at`.
-std::shared_ptr<HistoryRead> read_past(AskedPointer<Get> get);
-std::shared_ptr<HistoryRead> read_past(AskedPointer<List> list);
-std::shared_ptr<HistoryRead> read_past(const AskedPointer<ListChanges>& list);
+std::shared_ptr<HistoryRead> read_past(AskedPointer<Get> get, const HistoryReads& reads);
+std::shared_ptr<HistoryRead> read_past(AskedPointer<List> list, const HistoryReads& reads);
+std::shared_ptr<HistoryRead> read_past(const AskedPointer<ListChanges>& list,
+                                       const HistoryReads& reads);
 // `on_newest` is called if the answer goes up to the present.
 std::shared_ptr<HistoryRead> read_past(const AskedPointer<ReadHistory>& read,
                                        std::uint64_t founding_id, std::function<void()> on_newest);

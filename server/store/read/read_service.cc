@@ -358,7 +358,8 @@ void ReadService::serve(Probe /*probe*/, Read& /*read*/) {
 void ReadService::serve(AskedPointer<Get>& get, Read& read) {
     count_served(*get);
     if (get->query.at) {
-        return history_.start(read_past(std::move(get)));
+        get->served.now_utc_ns = now_utc_ns();
+        return history_.start(read_past(std::move(get), history_));
     }
     get->answer.unchanged = !look_up(*get) && get->query.wait_ms != 0;
     if (!get->answer.unchanged || read.wait_until_ns <= now_ns_) {
@@ -375,9 +376,9 @@ void ReadService::serve(AskedPointer<Get>& get, Read& read) {
 void ReadService::serve(AskedPointer<List>& list, Read& /*read*/) {
     count_served(*list);
     const List& query = list->query;
-    list->served.now_utc_ns = query.details ? now_utc_ns() : 0;
+    list->served.now_utc_ns = query.details || query.at ? now_utc_ns() : 0;
     if (query.at) {
-        return history_.start(read_past(std::move(list)));
+        return history_.start(read_past(std::move(list), history_));
     }
     list->answer = fsm::list(state_machine_, {.prefix = query.prefix,
                                               .after = query.after,
@@ -406,7 +407,8 @@ void ReadService::serve(AskedPointer<GetUsage>& usage, Read& /*read*/) {
 
 void ReadService::serve(AskedPointer<ListChanges>& list, Read& /*read*/) {
     count_served(*list);
-    history_.start(read_past(list));
+    list->served.now_utc_ns = now_utc_ns();
+    history_.start(read_past(list, history_));
 }
 
 void ReadService::serve(AskedPointer<ReadHistory>& asked, Read& /*read*/) {

@@ -8,7 +8,7 @@
 
 namespace cairn::server {
 
-void ClockKeeper::turn(bool may_propose, std::int64_t steady_ns) {
+void ClockKeeper::turn(bool may_propose, bool must_set_clock, std::int64_t steady_ns) {
     constexpr std::int64_t utc_tolerance_ns = 500 * ns_per_ms;
     const raft::Core& core = node_.core();
     // A new leader checks at once: after an outage, the first writes would keep a wrong time.
@@ -20,7 +20,7 @@ void ClockKeeper::turn(bool may_propose, std::int64_t steady_ns) {
     const std::int64_t now_ns = node_.log_time_ns(steady_ns);
     const std::int64_t offset_ns = clock_.utc_ns() - now_ns;
     const bool has_new_offset =
-        std::llabs(offset_ns - state_machine_.utc_offset_ns()) > utc_tolerance_ns;
+        must_set_clock || std::llabs(offset_ns - state_machine_.utc_offset_ns()) > utc_tolerance_ns;
     const std::int64_t deadline_ns = state_machine_.next_deadline_ns();
     if (!has_new_offset && (deadline_ns == 0 || deadline_ns > now_ns || !may_propose)) {
         return;

@@ -19,8 +19,9 @@ class ClockKeeper {
                 Clock& clock)
         : node_(node), state_machine_(state_machine), writes_(writes), clock_(clock) {}
 
-    // Before the writes of a turn. See Replica::may_propose().
-    void turn(bool may_propose, std::int64_t steady_ns);
+    // Before the writes of a turn. See Replica::may_propose(). `must_set_clock`: it replicates the
+    // time of day however small the difference is, which marks where a restored history begins.
+    void turn(bool may_propose, bool must_set_clock, std::int64_t steady_ns);
 
  private:
     raft::Node& node_;

@@ -32,6 +32,7 @@ v1::ForwardReply::Outcome outcome_of(Failure failure) {
         case Failure::conflict:
         case Failure::not_member:
         case Failure::disk_error:
+        case Failure::invalid:
         case Failure::too_old:
             break;
     }

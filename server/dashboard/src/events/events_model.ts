@@ -9,7 +9,7 @@ import { Store } from "../base/store";
 import { serverNow } from "../connection/clock";
 import { cairn } from "../connection/connection";
 import { Feed, keptModel, newestIndex, response_bytes, type FeedOptions } from "../connection/feed";
-import { fixedMoment, isIndex } from "../past/moments";
+import { earliestMs, fixedMoment, isIndex } from "../past/moments";
 import { bytesOfChanges, historyProblem, readChanges } from "../past/reading";
 import { eventCount, takePage, type Entry, type Hole, type Write } from "./timeline";
 
@@ -212,7 +212,7 @@ export class EventsModel {
 
   /** Later reads go on from `seen`, but `since` can be in the future. */
   private isAfterSince({ index, at_ms }: Write): boolean {
-    return isIndex(this.since) ? index > Number(this.since) : !(at_ms < Date.parse(this.since));
+    return isIndex(this.since) ? index > Number(this.since) : !(at_ms < earliestMs(this.since));
   }
 
   /** The oldest entries become a hole. What a paused list shows stays. */

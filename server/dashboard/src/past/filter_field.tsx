@@ -61,7 +61,7 @@ const usual_moments = ["10m ago", "1h ago", "6h ago", "1d ago"];
 export function MomentField({ value, onChange, ...rest }: Props) {
   const take = (text: string) => {
     const moment = parseMoment(text, serverNow());
-    if (moment === null) return "Enter a time such as 14:05 or 2026-12-26 14:05, a duration such as 10m, or an index.";
+    if (moment === null) return "Enter a time such as 14:05 or 2026-12-26 14:05, a duration such as 10m, or an index. When the clocks change, add an offset such as +01:00.";
     onChange(moment);
     return "";
   };

@@ -6,6 +6,12 @@ const zoned_time = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)? ?(Z|[+-]\d\d:\
 const local_date = /^(\d{4})-(\d\d)-(\d\d)(?:[T ]|$)/;
 const local_clock = /^(\d\d?):(\d\d)(?::(\d\d)(?:\.(\d{1,3}))?)?$/;
 
+/** The nodes take a time with this ending for its whole second, so a time that the page shows includes its change. */
+const whole_second = ".9999999999Z";
+
+/** The first millisecond that a time covers. */
+export const earliestMs = (time: string) => Date.parse(time.replace(whole_second, "Z"));
+
 export const isIndex = (moment: string) => /^\d{1,15}$/.test(moment);
 
 /** Null for a day or a time that doesn't exist, such as one that daylight saving time skips. */
@@ -14,6 +20,12 @@ function localTime([year = 0, month = 0, day = 0]: number[], clock: string): Dat
   const time = new Date(year, month - 1, day, Number(hour), Number(minute), Number(second), Number(fraction.padEnd(3, "0")));
   const exists = time.getMonth() === month - 1 && time.getHours() === Number(hour) && time.getMinutes() === Number(minute);
   return exists ? time : null;
+}
+
+/** Whether the local clock shows this time again, because daylight saving time ends. */
+function isRepeated(time: Date): boolean {
+  const set_back_ms = (new Date(time.getTime() + 86_400_000).getTimezoneOffset() - time.getTimezoneOffset()) * 60_000;
+  return set_back_ms > 0 && timeText(time.getTime() + set_back_ms) === timeText(time.getTime());
 }
 
 function typedTime(text: string, now_ms: number): Date | null {
@@ -32,14 +44,15 @@ function typedTime(text: string, now_ms: number): Date | null {
   return today && today.getTime() > now_ms ? onDay(1) : today;
 }
 
-/** An index, a duration, or a time in UTC; null: it is no moment. A time without a date is the last one before now. */
+/** An index, a duration, or a time in UTC; null: it is no moment, or an ambiguous one. A time without a date is the last one before now. */
 export function parseMoment(typed: string, now_ms: number): string | null {
   const text = typed.trim();
   if (text === "" || isIndex(text)) return text;
   const ago = text.replace(/ago$|\s/g, "").replace(/min/g, "m");
   if (duration.test(ago)) return ago;
   const time = typedTime(text, now_ms);
-  return time && time.getTime() >= 0 ? time.toISOString().replace(".000", "") : null;
+  if (!time || !(time.getTime() >= 0) || (!zoned_time.test(text) && isRepeated(time))) return null;
+  return time.toISOString().replace(".000Z", /:\d\d:\d\d$/.test(text) ? whole_second : "Z");
 }
 
 /** A duration becomes the time that it means now. */

@@ -1,0 +1,72 @@
+// Maps times of day to log entries, although the leader's clock can jump.
+//
+// Every change has the time that the leader's clock showed: its stamp. Stamps grow steadily between
+// two clock steps. An outage also ends with a step, because log time stands still meanwhile.
+// If the clock jumps and later returns, the stamps in between count as wrong by that jump. If it
+// goes back and stays there, a time that it showed twice means the first occurrence.
+//
+// A plain value, for any thread.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "server/history/record.h"
+
+namespace cairn::history {
+
+// The entries between two clock steps, and the stamp that a time has among them.
+struct StampedTime {
+    fsm::Index first = 0;  // 0: no earlier step is known
+    fsm::Index last = UINT64_MAX;
+    std::int64_t stamp_ns = 0;
+    bool is_repeated = false;  // later entries may show the same time
+
+    // Whether the entry with this index and stamp had been written by then.
+    bool includes(fsm::Index index, std::int64_t time_ns) const {
+        return index <= last && (index <= first || time_ns <= stamp_ns);
+    }
+    friend bool operator==(const StampedTime&, const StampedTime&) = default;
+};
+
+// Returns nullopt unless the record's entry has set the clock.
+std::optional<server::v1::ClockStep> clock_step_of(const Record& record);
+
+class Timeline {
+ public:
+    static constexpr std::size_t steps_max = 1024;  // beyond it, the oldest are dropped
+
+    // Steps may come in any order, and more than once.
+    void add(const server::v1::ClockStep& step);
+    void add(const Timeline& other);
+
+    // `oldest` is where the history begins. Returns nullopt for a time before the store was created
+    // or restored. `is_relative`: the time is the present stamp minus a duration.
+    std::optional<StampedTime> find(std::int64_t utc_ns, const fsm::TimedCursor& oldest,
+                                    bool is_relative = false) const;
+    // Replaces the stamp with the time for which find() returns it.
+    fsm::TimedCursor corrected(const fsm::TimedCursor& stamped) const;
+    // How long the cluster ran between two stamps: without clock steps, and so without outages.
+    std::int64_t elapsed_ns(const fsm::TimedCursor& from, const fsm::TimedCursor& to) const;
+
+    friend bool operator==(const Timeline&, const Timeline&) = default;
+
+ private:
+    struct Step {
+        fsm::Index index = 0;
+        std::int64_t before_ns = 0;
+        std::int64_t after_ns = 0;
+        friend bool operator==(const Step&, const Step&) = default;
+    };
+    struct Period;
+
+    void insert(const Step& step);
+    std::vector<Period> periods() const;
+    static std::size_t correct_after(std::vector<Period>& periods, std::size_t trusted);
+
+    std::vector<Step> steps_;  // sorted by index
+};
+
+}  // namespace cairn::history
