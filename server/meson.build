@@ -271,7 +271,6 @@ program_sources = files(
   'program/certificate_keeper.cc',
   'program/client_limits.cc',
   'program/arguments.cc',
-  'program/command_hints.cc',
   'program/command_line.cc',
   'program/deprecated_options.cc',
   'program/heap_compactor.cc',

@@ -1,18 +1,62 @@
 #include "server/program/arguments.h"
 
 #include <algorithm>
+#include <optional>
 #include <set>
 #include <span>
 #include <utility>
 
 #include <CLI/CLI.hpp>
 
+#include "server/base/nearest_word.h"
 #include "server/base/printable.h"
-#include "server/program/command_habits.h"
 #include "server/settings/operand_list.h"
 
 namespace cairn::server {
 namespace {
+
+// "-", negative numbers and text such as "-----BEGIN" are no options.
+bool is_option_word(const std::string& word) {
+    const std::size_t dashes = word.find_first_not_of('-');
+    if (dashes != 1 && dashes != 2) {
+        return false;
+    }
+    const auto first = static_cast<unsigned char>(word[dashes]);
+    return first > '!' && (dashes == 2 || first < '0' || first > '9');
+}
+
+// Short words differ from each other by few letters, so they may have one wrong or two swapped.
+std::string typo_of(const std::string& typed, const std::vector<std::string>& words) {
+    std::string near = nearest_word(typed, words);
+    if (typed.size() > 5 || std::ranges::is_permutation(typed, near)) {
+        return near;
+    }
+    return typed.size() > 1 ? nearest_word(typed, words, 1) : "";
+}
+
+std::string nearest_command(const CLI::App& parent, const std::string& word) {
+    std::vector<std::string> names;
+    for (const CLI::App* command : parent.get_subcommands([](const CLI::App*) { return true; })) {
+        names.push_back(command->get_name());
+    }
+    if (parent.get_parent() == nullptr) {
+        names.insert(names.end(), {"help", "version"});
+    }
+    // "undelete" and "unset" are close to their opposites.
+    const std::string near = typo_of(word, names);
+    return word == "un" + near ? "" : near;
+}
+
+std::string nearest_option(const CLI::App& command, const std::string& name) {
+    std::vector<std::string> names;
+    for (const CLI::Option* option : command.get_options()) {
+        if (option->nonpositional() && !option->get_group().empty()) {  // not deprecated
+            names.push_back(option->get_single_name());
+        }
+    }
+    const std::string near = typo_of(name.substr(name.find_first_not_of('-')), names);
+    return near.empty() ? "" : "--" + near;
+}
 
 // "--ttl" of "--ttl=30s", and "-o" of "-oFILE".
 std::string option_name_of(const std::string& word) {
@@ -48,7 +92,7 @@ class ArgumentSorter {
     void check_operands_after_dashes(std::span<const CLI::Option* const> missing,
                                      std::span<const std::string> words);
     void note_unexpected(const std::string& word);
-    void note_fault(std::string fault, bool has_advice = false);
+    void note_fault(std::string fault, std::string nearest = {});
 
     const CLI::App& program_;
     const CLI::App* command_;
@@ -57,6 +101,7 @@ class ArgumentSorter {
     std::vector<std::string> operands_;
     std::set<const CLI::Option*> given_;
     std::optional<std::string> script_;  // the value of --exec
+    bool has_unknown_command_ = false;
     std::string question_;  // "--help" or "--version", which make the other words irrelevant
 };
 
@@ -64,7 +109,7 @@ SortedArguments ArgumentSorter::sort(const std::vector<std::string>& arguments) 
     take_words(take_path(arguments));
     std::vector<std::string>& words = sorted_.for_parser;
     words = sorted_.path;
-    if (!question_.empty() && !(sorted_.unknown_command && sorted_.path.empty())) {
+    if (!question_.empty() && !(has_unknown_command_ && sorted_.path.empty())) {
         sorted_.fault.clear();
         words.push_back(question_);
     } else {
@@ -95,14 +140,13 @@ std::vector<std::string> ArgumentSorter::take_path(std::span<const std::string> 
             command_ = next;
             sorted_.path.push_back(next->get_name());
         } else if (sorted_.path.empty() && word == "help") {
-            sorted_.has_help_command = true;
             question_ = "--help";
         } else if (sorted_.path.empty() && word == "version") {
-            question_ = sorted_.has_help_command ? "--help" : "--version";
+            question_ = question_.empty() ? "--version" : question_;
             return {};
         } else {
-            sorted_.unknown_command = word;
-            note_fault("unknown command " + in_quotes(word));
+            has_unknown_command_ = true;
+            note_fault("unknown command " + in_quotes(word), nearest_command(*command_, word));
             break;
         }
         words = words.subspan(count);
@@ -194,28 +238,25 @@ void ArgumentSorter::check_operands_after_dashes(std::span<const CLI::Option* co
         names += (names.empty() ? "" : " and ") + operand->get_name();
     }
     note_fault(names +
-                   (missing.size() == 1 ? " is missing; write it" : " are missing; write them") +
-                   " before --, and the command after it",
-               true);
+               (missing.size() == 1 ? " is missing; write it" : " are missing; write them") +
+               " before --, and the command after it");
 }
 
 void ArgumentSorter::note_unexpected(const std::string& word) {
     // The value of an unknown option such as --token= may be a secret.
-    const bool is_secret = is_secret_option(word);
-    const std::string fault =
-        "unexpected argument " + in_quotes(is_secret ? word.substr(0, word.find('=')) : word);
+    const std::string name = is_option_word(word) ? word.substr(0, word.find('=')) : word;
+    const std::string fault = "unexpected argument " + in_quotes(name);
     // After a command that has its quotes, an unknown option is meant for cairn.
-    if (script_ && !is_secret &&
-        (!is_option_word(word) || script_->find(' ') == std::string::npos)) {
-        note_fault(fault + "; a command with arguments needs quotes, as in --exec 'echo hi'", true);
+    if (script_ && (!is_option_word(word) || script_->find(' ') == std::string::npos)) {
+        note_fault(fault + "; a command with arguments needs quotes, as in --exec 'echo hi'");
     } else {
-        note_fault(fault);
+        note_fault(fault, is_option_word(name) ? nearest_option(*command_, name) : "");
     }
 }
 
-void ArgumentSorter::note_fault(std::string fault, bool has_advice) {
+void ArgumentSorter::note_fault(std::string fault, std::string nearest) {
     if (sorted_.fault.empty()) {
-        sorted_.has_advice = has_advice;
+        sorted_.nearest = std::move(nearest);
         sorted_.fault = std::move(fault);
     }
 }
@@ -224,23 +265,6 @@ void ArgumentSorter::note_fault(std::string fault, bool has_advice) {
 
 SortedArguments sort_arguments(const CLI::App& program, const std::vector<std::string>& arguments) {
     return ArgumentSorter(program).sort(arguments);
-}
-
-bool is_option_word(const std::string& word) {
-    const std::size_t dashes = word.find_first_not_of('-');
-    if (dashes != 1 && dashes != 2) {
-        return false;
-    }
-    const auto first = static_cast<unsigned char>(word[dashes]);
-    return first > '!' && (dashes == 2 || first < '0' || first > '9');
-}
-
-bool is_secret_option(const std::string& word) {
-    if (!is_option_word(word)) {
-        return false;
-    }
-    const std::string name = word.substr(0, word.find('=')).substr(word.find_first_not_of('-'));
-    return std::ranges::count(CLI::detail::split(std::string(secret_options), '|'), name) > 0;
 }
 
 const CLI::App* find_command(const CLI::App& parent, const std::string& word) {

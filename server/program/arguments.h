@@ -5,7 +5,6 @@
 // gets the words only in a form that every version reads literally. Pure functions, any thread.
 #pragma once
 
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -17,21 +16,13 @@ namespace cairn::server {
 
 struct SortedArguments {
     std::vector<std::string> path;  // the command as far as it is known, such as "members", "add"
-    std::vector<std::string> for_parser;         // for CLI::App::parse(), so in reverse order
-    std::string fault;                           // if not empty, why the arguments are invalid
-    std::optional<std::string> unknown_command;  // the word after `path`, if it should be one
-    bool has_advice = false;        // `fault` says what to do, and a guess could change the meaning
-    bool has_help_command = false;  // as in `cairn help set`
+    std::vector<std::string> for_parser;  // for CLI::App::parse(), so in reverse order
+    std::string fault;                    // if not empty, why the arguments are invalid
+    std::string nearest;  // the command or option that the invalid word is a typo of, if any
 };
 
 // `program` describes the commands.
 SortedArguments sort_arguments(const CLI::App& program, const std::vector<std::string>& arguments);
-
-// Not "-", a negative number, or other text that starts with dashes, such as "-----BEGIN".
-bool is_option_word(const std::string& word);
-
-// Whether it is an option of other programs that has a secret, such as --token=TOKEN.
-bool is_secret_option(const std::string& word);
 
 // The subcommand of `parent` with this name or alias, or null.
 const CLI::App* find_command(const CLI::App& parent, const std::string& word);

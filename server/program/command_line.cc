@@ -12,13 +12,9 @@
 #include "server/base/clock.h"
 #include "server/base/nearest_word.h"
 #include "server/base/printable.h"
-#include "server/base/shell_word.h"
-#include "server/base/token_text.h"
 #include "server/base/version.h"
-#include "server/client/completion.h"
-#include "server/client/flags.h"
+#include "server/client/commands/completion.h"
 #include "server/program/arguments.h"
-#include "server/program/command_hints.h"
 #include "server/program/deprecated_options.h"
 #include "server/settings/cli_option.h"
 #include "server/settings/operand_list.h"
@@ -28,8 +24,6 @@ namespace cairn::server {
 namespace {
 
 using Action = CommandLineResult::Action;
-
-constexpr std::size_t hint_bytes_max = 1000;
 
 void add_serve(CLI::App& app, CommandLineResult& result, std::string& config) {
     CLI::App& serve = *app.add_subcommand("serve", "Run a node")->group("Server");
@@ -216,34 +210,6 @@ void add_certs(CLI::App& app, CommandLineResult& result) {
     });
 }
 
-// Sets an option from a place other than the command line, which has precedence.
-void set_option(CLI::Option& option, const std::vector<std::string>& texts,
-                const std::string& source) {
-    if (option.count() > 0 || texts.empty()) {
-        return;
-    }
-    try {
-        option.add_result(texts);
-        option.run_callback();
-    } catch (const CLI::ArgumentMismatch&) {
-        throw CLI::ValidationError(source, "given more than once");
-    } catch (const CLI::ConversionError&) {
-        throw CLI::ValidationError(source, in_quotes(texts.front()) + " is not true or false");
-    } catch (const CLI::ValidationError& error) {
-        const std::string reason = error.what();  // "--id: "x" is not…"
-        throw CLI::ValidationError(source, reason.substr(option.get_name().size() + 2));
-    }
-}
-
-void read_environment(CLI::App& command, const Environment& environment) {
-    for (CLI::Option* option : command.get_options()) {
-        const std::string name = variable_of(*option);
-        if (const std::string text = variable_text(environment, name); !text.empty()) {
-            set_option(*option, {text}, name);
-        }
-    }
-}
-
 std::string unknown_setting(const CLI::App& serve, const std::string& name) {
     std::vector<std::string> names;
     for (const CLI::Option* option : serve.get_options()) {
@@ -270,58 +236,6 @@ void read_file(CLI::App& serve, const std::string& path) {
     }
 }
 
-// Not an option: everybody on the machine can read the command lines of others.
-void read_token(const Environment& environment, client::Options& options) {
-    const std::string text = variable_text(environment, "CAIRN_TOKEN");
-    if (!text.empty()) {
-        options.token = parse_or_throw("CAIRN_TOKEN", parse_token, text);
-    }
-}
-
-// For commands in hints, which must reach the same nodes.
-std::string connection_words(const CLI::App& command) {
-    std::string words;
-    for (const char* name :
-         {"--endpoint", "--ca", "--client-cert", "--client-key", "--token-file", "--store"}) {
-        const CLI::Option* const option = command.get_option_no_throw(name);
-        if (option != nullptr && option->count() > 0) {
-            words += std::string(" ") + name + " " +
-                     shell_word(CLI::detail::join(option->results(), ","));
-        }
-    }
-    return words;
-}
-
-// `cairn complete`: from the shell's own tables, or from a node, in which case client::run asks it.
-void complete(const CLI::App& app, const std::vector<std::string>& words,
-              const Environment& environment, CommandLineResult& result) {
-    client::Completions completions = client::complete(app, words);
-    for (const std::string& line : completions.lines) {
-        result.out += line + "\n";
-    }
-    const std::string store = completions.store.value_or(variable_text(environment, "CAIRN_STORE"));
-    completions.store = store;
-    if (!completions.name_prefix || (!store.empty() && !fsm::is_store_name(store))) {
-        result.action = Action::exit;
-        return;
-    }
-    if (const std::string told = variable_text(environment, "CAIRN_ENDPOINT");
-        !told.empty() && completions.endpoints.empty()) {
-        completions.endpoints.push_back(told);
-    }
-    if (completions.ca.empty()) {
-        completions.ca = variable_text(environment, "CAIRN_CA");
-    }
-    if (completions.certificate.empty()) {
-        completions.certificate = variable_text(environment, "CAIRN_CLIENT_CERT");
-    }
-    if (completions.key.empty()) {
-        completions.key = variable_text(environment, "CAIRN_CLIENT_KEY");
-    }
-    client::set_names_question(completions, result.client);
-    read_token(environment, result.client);
-}
-
 // After the command line is parsed: the environment and the settings file.
 void add_other_sources(CLI::App& app, const Environment& environment, const std::string& config,
                        CommandLineResult& result) {
@@ -339,11 +253,11 @@ void add_other_sources(CLI::App& app, const Environment& environment, const std:
     for (const std::string& warning : warnings) {
         result.err += "cairn: " + warning + "\n";
     }
-    result.client.connection_words = connection_words(*command);
-    read_environment(*command, environment);
-    if (result.action == Action::client) {
-        read_token(environment, result.client);
+    if (result.client) {
+        result.client->prepare(*command, environment);
+        return;
     }
+    read_variables(*command, environment);
     if (!is_node) {
         return;
     }
@@ -377,73 +291,16 @@ void describe_program(CLI::App& app, CommandLineResult& result, std::string& con
     add_certs(app, result);
 }
 
-// Whether the arguments alone are valid, whatever the environment and the settings file add.
-bool is_valid_command(const std::vector<std::string>& arguments) {
-    CommandLineResult result;
-    std::string config;
-    CLI::App app;
-    describe_program(app, result, config);
-    try {
-        SortedArguments sorted = sort_arguments(app, arguments);
-        if (sorted.fault.empty()) {
-            app.parse(std::move(sorted.for_parser));
-        }
-        return sorted.fault.empty();
-    } catch (const CLI::ParseError& error) {
-        return error.get_exit_code() == 0;  // the help or the version
-    }
-}
-
-// The commands for a shell. Empty unless all are valid and the line can be pasted.
-std::string shell_line(const std::vector<std::vector<std::string>>& commands) {
-    std::string line;
-    for (const std::vector<std::string>& command : commands) {
-        line += line.empty() ? "cairn" : " && cairn";
-        for (const std::string& word : command) {
-            line += " " + shell_word(word);
-        }
-    }
-    const bool is_usable = line.size() <= hint_bytes_max && printable(line) == line &&
-                           std::ranges::all_of(commands, is_valid_command);
-    return is_usable ? line : "";
-}
-
-// What to do instead of the rejected arguments, to end the message. Empty if there is no guess.
-std::string way_out(const CLI::App& app, const std::vector<std::string>& arguments,
-                    const SortedArguments& sorted) {
-    const std::string near = sorted.unknown_command && sorted.path.empty()
-                                 ? nearest_command(app, *sorted.unknown_command)
-                                 : "";
-    if (sorted.has_help_command) {
-        return near.empty() ? "" : "; try: cairn help " + near;
-    }
-    if (sorted.has_advice) {
-        return "";
-    }
-    const CommandHint hint = guess_command(app, arguments);
-    if (!hint.advice.empty()) {
-        return "; " + hint.advice;
-    }
-    const std::string line = shell_line(hint.commands);
-    if (near.empty() || (!line.empty() && hint.commands.front().front() != near)) {
-        return line.empty() ? "" : "; try: " + line;
-    }
-    return "; did you mean " + near + "?" +
-           (line.empty() || line == "cairn " + near ? "" : " Try: " + line);
-}
-
-// The message for invalid arguments.
-std::string rejection(const CLI::App& app, const std::vector<std::string>& arguments,
-                      const SortedArguments& sorted, const CLI::ParseError& error) {
-    const std::string hint = way_out(app, arguments, sorted);
-    const bool is_own = dynamic_cast<const CLI::ValidationError*>(&error) != nullptr;
-    if (is_own && sorted.fault.empty()) {
-        return error.what() + hint;
+// Returns the message for invalid arguments.
+std::string rejection(const SortedArguments& sorted, const CLI::ParseError& error) {
+    if (dynamic_cast<const CLI::ValidationError*>(&error) != nullptr && sorted.fault.empty()) {
+        return error.what();
     }
     const std::string command = CLI::detail::join(sorted.path, " ");
     return printable(error.what()) +
-           (hint.empty() ? "; see cairn " + command + (command.empty() ? "" : " ") + "--help"
-                         : hint);
+           (sorted.nearest.empty()
+                ? "; see cairn " + command + (command.empty() ? "" : " ") + "--help"
+                : "; did you mean " + sorted.nearest + "?");
 }
 
 // CLI11 leaves two empty lines between groups of options.
@@ -463,8 +320,11 @@ CommandLineResult parse_command_line(const std::vector<std::string>& arguments,
     std::optional<SortedArguments> sorted;  // only while CLI11 parses them
     try {
         if (!arguments.empty() && arguments.front() == "complete") {
-            complete(app, {arguments.begin() + 1, arguments.end()}, environment, result);
-            return result;
+            const client::Completions found =
+                client::complete(app, {arguments.begin() + 1, arguments.end()}, environment);
+            return {.action = found.lookup ? Action::client : Action::exit,
+                    .out = found.lines.empty() ? "" : CLI::detail::join(found.lines, "\n") + "\n",
+                    .client = found.lookup};
         }
         // Only here, so that shells don't complete them.
         add_deprecated_options(*app.get_subcommand("serve"), result.options);
@@ -481,11 +341,12 @@ CommandLineResult parse_command_line(const std::vector<std::string>& arguments,
     } catch (const CLI::CallForVersion& version) {
         return {.out = std::string(version.what()) + "\n"};
     } catch (const CLI::ParseError& error) {
-        if (arguments.size() == 1 && (arguments[0] == "token" || arguments[0] == "store")) {
+        const CLI::App* const command =
+            arguments.size() == 1 ? find_command(app, arguments[0]) : nullptr;
+        if (command != nullptr && command->get_require_subcommand_min() > 0) {
             return {.exit_status = 2, .err = help_text(app)};
         }
-        const std::string reason =
-            sorted ? rejection(app, arguments, *sorted, error) : error.what();
+        const std::string reason = sorted ? rejection(*sorted, error) : error.what();
         return {.exit_status = 2, .err = result.err + "cairn: " + reason + "\n"};
     }
 }

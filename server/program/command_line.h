@@ -6,10 +6,11 @@
 // Invalid options are one line in `err` and exit status 2.
 #pragma once
 
+#include <memory>
 #include <string>
 #include <vector>
 
-#include "server/client/options.h"
+#include "server/client/commands/commands.h"
 #include "server/settings/environment.h"
 #include "server/settings/options.h"
 #include "server/tools/tools.h"
@@ -29,7 +30,7 @@ struct CommandLineResult {
     RecoverOptions recover;
     RestoreOptions restore;
     CertsOptions certs;
-    client::Options client;
+    std::shared_ptr<client::Command> client;
 };
 
 // `arguments` without the program's name; `cores` decides the default of --gateway-threads.

@@ -12,7 +12,7 @@
 #include "raft/core/configuration.h"
 #include "server/base/printable.h"
 #include "server/base/token_text.h"
-#include "server/client/http_client.h"
+#include "server/client/api/http_client.h"
 #include "server/settings/initial_cluster.h"
 
 namespace cairn::server {

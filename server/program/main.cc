@@ -10,8 +10,6 @@
 #include "fsm/name_hash.h"
 #include "server/base/machine.h"
 #include "server/base/random_number.h"
-#include "server/client/name_hints.h"
-#include "server/client/run.h"
 #include "server/program/allocator.h"
 #include "server/program/app.h"
 #include "server/program/command_line.h"
@@ -45,8 +43,7 @@ int main(int argc, char** argv) {
         case CommandLineResult::Action::certs:
             return cairn::server::run_certs(result.certs);
         case CommandLineResult::Action::client:
-            cairn::client::warn_of_slips(result.client);
-            return cairn::client::run(result.client);
+            return result.client->execute();
         case CommandLineResult::Action::serve:
             break;
     }

@@ -63,11 +63,6 @@ std::string advice_for(const std::string& name, const CLI::App& command,
             }
         }
     }
-    const CLI::Option* const endpoint = command.get_option_no_throw("--endpoint");
-    const std::set<std::string> other_words = {"ADDR", "ADDRESS", "HOST", "SERVER", "URL"};
-    if (endpoint != nullptr && endpoint->count() == 0 && other_words.contains(typed)) {
-        meant = "ENDPOINT";
-    }
     const std::string variable = std::string(variable_prefix) + meant;
     return meant.empty() || environment.contains(variable) ? "" : "did you mean " + variable + "?";
 }
@@ -79,7 +74,8 @@ Environment process_environment() {
     for (char* const* entry = environ; *entry != nullptr; ++entry) {
         const std::string_view text = *entry;
         const std::size_t equals = text.find('=');
-        if (text.starts_with(variable_prefix) && equals != std::string_view::npos) {
+        const bool is_home = text.starts_with("HOME=") || text.starts_with("XDG_CONFIG_HOME=");
+        if ((is_home || text.starts_with(variable_prefix)) && equals != std::string_view::npos) {
             environment.emplace(text.substr(0, equals), text.substr(equals + 1));
         }
     }
@@ -97,6 +93,33 @@ std::string variable_text(const Environment& environment, const std::string& nam
 std::string variable_of(const CLI::Option& option) {
     std::string name = environment_name(option.get_single_name());
     return option.get_description().find("[" + name) == std::string::npos ? std::string() : name;
+}
+
+void set_option(CLI::Option& option, const std::vector<std::string>& texts,
+                const std::string& source) {
+    if (option.count() > 0 || texts.empty()) {
+        return;
+    }
+    try {
+        option.add_result(texts);
+        option.run_callback();
+    } catch (const CLI::ArgumentMismatch&) {
+        throw CLI::ValidationError(source, "given more than once");
+    } catch (const CLI::ConversionError&) {
+        throw CLI::ValidationError(source, in_quotes(texts.front()) + " is not true or false");
+    } catch (const CLI::ValidationError& error) {
+        const std::string reason = error.what();  // "--id: "x" is not…"
+        throw CLI::ValidationError(source, reason.substr(option.get_name().size() + 2));
+    }
+}
+
+void read_variables(CLI::App& command, const Environment& environment) {
+    for (CLI::Option* option : command.get_options()) {
+        const std::string name = variable_of(*option);
+        if (const std::string text = variable_text(environment, name); !text.empty()) {
+            set_option(*option, {text}, name);
+        }
+    }
 }
 
 std::vector<std::string> variable_warnings(const CLI::App& program, const CLI::App& command,

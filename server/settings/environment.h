@@ -16,7 +16,7 @@ namespace cairn::server {
 
 using Environment = std::map<std::string, std::string>;
 
-// The variables of this process whose names begin with CAIRN_.
+// The variables of this process whose names begin with CAIRN_, and HOME and XDG_CONFIG_HOME.
 Environment process_environment();
 
 // Empty if it isn't set. Without the line ends that `echo` and files from Windows leave behind.
@@ -24,6 +24,13 @@ std::string variable_text(const Environment& environment, const std::string& nam
 
 // An option has a variable if its help names one; otherwise this is empty.
 std::string variable_of(const CLI::Option& option);
+
+// Sets an option from `source`, unless the command line has set it. Throws CLI::ValidationError.
+void set_option(CLI::Option& option, const std::vector<std::string>& texts,
+                const std::string& source);
+
+// The same for each option of `command` that has a variable.
+void read_variables(CLI::App& command, const Environment& environment);
 
 // A line for each variable that no command of `program` reads, if it looks like one for `command`.
 // With `reports_all` also for the others: a node has no use for them, but a script may.

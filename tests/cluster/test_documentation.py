@@ -124,7 +124,8 @@ def follow_locally(cluster, directory, pages, **variables):
         return re.sub(r":808(\d)", lambda port: f":{cluster.nodes[int(port[1])].http_port}", script)
 
     for page in pages:
-        environment = harness.clean_environment(LC_ALL="C.UTF-8", CAIRN_ENDPOINT=with_ports("127.0.0.1:8080"), **variables)
+        environment = harness.clean_environment(LC_ALL="C.UTF-8", CAIRN_ENDPOINT=with_ports("127.0.0.1:8080"),
+                                                XDG_CONFIG_HOME=directory, **variables)
         with manual.Shell(directory, environment=environment) as shell:
             preparation = [] if page in (manual.README, manual.NPM_README) else manual.runnable(LOCAL)
             manual.follow(preparation + manual.runnable(page), shell, with_ports)

@@ -1,6 +1,7 @@
 """cairn changes, undo, revert and forget, and --at."""
 import json
 import os
+import pathlib
 import re
 import shlex
 import signal
@@ -48,6 +49,14 @@ def lines_of(result, name):
 def last_index(result):
     assert result.returncode == 0, result
     return re.findall(r"at index (\d+)", result.stdout.decode())[-1]
+
+
+def take_back(ports, result):
+    """Runs the command that `result` ends with, on `ports`."""
+    line = re.fullmatch("cairn: to take back what was applied: cairn (.*)", result.stderr.decode().splitlines()[-1])[1]
+    undone = cairn(ports, *shlex.split(re.sub(r"--endpoint \S+", "", line)))
+    assert undone.returncode == 0, undone
+    return undone
 
 
 def proxy(node, before=lambda request: None, edit=str):
@@ -231,7 +240,7 @@ def test_locks_and_leases_are_left_out(cluster, name):
     client.put(f"{name}/brief", "x", ttl="50ms")
     wait_until(lambda: b"expire " in cairn(ports, "changes", f"{name}/brief").stdout, 10 * harness.slowness, "it expires")
     expiry = json.loads(done(cairn(ports, "changes", f"{name}/brief", "--limit", "1", "--json")))["index"]
-    assert "left out brief (had an expiry)" in lines_of(cairn(ports, "undo", str(expiry)), name)
+    assert b"/brief (had an expiry)" in done(cairn(ports, "undo", str(expiry)), 1)
     assert client.get(f"{name}/brief").status == 404
 
 
@@ -270,7 +279,7 @@ def test_revert_keeps_to_its_folder(cluster, name):
     assert done(cairn(ports, "revert", folder, "--to", str(then))) == b"nothing to change; 4 unchanged\n"
     done(cairn(ports, "undo", index))
     assert contents(ports, name) == changed
-    refused(cairn(ports, "revert", f"{folder}/a", "--to", str(then)), "there are no values under", status=0)
+    refused(cairn(ports, "revert", f"{folder}/none", "--to", str(then)), "there are no values under", status=3)
     assert f"delete {folder}\n".encode() in cairn(ports, "revert", "--all", "--to", str(then), "--dry-run").stdout
 
 
@@ -284,8 +293,7 @@ def test_steps_say_how_far_they_got(cluster, name):
     refused(result, "they take 3", '/299" meanwhile', "256 of 300 changes were applied",
             f"see cairn revert {name}/ --to {index - 1}")
     assert len(stored(ports, name)) == 257
-    for command in re.search("to take back what was applied: (.*)", result.stderr.decode())[1].split(" && "):
-        done(cairn(ports, *shlex.split(command)[1:]))
+    take_back(ports, result)
     assert contents(ports, name) == {"299": "theirs"}
 
     has_arrived, is_interrupted = threading.Event(), threading.Event()
@@ -362,3 +370,85 @@ def test_rights_quotas_and_forget(make_cluster):
                   ("changes", "--since", "2h", "--until", "1h"), ("get", "a/later", "--at", "1h"),
                   ("revert", "a", "--to", "1h")):
         refused(cairn(ports, *words, environment={**admin, "TZ": "CET-1"}), f"oldest moment is index {index}", " +0100.")
+
+
+@harness.store_variant
+def test_one_command_takes_back_all_batches(cluster, name, directory):
+    client, ports = prepare(cluster)
+    bulk.write(cluster.nodes[0], (f"{name}/{i:03}" for i in range(100, 400)))
+    for i in range(300):
+        pathlib.Path(directory, f"{i:03}").write_text("new")
+    lines = "".join(json.dumps({"name": f"{name}/{i:03}", "value": "new"}) + "\n" for i in range(300)).encode()
+    for words in (("sync", directory, name, "--prune"), ("import", "--replace")):
+        before = contents(ports, name)
+        with proxy(cluster.nodes[0], before_write(2, lambda _: client.put(f"{name}/by-{words[0]}", "theirs"))) as node:
+            result = cairn([node.port], *words, stdin=lines)
+        after = contents(ports, name)
+        assert result.returncode == 0 and after["000"] == after["299"] == "new", result
+        undone = take_back(ports, result)
+        assert contents(ports, name) == {**before, f"by-{words[0]}": "theirs"}
+        redone = take_back(ports, undone)
+        assert contents(ports, name) == after
+        take_back(ports, redone)
+
+
+@harness.long
+def test_deleting_in_batches_can_be_taken_back(cluster, name):
+    _, ports = prepare(cluster)
+    bulk.write(cluster.nodes[0], (f"{name}/{i:05}" for i in range(10_500)))
+    before = contents(ports, name)
+    take_back(ports, cairn(ports, "delete", "--prefix", f"{name}/", "--batches"))
+    assert contents(ports, name) == before
+
+
+def test_undo_of_several_indexes(cluster, name):
+    client, ports = prepare(cluster)
+    first, second, third = (str(client.put(f"{name}/a", value).json["index"]) for value in "123")
+    refused(cairn(ports, "undo", first, third), f"has changed since: index {second}", status=4)
+    assert cairn(ports, "undo", "999999999").returncode == 3
+    for words in ((), ("5-4",), ("4-",), ("3-5", "5"), ("1-9999999",), ("--last", ""), ("--last", "a", "b")):
+        done(cairn(ports, "undo", *words), 2)
+    done(cairn(ports, "undo", f"{second}-{third}"))
+    assert contents(ports, name) == {"a": "1"}
+    index = transact(client, *(put(f"{name}/{i:02}", "x") for i in range(30)))
+    client.put(f"{name}/tied", "x", lease=f"{name}/20")
+    done(cairn(ports, "undo", str(index)))
+    assert list(contents(ports, name)) == ["20", "a", "tied"]
+
+
+def test_undo_last_and_revert_of_one_value(cluster, name):
+    client, ports = prepare(cluster)
+    refused(cairn(ports, "undo", "--last", name), "no write under", status=3)
+    then = str(client.put(f"{name}/db", "1").json["index"])
+    for rest, value in (("db", "2"), ("db", "3"), ("db2", "kept"), ("db2", "wrong")):
+        client.put(f"{name}/{rest}", value)
+    done(cairn(ports, "undo", "--last"))
+    done(cairn(ports, "undo", "--last", f"{name}/db"))
+    assert contents(ports, name) == {"db": "2", "db2": "kept"}
+    done(cairn(ports, "revert", f"{name}/db", "--to", then))
+    assert contents(ports, name) == {"db": "1", "db2": "kept"}
+    done(cairn(ports, "revert", f"{name}/db2", "--to", then))
+    assert contents(ports, name) == {"db": "1"}
+
+
+def test_an_added_ttl_is_taken_back(cluster, name):
+    client, ports = prepare(cluster)
+    then = str(client.put(name, "1").json["index"])
+    for ttl in ("1h", "20ms"):
+        for words in (("undo", "--last", name), ("revert", name, "--to", then)):
+            assert client.request("PATCH", f"/v1/values/{name}", {"ttl": ttl}).status == 200
+            wait_until(lambda: ttl == "1h" or b"expire " in cairn(ports, "changes", name, "--limit", "1").stdout,
+                       10 * harness.slowness, "it expires")
+            done(cairn(ports, *words))
+            value = client.get(name).json
+            assert value["value"] == "1" and "expire" not in value, (ttl, words, value)
+
+
+def test_import_writes_only_what_differs(cluster, name):
+    client, ports = prepare(cluster)
+    transact(client, *(put(f"{name}/{i}", "x") for i in range(14)), put(f"{name}/brief", "x", ttl="1h"))
+    exported = done(cairn(ports, "export", f"{name}/"))
+    index = transact(client, put(f"{name}/1", "other"), put(f"{name}/2", "x", ttl="1h"))
+    assert done(cairn(ports, "import", "--replace", "--dry-run", stdin=exported)).count(b"replace " + name.encode()) == 2
+    assert done(cairn(ports, "import", "--replace", stdin=exported)) == b"imported 2 values, kept 13 that are equal\n"
+    assert [rest for rest, value in stored(ports, name).items() if value["index"] > index] == ["1", "2"]

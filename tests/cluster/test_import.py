@@ -74,7 +74,7 @@ def test_any_time_and_a_ttl_expire(cluster: harness.Cluster, name: str) -> None:
     assert all(abs(ends[key] - 4070908800) < slack for key in times) and abs(ends["ttl"] - began - 3600) < slack, ends
     assert abs(ends["far"] - began - 36525 * 86400) < slack, ends
     refused(load(cluster, lines_of({"name": name, "value": "", "expires": times["a"]})),
-            'unknown member "expires"; did you mean "expire"?')
+            'unknown member "expires"; valid are ')
 
 
 def test_every_format_as_people_save_it(cluster: harness.Cluster, name: str) -> None:

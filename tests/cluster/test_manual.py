@@ -123,7 +123,7 @@ def check_failover_of_proxy(lab, *methods):
         assert status == (200 if method == "GET" else 502), (method, status)
         lab.run(address, "systemctl restart cairn")
         assert lab.reader.run("cairn get greeting") == "hello", f"nginx has repeated {method}"
-        wait_for_output(lab, f"curl -s --cacert $CAIRN_CA https://{address}:8080/readyz", '"ok"')
+        wait_for_output(lab, f"curl -s --cacert $CA https://{address}:8080/readyz", '"ok"')
 
 
 def check_large_body_through_proxy(lab):
@@ -225,7 +225,7 @@ def test_production_cluster(directory):
         lab.follow("monitoring.md")
         lab.follow("proxy.md")
         lab.follow("configuration.md")
-        allowed = lab.reader.run(f"curl -sI --cacert $CAIRN_CA -H 'Origin: https://{NAME}' https://10.0.0.2:8080/livez")
+        allowed = lab.reader.run(f"curl -sI --cacert $CA -H 'Origin: https://{NAME}' https://10.0.0.2:8080/livez")
         assert f"Access-Control-Allow-Origin: https://{NAME}" in allowed, allowed
         check_large_body_through_proxy(lab)
         check_proxy_verifies_nodes(lab)
@@ -285,7 +285,7 @@ def test_maintenance_and_recovery(directory):
 def test_examples_on_the_secure_cluster(directory):
     needs("node", "uuidgen")
     with installed(directory) as lab:
-        developers.install_client(lab.shared, lab.reader.run("curl -sf --cacert $CAIRN_CA https://10.0.0.1:8080/cairn.js"))
+        developers.install_client(lab.shared, lab.reader.run("curl -sf --cacert $CA https://10.0.0.1:8080/cairn.js"))
         lab.run(READER, f"mv '{lab.shared}/node_modules' .")
         for page in ("cluster-api.md", *developers.REFERENCE, *developers.GUIDES):
             with lab.shell(READER) as shell:

@@ -93,7 +93,7 @@ def leader_killed(lab):
     signal_node(lab, address, "KILL")
     yield
     lab.run(address, "systemctl restart cairn")
-    wait_for_output(lab, f"curl -s --cacert $CAIRN_CA https://{address}:2379/health", "true")
+    wait_for_output(lab, f"curl -s --cacert $CA https://{address}:2379/health", "true")
 
 
 @harness.long

@@ -37,7 +37,7 @@ def test_a_typo_is_named_with_the_error_that_it_causes(directory):
 
 def test_commands_warn_only_of_variables_that_look_like_theirs():
     for variable, advice in (
-            ("CAIRN_ENDPOINTS", "did you mean CAIRN_ENDPOINT?"), ("CAIRN_URL", "did you mean CAIRN_ENDPOINT?"),
+            ("CAIRN_ENDPOINTS", "did you mean CAIRN_ENDPOINT?"),
             ("CAIRN_TOEKN", "did you mean CAIRN_TOKEN?"), ("CAIRN_CACERT", "did you mean CAIRN_CA?"),
             ("CAIRN_TOKEN_FILE", "use --token-file")):
         result = run("get", "a", "--curl", environment={variable: "x"})

@@ -249,7 +249,7 @@ std::size_t HistoryClient::check_page(const server::Asked<server::ListChanges>& 
     return end;
 }
 
-// ---- revert, as server/client/history/undo.cc does it
+// ---- revert, as server/client/commands/revert.cc does it
 
 void HistoryClient::revert() {
     const raft::Index moment = any_moment();

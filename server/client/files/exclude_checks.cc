@@ -9,7 +9,7 @@
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
 #include "server/client/files/folder_writer.h"
-#include "server/client/output.h"
+#include "server/client/terminal/output.h"
 
 namespace cairn::client {
 namespace {
@@ -70,7 +70,7 @@ std::vector<std::string> listed_patterns(const std::string& text) {
 }
 
 // As IgnoreRules::matches_any() takes them.
-std::vector<std::string> known_paths(const Options& options, IgnoreRules& rules,
+std::vector<std::string> known_paths(const FolderOptions& options, IgnoreRules& rules,
                                      const StoredValues& values) {
     std::vector<std::string> paths;
     for (const auto& [rest, value] : values) {
@@ -114,7 +114,8 @@ std::string exclusion_fault(const std::string& directory, const std::string& pat
            (pattern_fault(as_path).empty() ? "; write " + exclude_options({as_path}) : "");
 }
 
-bool check_exclusions(const Options& options, IgnoreRules& rules, const StoredValues& values) {
+bool check_exclusions(const FolderOptions& options, IgnoreRules& rules,
+                      const StoredValues& values) {
     if (options.excluded.empty()) {
         return true;
     }

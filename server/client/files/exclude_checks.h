@@ -5,9 +5,9 @@
 
 #include <string>
 
+#include "server/client/files/folder_options.h"
 #include "server/client/files/ignore_rules.h"
-#include "server/client/listing.h"
-#include "server/client/options.h"
+#include "server/client/values/listing.h"
 
 namespace cairn::client {
 
@@ -16,6 +16,6 @@ std::string exclusion_fault(const std::string& directory, const std::string& pat
 
 // False, after complain(), if a pattern matches no file or value but would as a path or as a list.
 // Call it before excluded names are removed from `values`.
-bool check_exclusions(const Options& options, IgnoreRules& rules, const StoredValues& values);
+bool check_exclusions(const FolderOptions& options, IgnoreRules& rules, const StoredValues& values);
 
 }  // namespace cairn::client

@@ -5,23 +5,27 @@
 #include <cstdlib>
 #include <filesystem>
 #include <map>
+#include <optional>
 #include <set>
+#include <string>
+#include <string_view>
 #include <system_error>
+#include <utility>
 #include <vector>
 
 #include <nlohmann/json.hpp>
 
 #include "server/base/printable.h"
-#include "server/client/failure.h"
-#include "server/client/faults.h"
-#include "server/client/files/change.h"
+#include "server/client/api/value_requests.h"
 #include "server/client/files/exclude_checks.h"
 #include "server/client/files/folder_writer.h"
 #include "server/client/files/git_ignored.h"
+#include "server/client/files/ignore_rules.h"
 #include "server/client/files/write_checks.h"
-#include "server/client/listing.h"
-#include "server/client/output.h"
-#include "server/client/request.h"
+#include "server/client/terminal/faults.h"
+#include "server/client/terminal/output.h"
+#include "server/client/values/change.h"
+#include "server/client/values/listing.h"
 
 namespace cairn::client {
 namespace {
@@ -30,10 +34,10 @@ using server::FileAccess;
 
 class FolderExport {
  public:
-    FolderExport(const Options& options, StoredValues values, Endpoints& endpoints)
+    FolderExport(const FolderOptions& options, StoredValues values, Session& session)
         : options_(options),
           values_(std::move(values)),
-          endpoints_(endpoints),
+          session_(session),
           folder_(options.directory),
           rules_(options.directory, ignore_file_name, options.excluded, faults_) {}
 
@@ -67,12 +71,12 @@ class FolderExport {
         }
     }
     void refuse(const std::string& rest, const std::string& reason) {
-        faults_.add(server::in_quotes(options_.name + rest) + " can't be a file: " + reason);
+        faults_.add(server::in_quotes(options_.prefix + rest) + " can't be a file: " + reason);
     }
 
-    const Options& options_;
+    const FolderOptions& options_;
     StoredValues values_;
-    Endpoints& endpoints_;
+    Session& session_;
     const FolderWriter folder_;
     Faults faults_;
     std::string last_fault_;
@@ -147,7 +151,8 @@ std::map<std::string, FolderExport::Found> FolderExport::compare() {
             continue;
         }
         if (const auto below = paths_below(values_, rest); !below.empty()) {
-            refuse(rest, "it is also the folder of " + server::in_quotes(options_.name + below[0]));
+            refuse(rest,
+                   "it is also the folder of " + server::in_quotes(options_.prefix + below[0]));
             continue;
         }
         server::ParseResult<Found> found = folder_.look(rest, value.bytes);
@@ -198,7 +203,7 @@ int FolderExport::check_emptiness() {
     if (!values_.empty() || pruned_.empty()) {
         return exit_done;
     }
-    const std::string cause = "there are no values under " + server::in_quotes(options_.name);
+    const std::string cause = "there are no values under " + server::in_quotes(options_.prefix);
     if (!options_.allow_empty) {  // most likely a misspelled prefix, or a cluster without its data
         faults_.add(cause + ", so --prune would delete every file; if you want that, add " +
                     "--allow-empty");
@@ -212,13 +217,12 @@ int FolderExport::check_emptiness() {
     constexpr std::size_t asked_max = 20;
     auto rest = pruned_.begin();
     for (std::size_t i = 0; i < asked_max && rest != pruned_.end(); ++i, ++rest) {
-        const Asked asked = endpoints_.ask(
-            make_question({.verb = Verb::history, .name = options_.name + *rest}, {}),
-            Repeat::harmless);
+        const auto [asked, history] =
+            call(session_.endpoints, ListVersions{options_.prefix + *rest});
         if (asked.verdict.exit_status == exit_unavailable) {
-            return fail(options_, asked);
+            return fail(session_, asked);
         }
-        if (!member_of(parse_json(asked.reply.body), "versions").empty()) {
+        if (!history.versions.empty()) {
             return exit_done;
         }
     }
@@ -409,7 +413,7 @@ int FolderExport::run() {
         return exit_usage;
     }
     if (!options_.prune && values_.empty()) {
-        complain("there are no values under " + server::in_quotes(options_.name));
+        complain("there are no values under " + server::in_quotes(options_.prefix));
     }
     untouched_.excluded = std::erase_if(
         values_, [&](const auto& value) { return rules_.excludes(value.first, false); });
@@ -426,20 +430,22 @@ int FolderExport::run() {
         return exit_refused;
     }
     warn_of_ignored_files();
-    if (!print_changes(options_, folder_.path_of(""), changes_, false)) {
+    if (!print_changes(session_, options_.prefix, folder_.path_of(""), changes_, false)) {
         return exit_refused;
     }
-    const int status = options_.dry_run ? exit_done : write_all();
-    return status != exit_done ? status
-                               : print_summary(options_, counts_of(changes_), untouched_, {});
+    if (const int status = options_.dry_run ? exit_done : write_all(); status != exit_done) {
+        return status;
+    }
+    if (!print_summary(session_, options_.dry_run, counts_of(changes_), untouched_, {})) {
+        return exit_refused;
+    }
+    return options_.dry_run && !changes_.empty() ? exit_condition : exit_done;
 }
 
 }  // namespace
 
-int export_folder(const Options& options, Endpoints& endpoints) {
-    StoredValues values;
-    const int status = read_stored_values(options, endpoints, values);
-    return status != exit_done ? status : FolderExport(options, std::move(values), endpoints).run();
+int export_folder(const FolderOptions& options, StoredValues values, Session& session) {
+    return FolderExport(options, std::move(values), session).run();
 }
 
 }  // namespace cairn::client

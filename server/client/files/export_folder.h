@@ -3,11 +3,12 @@
 // For the main thread; blocks. Checks all names before it writes a file. Returns the exit status.
 #pragma once
 
-#include "server/client/endpoints.h"
-#include "server/client/options.h"
+#include "server/client/files/folder_options.h"
+#include "server/client/session/session.h"
+#include "server/client/values/listing.h"
 
 namespace cairn::client {
 
-int export_folder(const Options& options, Endpoints& endpoints);
+int export_folder(const FolderOptions& options, StoredValues values, Session& session);
 
 }  // namespace cairn::client

@@ -12,8 +12,8 @@
 #include "fsm/types.h"
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
-#include "server/client/listing.h"
-#include "server/client/output.h"
+#include "server/client/terminal/output.h"
+#include "server/client/values/listing.h"
 
 namespace cairn::client {
 namespace {

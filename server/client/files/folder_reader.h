@@ -8,8 +8,8 @@
 #include <string>
 #include <string_view>
 
-#include "server/client/faults.h"
 #include "server/client/files/ignore_rules.h"
+#include "server/client/terminal/faults.h"
 
 namespace cairn::client {
 

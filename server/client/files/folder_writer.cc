@@ -15,7 +15,7 @@
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
 #include "server/client/files/folder_reader.h"
-#include "server/client/output.h"
+#include "server/client/terminal/output.h"
 
 namespace cairn::client {
 namespace {

@@ -16,7 +16,7 @@
 
 #include "server/base/file_access.h"
 #include "server/base/parse_result.h"
-#include "server/client/descriptor.h"
+#include "server/client/files/descriptor.h"
 #include "server/client/files/ignore_rules.h"
 
 namespace cairn::client {

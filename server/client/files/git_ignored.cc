@@ -19,9 +19,9 @@
 #include <unistd.h>
 
 #include "server/base/printable.h"
-#include "server/client/descriptor.h"
+#include "server/client/files/descriptor.h"
 #include "server/client/files/ignore_rules.h"
-#include "server/client/output.h"
+#include "server/client/terminal/output.h"
 
 namespace cairn::client {
 namespace {

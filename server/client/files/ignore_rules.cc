@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "server/base/printable.h"
-#include "server/client/output.h"
+#include "server/client/terminal/output.h"
 
 namespace cairn::client {
 namespace {

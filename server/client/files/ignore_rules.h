@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/client/faults.h"
+#include "server/client/terminal/faults.h"
 
 namespace cairn::client {
 

@@ -1,7 +1,9 @@
 #include "server/client/files/sync.h"
 
 #include <algorithm>
+#include <optional>
 #include <set>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -9,14 +11,18 @@
 
 #include "fsm/text.h"
 #include "server/base/printable.h"
-#include "server/client/files/change.h"
+#include "server/client/api/value_requests.h"
 #include "server/client/files/exclude_checks.h"
 #include "server/client/files/folder_reader.h"
 #include "server/client/files/folder_writer.h"
 #include "server/client/files/git_ignored.h"
-#include "server/client/listing.h"
-#include "server/client/output.h"
-#include "server/client/plan_writer.h"
+#include "server/client/files/ignore_rules.h"
+#include "server/client/terminal/faults.h"
+#include "server/client/terminal/output.h"
+#include "server/client/values/change.h"
+#include "server/client/values/listing.h"
+#include "server/client/values/plan_writer.h"
+#include "server/client/values/undo_line.h"
 
 namespace cairn::client {
 namespace {
@@ -35,7 +41,7 @@ struct SyncPlan {
 
 class SyncPlanner {
  public:
-    SyncPlanner(const Options& options, const FolderFiles& files, const StoredValues& values)
+    SyncPlanner(const FolderOptions& options, const FolderFiles& files, const StoredValues& values)
         : options_(options), files_(files), values_(values) {}
 
     // It has views of the files and values.
@@ -44,22 +50,22 @@ class SyncPlanner {
  private:
     // Such a value would be deleted with its lease, although it has a file.
     bool loses_lease(const StoredValue& value) const {
-        if (!options_.prune || value.lease.empty() || !value.lease.starts_with(options_.name)) {
+        if (!options_.prune || value.lease.empty() || !value.lease.starts_with(options_.prefix)) {
             return false;
         }
-        const std::string rest = value.lease.substr(options_.name.size());
+        const std::string rest = value.lease.substr(options_.prefix.size());
         return values_.contains(rest) && !files_.contains(rest);
     }
     std::string note_for(const StoredValue& value, bool is_deleted) const;
     SyncStep step_for(const FileChange& change) const;
 
-    const Options& options_;
+    const FolderOptions& options_;
     const FolderFiles& files_;
     const StoredValues& values_;
 };
 
 SyncPlan SyncPlanner::plan() const {
-    SyncPlan plan;
+    SyncPlan plan{.untouched = {.extra = 0}};
     for (const auto& [rest, bytes] : files_) {
         const auto found = values_.find(rest);
         if (found == values_.end()) {
@@ -75,7 +81,7 @@ SyncPlan SyncPlanner::plan() const {
         if (!files_.contains(rest) && options_.prune) {
             plan.changes.push_back({rest, value.bytes, std::nullopt, note_for(value, true)});
         } else if (!files_.contains(rest)) {
-            ++plan.untouched.extra;
+            ++*plan.untouched.extra;
         }
     }
     std::ranges::sort(plan.changes, {}, &FileChange::rest);
@@ -123,7 +129,7 @@ SyncStep SyncPlanner::step_for(const FileChange& change) const {
 }
 
 // Such files often hold secrets that were never meant to leave the machine.
-void hide_ignored_by_git(const Options& options, const FolderFiles& files, SyncPlan& plan) {
+void hide_ignored_by_git(const FolderOptions& options, const FolderFiles& files, SyncPlan& plan) {
     std::vector<std::string> paths;
     paths.reserve(files.size());
     for (const auto& [rest, bytes] : files) {
@@ -148,13 +154,13 @@ void hide_ignored_by_git(const Options& options, const FolderFiles& files, SyncP
 
 }  // namespace
 
-int sync_folder(const Options& options, Endpoints& endpoints) {
+int sync_folder(const FolderOptions& options, const PlanOptions& writing, Session& session) {
     Faults faults;
     Faults rule_faults;
     IgnoreRules rules(options.directory, ignore_file_name, options.excluded, rule_faults);
     const FolderFiles files = read_folder(options.directory, rules, faults);
     for (const auto& [rest, bytes] : files) {
-        if (options.name.size() + rest.size() > fsm::any_name_bytes_max) {
+        if (options.prefix.size() + rest.size() > fsm::any_name_bytes_max) {
             faults.add(server::in_quotes(rest) + ": with the prefix, the name exceeds 4096 bytes");
         }
     }
@@ -163,7 +169,8 @@ int sync_folder(const Options& options, Endpoints& endpoints) {
         return exit_refused;
     }
     StoredValues values;
-    if (const int status = read_stored_values(options, endpoints, values); status != exit_done) {
+    if (const int status = read_stored_values({options.prefix}, session, values);
+        status != exit_done) {
         return status;
     }
     if (!check_exclusions(options, rules, values)) {
@@ -185,18 +192,22 @@ int sync_folder(const Options& options, Endpoints& endpoints) {
     hide_ignored_by_git(options, files, plan);
     const auto operation_at = [&](std::size_t position) {
         const auto& [change, stored, keeps_expiry] = plan.steps[position];
-        return planned_operation(options.name + change->rest, stored, change->after, keeps_expiry);
+        return planned_operation(options.prefix + change->rest, stored, change->after,
+                                 keeps_expiry);
     };
-    PlanWriter writer(options, endpoints, {plan.steps.size(), operation_at},
+    PlanWriter writer(writing, session, {plan.steps.size(), operation_at},
                       "run the command again for the rest");
     if (!writer.announce() ||
-        !print_changes(options, options.name, plan.changes, !options.keys_only)) {
+        !print_changes(session, options.prefix, options.prefix, plan.changes, !writing.keys_only)) {
         return exit_refused;
     }
-    const int status = options.dry_run ? writer.rehearse() : writer.write();
-    return status != exit_done
-               ? status
-               : print_summary(options, counts_of(plan.changes), plan.untouched, writer.indexes());
+    int status = options.dry_run ? writer.rehearse() : writer.write();
+    if (status == exit_done && !print_summary(session, options.dry_run, counts_of(plan.changes),
+                                              plan.untouched, writer.indexes())) {
+        status = exit_refused;
+    }
+    const bool has_drift = status == exit_done && options.dry_run && !plan.changes.empty();
+    return has_drift ? exit_condition : print_undo_line(session, writer.indexes(), status);
 }
 
 }  // namespace cairn::client

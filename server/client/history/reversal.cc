@@ -9,8 +9,10 @@
 #include "fsm/name_range.h"
 #include "server/base/printable.h"
 #include "server/base/shell_word.h"
-#include "server/client/output.h"
-#include "server/client/plan_writer.h"
+#include "server/client/terminal/output.h"
+#include "server/client/terminal/text.h"
+#include "server/client/values/plan_writer.h"
+#include "server/client/values/undo_line.h"
 
 namespace cairn::client {
 namespace {
@@ -42,6 +44,11 @@ std::string_view left_out_reason(std::string_view name, const Difference& differ
     if (fsm::is_reserved(name)) {
         return "is a lease of the etcd API";
     }
+    // A permanent value that only got a TTL is no lock.
+    if (now && then && now->bytes == then->bytes && !then->expires && now->lease.empty() &&
+        then->lease.empty()) {
+        return "";
+    }
     if (now && (now->expires || !now->lease.empty())) {
         return now->expires ? "has an expiry" : "has a lease";
     }
@@ -52,22 +59,38 @@ std::string_view left_out_reason(std::string_view name, const Difference& differ
     return now && now->is_lease && !then ? "is the lease of other values" : "";
 }
 
-std::string revert_line(const Options& options, std::string_view first, std::string_view last,
+std::string revert_line(const Session& session, std::string_view first, std::string_view last,
                         std::uint64_t index) {
     const std::string_view common(first.begin(), std::ranges::mismatch(first, last).in1);
     const std::string_view folder = common.substr(0, common.rfind('/') + 1);
-    const std::string words = fmt::format("--to {} --dry-run{}", index, options.connection_words);
-    if (folder.empty() && !options.reverts_all) {
+    const std::string words = fmt::format("--to {} --dry-run{}", index, session.connection.words);
+    if (folder.empty()) {
         return server::printable(
             fmt::format("cairn revert FOLDER {} for each folder, or cairn get NAME --at {}{} for "
                         "the earlier value of a name",
-                        words, index, options.connection_words));
+                        words, index, session.connection.words));
     }
     return server::printable(
         folder.starts_with('-')
             ? fmt::format("cairn revert {} -- {}", words, server::shell_word(folder))
-            : fmt::format("cairn revert {} {}",
-                          folder.empty() ? "--all" : server::shell_word(folder), words));
+            : fmt::format("cairn revert {} {}", server::shell_word(folder), words));
+}
+
+int find_ties(Session& session, const std::string& name, Difference& difference) {
+    // Only a deletion would take the tied values with it.
+    if (!difference.now || difference.then || !left_out_reason(name, difference).empty()) {
+        return exit_done;
+    }
+    const auto page =
+        call(session.endpoints,
+             ListValues{.prefix = name, .limit = 1, .keys_only = true, .with_details = true});
+    if (!page) {
+        return fail(session, page.asked);
+    }
+    for (const Json& value : page->values) {
+        difference.now->is_lease = name_of(value) == name && value.contains("tied");
+    }
+    return exit_done;
 }
 
 bool Reversal::add(const std::string& name, const Difference& difference) {
@@ -80,23 +103,18 @@ bool Reversal::add(const std::string& name, const Difference& difference) {
         Json line{{"change", "left_out"}};
         set_bytes(line, "name", name);
         line["reason"] = reason;
-        return print(options_.json
+        return print(session_.json
                          ? json_line(line.dump())
                          : fmt::format("left out {} ({})\n", server::printable(name), reason));
     }
     const auto& [now, then] = difference;
-    const FileChange change{name.substr(options_.name.size()), bytes_if_any(now),
-                            bytes_if_any(then)};
+    const FileChange change{name, bytes_if_any(now), bytes_if_any(then)};
     counts_.add(change);
     plan(planned_operation(name, now ? &*now : nullptr, change.after));
-    return print_changes(options_, options_.name, {&change, 1}, !options_.keys_only);
+    return print_changes(session_, "", "", {&change, 1}, !options_.keys_only);
 }
 
 void Reversal::plan(const BatchOperation& operation) {
-    if (spool_.size_bytes() == 0) {
-        first_name_ = operation.name;
-    }
-    last_name_ = operation.name;
     (operation.growth_bytes < 0 ? shrinking_ : growing_).push_back(spool_.size_bytes());
     const PlannedHead head{operation.index.value_or(0), operation.replaced_bytes,
                            operation.growth_bytes, operation.name.size(),
@@ -123,21 +141,17 @@ BatchOperation Reversal::operation_at(std::size_t position) {
             .growth_bytes = head.growth_bytes};
 }
 
-std::string Reversal::undo_line(const std::vector<std::uint64_t>& indexes) const {
-    constexpr std::size_t commands_max = 4;
-    if (indexes.size() > commands_max) {
-        return revert_line(options_, first_name_, last_name_, indexes.front() - 1);
-    }
-    std::string line;
-    for (auto index = indexes.rbegin(); index != indexes.rend(); ++index) {
-        line += fmt::format("{}cairn undo {}{}", line.empty() ? "" : " && ", *index,
-                            options_.connection_words);
-    }
-    return server::printable(line);
-}
-
 int Reversal::apply(std::string rest_advice) {
-    PlanWriter writer(options_, endpoints_,
+    if (spool_.size_bytes() == 0 && untouched_.left_out > 0) {
+        if (session_.json) {
+            print_summary(session_, options_.dry_run, counts_, untouched_, {});
+        }
+        complain(
+            "nothing was changed, because every name that differs is left out; cairn changes "
+            "--diff shows the earlier values, for cairn set");
+        return exit_refused;
+    }
+    PlanWriter writer(options_, session_,
                       {shrinking_.size() + growing_.size(),
                        [this](std::size_t position) { return operation_at(position); }},
                       std::move(rest_advice));
@@ -150,14 +164,13 @@ int Reversal::apply(std::string rest_advice) {
         status = writer.write();
     }
     const std::vector<std::uint64_t>& indexes = writer.indexes();
-    if (writer.has_steps() && !indexes.empty()) {
-        complain("to take back what was applied: " + undo_line(indexes));
-    }
-    if (status == exit_done) {
-        return print_summary(options_, counts_, untouched_, indexes);
+    if (status == exit_done &&
+        !print_summary(session_, options_.dry_run, counts_, untouched_, indexes)) {
+        status = exit_refused;
     }
     // That status promises that nothing was changed.
-    return status == exit_condition && !indexes.empty() ? exit_refused : status;
+    return print_undo_line(session_, indexes,
+                           status == exit_condition && !indexes.empty() ? exit_refused : status);
 }
 
 }  // namespace cairn::client

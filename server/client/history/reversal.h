@@ -11,10 +11,12 @@
 #include <string_view>
 #include <vector>
 
-#include "server/client/batch_writer.h"
-#include "server/client/files/change.h"
+#include "server/client/api/batch_writer.h"
+#include "server/client/api/value_requests.h"
 #include "server/client/import/spool.h"
-#include "server/client/listing.h"
+#include "server/client/session/session.h"
+#include "server/client/values/change.h"
+#include "server/client/values/plan_writer.h"
 
 namespace cairn::client {
 
@@ -29,16 +31,17 @@ std::string_view left_out_reason(std::string_view name, const Difference& differ
 
 // The dry run of a revert of the innermost folder that has both names, as a printable command.
 // Without such a folder it is advice instead, because --all would take back everybody's changes.
-std::string revert_line(const Options& options, std::string_view first, std::string_view last,
+std::string revert_line(const Session& session, std::string_view first, std::string_view last,
                         std::uint64_t index);
+
+// Sets difference.now->is_lease, which the history doesn't know. Returns the exit status.
+int find_ties(Session& session, const std::string& name, Difference& difference);
 
 class Reversal {
  public:
-    Reversal(const Options& options, Endpoints& endpoints)
-        : options_(options), endpoints_(endpoints) {}
+    Reversal(const PlanOptions& options, Session& session) : options_(options), session_(session) {}
 
-    // Prints the difference, and plans its write. Names start with options.name, and come in
-    // order. False, after complain(), if printing has failed.
+    // Prints the difference, and plans its write. False, after complain(), if printing has failed.
     bool add(const std::string& name, const Difference& difference);
 
     // Writes, unless it is a dry run, and prints the summary. `rest_advice` says what to do if only
@@ -48,18 +51,15 @@ class Reversal {
  private:
     void plan(const BatchOperation& operation);
     BatchOperation operation_at(std::size_t position);
-    std::string undo_line(const std::vector<std::uint64_t>& indexes) const;
 
-    const Options& options_;
-    Endpoints& endpoints_;
+    const PlanOptions& options_;
+    Session& session_;
     importing::Spool spool_;
     // Offsets in `spool_`. What frees space is written first: if the result is within a quota, then
     // so is every step.
     std::vector<std::uint64_t> shrinking_;
     std::vector<std::uint64_t> growing_;
-    std::string record_;      // name and value of the last operation_at()
-    std::string first_name_;  // of those that are written
-    std::string last_name_;
+    std::string record_;  // name and value of the last operation_at()
     ChangeCounts counts_;
     Untouched untouched_;
 };

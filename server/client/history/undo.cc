@@ -1,93 +1,128 @@
 #include "server/client/history/undo.h"
 
 #include <algorithm>
-#include <deque>
 #include <map>
-#include <span>
-#include <utility>
+#include <optional>
+#include <string_view>
 #include <vector>
 
-#include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/printable.h"
-#include "server/client/failure.h"
+#include "server/client/api/value_requests.h"
 #include "server/client/history/changes.h"
 #include "server/client/history/reversal.h"
-#include "server/client/output.h"
+#include "server/client/terminal/output.h"
+#include "server/client/terminal/text.h"
+#include "server/client/values/listing.h"
 
 namespace cairn::client {
 namespace {
 
 class Undo {
  public:
-    Undo(const Options& options, Endpoints& endpoints) : options_(options), endpoints_(endpoints) {}
+    Undo(std::span<const IndexRange> ranges, Session& session)
+        : ranges_(ranges), session_(session) {}
 
-    int run();
+    int run(const PlanOptions& options);
 
  private:
+    struct Undone {
+        Difference difference;  // `now` is right after the last of the writes
+        std::uint64_t first_index = 0;
+    };
+
     // These return the exit status.
-    int read_entry();
+    int read_ranges();
+    int read_entry(std::uint64_t index);
     int find_leases();
-    // `names` are sorted. It may stop at the first conflicts.
-    int find_conflicts(std::span<const std::string_view> names);
+    // `names` are sorted. Both may stop at the first conflicts.
+    int find_conflicts_between(std::span<const std::string_view> names);
+    int find_later_conflicts(std::span<const std::string_view> names);
     int report_conflicts(const std::string& revert) const;
 
     // False: the change lacks a value.
     bool add_change(const Json& change);
+    void add_conflicts(const ChangePage& page, std::span<const std::string_view> names);
 
-    const Options& options_;
-    Endpoints& endpoints_;
-    std::map<std::string, Difference> differences_;  // `now` is right after the entry
+    std::span<const IndexRange> ranges_;
+    Session& session_;
+    std::map<std::string, Undone> undone_;
     std::uint64_t held_bytes_ = 0;
     std::map<std::string, Json> conflicts_;  // the newest change of each name
 };
 
-int Undo::run() {
-    int status = read_entry();
+ListChanges changes_after(std::uint64_t index, std::span<const std::string_view> names) {
+    const std::string_view first = names.front();
+    return {.prefix = std::string(first.begin(), std::ranges::mismatch(first, names.back()).in1),
+            .since = std::to_string(index),
+            .keys_only = true};
+}
+
+int Undo::run(const PlanOptions& options) {
+    int status = read_ranges();
     if (status != exit_done) {
         return status;
     }
     std::vector<std::string_view> names;
-    for (const auto& [name, difference] : differences_) {
-        if (left_out_reason(name, difference).empty()) {
+    for (const auto& [name, undone] : undone_) {
+        if (left_out_reason(name, undone.difference).empty()) {
             names.push_back(name);
         }
     }
     std::string revert;
     if (!names.empty()) {
-        revert = revert_line(options_, names.front(), names.back(), options_.undone_index - 1);
-        status = find_conflicts(names);
+        revert = revert_line(session_, names.front(), names.back(), ranges_.front().first - 1);
+        status = find_later_conflicts(names);
+        status = status == exit_done && ranges_.size() > 1 ? find_conflicts_between(names) : status;
     }
-    if (status == exit_done) {
-        status = conflicts_.empty() ? find_leases() : report_conflicts(revert);
+    if (status != exit_done || !conflicts_.empty()) {
+        return status != exit_done ? status : report_conflicts(revert);
     }
-    if (status != exit_done) {
+    if (status = find_leases(); status != exit_done) {
         return status;
     }
-    Reversal reversal(options_, endpoints_);
-    for (const auto& [name, difference] : differences_) {
-        if (!reversal.add(name, difference)) {
+    Reversal reversal(options, session_);
+    for (const auto& [name, undone] : undone_) {
+        if (!reversal.add(name, undone.difference)) {
             return exit_refused;
         }
     }
     return reversal.apply("for the rest, see " + revert);
 }
 
-int Undo::read_entry() {
-    const std::uint64_t index = options_.undone_index;
-    const Options entry{
-        .json = options_.json, .since = std::to_string(index - 1), .until = std::to_string(index)};
+// It reads entry by entry, because only then a node says what it hides from the token.
+int Undo::read_ranges() {
+    for (auto range = ranges_.rbegin(); range != ranges_.rend(); ++range) {
+        const std::uint64_t bytes_before = held_bytes_;
+        for (std::uint64_t index = range->last; index >= range->first; --index) {
+            if (const int status = read_entry(index); status != exit_done) {
+                return status;
+            }
+        }
+        if (held_bytes_ == bytes_before) {
+            complain(fmt::format(
+                "no value was changed at index {}{}; cairn changes lists the indexes", range->first,
+                range->last > range->first ? fmt::format(" to {}", range->last) : ""));
+            return exit_not_found;
+        }
+    }
+    return exit_done;
+}
+
+int Undo::read_entry(std::uint64_t index) {
+    const ListChanges entry{.since = std::to_string(index - 1), .until = std::to_string(index)};
     std::uint64_t hidden = 0;
     bool is_valid = true;
-    const int status = for_each_change_page(entry, endpoints_, [&](const Json& page) {
-        hidden = number_of(page, "hidden");
-        is_valid = std::ranges::all_of(page["changes"],
-                                       [this](const Json& change) { return add_change(change); });
+    const int status = for_each_change_page(entry, session_, [&](const ChangePage& page) {
+        hidden = page.hidden;
+        is_valid = std::ranges::all_of(page.changes, [&](const Json& change) {
+            return number_of(change, "index") == index && add_change(change);
+        });
         return is_valid && hidden == 0 && held_bytes_ <= held_bytes_max();
     });
     if (status != exit_done || !is_valid) {
-        return is_valid ? status : foreign_answer({.endpoint = endpoints_.current()});
+        return is_valid ? status : foreign_answer({.endpoint = session_.endpoints.current()});
     }
     if (hidden != 0) {
         complain(fmt::format(
@@ -100,13 +135,8 @@ int Undo::read_entry() {
         complain(fmt::format(
             "the changes at index {} are too large for the memory of this machine; use cairn "
             "revert PREFIX --to {}",
-            index, index - 1));
+            index, ranges_.front().first - 1));
         return exit_refused;
-    }
-    if (differences_.empty()) {
-        complain(fmt::format("no value was changed at index {}; cairn changes lists the indexes",
-                             index));
-        return exit_not_found;
     }
     return exit_done;
 }
@@ -115,8 +145,9 @@ int Undo::read_entry() {
 bool Undo::add_change(const Json& change) {
     const std::string type = string_of(change, "type");
     const bool is_expiry = member_of(change, "expired") == true;
-    const auto [entry, is_newest] = differences_.try_emplace(name_of(change));
-    auto& [now, then] = entry->second;
+    const auto [entry, is_newest] = undone_.try_emplace(name_of(change));
+    auto& [now, then] = entry->second.difference;
+    entry->second.first_index = number_of(change, "index");
     if (is_newest && type != "deleted") {
         now = stored_value_of(change);
     }
@@ -126,36 +157,52 @@ bool Undo::add_change(const Json& change) {
     }
     held_bytes_ += held_bytes(entry->first.size(),
                               (now ? now->bytes.size() : 0) + (then ? then->bytes.size() : 0));
-    return number_of(change, "index") == options_.undone_index &&
-           (!is_newest || now || type == "deleted") &&
+    return (!is_newest || now || type == "deleted") &&
            (then || type == "created" || (is_expiry && !is_newest));
+}
+
+void Undo::add_conflicts(const ChangePage& page, std::span<const std::string_view> names) {
+    for (const Json& change : page.changes) {
+        const std::string name = name_of(change);
+        const std::uint64_t index = number_of(change, "index");
+        const auto range = std::ranges::lower_bound(ranges_, index, {}, &IndexRange::last);
+        const bool is_undone = range != ranges_.end() && range->first <= index;
+        if (is_undone || !std::ranges::binary_search(names, std::string_view(name))) {
+            continue;
+        }
+        auto& [difference, first_index] = undone_.at(name);
+        if (member_of(change, "expired") == true && index > ranges_.back().last) {
+            difference.now.reset();  // the cause is a TTL from an undone write, or from a conflict
+        } else if (index > first_index) {
+            conflicts_.try_emplace(name, change);
+        }
+    }
+}
+
+int Undo::find_conflicts_between(std::span<const std::string_view> names) {
+    ListChanges between = changes_after(ranges_.front().last, names);
+    between.until = std::to_string(ranges_.back().first - 1);
+    return for_each_change_page(between, session_, [&](const ChangePage& page) {
+        add_conflicts(page, names);
+        return conflicts_.empty();
+    });
 }
 
 // The conditions of a write wouldn't do: they miss a name that was created and deleted again, and
 // those of a later step are checked too late.
-int Undo::find_conflicts(std::span<const std::string_view> names) {
-    const std::string_view first = names.front();
-    const Options later{
-        .json = options_.json,
-        .name = std::string(first.begin(), std::ranges::mismatch(first, names.back()).in1),
-        .keys_only = true,
-        .since = std::to_string(options_.undone_index)};
+int Undo::find_later_conflicts(std::span<const std::string_view> names) {
     bool is_busy = false;
-    int status = for_each_change_page(later, endpoints_, [&](const Json& page) {
-        for (const Json& change : page["changes"]) {
-            if (const std::string name = name_of(change);
-                std::ranges::binary_search(names, std::string_view(name))) {
-                conflicts_.try_emplace(name, change);
-            }
-        }
-        is_busy = page.contains("next") && names.size() > 1;
+    const ListChanges later = changes_after(ranges_.back().last, names);
+    int status = for_each_change_page(later, session_, [&](const ChangePage& page) {
+        add_conflicts(page, names);
+        is_busy = !page.next.empty() && names.size() > 1;
         return conflicts_.empty() && !is_busy;
     });
     // Other names have changed often under the common prefix. Each half may have a longer one.
     const std::size_t half = names.size() / 2;
     for (const auto part : {names.first(half), names.subspan(half)}) {
         if (is_busy && status == exit_done && conflicts_.empty()) {
-            status = find_conflicts(part);
+            status = find_later_conflicts(part);
         }
     }
     return status;
@@ -165,7 +212,7 @@ int Undo::report_conflicts(const std::string& revert) const {
     constexpr std::size_t shown_max = 10;
     std::size_t count = 0;
     for (const auto& [name, change] : conflicts_) {
-        if (options_.json) {
+        if (session_.json) {
             Json line{{"change", "conflict"}};
             set_bytes(line, "name", name);
             line["index"] = number_of(change, "index");
@@ -184,127 +231,74 @@ int Undo::report_conflicts(const std::string& revert) const {
 
 // Asks which of the values to delete have others tied to them, because the history doesn't say.
 int Undo::find_leases() {
-    for (auto& [name, difference] : differences_) {
-        if (!difference.now || difference.then || !left_out_reason(name, difference).empty()) {
-            continue;
+    std::vector<std::string_view> names;
+    for (const auto& [name, undone] : undone_) {
+        if (undone.difference.now && !undone.difference.then) {
+            names.push_back(name);
         }
-        const Options first{.verb = Verb::list,
-                            .json = options_.json,
-                            .name = name,
-                            .limit = 1,
-                            .keys_only = true,
-                            .with_details = true};
-        Json page;
-        if (const int status = PageReader(first, endpoints_).read(page); status != exit_done) {
+    }
+    if (names.empty()) {
+        return exit_done;
+    }
+    // A name takes two requests at most: one for itself, and one for the page after it, which
+    // covers up to 1,000 more.
+    std::optional<std::string> common = changes_after(0, names).prefix;
+    for (auto next = names.begin(); next != names.end();) {
+        const std::string name(*next++);
+        if (const int status = find_ties(session_, name, undone_.at(name).difference);
+            status != exit_done) {
             return status;
         }
-        for (const Json& value : page["values"]) {
-            difference.now->is_lease = name_of(value) == name && value.contains("tied");
+        if (!common || names.end() - next < 10) {
+            continue;
         }
+        const auto page = call(
+            session_.endpoints,
+            ListValues{.prefix = *common, .keys_only = true, .with_details = true, .after = name});
+        if (page.asked.reply.status == 403) {  // the token has several prefixes
+            common.reset();
+            continue;
+        }
+        if (!page) {
+            return fail(session_, page.asked);
+        }
+        for (const Json& value : page->values) {
+            if (const auto found = undone_.find(name_of(value));
+                found != undone_.end() && found->second.difference.now) {
+                found->second.difference.now->is_lease = value.contains("tied");
+            }
+        }
+        next = page->next ? std::upper_bound(next, names.end(), *page->next) : names.end();
     }
     return exit_done;
 }
 
-// The values of a list in order, with one page in memory.
-class ValueQueue {
- public:
-    ValueQueue(const Options& options, Endpoints& endpoints)
-        : prefix_(options.name), endpoints_(endpoints), reader_(options, endpoints, false) {}
-
-    // Reads until there is a value, or the list ends. Returns the exit status.
-    int fill() {
-        while (values_.empty() && reader_.has_more()) {
-            Json page;
-            if (const int status = reader_.read(page); status != exit_done) {
-                return status;
-            }
-            for (const Json& value : page["values"]) {
-                std::string name = name_of(value);
-                std::optional<StoredValue> stored = stored_value_of(value);
-                if (!stored || !name.starts_with(prefix_)) {
-                    return foreign_answer({.endpoint = endpoints_.current()});
-                }
-                values_.emplace_back(std::move(name), *std::move(stored));
-            }
-        }
-        return exit_done;
-    }
-
-    // Null at the end.
-    const std::string* next_name() const {
-        return values_.empty() ? nullptr : &values_.front().first;
-    }
-
-    // None if the next value has another name.
-    std::optional<StoredValue> take(const std::string& name) {
-        if (values_.empty() || values_.front().first != name) {
-            return std::nullopt;
-        }
-        StoredValue value = std::move(values_.front().second);
-        values_.pop_front();
-        return value;
-    }
-
- private:
-    std::string prefix_;
-    Endpoints& endpoints_;
-    PageReader reader_;
-    std::deque<std::pair<std::string, StoredValue>> values_;
-};
-
-int merge_and_revert(const Options& options, Endpoints& endpoints) {
-    Options past = options;
-    past.keys_only = false;  // that option only shortens the output
-    // The present needs no single moment, because each write has a condition. Only such a list
-    // shows which values are leases.
-    Options present = past;
-    present.at.clear();
-    present.with_details = true;
-    ValueQueue then(past, endpoints);
-    ValueQueue now(present, endpoints);
-    Reversal reversal(options, endpoints);
-    for (bool is_first = true;; is_first = false) {
-        for (ValueQueue* const queue : {&then, &now}) {
-            if (const int status = queue->fill(); status != exit_done) {
-                return status;
-            }
-        }
-        const std::string* const past_name = then.next_name();
-        const std::string* const present_name = now.next_name();
-        if (past_name == nullptr && present_name == nullptr) {
-            if (is_first) {
-                complain("there are no values under " + server::in_quotes(options.name) +
-                         ", now or at that moment; for a single value, use cairn history");
-            }
-            return reversal.apply("run the command again for the rest, with --to " + options.at);
-        }
-        const std::string name = past_name == nullptr      ? *present_name
-                                 : present_name == nullptr ? *past_name
-                                                           : std::min(*past_name, *present_name);
-        if (!reversal.add(name, {now.take(name), then.take(name)})) {
-            return exit_refused;
-        }
-    }
-}
-
-template <class Command>
-int catching_spool_failure(const Command& command) {
-    try {
-        return command();
-    } catch (const importing::Failure& failure) {
-        complain(failure.what());
-        return exit_refused;
-    }
-}
-
 }  // namespace
 
-int undo_entry(const Options& options, Endpoints& endpoints) {
-    return catching_spool_failure([&] { return Undo(options, endpoints).run(); });
+int undo_writes(std::span<const IndexRange> ranges, const PlanOptions& options, Session& session) {
+    return Undo(ranges, session).run(options);
 }
 
-int revert_folder(const Options& options, Endpoints& endpoints) {
-    return catching_spool_failure([&] { return merge_and_revert(options, endpoints); });
+int find_last_write(const std::string& name, Session& session, Json& found) {
+    const std::string folder = name.empty() || name.ends_with('/') ? name : name + '/';
+    const int status = for_each_change_page(
+        {.prefix = name, .limit = 1, .keys_only = true}, session, [&](const ChangePage& page) {
+            for (const Json& change : page.changes) {
+                const std::string changed = name_of(change);
+                if (member_of(change, "expired") != true &&
+                    (changed == name || changed.starts_with(folder))) {
+                    found = change;
+                    return false;
+                }
+            }
+            return true;
+        });
+    if (status == exit_done && found.is_null()) {
+        complain("the history has no write" +
+                 (name.empty() ? "" : " under " + server::in_quotes(name)));
+        return exit_not_found;
+    }
+    return status;
 }
 
 }  // namespace cairn::client

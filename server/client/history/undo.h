@@ -1,15 +1,26 @@
-// `cairn undo` and `cairn revert`. For the main thread; blocks. Both return the exit status.
+// Takes back writes. For the main thread; blocks. Functions return the exit status.
 #pragma once
 
-#include "server/client/endpoints.h"
-#include "server/client/options.h"
+#include <cstdint>
+#include <span>
+#include <string>
 
+#include "server/client/session/session.h"
+#include "server/client/values/plan_writer.h"
 namespace cairn::client {
 
-// Takes back the write or transaction at options.undone_index.
-int undo_entry(const Options& options, Endpoints& endpoints);
+// Both ends are included.
+struct IndexRange {
+    std::uint64_t first = 0;
+    std::uint64_t last = 0;
+};
 
-// Makes the values under options.name what they were at options.at.
-int revert_folder(const Options& options, Endpoints& endpoints);
+// Takes back the writes at these indexes, unless another write has changed one of their names
+// since. `ranges` ascend, don't overlap and aren't empty. Throws importing::Failure, like Reversal.
+int undo_writes(std::span<const IndexRange> ranges, const PlanOptions& options, Session& session);
+
+// Finds the newest write of the value `name`, or in that folder; an empty name means any. An expiry
+// is no write. `found`, which is null, gets one of its changes.
+int find_last_write(const std::string& name, Session& session, Json& found);
 
 }  // namespace cairn::client

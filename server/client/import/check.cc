@@ -12,7 +12,7 @@
 #include "fsm/transaction.h"
 #include "server/base/json_text.h"
 #include "server/base/printable.h"
-#include "server/client/reason.h"
+#include "server/client/api/reason.h"
 
 namespace cairn::client::importing {
 namespace {

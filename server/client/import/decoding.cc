@@ -12,7 +12,7 @@
 #include "fsm/types.h"
 #include "server/base/byte_size.h"
 #include "server/base/machine.h"
-#include "server/client/output.h"
+#include "server/client/terminal/output.h"
 
 namespace cairn::client::importing {
 namespace {

@@ -1,6 +1,7 @@
 #include "server/client/import/import.h"
 
 #include <algorithm>
+#include <cstdint>
 #include <new>
 #include <optional>
 #include <utility>
@@ -13,15 +14,23 @@
 
 #include "server/base/byte_size.h"
 #include "server/base/printable.h"
-#include "server/client/failure.h"
+#include "server/client/backup/etcd_source.h"
+#include "server/client/files/descriptor.h"
 #include "server/client/import/check.h"
 #include "server/client/import/decoding.h"
 #include "server/client/import/detection.h"
-#include "server/client/import/path_hints.h"
+#include "server/client/import/formats.h"
+#include "server/client/import/path_warnings.h"
+#include "server/client/import/plan.h"
 #include "server/client/import/preview.h"
+#include "server/client/import/report.h"
+#include "server/client/import/spool.h"
+#include "server/client/import/tally.h"
+#include "server/client/import/target.h"
 #include "server/client/import/writer.h"
-#include "server/client/output.h"
-#include "server/client/text.h"
+#include "server/client/terminal/output.h"
+#include "server/client/terminal/text.h"
+#include "server/client/values/undo_line.h"
 
 namespace cairn::client {
 namespace importing {
@@ -29,10 +38,10 @@ namespace {
 
 class Import {
  public:
-    Import(const Options& options, Endpoints& endpoints)
+    Import(const ImportOptions& options, Session& session)
         : options_(options),
-          endpoints_(endpoints),
-          report_(options.value == "-" ? "" : options.value),
+          session_(session),
+          report_(options.file == "-" ? "" : options.file),
           tally_(std::in_place, options, Format::cairn) {}
 
     int run();
@@ -47,8 +56,8 @@ class Import {
     void print_report();
     int fail_request(const RequestFailure& failure) const;
 
-    const Options& options_;
-    Endpoints& endpoints_;
+    const ImportOptions& options_;
+    Session& session_;
     Report report_;
     std::optional<Tally> tally_;  // always there; made again when the format is known
 };
@@ -70,20 +79,21 @@ int Import::run() {
         complain(report_.source() + " has a value that is too large for the available memory");
         exit_status = exit_refused;
     }
-    return options_.dry_run && exit_status != exit_done ? exit_status
-                                                        : tally_->print_summary(exit_status);
+    return options_.dry_run && exit_status != exit_done
+               ? exit_status
+               : print_undo_line(session_, tally_->indexes, tally_->print_summary(exit_status));
 }
 
 int Import::fail_request(const RequestFailure& failure) const {
     const auto& [asked, where] = failure;
     if (where.empty()) {
-        return fail(options_, asked);
+        return fail(session_, asked);
     }
     if (asked.verdict.exit_status == exit_refused && asked.reply.failure.empty()) {
-        return fail(options_, asked, where + ": " + asked.verdict.reason);
+        return fail(session_, asked, where + ": " + asked.verdict.reason);
     }
     complain(where);
-    return fail(options_, asked);
+    return fail(session_, asked);
 }
 
 Spool Import::read_text() const {
@@ -107,13 +117,14 @@ Plan Import::read_plan() {
         complain(note);
     }
     tally_.emplace(options_, format);
-    Plan plan(options_.name, format != Format::cairn || options_.replace, options_.stripped_prefix);
-    PathHints hints(options_, format);
+    Plan plan(options_.prefix, format != Format::cairn || options_.replace,
+              options_.stripped_prefix);
+    PathWarnings warnings(options_, format);
     Progress progress("checked", 0);
     const EntrySink sink = [&](Entry& entry) {
         const std::string name_in_file = entry.name;
         plan.add(entry, report_);
-        hints.check(name_in_file, entry, report_);
+        warnings.check(name_in_file, entry, report_);
         progress.advance(1, entry.value.size());
     };
     std::uint64_t folders = 0;
@@ -139,7 +150,7 @@ Plan Import::read_plan() {
 }
 
 void Import::apply(Plan& plan) {
-    Target target(endpoints_);
+    Target target(session_.endpoints);
     plan.finish([&target](const Entry& entry) { return target.is_expired(entry); });
     const std::string problem = check_with_cluster(plan, target, report_);
     if (options_.json && report_.error_count() > 0 && parse_json(problem).is_object()) {
@@ -201,8 +212,8 @@ void Import::print_report() {
 }  // namespace
 }  // namespace importing
 
-int import_values(const Options& options, Endpoints& endpoints) {
-    return importing::Import(options, endpoints).run();
+int import_values(const ImportOptions& options, Session& session) {
+    return importing::Import(options, session).run();
 }
 
 }  // namespace cairn::client

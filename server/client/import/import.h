@@ -1,13 +1,23 @@
 // `cairn import`: checks a whole file, and then sets its values.
 #pragma once
 
-#include "server/client/endpoints.h"
-#include "server/client/options.h"
+#include <string>
+
+#include "server/client/session/session.h"
 
 namespace cairn::client {
 
-// Reads the file options.value, or standard input, and replaces options.stripped_prefix in each
-// name by options.name. For the main thread; blocks. Returns the exit status.
-int import_values(const Options& options, Endpoints& endpoints);
+struct ImportOptions {
+    std::string file;             // empty or "-": standard input
+    std::string format;           // empty: found from the content
+    std::string stripped_prefix;  // each name has `prefix` instead of this
+    std::string prefix;
+    bool replace = false;
+    bool dry_run = false;
+    bool json = false;
+};
+
+// For the main thread; blocks. Returns the exit status.
+int import_values(const ImportOptions& options, Session& session);
 
 }  // namespace cairn::client

@@ -5,8 +5,8 @@
 
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
 
-#include "server/base/nearest_word.h"
 #include "server/base/printable.h"
 
 namespace cairn::client::importing {
@@ -100,9 +100,8 @@ const JsonMember* JsonObject::find(std::string_view key) const {
 std::string JsonObject::check_keys(const std::vector<std::string>& keys) const {
     for (auto member = members.begin(); member != members.end(); ++member) {
         if (std::ranges::find(keys, member->key) == keys.end()) {
-            const std::string nearest = server::nearest_word(member->key.substr(0, 100), keys);
             return "unknown member " + server::in_quotes(member->key) +
-                   (nearest.empty() ? "" : "; did you mean \"" + nearest + "\"?");
+                   fmt::format("; valid are {}", fmt::join(keys, ", "));
         }
         if (std::ranges::find(members.begin(), member, member->key, &JsonMember::key) != member) {
             return "the member " + server::in_quotes(member->key) + " is repeated";

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <map>
 #include <span>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include <nlohmann/json.hpp>
@@ -11,40 +13,33 @@
 #include "fsm/write_engine.h"
 #include "server/base/json_text.h"
 #include "server/base/printable.h"
+#include "server/client/import/formats.h"
+#include "server/client/import/report.h"
+#include "server/client/import/spool.h"
 #include "server/client/import/writer.h"
-#include "server/client/output.h"
-#include "server/client/text.h"
+#include "server/client/terminal/output.h"
+#include "server/client/terminal/text.h"
 
 namespace cairn::client::importing {
 namespace {
 
 class Preview {
  public:
-    Preview(const Plan& plan, const Options& options, Target& target, Tally& tally)
+    Preview(const Plan& plan, const ImportOptions& options, Target& target, Tally& tally)
         : plan_(plan), options_(options), target_(target), tally_(tally) {}
 
     std::optional<Excess> run(const std::vector<Quota>& quotas);
 
  private:
-    struct Planned {
-        Entry entry;  // without its value
-        std::uint64_t size_bytes = 0;
-    };
     struct Forecast {
         Quota quota;
         std::uint64_t used_bytes = 0;   // after the transactions so far
         std::int64_t growth_bytes = 0;  // by `batch_`
         std::uint64_t peak_bytes = 0;
     };
-    struct Stored {
-        std::uint64_t size_bytes = 0;
-        std::string lease;  // empty: none
-    };
-
     void flush();
-    void look_up(std::span<const std::string> names);
     // Counts it. Returns what would be done; null if it would be left out.
-    const char* decide(const Planned& planned);
+    const char* decide(const Entry& entry);
     // Whether the lease would have a lease itself. None: it wouldn't exist.
     std::optional<bool> is_lease_tied(const std::string& name) const;
     // Whether the value is no lease itself, and its lease has room for it.
@@ -61,12 +56,12 @@ class Preview {
     static constexpr std::size_t leases_max = 100'000;
 
     const Plan& plan_;
-    const Options& options_;
+    const ImportOptions& options_;
     Target& target_;
     Tally& tally_;
-    std::vector<Planned> batch_;
-    std::map<std::string, Stored> stored_;  // of the names and leases in `batch_`
-    std::map<std::string, Ties> ties_;      // by lease
+    std::vector<Entry> batch_;
+    std::map<std::string, ExistingValue> stored_;  // of the names and leases in `batch_`
+    std::map<std::string, Ties> ties_;             // by lease
     std::vector<Forecast> forecasts_;
 };
 
@@ -88,9 +83,7 @@ std::optional<Excess> Preview::run(const std::vector<Quota>& quotas) {
             if (batching.starts_next(entry)) {
                 flush();
             }
-            const std::uint64_t size_bytes =
-                stored_bytes(entry.name, std::exchange(entry.value, {}), entry.lease);
-            batch_.push_back({std::move(entry), size_bytes});
+            batch_.push_back(std::move(entry));
         }
         return true;
     });
@@ -104,28 +97,26 @@ std::optional<Excess> Preview::run(const std::vector<Quota>& quotas) {
 }
 
 void Preview::flush() {
-    std::vector<std::string> names;
-    std::vector<std::string> leases;
-    for (const Planned& planned : batch_) {
-        names.push_back(planned.entry.name);
-        if (!planned.entry.lease.empty()) {
-            leases.push_back(planned.entry.lease);
+    std::vector<Entry> leases;
+    for (const Entry& entry : batch_) {
+        if (!entry.lease.empty()) {
+            leases.push_back({.name = entry.lease});
         }
     }
-    look_up(names);
-    look_up(leases);
+    target_.look_up(leases, stored_);
+    target_.look_up(batch_, stored_);
     std::string lines;
-    for (const Planned& planned : batch_) {
-        const char* const action = decide(planned);
+    for (const Entry& entry : batch_) {
+        const char* const action = decide(entry);
         if (action == nullptr || !options_.dry_run) {
             continue;
         }
         if (options_.json) {
-            Json line = with_bytes("name", planned.entry.name);
+            Json line = with_bytes("name", entry.name);
             line["action"] = action;
             lines += json_line(line.dump());
         } else {
-            lines += fmt::format("{:7} {}\n", action, server::printable(planned.entry.name));
+            lines += fmt::format("{:7} {}\n", action, server::printable(entry.name));
         }
     }
     for (Forecast& forecast : forecasts_) {
@@ -141,40 +132,6 @@ void Preview::flush() {
     }
     batch_.clear();
     stored_.clear();
-}
-
-void Preview::look_up(std::span<const std::string> names) {
-    if (names.empty()) {
-        return;
-    }
-    std::string operations;
-    for (const std::string& name : names) {
-        operations += "{\"get\":{";
-        server::append_bytes_member("name", name, operations);
-        operations += "}},";
-    }
-    Asked asked = target_.probe(operations);
-    // The values are too large for one response, or the names for one request.
-    if ((asked.reply.status == 400 || asked.reply.status == 413) && names.size() > 1) {
-        look_up(names.first(names.size() / 2));
-        look_up(names.subspan(names.size() / 2));
-        return;
-    }
-    if (asked.verdict.exit_status != exit_done) {
-        throw RequestFailure{std::move(asked), {}};
-    }
-    const Json answer = parse_json(asked.reply.body);
-    const Json& results = member_of(answer, "results");
-    if (!results.is_array() || results.size() != names.size()) {
-        throw Failure(asked.endpoint.text() +
-                      ": the response is not from a Cairn node; check --endpoint");
-    }
-    for (std::size_t i = 0; i < names.size(); ++i) {
-        if (const std::optional<std::string> value = value_bytes(results[i])) {
-            const std::string lease = name_of(results[i], "lease");
-            stored_[names[i]] = {stored_bytes(names[i], *value, lease), lease};
-        }
-    }
 }
 
 std::optional<bool> Preview::is_lease_tied(const std::string& name) const {
@@ -212,11 +169,10 @@ void Preview::count_tie(const std::string& lease, std::int64_t change) {
     }
 }
 
-const char* Preview::decide(const Planned& planned) {
-    const Entry& entry = planned.entry;
+const char* Preview::decide(const Entry& entry) {
     const auto stored = stored_.find(entry.name);
     const bool exists = stored != stored_.end();
-    if (exists && !options_.replace) {
+    if (exists && (!options_.replace || stored->second.is_equal)) {
         ++tally_.kept;
         return "keep";
     }
@@ -236,7 +192,7 @@ const char* Preview::decide(const Planned& planned) {
     for (Forecast& forecast : forecasts_) {
         if (!forecast.quota.prefix || entry.name.starts_with(*forecast.quota.prefix)) {
             forecast.growth_bytes +=
-                static_cast<std::int64_t>(planned.size_bytes) -
+                static_cast<std::int64_t>(stored_bytes(entry.name, entry.value, entry.lease)) -
                 static_cast<std::int64_t>(exists ? stored->second.size_bytes : 0);
         }
     }
@@ -245,7 +201,7 @@ const char* Preview::decide(const Planned& planned) {
 
 }  // namespace
 
-std::optional<Excess> preview(const Plan& plan, const Options& options,
+std::optional<Excess> preview(const Plan& plan, const ImportOptions& options,
                               const std::vector<Quota>& quotas, Target& target, Tally& tally) {
     return Preview(plan, options, target, tally).run(quotas);
 }

@@ -5,6 +5,7 @@
 #include <optional>
 #include <vector>
 
+#include "server/client/import/import.h"
 #include "server/client/import/plan.h"
 #include "server/client/import/tally.h"
 #include "server/client/import/target.h"
@@ -18,7 +19,7 @@ struct Excess {
 
 // With options.dry_run, prints a line for each value that would be created, replaced or kept.
 // Returns the first of `quotas` that would be exceeded. Throws RequestFailure and Failure.
-std::optional<Excess> preview(const Plan& plan, const Options& options,
+std::optional<Excess> preview(const Plan& plan, const ImportOptions& options,
                               const std::vector<Quota>& quotas, Target& target, Tally& tally);
 
 }  // namespace cairn::client::importing

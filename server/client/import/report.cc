@@ -5,7 +5,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/printable.h"
-#include "server/client/output.h"
+#include "server/client/terminal/output.h"
 
 namespace cairn::client::importing {
 

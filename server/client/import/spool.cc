@@ -9,7 +9,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "server/client/output.h"
+#include "server/client/terminal/output.h"
 
 namespace cairn::client::importing {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/client/descriptor.h"
+#include "server/client/files/descriptor.h"
 
 namespace cairn::client::importing {
 

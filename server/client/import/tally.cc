@@ -1,9 +1,11 @@
 #include "server/client/import/tally.h"
 
+#include <optional>
+
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/printable.h"
-#include "server/client/output.h"
+#include "server/client/terminal/output.h"
 
 namespace cairn::client::importing {
 
@@ -64,7 +66,8 @@ std::string Tally::summary() const {
     return (options_.dry_run ? fmt::format("would create {} values", created)
                              : fmt::format("imported {} values", imported)) +
            part(" replace ", replaced, "") +
-           part(options_.dry_run ? " keep " : " kept ", kept, " that exist") +
+           part(options_.dry_run ? " keep " : " kept ", kept,
+                options_.replace ? " that are equal" : " that exist") +
            part(left_out, expired, " that have expired") +
            part(left_out, lease_expired_, " whose lease has expired") +
            part(left_out, without_lease_, " that can't be tied to their lease") +

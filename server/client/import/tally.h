@@ -4,15 +4,18 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <vector>
 
+#include "server/client/import/formats.h"
+#include "server/client/import/import.h"
 #include "server/client/import/plan.h"
-#include "server/client/options.h"
+#include "server/client/values/change.h"
 
 namespace cairn::client::importing {
 
 class Tally {
  public:
-    Tally(const Options& options, Format format) : options_(options), format_(format) {}
+    Tally(const ImportOptions& options, Format format) : options_(options), format_(format) {}
 
     std::uint64_t imported = 0;
     std::uint64_t created = 0;   // of those; only a dry run knows
@@ -20,6 +23,7 @@ class Tally {
     std::uint64_t kept = 0;
     std::uint64_t expired = 0;
     std::uint64_t folders = 0;
+    std::vector<std::uint64_t> indexes;  // of the transactions that were applied
 
     // Another entry with the same name counts instead.
     void count_overruled();
@@ -38,7 +42,7 @@ class Tally {
 
     std::string summary() const;
 
-    const Options& options_;
+    const ImportOptions& options_;
     Format format_;
     std::uint64_t repeated_ = 0;
     std::uint64_t lease_expired_ = 0;

@@ -1,21 +1,24 @@
 #include "server/client/import/target.h"
 
 #include <algorithm>
+#include <utility>
 
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/duration.h"
+#include "server/base/json_text.h"
 #include "server/base/percent.h"
-#include "server/client/output.h"
-#include "server/client/request.h"
-#include "server/client/text.h"
+#include "server/client/api/cluster_requests.h"
+#include "server/client/api/value_requests.h"
+#include "server/client/import/plan.h"
+#include "server/client/terminal/output.h"
 
 namespace cairn::client::importing {
 
 Target::Target(Endpoints& endpoints) : endpoints_(endpoints) {
     // For the clock any response will do, also an error.
-    const Asked asked = endpoints_.ask(make_question({.verb = Verb::status}, {}), Repeat::harmless);
+    const Asked asked = endpoints_.ask(GetCluster().http(), Repeat::harmless);
     if (asked.reply.status == 0) {
         throw RequestFailure{asked, {}};
     }
@@ -34,15 +37,11 @@ std::vector<Quota> Target::token_quotas() {
         });
     };
     // This succeeds for administrators, and in a cluster without tokens.
-    const Asked listed =
-        endpoints_.ask(make_question({.verb = Verb::list_tokens}, {}), Repeat::harmless);
-    if (listed.verdict.exit_status == exit_done) {
-        const Json list = parse_json(listed.reply.body);
-        if (std::ranges::none_of(member_of(list, "tokens"), has_quota)) {
-            return {};
-        }
+    if (const auto list = call(endpoints_, ListTokens());
+        list && std::ranges::none_of(list->tokens, has_quota)) {
+        return {};
     }
-    // Only a session shows a token its own grants.
+    // On older nodes, only a session shows a token its own grants.
     const Asked session =
         endpoints_.ask({.method = "POST", .target = "/v1/session"}, Repeat::harmless);
     if (session.verdict.exit_status != exit_done) {
@@ -54,12 +53,11 @@ std::vector<Quota> Target::token_quotas() {
     for (const Json& grant : member_of(token, "grants")) {
         if (const std::uint64_t max_bytes = number_of(grant, "max_bytes"); max_bytes != 0) {
             const std::string prefix = name_of(grant, "prefix");
-            Asked usage = endpoints_.ask(make_question({.verb = Verb::usage, .name = prefix}, {}),
-                                         Repeat::harmless);
-            if (usage.verdict.exit_status != exit_done) {
-                throw RequestFailure{std::move(usage), {}};
+            auto usage = call(endpoints_, GetUsage{prefix});
+            if (!usage) {
+                throw RequestFailure{std::move(usage.asked), {}};
             }
-            quotas.push_back({prefix, max_bytes, number_of(parse_json(usage.reply.body), "bytes")});
+            quotas.push_back({prefix, max_bytes, usage->bytes});
         }
     }
     return quotas;
@@ -81,40 +79,75 @@ std::optional<std::string> Target::ttl_of(const Entry& entry) const {
 }
 
 std::uint64_t Target::count_tied(std::string_view lease, std::string_view prefix) {
-    Options options{.verb = Verb::list};
-    options.keys_only = true;
+    ListValues request{.keys_only = true, .lease = std::string(lease)};
     std::uint64_t count = 0;
     // Ends, because each page starts after the one before.
     while (true) {
-        server::HttpQuestion question = make_question(options, {});
-        question.target += "&lease=";
-        server::percent_encode_path(lease, question.target);
-        Asked asked = endpoints_.ask(question, Repeat::harmless);
+        auto [asked, page] = call(endpoints_, request);
         if (asked.reply.status == 403) {
-            if (options.name == prefix) {
+            if (request.prefix == prefix) {
                 return count;
             }
-            options.name = prefix;
+            request.prefix = prefix;
             continue;
         }
         if (asked.verdict.exit_status != exit_done) {
             throw RequestFailure{std::move(asked), {}};
         }
-        const Json page = parse_json(asked.reply.body);
-        count += member_of(page, "values").size();
-        const std::string next = name_of(page, "next");
-        if (next <= options.after_name) {
+        count += page.values.size();
+        const std::string next = page.next.value_or("");
+        if (next <= request.after) {
             return count;
         }
-        options.after_name = next;
+        request.after = next;
+    }
+}
+
+void Target::look_up(std::span<const Entry> entries, std::map<std::string, ExistingValue>& found) {
+    if (entries.empty()) {
+        return;
+    }
+    std::string operations;
+    for (const Entry& entry : entries) {
+        operations += "{\"get\":{";
+        server::append_bytes_member("name", entry.name, operations);
+        operations += "}},";
+    }
+    Asked asked = probe(operations);
+    // The values are too large for one response, or the names for one request.
+    if ((asked.reply.status == 400 || asked.reply.status == 413) && entries.size() > 1) {
+        look_up(entries.first(entries.size() / 2), found);
+        look_up(entries.subspan(entries.size() / 2), found);
+        return;
+    }
+    const Json response = parse_json(asked.reply.body);
+    const Json& results = member_of(response, "results");
+    if (asked.verdict.exit_status == exit_done &&
+        (!results.is_array() || results.size() != entries.size())) {
+        mark_malformed(asked);
+    }
+    if (asked.verdict.exit_status != exit_done) {
+        throw RequestFailure{std::move(asked), {}};
+    }
+    for (std::size_t i = 0; i < entries.size(); ++i) {
+        const Entry& entry = entries[i];
+        if (FoundValue stored; stored.read(results[i])) {
+            const auto& [value, expire_ns] = stored;
+            // An import sets a TTL, so its expiry is a little later than the file's.
+            const bool expires_alike =
+                entry.ttl_ns == 0 &&
+                std::abs(expire_ns.value_or(0) - entry.expire_ns.value_or(0)) < server::ns_per_s;
+            found[entry.name] = {
+                stored_bytes(entry.name, value.bytes, value.lease), value.lease,
+                expires_alike && value.bytes == entry.value && value.lease == entry.lease};
+        }
     }
 }
 
 Asked Target::probe(std::string_view operations) {
     operations.remove_suffix(1);
-    return endpoints_.ask(
-        make_question({.verb = Verb::transact}, fmt::format("{{\"operations\":[{}]}}", operations)),
-        Repeat::harmless);
+    const std::string body = fmt::format("{{\"operations\":[{}]}}", operations);
+    return endpoints_.ask(Transaction{body}.http(), Repeat::harmless);
 }
 
 }  // namespace cairn::client::importing

@@ -3,14 +3,16 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <optional>
+#include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
-#include "server/client/endpoints.h"
-#include "server/client/expiry.h"
+#include "server/client/api/endpoints.h"
+#include "server/client/api/expiry.h"
 #include "server/client/import/formats.h"
-#include "server/client/options.h"
 
 namespace cairn::client::importing {
 
@@ -29,6 +31,13 @@ struct Quota {
     std::uint64_t free_bytes() const { return max_bytes - std::min(max_bytes, used_bytes); }
 };
 
+// A value in the cluster.
+struct ExistingValue {
+    std::uint64_t size_bytes = 0;  // as quotas count it
+    std::string lease;             // empty: none
+    bool is_equal = false;         // writing the entry would change nothing
+};
+
 class Target {
  public:
     // Asks a node for its clock and its free space. Throws RequestFailure if none responds.
@@ -36,8 +45,8 @@ class Target {
 
     // None: unknown, or no limit.
     const std::optional<Quota>& store_quota() const { return store_quota_; }
-    // Those of the token. It can leave a dashboard session, which expires unused. Throws
-    // RequestFailure.
+    // Returns the quotas of the token. It can leave a dashboard session, which expires unused.
+    // Throws RequestFailure.
     std::vector<Quota> token_quotas();
 
     // By the clock of the nodes.
@@ -48,6 +57,9 @@ class Target {
     // How many values have this lease. If the token can't read all names, it counts those under
     // `prefix`, or else none. Throws RequestFailure.
     std::uint64_t count_tied(std::string_view lease, std::string_view prefix);
+
+    // Adds the values that exist for `entries` to `found`, by name. Throws RequestFailure.
+    void look_up(std::span<const Entry> entries, std::map<std::string, ExistingValue>& found);
 
     // For transactions that change nothing. `operations` are JSON objects, each followed by a
     // comma.

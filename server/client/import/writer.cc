@@ -1,7 +1,11 @@
 #include "server/client/import/writer.h"
 
+#include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include <nlohmann/json.hpp>
@@ -9,8 +13,11 @@
 
 #include "fsm/transaction.h"
 #include "server/base/printable.h"
-#include "server/client/batch_writer.h"
-#include "server/client/text.h"
+#include "server/client/api/batch_writer.h"
+#include "server/client/import/formats.h"
+#include "server/client/import/report.h"
+#include "server/client/import/spool.h"
+#include "server/client/processes/stop_signals.h"
 
 namespace cairn::client::importing {
 namespace {
@@ -33,6 +40,8 @@ class Writer {
     using Batch = std::vector<Entry>;
 
     void send(Batch batch);
+    // Drops the values that the cluster has already, so that watchers get no events for them.
+    void drop_equal(Batch& batch);
     // Drops the values that have expired.
     std::vector<std::string> ttls_of(Batch& batch);
     // Drops the values that made a transaction fail. False: that wasn't the reason.
@@ -45,10 +54,12 @@ class Writer {
     BatchWriter writer_;
     Tally& tally_;
     const Report& report_;
-    bool has_written_ = false;
 };
 
 void Writer::run() {
+    if (!is_one_transaction(plan_.totals())) {
+        defer_stop_signals();
+    }
     Progress progress("wrote", plan_.totals().count);
     Batch batch;
     Batching batching;
@@ -76,6 +87,12 @@ void Writer::run() {
 
 // Ends, because each round makes the batch smaller.
 void Writer::send(Batch batch) {
+    if (is_stop_requested() && !batch.empty()) {
+        throw Failure("interrupted: " + stop_text(batch.front(), 0));
+    }
+    if (replaces_) {
+        drop_equal(batch);
+    }
     for (std::vector<std::string> ttls = ttls_of(batch); !batch.empty(); ttls = ttls_of(batch)) {
         const auto operation_at = [&](std::size_t at) {
             return BatchOperation{
@@ -85,16 +102,28 @@ void Writer::send(Batch batch) {
                 .ttl = ttls[at],
                 .lease = batch[at].lease};
         };
-        auto [count, asked] = writer_.send({batch.size(), operation_at}, 0);
+        auto [count, asked, committed] = writer_.send({batch.size(), operation_at}, 0);
         if (asked.verdict.exit_status == exit_done) {
             tally_.imported += count;
-            has_written_ = true;
+            tally_.indexes.push_back(committed.index);
             batch.erase(batch.begin(), batch.begin() + static_cast<std::ptrdiff_t>(count));
         } else if (!drop_failed(asked, batch)) {
             std::string where = stop_text(batch.front(), asked.verdict.unknown ? count : 0);
             throw RequestFailure{std::move(asked), std::move(where)};
         }
     }
+}
+
+void Writer::drop_equal(Batch& batch) {
+    std::map<std::string, ExistingValue> existing;
+    try {
+        target_.look_up(batch, existing);
+    } catch (RequestFailure& failure) {
+        failure.where = stop_text(batch.front(), 0);
+        throw;
+    }
+    tally_.kept +=
+        std::erase_if(batch, [&](const Entry& entry) { return existing[entry.name].is_equal; });
 }
 
 std::vector<std::string> Writer::ttls_of(Batch& batch) {
@@ -141,7 +170,7 @@ bool Writer::drop_failed(const Asked& asked, Batch& batch) {
 }
 
 std::string Writer::stop_text(const Entry& first, std::size_t unknown_count) const {
-    const char* const before = !has_written_                    ? "nothing was written before it"
+    const char* const before = tally_.indexes.empty()           ? "nothing was written before it"
                                : plan_.totals().tied_count == 0 ? "the values before it are written"
                                : first.lease.empty()
                                    ? "the values before it are written, except those with a lease"

@@ -15,7 +15,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "server/client/follow.h"
+#include "server/client/values/follow.h"
 
 namespace {
 
@@ -112,13 +112,10 @@ std::string printed(const std::function<void()>& work) {
     return text;
 }
 
-Options watch(std::uint64_t count) {
-    Options options;
-    options.verb = Verb::watch;
-    options.name = "a";
-    options.limit = count;
-    options.timeout = std::chrono::milliseconds(20'000);
-    return options;
+int watch(const std::vector<cairn::server::Endpoint>& nodes, std::uint64_t count, bool json = false,
+          std::chrono::milliseconds timeout = std::chrono::seconds(20)) {
+    Session session{{}, {nodes, timeout}, json};
+    return follow({.name = "a"}, count, session);
 }
 
 }  // namespace
@@ -136,14 +133,9 @@ TEST_CASE("client: a stream goes on behind the last whole message, wherever it w
         head + chunk(value(10)) + "nonsense",
         head + chunk("this is no message\n") + chunk(value(99)),
     });
-    Options options = watch(5);
-    options.json = true;
-    options.endpoints = {first.endpoint(), second.endpoint()};
     int status = -1;
-    const std::string text = printed([&] {
-        Endpoints endpoints(options.endpoints, options.timeout);
-        status = follow(options, endpoints);
-    });
+    const std::string text =
+        printed([&] { status = watch({first.endpoint(), second.endpoint()}, 5, true); });
     CHECK(status == exit_done);
     CHECK(text == value(7) + value(8) + value(9) + value(10) + value(11));
     const auto cursors = [](const std::vector<std::string>& targets) {
@@ -161,23 +153,15 @@ TEST_CASE("client: a stream goes on behind the last whole message, wherever it w
 
 TEST_CASE("client: a stream that is refused is not asked for again") {
     FakeNode node({"HTTP/1.1 403 Forbidden\r\nContent-Length: 14\r\n\r\n{\"detail\":\"x\"}"});
-    Options options = watch(0);
-    options.endpoints = {node.endpoint()};
-    Endpoints endpoints(options.endpoints, options.timeout);
-    CHECK(follow(options, endpoints) == exit_refused);
+    CHECK(watch({node.endpoint()}, 0) == exit_refused);
     CHECK(node.asked().size() == 1);
 }
 
 TEST_CASE("client: a stream that nobody goes on with is given up") {
     FakeNode node({head + chunk(value(7))});
-    Options options = watch(0);
-    options.endpoints = {node.endpoint()};
-    options.timeout = std::chrono::milliseconds(300);
     int status = -1;
-    const std::string text = printed([&] {
-        Endpoints endpoints(options.endpoints, options.timeout);
-        status = follow(options, endpoints);
-    });
+    const std::string text = printed(
+        [&] { status = watch({node.endpoint()}, 0, false, std::chrono::milliseconds(300)); });
     CHECK(status == exit_unavailable);
     CHECK(text == "7\tvalue\ta\tv7\n");
 }

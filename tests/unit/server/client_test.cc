@@ -9,10 +9,12 @@
 #include <nlohmann/json.hpp>
 
 #include "server/base/shell_word.h"
-#include "server/client/endpoints.h"
-#include "server/client/follow.h"
-#include "server/client/request.h"
-#include "server/client/text.h"
+#include "server/client/api/endpoints.h"
+#include "server/client/commands/command.h"
+#include "server/client/terminal/cluster_text.h"
+#include "server/client/terminal/text.h"
+#include "server/client/terminal/value_text.h"
+#include "server/client/values/follow.h"
 #include "server/program/command_line.h"
 
 namespace {
@@ -29,12 +31,17 @@ CommandLineResult run(const Arguments& arguments,
     return server::parse_command_line(arguments, environment, 2);
 }
 
-Options parsed(const Arguments& arguments,
-               const std::map<std::string, std::string>& environment = {}) {
+struct Parsed : Connection {
+    CurlRequest request;
+};
+
+Parsed parsed(const Arguments& arguments,
+              const std::map<std::string, std::string>& environment = {}) {
     const CommandLineResult result = run(arguments, environment);
     CAPTURE(result.err);
     REQUIRE(result.action == CommandLineResult::Action::client);
-    return result.client;
+    const auto& command = dynamic_cast<const ClusterCommand&>(*result.client);
+    return {command.connection(), command.curl_request().value_or(CurlRequest())};
 }
 
 void check_refused(const Arguments& arguments, const std::string& word) {
@@ -50,7 +57,7 @@ void check_refused(const Arguments& arguments, const std::string& word) {
 
 // Method, target and headers as one text.
 std::string asked(const Arguments& arguments) {
-    const server::HttpQuestion question = make_question(parsed(arguments), "bytes");
+    const server::HttpQuestion question = parsed(arguments).request.http;
     std::string text = question.method + " " + question.target;
     for (const auto& [name, value] : question.headers) {
         text += "|" + name + ": " + value;
@@ -117,8 +124,8 @@ TEST_CASE("client: endpoints come from flags, else from the environment, else th
 
 TEST_CASE("client: the token is never an argument") {
     const std::string token = "cairn_0123456789012345678901234567890123456789012";
-    const Options options = parsed({"get", "a", "--ca", "ca.crt", "--token-file", "t"},
-                                   {{"CAIRN_TOKEN", token}, {"CAIRN_CA", "other"}});
+    const Parsed options = parsed({"get", "a", "--ca", "ca.crt", "--token-file", "t"},
+                                  {{"CAIRN_TOKEN", token}, {"CAIRN_CA", "other"}});
     CHECK(options.ca == "ca.crt");
     CHECK(options.token_file == "t");
     CHECK(options.token == token);
@@ -135,16 +142,15 @@ TEST_CASE("client: values are taken as they are") {
     for (const char* value :
          {"", "x", "[1,2]", "[]", "{}", "a b", "\"q\"", "%%", "list", "=", "\n"}) {
         CAPTURE(value);
-        const Options options = parsed({"set", "a", value});
-        CHECK(options.source == ValueSource::text);
-        CHECK(options.value == value);
+        const Parsed options = parsed({"set", "a", value});
+        CHECK(options.request.input_file.empty());
+        CHECK(options.request.http.body == value);
     }
-    CHECK(parsed({"set", "a", "--", "-5"}).value == "-5");
-    CHECK(parsed({"set", "--", "-a", "--json"}).name == "-a");
-    CHECK(parsed({"set", "a", "-"}).source == ValueSource::standard_input);
-    const Options file = parsed({"update", "a", "--file", "-"});
-    CHECK(file.source == ValueSource::file);
-    CHECK(file.value == "-");
+    CHECK(parsed({"set", "a", "--", "-5"}).request.http.body == "-5");
+    CHECK(parsed({"set", "--", "-a", "--json"}).request.http.target == "/v1/raw/-a");
+    CHECK(parsed({"set", "a", "-"}).request.input_file == "-");
+    const Parsed file = parsed({"update", "a", "--file", "-"});
+    CHECK(file.request.input_file == "-");
     check_refused({"set", "a"}, "VALUE: is missing");
     check_refused({"set", "a", "x", "--file", "f"}, "excludes");
     check_refused({"set", "a", "-x"}, "-x");
@@ -178,7 +184,7 @@ TEST_CASE("client: what makes no sense is refused before anybody is asked") {
     check_refused({"token", "create", "ci"}, "would allow nothing");
     check_refused({"token", "create", "ci", "--admin", "--certificate", ""}, "--certificate");
     check_refused({"token", "create", "a\n", "--admin"}, "TOKEN-NAME");
-    check_refused({"token", "revoke", "ab"}, "16 hexadecimal digits");
+    check_refused({"token", "revoke", ""}, "not a valid name");
 }
 
 TEST_CASE("client: what commands ask") {
@@ -188,12 +194,12 @@ TEST_CASE("client: what commands ask") {
          "GET /v1/values/a?consistency=local&min_index=7"},
         {{"get", "a", "--after", "0", "--wait", "90ms"}, "GET /v1/values/a?after=0&wait=90ms"},
         {{"set", "a", "x", "--ttl", "1.5s", "--create"},
-         "PUT /v1/raw/a?ttl=1.5s|Content-Type: application/octet-stream|If-None-Match: *|bytes"},
+         "PUT /v1/raw/a?ttl=1.5s|Content-Type: application/octet-stream|If-None-Match: *|x"},
         {{"update", "a", "x", "--index", "4", "--idempotency-key", "k"},
          "PUT /v1/raw/a|Content-Type: application/octet-stream|If-Match: \"4\"|Idempotency-Key: k|"
-         "bytes"},
+         "x"},
         {{"update", "a", "x"},
-         "PUT /v1/raw/a|Content-Type: application/octet-stream|If-Match: *|bytes"},
+         "PUT /v1/raw/a|Content-Type: application/octet-stream|If-Match: *|x"},
         {{"delete", "a"}, "DELETE /v1/values/a"},
         {{"delete", "a", "--index", "4"}, "DELETE /v1/values/a|If-Match: \"4\""},
         {{"list"}, "GET /v1/values?limit=100"},
@@ -303,8 +309,8 @@ TEST_CASE("client: words for a shell") {
 
 TEST_CASE("client: curl lines") {
     const auto line = [](const Arguments& arguments) {
-        const Options options = parsed(arguments);
-        return curl_line(options, options.endpoints.front(), make_question(options, ""));
+        const Parsed options = parsed(arguments);
+        return curl_line(options, options.request);
     };
     const std::string put = "curl -sS -X PUT -H 'Content-Type: application/octet-stream' ";
     CHECK(line({"get", "a"}) == "curl -sS http://127.0.0.1:8080/v1/raw/a\n");
@@ -327,8 +333,8 @@ TEST_CASE("client: curl lines") {
 TEST_CASE("client: curl lines with a token read it when they run") {
     const auto line = [](const Arguments& arguments,
                          const std::map<std::string, std::string>& environment) {
-        const Options options = parsed(arguments, environment);
-        return curl_line(options, options.endpoints.front(), make_question(options, ""));
+        const Parsed options = parsed(arguments, environment);
+        return curl_line(options, options.request);
     };
     CHECK(line({"status", "--endpoint", "https://a", "--ca", "c a", "--token-file", "t"}, {}) ==
           "curl -sS --cacert 'c a' -H @<(echo \"Authorization: Bearer $(cat t)\") "
@@ -389,9 +395,9 @@ TEST_CASE("client: the status reports the trouble of any store") {
 
 TEST_CASE("client: a list of tokens") {
     CHECK(tokens_text(Json::parse(
-              R"({"tokens":[{"id":"ab","name":"ci","grants":[{"prefix":"a/","access":"read"},
+              R"([{"id":"ab","name":"ci","grants":[{"prefix":"a/","access":"read"},
                   {"prefix":"","access":"write"}],"expire":"2026"},
-                 {"id":"cd","name":"me","last_used":"2025","grants":[{"access":"admin"}]}]})")) ==
+                 {"id":"cd","name":"me","last_used":"2025","grants":[{"access":"admin"}]}])")) ==
           "ID  NAME  EXPIRES  LAST USED  ACCESS\n"
           "ab  ci    2026     -          read \"a/\", write \"\"\n"
           "cd  me    -        2025       admin\n");
@@ -402,7 +408,7 @@ TEST_CASE("client: nothing that a terminal acts on is shown") {
         R"({"values":[{"name":"a\u202e","index":7,"value":"x\u001b[2J\ty\u009b"},
             {"name":"bb","index":10,"value_base64":"/wA=","expire":"2026"},
             {"name":5,"index":"\u001b","value":null},7]})");
-    CHECK(list_text(page, true) ==
+    CHECK(list_text(page["values"], true) ==
           "NAME     INDEX  EXPIRES  VALUE\n"
           "a\\u202e  7      -        x\\x1b[2J\\ty\\u009b\n"
           "bb       10     2026     \\xff\\x00\n"
@@ -424,7 +430,8 @@ TEST_CASE("client: nothing that a terminal acts on is shown") {
 
 TEST_CASE("client: long values are cut, not through a character") {
     const auto shown = [](const std::string& value) {
-        return list_text({{"values", {{{"name", "a"}, {"index", 1U}, {"value", value}}}}}, false);
+        return list_text(Json::array({Json{{"name", "a"}, {"index", 1U}, {"value", value}}}),
+                         false);
     };
     const std::string prefix = "a  1  -  ";
     CHECK(shown(std::string(100, 'x')) == prefix + std::string(100, 'x') + "\n");
@@ -482,16 +489,13 @@ TEST_CASE("client: lines out of pieces") {
 }
 
 TEST_CASE("client: what writes have done") {
-    CHECK(written_text(Verb::set, 201, Json::parse(R"({"name":"a","index":7})")) ==
-          "created a at index 7\n");
-    CHECK(written_text(Verb::set, 200, Json::parse(R"({"name":"a","index":7})")) ==
-          "set a at index 7\n");
-    CHECK(written_text(
-              Verb::update, 200,
-              Json::parse(R"({"name":"a","index":8,"prev_value":{"value":"x","index":7}})")) ==
-          "updated a at index 8; previous value (index 7): x\n");
-    CHECK(written_text(Verb::remove, 200, Json::parse(R"({"name":"a","index":8,"value":"x"})")) ==
-          "deleted a; previous value (index 8): x\n");
+    Response<WrittenValue> written{{.reply = reply(201)}};
+    REQUIRE(written->read(
+        Json::parse(R"({"name":"a","index":8,"prev_value":{"value":"x","index":7}})")));
+    CHECK(put_text(written, false) == "created a at index 8\n");
+    written.asked.reply.status = 200;
+    CHECK(put_text(written, false) == "set a at index 8\n");
+    CHECK(put_text(written, true) == "updated a at index 8; previous value (index 7): x\n");
 }
 
 TEST_CASE("client: words are completed from the description of the commands") {
@@ -525,11 +529,8 @@ TEST_CASE("client: words are completed from the description of the commands") {
     CHECK(lines({"restore", ""}).out == ":files\n");
     CHECK(lines({"set", "a", "--", "-"}).out.empty());
     // Names of values.
-    const CommandLineResult names = lines({"get", "--json", "--endpoint", "h:1,i:2", "x/"});
-    REQUIRE(names.action == CommandLineResult::Action::client);
-    CHECK(names.client.verb == Verb::complete);
-    CHECK(names.client.name == "x/");
-    CHECK(names.client.endpoints == std::vector<server::Endpoint>{{{"h", 1}}, {{"i", 2}}});
+    CHECK(parsed({"complete", "get", "--json", "--endpoint", "h:1,i:2", "x/"}).endpoints ==
+          std::vector<server::Endpoint>{{{"h", 1}}, {{"i", 2}}});
     CHECK(lines({"list", ""}).action == CommandLineResult::Action::client);
     CHECK(lines({"get", "a", ""}).action == CommandLineResult::Action::exit);
     CHECK(lines({"set", "a", ""}).action == CommandLineResult::Action::exit);

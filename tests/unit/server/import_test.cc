@@ -10,7 +10,7 @@
 #include "server/client/import/decoding.h"
 #include "server/client/import/detection.h"
 #include "server/client/import/plan.h"
-#include "server/client/output.h"
+#include "server/client/terminal/output.h"
 
 namespace cairn::client::importing {
 namespace {

@@ -1,0 +1,145 @@
+#include "server/client/api/batch_writer.h"
+
+#include <algorithm>
+#include <utility>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "fsm/text.h"
+#include "fsm/transaction.h"
+#include "server/base/base64.h"
+#include "server/base/json_text.h"
+#include "server/client/api/reason.h"
+
+namespace cairn::client {
+namespace {
+
+constexpr std::size_t batch_operations_max = fsm::transaction_operations_max;
+
+// No value ever has this index.
+constexpr std::uint64_t impossible_index = (std::uint64_t{1} << 53U) - 1;
+
+// What a rehearsal sends instead of a value: it takes as much space in JSON, but reveals no secret.
+std::string placeholder_for(std::string_view bytes) {
+    std::string placeholder(bytes.size(), '\xff');
+    if (fsm::is_valid_utf8(bytes)) {
+        std::ranges::transform(bytes, placeholder.begin(), [](char byte) {
+            return static_cast<unsigned char>(byte) < ' ' || byte == '"' || byte == '\\' ? byte
+                                                                                         : 'x';
+        });
+    }
+    return placeholder;
+}
+
+void append_compact_value(std::string_view bytes, std::string& json) {
+    std::size_t escape_bytes = 0;
+    for (const char byte : bytes) {
+        if (static_cast<unsigned char>(byte) < ' ') {
+            escape_bytes += byte == '\n' || byte == '\r' || byte == '\t' ? 1U : 5U;
+        } else if (byte == '"' || byte == '\\') {
+            ++escape_bytes;
+        }
+    }
+    if (escape_bytes <= bytes.size() / 2) {
+        server::append_value_member(bytes, json);
+        return;
+    }
+    // As text, a value of zeros would take six times its size.
+    json += R"("value_base64":")";
+    server::append_base64(bytes, json);
+    json += '"';
+}
+
+// A put with `prev_index` returns the old value, and a transaction can't return many large ones.
+bool needs_own_check(const BatchOperation& operation) {
+    return operation.value &&
+           operation.replaced_bytes > fsm::returned_bytes_max / batch_operations_max;
+}
+
+void append_batch_operation(const BatchOperation& operation, std::string& json) {
+    std::string name;
+    server::append_bytes_member("name", operation.name, name);
+    std::string condition;
+    if (operation.index && needs_own_check(operation)) {
+        json += fmt::format(R"({{"check":{{{},"index":{}}}}},)", name, *operation.index);
+    } else if (operation.index) {
+        condition = *operation.index == 0 ? R"(,"create":true)"
+                                          : fmt::format(R"(,"prev_index":{})", *operation.index);
+    }
+    json += operation.value ? R"({"put":{)" : R"({"delete":{)";
+    json += name + condition;
+    json += operation.keeps_expiry ? R"(,"keep_expiry":true)" : "";
+    json += operation.ttl.empty() ? "" : R"(,"ttl":")" + operation.ttl + '"';
+    if (!operation.lease.empty()) {
+        json += ',';
+        server::append_bytes_member("lease", operation.lease, json);
+    }
+    if (operation.value) {
+        json += ',';
+        append_compact_value(*operation.value, json);
+    }
+    json += "}}";
+}
+
+}  // namespace
+
+BatchWriter::BatchWriter(Endpoints& endpoints)
+    : endpoints_(endpoints), operations_max_(batch_operations_max) {}
+
+BatchWriter::Batch BatchWriter::batch_at(const BatchSource& source, std::size_t first,
+                                         Mode mode) const {
+    Batch batch;
+    for (std::size_t operations = 0; first + batch.count < source.count; ++batch.count) {
+        BatchOperation operation = source.at(first + batch.count);
+        std::string placeholder;
+        if (mode == Mode::rehearse && operation.value) {
+            placeholder = placeholder_for(*operation.value);
+            operation.value = placeholder;
+        }
+        if (mode == Mode::rehearse && batch.count == 0) {
+            operation.index = impossible_index;
+        }
+        const std::size_t size_before = batch.operations.size();
+        batch.operations += batch.count == 0 ? "" : ",";
+        append_batch_operation(operation, batch.operations);
+        operations += needs_own_check(operation) ? 2U : 1U;
+        if (batch.count > 0 &&
+            (operations > operations_max_ || batch.operations.size() > bytes_max_)) {
+            batch.operations.resize(size_before);
+            break;
+        }
+        batch.deletes = batch.deletes || !operation.value;
+    }
+    return batch;
+}
+
+std::size_t BatchWriter::fitting(const BatchSource& source, std::size_t first) const {
+    return batch_at(source, first, Mode::write).count;
+}
+
+BatchWriter::Sent BatchWriter::send(const BatchSource& source, std::size_t first, Mode mode,
+                                    const std::function<bool()>& may_split) {
+    // Ends, because each round makes the transaction smaller.
+    while (true) {
+        Batch batch = batch_at(source, first, mode);
+        const std::size_t size_bytes = batch.operations.size();
+        batch.operations.insert(0, R"({"operations":[)").append("]}");
+        auto [asked, committed] = call(endpoints_, Transaction{batch.operations},
+                                       {.is_harmless = mode == Mode::rehearse});
+        const unsigned status = asked.verdict.unknown || batch.count == 1 ? 0 : asked.reply.status;
+        if (status == 413 && problem_reason(asked.reply) != Reason::value_too_large) {
+            bytes_max_ = size_bytes / 2;
+        } else if (status == 409 && batch.deletes) {
+            // Leases may have too many values together, but one alone never has.
+            operations_max_ = batch.count / 2;
+        } else {
+            operations_max_ = std::min(2 * operations_max_, batch_operations_max);
+            return {batch.count, std::move(asked), std::move(committed)};
+        }
+        if (may_split && !may_split()) {
+            return {batch.count, std::move(asked)};
+        }
+    }
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,179 @@
+#include "server/client/api/cluster_requests.h"
+
+#include <utility>
+
+#include "server/client/api/call.h"
+#include "server/client/api/reason.h"
+
+namespace cairn::client {
+namespace {
+
+using server::HttpQuestion;
+
+void explain_store_failure(Asked& asked) {
+    if (asked.verdict.exit_status == exit_not_found) {
+        mark_too_old(asked, "have stores");
+    } else if (problem_reason(asked.reply) == Reason::no_such_store && !asked.verdict.unknown) {
+        asked.verdict.exit_status = exit_not_found;
+    }
+}
+
+}  // namespace
+
+bool ClusterView::read(const Json& json) {
+    node = number_of(json, "node");
+    store = string_of(json, "store");
+    all = json;
+    return node != 0 && member_of(json, "members").is_array();
+}
+
+HttpQuestion GetCluster::http() const {
+    return {.target = "/v1/cluster"};
+}
+
+bool Identity::read(const Json& json) {
+    all = json;
+    return json.contains("store");
+}
+
+HttpQuestion GetIdentity::http() const {
+    return {.target = "/v1/whoami"};
+}
+
+void GetIdentity::explain(Asked& asked) const {
+    if (asked.verdict.exit_status == exit_not_found) {
+        mark_too_old(asked, "identify its clients");
+    }
+}
+
+bool ChangedMember::read(const Json& json) {
+    id = number_of(json, json.contains("id") ? "id" : "leader");
+    raft = string_of(json, "raft");
+    return json.is_object();
+}
+
+HttpQuestion AddMember::http() const {
+    Json body{{"id", id}, {"raft", raft}};
+    if (is_learner) {
+        body["learner"] = true;
+    }
+    return json_request("POST", "/v1/cluster/members", body);
+}
+
+HttpQuestion RemoveMember::http() const {
+    return {.method = "DELETE", .target = "/v1/cluster/members/" + std::to_string(id)};
+}
+
+HttpQuestion MoveLeader::http() const {
+    return json_request("POST", "/v1/cluster/leader", {{"id", id}});
+}
+
+bool ChangedToken::read(const Json& json) {
+    id = string_of(json, "id");
+    secret = string_of(json, "token");
+    return json.is_object();
+}
+
+HttpQuestion CreateToken::http() const {
+    Json grants = Json::array();
+    if (admin) {
+        grants.push_back({{"access", "admin"}});
+    }
+    if (backup) {
+        grants.push_back({{"access", "backup"}});
+    }
+    for (const std::string& prefix : readable) {
+        grants.emplace_back(with_bytes("prefix", prefix))["access"] = "read";
+    }
+    for (const std::string& prefix : writable) {
+        grants.emplace_back(with_bytes("prefix", prefix))["access"] = "write";
+        if (max_bytes != 0) {
+            grants.back()["max_bytes"] = max_bytes;
+        }
+    }
+    Json body{{"name", name}, {"grants", std::move(grants)}};
+    if (!ttl.empty()) {
+        body["ttl"] = ttl;
+    }
+    if (!common_name.empty()) {
+        body["certificate"] = common_name;
+    }
+    return json_request("POST", "/v1/tokens", body);
+}
+
+HttpQuestion RevokeToken::http() const {
+    return {.method = "DELETE", .target = "/v1/tokens/" + id};
+}
+
+bool TokenList::read(const Json& json) {
+    tokens = member_of(json, "tokens");
+    return tokens.is_array();
+}
+
+HttpQuestion ListTokens::http() const {
+    return {.target = "/v1/tokens"};
+}
+
+bool StoreList::read(const Json& json) {
+    stores = member_of(json, "stores");
+    return stores.is_array();
+}
+
+HttpQuestion ListStores::http() const {
+    std::string target = "/v1/stores";
+    consistency.add_to(target);
+    return {.target = target};
+}
+
+void ListStores::explain(Asked& asked) const {
+    explain_store_failure(asked);
+}
+
+bool ChangedStore::read(const Json& json) {
+    name = string_of(json, "name");
+    values = number_of(json, "values");
+    has_lost_tokens = json.contains("tokens_lost");
+    return !name.empty();
+}
+
+HttpQuestion CreateStore::http() const {
+    Json body{{"name", name}};
+    if (max_bytes != 0) {
+        body["max_bytes"] = max_bytes;
+    }
+    if (!upload.empty()) {
+        body["upload"] = upload;
+        body["replace"] = replace;
+        body["keep_tokens"] = keep_tokens;
+    }
+    return json_request("POST", "/v1/stores", body);
+}
+
+void CreateStore::explain(Asked& asked) const {
+    explain_store_failure(asked);
+}
+
+HttpQuestion UpdateStore::http() const {
+    return json_request("PATCH", "/v1/stores/" + name,
+                        {{"max_bytes", max_bytes == 0 ? Json() : Json(max_bytes)}});
+}
+
+void UpdateStore::explain(Asked& asked) const {
+    explain_store_failure(asked);
+}
+
+HttpQuestion DeleteStore::http() const {
+    return {.method = "DELETE", .target = "/v1/stores/" + name + (force ? "?force=true" : "")};
+}
+
+void DeleteStore::explain(Asked& asked) const {
+    explain_store_failure(asked);
+}
+
+HttpQuestion GetBackup::http() const {
+    std::string target = "/v1/cluster/backup";
+    consistency.add_to(target);
+    return {.target = target};
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,182 @@
+// Requests about members, tokens, stores and backups, for call(). Plain values, any thread.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "server/client/api/encoding.h"
+#include "server/client/api/endpoints.h"
+#include "server/client/api/json.h"
+namespace cairn::client {
+
+struct ClusterView {
+    std::uint64_t node = 0;  // that has responded
+    std::string store;       // empty: the default one
+    Json all;
+
+    bool read(const Json& json);
+};
+
+struct GetCluster {
+    using Result = ClusterView;
+    static constexpr Repeat repeat = Repeat::harmless;
+
+    server::HttpQuestion http() const;
+};
+
+struct Identity {
+    Json all;
+
+    bool read(const Json& json);
+};
+
+struct GetIdentity {
+    using Result = Identity;
+    static constexpr Repeat repeat = Repeat::harmless;
+
+    server::HttpQuestion http() const;
+    void explain(Asked& asked) const;
+};
+
+struct ChangedMember {
+    std::uint64_t id = 0;
+    std::string raft;
+
+    bool read(const Json& json);
+};
+
+struct AddMember {
+    using Result = ChangedMember;
+    static constexpr Repeat repeat = Repeat::unsafe;
+    std::uint64_t id = 0;
+    std::string raft;
+    bool is_learner = false;
+
+    server::HttpQuestion http() const;
+};
+
+struct RemoveMember {
+    using Result = ChangedMember;
+    static constexpr Repeat repeat = Repeat::unsafe;
+    std::uint64_t id = 0;
+
+    server::HttpQuestion http() const;
+};
+
+struct MoveLeader {
+    using Result = ChangedMember;
+    static constexpr Repeat repeat = Repeat::unsafe;
+    std::uint64_t id = 0;
+
+    server::HttpQuestion http() const;
+};
+
+struct ChangedToken {
+    std::string id;
+    std::string secret;  // only of a new token
+
+    bool read(const Json& json);
+};
+
+struct CreateToken {
+    using Result = ChangedToken;
+    static constexpr Repeat repeat = Repeat::unsafe;
+    std::string name;
+    std::vector<std::string> readable;  // prefixes
+    std::vector<std::string> writable;
+    std::uint64_t max_bytes = 0;  // under each writable prefix; 0: no limit
+    bool backup = false;
+    bool admin = false;
+    std::string common_name;  // of the client certificates that get its rights; empty: none
+    std::string ttl;
+
+    server::HttpQuestion http() const;
+};
+
+struct RevokeToken {
+    using Result = ChangedToken;
+    static constexpr Repeat repeat = Repeat::unsafe;
+    std::string id;
+
+    server::HttpQuestion http() const;
+};
+
+struct TokenList {
+    Json tokens;
+
+    bool read(const Json& json);
+};
+
+struct ListTokens {
+    using Result = TokenList;
+    static constexpr Repeat repeat = Repeat::harmless;
+
+    server::HttpQuestion http() const;
+};
+
+struct StoreList {
+    Json stores;
+
+    bool read(const Json& json);
+};
+
+struct ListStores {
+    using Result = StoreList;
+    static constexpr Repeat repeat = Repeat::harmless;
+    Consistency consistency = {};
+
+    server::HttpQuestion http() const;
+    void explain(Asked& asked) const;
+};
+
+struct ChangedStore {
+    std::string name;
+    std::uint64_t values = 0;
+    bool has_lost_tokens = false;
+
+    bool read(const Json& json);
+};
+
+struct CreateStore {
+    using Result = ChangedStore;
+    static constexpr Repeat repeat = Repeat::unsafe;
+    std::string name;
+    std::uint64_t max_bytes = 0;  // 0: no quota
+    std::string upload;           // the id of a backup to restore, which the next two need
+    bool replace = false;
+    bool keep_tokens = false;
+
+    server::HttpQuestion http() const;
+    void explain(Asked& asked) const;
+};
+
+// It needs no idempotency key: a second time, it changes nothing more.
+struct UpdateStore {
+    using Result = ChangedStore;
+    static constexpr Repeat repeat = Repeat::keyed;
+    std::string name;
+    std::uint64_t max_bytes = 0;  // 0: no quota
+
+    server::HttpQuestion http() const;
+    void explain(Asked& asked) const;
+};
+
+struct DeleteStore {
+    using Result = ChangedStore;
+    static constexpr Repeat repeat = Repeat::unsafe;
+    std::string name;
+    bool force = false;
+
+    server::HttpQuestion http() const;
+    void explain(Asked& asked) const;
+};
+
+// The response is streamed, so this is for download_backup() instead of call().
+struct GetBackup {
+    Consistency consistency;
+
+    server::HttpQuestion http() const;
+};
+
+}  // namespace cairn::client

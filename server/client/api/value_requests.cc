@@ -1,0 +1,274 @@
+#include "server/client/api/value_requests.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/base/base64.h"
+#include "server/base/duration.h"
+#include "server/base/name_check.h"
+#include "server/base/rfc3339.h"
+#include "server/client/api/reason.h"
+
+namespace cairn::client {
+namespace {
+
+using server::HttpQuestion;
+using server::name_target;
+
+// For a page of a list, so that it fits into memory whatever the size of the values.
+constexpr std::uint64_t page_values_max = 100;
+constexpr std::uint64_t page_names_max = 1000;
+
+void add_limit(std::uint64_t limit, std::uint64_t page_max, std::string& target) {
+    add_parameter("limit", std::to_string(limit == 0 ? page_max : std::min(limit, page_max)),
+                  target);
+}
+
+HttpQuestion as_write(HttpQuestion request, const std::string& if_match,
+                      const std::string& idempotency_key) {
+    if (!if_match.empty()) {
+        request.headers.emplace_back("If-Match", if_match == "*" ? "*" : "\"" + if_match + "\"");
+    }
+    if (!idempotency_key.empty()) {
+        request.headers.emplace_back("Idempotency-Key", idempotency_key);
+    }
+    return request;
+}
+
+// False if the page has something else in their place.
+bool add_folders(const Json& page, std::vector<std::string>& prefixes) {
+    for (const Json& folder : member_of(page, "folders")) {
+        if (!folder.is_string()) {
+            return false;
+        }
+        prefixes.push_back(folder.get<std::string>());
+    }
+    return std::ranges::all_of(member_of(page, "folders_base64"), [&](const Json& folder) {
+        return folder.is_string() &&
+               server::decode_base64(folder.get<std::string>(), prefixes.emplace_back());
+    });
+}
+
+void explain_past_read(const std::string& at, Asked& asked) {
+    if (!at.empty() && problem_reason(asked.reply) == Reason::unknown_parameter) {
+        mark_too_old(asked, "have a history");
+    }
+}
+
+void explain_missing_route(Asked& asked, std::string_view ability) {
+    if (asked.verdict.exit_status == exit_not_found) {
+        mark_too_old(asked, ability);
+    }
+}
+
+}  // namespace
+
+std::optional<StoredValue> stored_value_of(const Json& value) {
+    std::optional<std::string> bytes = value_bytes(value);
+    if (!bytes) {
+        return std::nullopt;
+    }
+    return StoredValue{
+        .bytes = *std::move(bytes),
+        .index = number_of(value, value.contains("value_index") ? "value_index" : "index"),
+        .lease = name_of(value, "lease"),
+        .expires = value.contains("expire"),
+        .is_lease = value.contains("tied")};
+}
+
+bool FoundValue::read(const Json& json) {
+    std::optional<StoredValue> found = stored_value_of(json);
+    if (!found) {
+        return false;
+    }
+    value = *std::move(found);
+    expire_ns = server::parse_rfc3339(string_of(json, "expire"));
+    return true;
+}
+
+HttpQuestion GetValue::http() const {
+    std::string target = name_target("/v1/values/", name);
+    consistency.add_to(target);
+    add_if_given("at", at, target);
+    if (!after_index.empty()) {
+        add_parameter("after", after_index, target);
+        add_parameter("wait", server::format_duration(wait.count() * server::ns_per_ms), target);
+    }
+    return {.target = target};
+}
+
+void GetValue::explain(Asked& asked) const {
+    explain_past_read(at, asked);
+}
+
+HttpQuestion GetBytes::http() const {
+    std::string target = name_target("/v1/raw/", name);
+    consistency.add_to(target);
+    add_if_given("at", at, target);
+    return {.target = target};
+}
+
+void GetBytes::explain(Asked& asked) const {
+    explain_past_read(at, asked);
+}
+
+bool WrittenValue::read(const Json& json) {
+    name = name_of(json);
+    index = number_of(json, "index");
+    const Json& before = json.contains("prev_value") ? json["prev_value"] : json;
+    previous = {.bytes = value_bytes(before).value_or(""), .index = number_of(before, "index")};
+    return json.is_object();
+}
+
+HttpQuestion PutValue::http() const {
+    HttpQuestion request{"PUT",
+                         name_target("/v1/raw/", name),
+                         {{"Content-Type", "application/octet-stream"}},
+                         std::string(bytes)};
+    add_if_given("ttl", ttl, request.target);
+    add_if_given("keep_expiry", keep_expiry ? "true" : "", request.target);
+    if (create) {
+        request.headers.emplace_back("If-None-Match", "*");
+    }
+    return as_write(std::move(request), if_match, idempotency_key);
+}
+
+HttpQuestion RenewValue::http() const {
+    return as_write(json_request("PATCH", name_target("/v1/values/", name), {{"ttl", ttl}}),
+                    std::to_string(index), "");
+}
+
+HttpQuestion DeleteValue::http() const {
+    return as_write({.method = "DELETE", .target = name_target("/v1/values/", name)}, if_match,
+                    idempotency_key);
+}
+
+bool Committed::read(const Json& json) {
+    index = number_of(json, "index");
+    deleted = number_of(json, "deleted");
+    results = member_of(json, "results");
+    for (const Json& result : results) {
+        deleted += member_of(result, "deleted") == true ? 1 : 0;
+    }
+    return json.is_object();
+}
+
+HttpQuestion DeletePrefix::http() const {
+    std::string target = "/v1/values";
+    add_parameter("prefix", prefix, target);
+    return as_write({.method = "DELETE", .target = target}, "", idempotency_key);
+}
+
+HttpQuestion Transaction::http() const {
+    return as_write({"POST", "/v1/txn", {{"Content-Type", "application/json"}}, std::string(body)},
+                    "", idempotency_key);
+}
+
+bool ValuePage::read(Json json) {
+    if (!member_of(json, "values").is_array() || !add_folders(json, folders)) {
+        return false;
+    }
+    values = std::move(json["values"]);
+    next = bytes_of(json, "next");
+    if (member_of(json, "index").is_number_unsigned()) {
+        index = number_of(json, "index");
+    }
+    return true;
+}
+
+HttpQuestion ListValues::http() const {
+    std::string target = "/v1/values";
+    add_if_given("prefix", prefix, target);
+    // Nodes that have a history end a page at about 2 MiB, and only they are asked for details.
+    const bool is_bounded = keys_only || !at.empty() || with_details;
+    add_limit(limit, is_bounded ? page_names_max : page_values_max, target);
+    add_if_given("keys_only", keys_only ? "true" : "", target);
+    add_if_given("details", with_details ? "true" : "", target);
+    add_if_given("delimiter", by_folder ? "/" : "", target);
+    consistency.add_to(target);
+    add_if_given("after", after, target);
+    add_if_given("at_index", at_index, target);
+    add_if_given("at", at, target);
+    add_if_given("lease", lease, target);
+    return {.target = target};
+}
+
+void ListValues::explain(Asked& asked) const {
+    explain_past_read(at, asked);
+}
+
+bool Usage::read(const Json& json) {
+    values = number_of(json, "values");
+    bytes = number_of(json, "bytes");
+    all = json;
+    return member_of(json, "bytes").is_number_unsigned();
+}
+
+HttpQuestion GetUsage::http() const {
+    std::string target = "/v1/usage";
+    add_if_given("prefix", prefix, target);
+    consistency.add_to(target);
+    return {.target = target};
+}
+
+void GetUsage::explain(Asked& asked) const {
+    explain_missing_route(asked, "count values");
+}
+
+bool VersionList::read(const Json& json) {
+    versions = member_of(json, "versions");
+    has_more = json.contains("truncated") || json.contains("next");
+    return versions.is_array();
+}
+
+HttpQuestion ListVersions::http() const {
+    return {.target = name_target("/v1/history/", name)};
+}
+
+bool ChangePage::read(const Json& json) {
+    changes = member_of(json, "changes");
+    next = string_of(json, "next");
+    oldest = member_of(json, "oldest");
+    hidden = number_of(json, "hidden");
+    return changes.is_array();
+}
+
+HttpQuestion ListChanges::http() const {
+    std::string target = "/v1/changes";
+    add_if_given("prefix", prefix, target);
+    add_if_given("since", since, target);
+    add_if_given("until", until, target);
+    add_if_given("by", by, target);
+    add_limit(limit, page_names_max, target);
+    add_if_given("keys_only", keys_only ? "true" : "", target);
+    consistency.add_to(target);
+    add_if_given("after", after, target);
+    return {.target = target};
+}
+
+void ListChanges::explain(Asked& asked) const {
+    explain_missing_route(asked, "have a history");
+}
+
+bool Forgotten::read(const Json& json) {
+    index = number_of(json, "index");
+    return json.contains("index");
+}
+
+HttpQuestion Forget::http() const {
+    return json_request("POST", "/v1/cluster/forget", {{"before", before}});
+}
+
+void Forget::explain(Asked& asked) const {
+    explain_missing_route(asked, "have a history");
+}
+
+HttpQuestion Subscribe::http() const {
+    std::string target =
+        name_target(kind == Kind::watch ? "/v1/watch/" : "/v1/events/", name, is_prefix);
+    add_if_given("prefix", is_prefix ? "true" : "", target);
+    add_if_given("cursor", cursor, target);
+    return {.target = target, .headers = {{"Accept", "application/x-ndjson"}}};
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,427 @@
+#include "server/client/backup/backup.h"
+
+#include <cerrno>
+#include <chrono>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <nlohmann/json.hpp>
+#include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include "raft/base/crc32c.h"
+#include "raft/disk/snapshot_format.h"
+#include "server/base/digest_field.h"
+#include "server/base/file_access.h"
+#include "server/base/printable.h"
+#include "server/base/random_number.h"
+#include "server/client/api/encoding.h"
+#include "server/client/api/reason.h"
+#include "server/client/backup/etcd_source.h"
+#include "server/client/files/descriptor.h"
+#include "server/client/session/members.h"
+#include "server/client/terminal/output.h"
+#include "server/client/terminal/text.h"
+#include "server/store/snapshot/new_cluster.h"
+#include "server/tools/stores.h"
+
+namespace cairn::client {
+namespace {
+
+// The regular file, existing or not, to which `given` and its symbolic links lead. None: it is
+// something else, or an open file such as /dev/fd/3.
+std::optional<std::string> replaceable_file(const std::string& given) {
+    struct stat status{};
+    if (is_standard_output(given) ||
+        (::stat(given.c_str(), &status) == 0 ? !S_ISREG(status.st_mode) : errno != ENOENT)) {
+        return std::nullopt;
+    }
+    std::filesystem::path path = given;
+    constexpr int links_max = 40;
+    for (int links = 0; links < links_max; ++links) {
+        std::error_code error;
+        const std::filesystem::path target = std::filesystem::read_symlink(path, error);
+        if (error) {
+            return path;
+        }
+        struct statfs system{};
+        if (::statfs((path.parent_path() / ".").c_str(), &system) == 0 &&
+            system.f_type == PROC_SUPER_MAGIC) {
+            break;
+        }
+        path = path.parent_path() / target;
+    }
+    return std::nullopt;
+}
+
+// Where the backup goes. Functions that return false set errno.
+class BackupTarget {
+ public:
+    explicit BackupTarget(const std::string& given)
+        : replaced_(replaceable_file(given)), path_(replaced_ ? *replaced_ + ".part" : given) {}
+    ~BackupTarget() {
+        if (has_part_) {
+            ::unlink(path_.c_str());
+        }
+    }
+    BackupTarget(const BackupTarget&) = delete;
+    BackupTarget& operator=(const BackupTarget&) = delete;
+
+    bool is_stream() const { return !replaced_; }
+    const std::string& path() const { return path_; }
+    int descriptor() const { return file_.get(); }
+
+    // Waits for the reader of a named pipe. A file starts empty each time.
+    bool open() {
+        if (is_stream()) {
+            file_ = Descriptor(is_standard_output(path_)
+                                   ? ::dup(STDOUT_FILENO)
+                                   : ::open(path_.c_str(), O_WRONLY | O_APPEND | O_NOCTTY));
+            return file_.is_open();
+        }
+        ::unlink(path_.c_str());  // of a download that was killed
+        // Only for its owner: it has all values, and hashes of the tokens.
+        file_ = Descriptor(::open(path_.c_str(), O_WRONLY | O_CREAT | O_EXCL, 0600));
+        has_part_ = file_.is_open();
+        return has_part_;
+    }
+
+    bool finish() {
+        if (is_stream()) {
+            return (::fsync(file_.get()) == 0 || errno == EINVAL || errno == EROFS) &&
+                   file_.close();
+        }
+        keep_access();
+        if (::fsync(file_.get()) != 0) {
+            return false;
+        }
+        if (!is_still_ours()) {
+            has_part_ = false;
+            return false;
+        }
+        has_part_ = !file_.close() || ::rename(path_.c_str(), replaced_->c_str()) != 0;
+        return !has_part_;
+    }
+
+ private:
+    // A backup that only its owner can read is better than none, so a failure is only a warning.
+    void keep_access() const {
+        const std::string path = replaced_.value_or(path_);
+        const std::optional<server::FileAccess> old = server::FileAccess::of(path);
+        if (old ? !old->without_public_access().apply_to(file_.get()) : errno != ENOENT) {
+            complain("warning: " +
+                     system_error(path + ": can't keep its owner, group and permissions"));
+        }
+    }
+
+    // Another download to the same file takes the name of the part.
+    bool is_still_ours() const {
+        struct stat status{};
+        errno = EBUSY;
+        return ::fstat(file_.get(), &status) == 0 && status.st_nlink > 0;
+    }
+
+    std::optional<std::string> replaced_;
+    std::string path_;  // that is written
+    Descriptor file_;
+    bool has_part_ = false;
+};
+
+// Something else must never replace a good backup, such as the login page of a proxy. But a proxy
+// may drop the digest.
+void check_content(std::uint32_t crc, server::HttpReply& reply) {
+    if (reply.status != 200 || !reply.failure.empty()) {
+        return;
+    }
+    if (!reply.content_type.empty() &&
+        !reply.content_type.starts_with("application/octet-stream")) {
+        reply.failure = "the response is not from a Cairn node; check --endpoint";
+        reply.is_final = true;
+    } else if (!reply.digest.empty() && reply.digest != server::digest_field(crc)) {
+        reply.failure = "the backup was damaged on its way";
+    }
+}
+
+std::string way_out(const BackupOptions& options, const Asked& asked) {
+    const bool lacks_majority = asked.reply.status == 503 || asked.reply.status == 504;
+    return lacks_majority && options.request.consistency.level != "local"
+               ? " Without a majority, --consistency local saves what one node has."
+               : "";
+}
+
+int report_backup(const BackupOptions& options, const Session& session, std::uint64_t bytes,
+                  bool is_stream) {
+    Json summary{{"file", options.output}, {"bytes", bytes}};
+    if (!session.connection.store.empty() && !options.from_etcd) {
+        summary["store"] = session.connection.store;
+    }
+    const std::string text =
+        session.json ? json_line(summary.dump(-1, ' ', false, Json::error_handler_t::replace))
+                     : fmt::format("wrote {} bytes to {}\n", bytes,
+                                   options.output == "-" ? "standard output"
+                                                         : server::printable(options.output));
+    if (is_stream) {
+        std::fputs(text.c_str(), stderr);
+        return exit_done;
+    }
+    return printed(text);
+}
+
+// Returns an empty string, or what failed.
+std::string write_backup(EtcdState& state, BackupTarget& target, std::uint64_t& bytes) {
+    const auto file =
+        make_backup(state.machine, state.cluster_id, target.is_stream() ? "" : target.path());
+    if (!file) {
+        return file.error().text;
+    }
+    constexpr std::size_t piece_bytes = std::size_t{1} << 20U;
+    std::string piece;
+    do {
+        if (const raft::IoResult<void> read = (*file)->read_at(bytes, piece_bytes, piece); !read) {
+            return "can't read the temporary file: " + read.error().message();
+        }
+        if (!write_whole(target.descriptor(), piece)) {
+            return system_error(target.path());
+        }
+        bytes += piece.size();
+    } while (!piece.empty());
+    return target.finish() ? "" : system_error(target.path());
+}
+
+int save_etcd_backup(const BackupOptions& options, const Session& session, BackupTarget& target) {
+    server::ParseResult<EtcdState> state = read_etcd(*options.from_etcd, session.connection);
+    if (!state) {
+        complain(state.error().text);
+        return exit_refused;
+    }
+    std::uint64_t bytes = 0;
+    if (const std::string error = write_backup(*state, target, bytes); !error.empty()) {
+        complain(server::printable(error));
+        return exit_refused;
+    }
+    return report_backup(options, session, bytes, target.is_stream());
+}
+
+// Returns the exit status. `got` is the last attempt.
+int save_one_store(const BackupOptions& options, Session& session, Downloaded& got) {
+    BackupTarget target(options.output);
+    const auto refuse = [](const std::string& path) {
+        complain(system_error(path == "-" ? "can't write to standard output" : path));
+        return exit_refused;
+    };
+    if (!target.open()) {
+        return refuse(target.path());
+    }
+    if (::isatty(target.descriptor()) != 0) {
+        complain("a backup is binary and can't go to a terminal; name a file or use a pipe");
+        return exit_usage;
+    }
+    if (options.from_etcd) {
+        return save_etcd_backup(options, session, target);
+    }
+    session.endpoints.begin();
+    while (true) {
+        got = download_backup(options.request, target.descriptor(), session);
+        const Verdict& verdict = got.asked.verdict;
+        errno = got.write_error;
+        if (got.write_error != 0 || (verdict.exit_status == exit_done && !target.finish())) {
+            return refuse(options.output);
+        }
+        if (verdict.exit_status == exit_done) {
+            return report_backup(options, session, got.bytes, target.is_stream());
+        }
+        // What a stream has got can't be taken back.
+        const bool is_spoiled = target.is_stream() && got.bytes > 0;
+        if (is_spoiled || !verdict.again || !session.endpoints.next(got.asked)) {
+            const std::string reason =
+                (is_spoiled ? "the backup is incomplete; discard it: " : "") +
+                got.asked.endpoint.text() + ": " + verdict.reason + way_out(options, got.asked);
+            if (!target.is_stream()) {
+                return fail(session, got.asked, reason);
+            }
+            complain(reason);
+            return verdict.exit_status;
+        }
+        if (got.bytes > 0 && !target.open()) {
+            return refuse(target.path());
+        }
+    }
+}
+
+int report_left_out(const std::vector<std::string>& names, int status) {
+    complain(fmt::format(
+        "the backup leaves out these stores: {}; back up each with --store NAME or with a token of "
+        "that store, and add --store default to back up only the default store",
+        fmt::join(names, ", ")));
+    return status;
+}
+
+int save_other_stores(BackupOptions options, Session session,
+                      const std::vector<std::string>& names) {
+    const std::string directory = options.output + ".stores";
+    const bool is_new = ::mkdir(directory.c_str(), 0700) == 0;
+    if (!is_new && errno != EEXIST) {
+        complain(server::printable(system_error(directory)));
+        return report_left_out(names, exit_refused);
+    }
+    options.request.consistency.min_index.clear();  // it is an index of the default store
+    std::vector<std::string> left_out;
+    int status = exit_done;
+    Downloaded got;
+    for (const std::string& name : names) {
+        session.connection.store = name;
+        options.output = fmt::format("{}/{}.backup", directory, name);
+        session.endpoints.client().choose_store(name);
+        // A token that may not read one store may read none.
+        const int own = got.asked.reply.status == 403 ? exit_refused
+                                                      : save_one_store(options, session, got = {});
+        // A store that was deleted meanwhile needs no backup.
+        if (own != exit_done && problem_reason(got.asked.reply) != Reason::no_such_store) {
+            left_out.push_back(name);
+            status = own;
+        }
+    }
+    if (is_new && left_out == names) {
+        ::rmdir(directory.c_str());
+    }
+    return left_out.empty() ? exit_done : report_left_out(left_out, status);
+}
+
+// The failed backup of the default store would have named the others. Stores without a leader
+// aren't tried, because each would take the whole timeout.
+void save_stores_after_failure(const BackupOptions& options, Session& session,
+                               const Asked& failed) {
+    std::vector<std::string> available;
+    std::vector<std::string> left_out;
+    for (const Json& store : stores_for_status(failed, session.endpoints)) {
+        const std::string name = string_of(store, "name");
+        const bool is_readable =
+            number_of(store, "leader") != 0 || options.request.consistency.level == "local";
+        if (fsm::is_store_name(name)) {
+            (is_readable && name != fsm::default_store_name ? available : left_out).push_back(name);
+        }
+    }
+    if (!available.empty()) {
+        save_other_stores(options, session, available);
+    }
+    if (!left_out.empty()) {
+        report_left_out(left_out, exit_unavailable);
+    }
+}
+
+}  // namespace
+
+Downloaded download_backup(const GetBackup& request, int file, Session& session) {
+    constexpr std::chrono::milliseconds silence{30'000};
+    // A node responds when it has written and checked the whole file.
+    constexpr std::chrono::milliseconds preparation_max{300'000};
+    const bool shows_progress = ::isatty(STDERR_FILENO) != 0;
+    Downloaded got{.asked = {.endpoint = session.endpoints.current()}};
+    // So a node that hangs has to be found out first.
+    got.asked.reply = session.endpoints.client().ask(
+        session.endpoints.current(), {.target = "/livez"},
+        {.timeout = session.endpoints.attempt(), .stop = session.endpoints.stop()});
+    if (got.asked.reply.status == 0) {
+        got.asked.verdict = judge(got.asked.reply, Repeat::harmless, false);
+        return got;
+    }
+    server::HttpQuestion question = request.http();
+    add_deadline(server_deadline(session.endpoints.attempt()), question);
+    std::uint64_t shown_mib = 0;
+    std::uint32_t crc = 0;
+    std::string head;
+    got.asked.reply = session.endpoints.client().ask(
+        session.endpoints.current(), question,
+        {.timeout = session.connection.has_timeout ? session.connection.timeout : preparation_max,
+         .silence = silence,
+         .stop = session.endpoints.stop()},
+        [&](std::string_view piece) {
+            head += piece.substr(0, server::backup_head_bytes - head.size());
+            if (file < 0) {
+                return head.size() < server::backup_head_bytes;
+            }
+            crc = raft::crc32c(piece, crc);
+            got.write_error = write_whole(file, piece) ? 0 : errno;
+            got.bytes += piece.size();
+            if (shows_progress && got.bytes >> 20U != shown_mib) {
+                shown_mib = got.bytes >> 20U;
+                std::fputs(fmt::format("\r{} MiB", shown_mib).c_str(), stderr);
+            }
+            return got.write_error == 0;
+        });
+    if (shown_mib > 0) {
+        std::fputs("\n", stderr);
+    }
+    if (const std::optional<fsm::Catalog> catalog = server::catalog_in_head(head)) {
+        got.stores = server::store_names(*catalog);
+    }
+    if (file >= 0) {
+        check_content(crc, got.asked.reply);
+    }
+    got.asked.verdict = judge(got.asked.reply, Repeat::harmless, false);
+    return got;
+}
+
+// A backup is a snapshot, and those are written into a directory.
+server::ParseResult<std::unique_ptr<raft::File>> make_backup(fsm::StateMachine& state,
+                                                             std::uint64_t cluster_id,
+                                                             const std::string& beside) {
+    std::error_code ignored;
+    std::string directory =
+        (beside.empty() ? (std::filesystem::temp_directory_path(ignored) / "cairn").string()
+                        : beside) +
+        ".XXXXXX";
+    if (::mkdtemp(directory.data()) == nullptr) {
+        return server::parse_error(system_error(directory));
+    }
+    server::ClusterBeginning beginning{.cluster_id = cluster_id,
+                                       .last = {state.applied_index(), 1, state.time_ns()},
+                                       .snapshot_salt = server::random_number()};
+    beginning.configuration.voters = {1};
+    raft::FileSystem& files = raft::posix_file_system();
+    const std::string error = server::write_first_snapshot(files, directory, beginning, state);
+    const raft::CommittedEntry last = server::inherited_entry(beginning.last);
+    auto file = files.open(directory + "/" + raft::snapshot_name({last.index, last.term}),
+                           raft::FileSystem::OpenMode::read);
+    std::filesystem::remove_all(directory, ignored);
+    if (!error.empty() || !file) {
+        return server::parse_error(error.empty() ? directory + ": " + file.error().message()
+                                                 : error);
+    }
+    return *std::move(file);
+}
+
+int save_backup(const BackupOptions& options, Session& session) {
+    Downloaded got;
+    const int status = save_one_store(options, session, got);
+    if (got.asked.reply.status >= 500 && session.connection.store.empty() &&
+        replaceable_file(options.output)) {
+        save_stores_after_failure(options, session, got.asked);
+    }
+    if (status != exit_done || options.from_etcd || !session.connection.store.empty()) {
+        return status;
+    }
+    if (!got.stores) {
+        complain(
+            "this version of Cairn can't tell which stores the backup leaves out; upgrade it, or "
+            "choose a store with --store");
+        return exit_refused;
+    }
+    if (got.stores->empty()) {
+        return exit_done;
+    }
+    return replaceable_file(options.output) ? save_other_stores(options, session, *got.stores)
+                                            : report_left_out(*got.stores, exit_refused);
+}
+
+}  // namespace cairn::client

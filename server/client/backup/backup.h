@@ -1,0 +1,49 @@
+// `cairn backup`: downloads a backup to a file, or streams it to standard output, a pipe or a
+// device.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "fsm/state_machine.h"
+#include "raft/disk/file_system.h"
+#include "server/base/endpoint.h"
+#include "server/base/parse_result.h"
+#include "server/client/api/cluster_requests.h"
+#include "server/client/api/endpoints.h"
+#include "server/client/session/session.h"
+
+namespace cairn::client {
+
+struct BackupOptions {
+    std::string output;  // a file, or "-" for standard output
+    GetBackup request;
+    std::optional<server::Endpoint> from_etcd;
+};
+
+struct Downloaded {
+    Asked asked;
+    std::uint64_t bytes = 0;
+    int write_error = 0;  // errno
+    // The other stores of the cluster, if this is the default one. None: they can't be read.
+    std::optional<std::vector<std::string>> stores = {};
+};
+
+// One attempt at the current node, which writes to the descriptor `file`. With -1, it reads only as
+// far as Downloaded::stores. Blocks.
+Downloaded download_backup(const GetBackup& request, int file, Session& session);
+
+// A backup of `state`, in a file that is already deleted. `beside` is a path near which there is
+// room for it; empty: the directory for temporary files.
+server::ParseResult<std::unique_ptr<raft::File>> make_backup(fsm::StateMachine& state,
+                                                             std::uint64_t cluster_id,
+                                                             const std::string& beside);
+
+// A regular file is replaced only by a complete backup; nothing else is ever replaced. For the main
+// thread; blocks. Returns the exit status.
+int save_backup(const BackupOptions& options, Session& session);
+
+}  // namespace cairn::client

@@ -1,0 +1,22 @@
+// `cairn backup --follow`: keeps a directory seconds behind the cluster.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "server/client/session/session.h"
+
+namespace cairn::client {
+
+struct FollowOptions {
+    std::string directory;
+    std::optional<std::int64_t> keep_ns;  // none: nothing is deleted
+};
+
+// Waits for nodes that are down, however long. Ends at SIGTERM or SIGINT, when the directory can't
+// be written, or when all nodes refuse for a reason that only an operator can remove. For the main
+// thread, before others start; blocks. Returns the exit status.
+int follow_backup(const FollowOptions& options, Session& session);
+
+}  // namespace cairn::client

@@ -1,0 +1,180 @@
+#include "server/client/backup/store_restore.h"
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <cstdio>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include <nlohmann/json.hpp>
+#include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
+#include <unistd.h>
+
+#include "fsm/state_machine.h"
+#include "server/base/moment.h"
+#include "server/base/parse_result.h"
+#include "server/base/printable.h"
+#include "server/base/random_number.h"
+#include "server/client/api/call.h"
+#include "server/client/api/reason.h"
+#include "server/client/backup/backup.h"
+#include "server/client/backup/etcd_source.h"
+#include "server/client/session/connection.h"
+#include "server/client/terminal/output.h"
+#include "server/tools/restore.h"
+#include "server/tools/stores.h"
+#include "server/tools/tools.h"
+
+namespace cairn::client {
+namespace {
+
+// A backup without a trailer, which is the first `bytes` of `file`.
+struct PlainBackup {
+    std::unique_ptr<raft::FileSystem> piped;  // `file` may refer to it
+    std::unique_ptr<raft::File> file;
+    std::uint64_t bytes = 0;
+};
+
+server::ParseResult<std::unique_ptr<raft::File>> open_backup(
+    const StoreRestoreOptions& options, const Connection& connection,
+    std::unique_ptr<raft::FileSystem>& piped) {
+    if (options.from_etcd) {
+        server::ParseResult<EtcdState> state = read_etcd(*options.from_etcd, connection);
+        return state ? make_backup(state->machine, state->cluster_id, "") : state.error();
+    }
+    server::RestoreSource source =
+        server::read_restore_source(options.backup_file, server::parse_moment(options.at, 0));
+    if (!source.backup) {
+        return server::parse_error(source.error);
+    }
+    fsm::StateMachine& state = source.backup->state;
+    if (const auto names = server::store_names(*state.catalog()); !names.empty()) {
+        complain(
+            fmt::format("this is a backup of the default store; it doesn't contain the stores {}",
+                        fmt::join(names, ", ")));
+    }
+    if (source.is_continuous) {
+        std::fputs(source.text.c_str(), stderr);
+        state.forget_history();
+        return make_backup(state, source.backup->meta.cluster_id, "");
+    }
+    piped = std::move(source.piped);
+    auto file = (piped ? *piped : raft::posix_file_system())
+                    .open(options.backup_file, raft::FileSystem::OpenMode::read);
+    if (!file) {
+        return server::parse_error(options.backup_file + ": " + file.error().message());
+    }
+    return *std::move(file);
+}
+
+// None, after complain(), if it can't be read.
+std::optional<PlainBackup> read_plain_backup(const StoreRestoreOptions& options,
+                                             const Connection& connection) {
+    PlainBackup backup;
+    auto file = open_backup(options, connection, backup.piped);
+    if (!file) {
+        complain(server::printable(file.error().text));
+        return std::nullopt;
+    }
+    backup.file = *std::move(file);
+    const raft::IoResult<std::uint64_t> size = backup.file->size();
+    if (!size) {
+        complain("can't read the backup: " + size.error().message());
+        return std::nullopt;
+    }
+    backup.bytes = server::bytes_before_trailer(*backup.file).value_or(*size);
+    return backup;
+}
+
+// Returns the request that failed, if any.
+std::optional<Asked> upload_backup(const PlainBackup& backup, const std::string& id,
+                                   Endpoints& node) {
+    constexpr std::uint64_t piece_bytes_min = 256;
+    const bool shows_progress = ::isatty(STDERR_FILENO) != 0;
+    std::uint64_t piece_bytes = std::uint64_t{512} << 10U;
+    server::HttpQuestion question{.method = "PUT",
+                                  .headers = {{"Content-Type", "application/octet-stream"}}};
+    for (std::uint64_t offset = 0; offset < backup.bytes;) {
+        const std::uint64_t bytes = std::min(piece_bytes, backup.bytes - offset);
+        if (const auto read = backup.file->read_at(offset, bytes, question.body); !read) {
+            return Asked{.verdict = {.exit_status = exit_refused,
+                                     .reason = "can't read the backup: " + read.error().message()}};
+        }
+        question.target = fmt::format("/v1/uploads/{}?offset={}", id, offset);
+        Asked asked = node.ask(question, Repeat::harmless);
+        if (asked.reply.status == 204) {
+            offset += bytes;
+        } else if (asked.reply.status == 413 && bytes > piece_bytes_min) {
+            piece_bytes = bytes / 2;
+        } else {
+            return asked;
+        }
+        if (shows_progress && offset >> 20U != 0) {
+            std::fputs(fmt::format("\r{} MiB{}", offset >> 20U, offset == backup.bytes ? "\n" : "")
+                           .c_str(),
+                       stderr);
+        }
+    }
+    return std::nullopt;
+}
+
+Response<ChangedStore> restore_on_node(CreateStore request, const PlainBackup& backup,
+                                       Endpoints node) {
+    request.upload = server::hexadecimal(server::random_number());
+    if (std::optional<Asked> failed = upload_backup(backup, request.upload, node)) {
+        if (problem_reason(failed->reply) == Reason::wrong_state) {
+            failed->verdict.reason +=
+                " All parts of a backup must reach the same node; name one with --endpoint.";
+        }
+        request.explain(*failed);
+        return {*std::move(failed)};
+    }
+    // The request uses up the upload, so it is sent only once.
+    constexpr std::chrono::minutes restore_time_max{10};
+    return call(node, request,
+                {.wait = restore_time_max, .is_last = [](const Asked& /*asked*/) { return true; }});
+}
+
+std::string restored_text(const Response<ChangedStore>& store) {
+    return fmt::format("{} store {} with {} value{}{}\n",
+                       store.asked.reply.status == 201 ? "restored" : "replaced",
+                       server::printable(store->name), store->values, store->values == 1 ? "" : "s",
+                       store->has_lost_tokens ? "; its tokens were lost, so create new ones" : "");
+}
+
+}  // namespace
+
+int restore_store(const StoreRestoreOptions& options, Session& session) {
+    Endpoints& endpoints = session.endpoints;
+    const CreateStore& request = options.request;
+    // This finds a working node, and most mistakes, before the long steps.
+    const auto list = call(endpoints, ListStores());
+    if (!list) {
+        return fail(session, list.asked);
+    }
+    for (const Json& store : list->stores) {
+        if (!request.replace && string_of(store, "name") == request.name) {
+            complain("the store " + request.name +
+                     " exists; choose another name, or add --replace");
+            return exit_refused;
+        }
+    }
+    const std::optional<PlainBackup> backup = read_plain_backup(options, session.connection);
+    if (!backup) {
+        return exit_refused;
+    }
+    for (std::size_t tried = 1;; ++tried) {
+        auto store = restore_on_node(request, *backup, endpoints.only_current());
+        endpoints.begin();
+        if (!store.asked.verdict.again || tried == endpoints.size() ||
+            !endpoints.next(store.asked)) {
+            return report_response(session, store.asked, restored_text(store));
+        }
+    }
+}
+
+}  // namespace cairn::client

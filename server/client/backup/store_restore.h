@@ -1,0 +1,22 @@
+// Uploads a backup, and makes a store of it. For the main thread; blocks.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "server/base/endpoint.h"
+#include "server/client/api/cluster_requests.h"
+#include "server/client/session/session.h"
+namespace cairn::client {
+
+struct StoreRestoreOptions {
+    CreateStore request;
+    std::string backup_file;  // or a directory; "-" is standard input
+    std::string at;           // the moment to take from a directory; empty: the newest
+    std::optional<server::Endpoint> from_etcd;
+};
+
+// Returns the exit status.
+int restore_store(const StoreRestoreOptions& options, Session& session);
+
+}  // namespace cairn::client

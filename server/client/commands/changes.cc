@@ -1,0 +1,171 @@
+// `cairn changes`.
+#include "server/client/history/changes.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <utility>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/moment.h"
+#include "server/base/parse_result.h"
+#include "server/base/printable.h"
+#include "server/client/api/value_requests.h"
+#include "server/client/commands/command.h"
+#include "server/client/files/line_diff.h"
+#include "server/client/terminal/output.h"
+#include "server/client/terminal/text.h"
+
+namespace cairn::client {
+namespace {
+
+struct ChangeLogOptions {
+    std::uint64_t limit = 0;  // writes or transactions; 0: all
+    bool with_diff = false;
+    bool json = false;
+};
+
+std::string change_lines(const Json& change, bool with_diff) {
+    const std::string type = string_of(change, "type");
+    const bool is_deleted = type == "deleted";
+    const Json& before = member_of(change, "prev_value");
+    const Json& value = is_deleted ? before : change;
+    const bool is_expired = member_of(change, "expired") == true;
+    const std::string lease = name_of(value, "lease");
+    return fmt::format(
+        "{} {}{}\n{}",
+        is_expired          ? "expire"
+        : is_deleted        ? "delete"
+        : type == "created" ? "create"
+                            : "update",
+        server::printable(name_of(change)),
+        member_of(change, "expiry_changed") == true
+            ? (value.contains("expire") ? " (gets an expiry)" : " (loses its expiry)")
+        : !lease.empty()                          ? " (with lease " + server::in_quotes(lease) + ")"
+        : value.contains("expire") && !is_expired ? " (with an expiry)"
+                                                  : "",
+        with_diff ? line_diff(value_bytes(before).value_or(""),
+                              is_deleted ? "" : value_bytes(change).value_or(""))
+                  : "");
+}
+
+// Prints the changes of each index together, although pages can end between them.
+class ChangeLog {
+ public:
+    explicit ChangeLog(const ChangeLogOptions& options) : options_(options) {}
+
+    // False: the limit is reached, or printing has failed.
+    bool add(const Json& change) {
+        if (const std::uint64_t index = number_of(change, "index"); index != index_) {
+            if (!flush() || (options_.limit != 0 && blocks_ == options_.limit)) {
+                return false;
+            }
+            index_ = index;
+            ++blocks_;
+        }
+        // Expiries have no author, and can share the index of a write.
+        if (lines_.empty() || change.contains("by")) {
+            heading_ = change_heading(change);
+        }
+        lines_.push_back(options_.json ? json_line(change.dump())
+                                       : change_lines(change, options_.with_diff));
+        return true;
+    }
+
+    // Ends the block. False: printing has failed, now or before.
+    bool flush() {
+        if (lines_.empty()) {
+            return !has_failed_;
+        }
+        std::string text;
+        if (!options_.json) {
+            text = (blocks_ > 1 ? "\n" : "") + heading_ + "\n";
+            std::ranges::reverse(lines_);  // into the order of the transaction
+        }
+        for (const std::string& line : std::exchange(lines_, {})) {
+            text += line;
+        }
+        has_failed_ = !print(text);
+        return !has_failed_;
+    }
+
+    bool is_empty() const { return blocks_ == 0; }
+
+ private:
+    const ChangeLogOptions& options_;
+    std::uint64_t blocks_ = 0;  // with the current one
+    std::uint64_t index_ = 0;
+    std::string heading_;
+    std::vector<std::string> lines_;
+    bool has_failed_ = false;
+};
+
+class ChangesCommand final : public ClusterCommand {
+    void add_flags(CLI::App& app) override {
+        add_details(app, moment_help);
+        add_prefix(app, request_.prefix, "Show only names that start with this");
+        add_moment(app, "--since", request_.since, "Show only changes after this moment");
+        add_moment(app, "--until", request_.until, "Show only changes up to this moment");
+        const auto parse_author = [](const std::string& text) -> server::ParseResult<std::string> {
+            return text.empty() ? server::parse_error("the name is empty") : any_text(text);
+        };
+        add_option(app, "--by", "TOKEN_NAME", request_.by, parse_author,
+                   "Show only changes that were made with a token of this name");
+        app.add_flag("--diff", shown_.with_diff, "Also show the changed lines of the values");
+        add_option(app, "--limit", "N", shown_.limit, parse_count,
+                   "Maximum number of writes or transactions\n[default all]");
+        add_consistency(app, request_.consistency);
+    }
+
+    void check(const CLI::App& /*app*/) override {
+        const std::optional<server::Moment> since = server::parse_moment(request_.since, 0);
+        const std::optional<server::Moment> until = server::parse_moment(request_.until, 0);
+        if (since && until && since->utc_ns.has_value() == until->utc_ns.has_value() &&
+            (since->index > until->index || since->utc_ns > until->utc_ns)) {
+            throw CLI::ValidationError("--since", "is later than --until; swap them");
+        }
+        shown_.json = is_json();
+        request_.keys_only = !shown_.with_diff && !shown_.json;
+        request_.limit = shown_.limit;
+    }
+
+    std::optional<CurlRequest> curl_request() const override {
+        return CurlRequest{request_.http()};
+    }
+
+    int run(Session& session) override {
+        request_.limit +=
+            request_.limit != 0 ? 1 : 0;  // the next change shows that a block is complete
+        ChangeLog log(shown_);
+        Json oldest;
+        const int status = for_each_change_page(request_, session, [&](const ChangePage& page) {
+            const bool goes_on = std::ranges::all_of(
+                page.changes, [&log](const Json& change) { return log.add(change); });
+            oldest = goes_on ? page.oldest : Json();
+            return goes_on;
+        });
+        // After a failure, the last block may be incomplete.
+        if (status != exit_done || !log.flush()) {
+            return status != exit_done ? status : exit_refused;
+        }
+        if (log.is_empty() && !request_.by.empty()) {
+            complain("found no changes by a token named " + server::in_quotes(request_.by));
+        }
+        if (number_of(oldest, "index") != 0) {
+            complain("the history begins after " + change_heading(oldest));
+        }
+        return exit_done;
+    }
+
+    ListChanges request_;
+    ChangeLogOptions shown_;
+};
+
+}  // namespace
+
+void add_changes_commands(CommandSet& commands) {
+    commands.add<ChangesCommand>("History", "changes",
+                                 "Show what has changed, when and by whom, newest first");
+}
+
+}  // namespace cairn::client

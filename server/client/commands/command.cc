@@ -1,0 +1,136 @@
+#include "server/client/commands/command.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <utility>
+
+#include "server/base/base64.h"
+#include "server/base/clock.h"
+#include "server/base/moment.h"
+#include "server/base/parse_result.h"
+#include "server/base/printable.h"
+#include "server/client/api/cluster_requests.h"
+#include "server/client/commands/connection_flags.h"
+#include "server/client/processes/stop_signals.h"
+#include "server/client/terminal/output.h"
+
+namespace cairn::client {
+
+void ClusterCommand::declare(CLI::App& app) {
+    // It is shorter than the time for which nodes keep outcomes, so that retries stay safe to the
+    // end.
+    constexpr std::chrono::milliseconds timeout_max{300'000};
+    const Traits own = traits();
+    connection_.timeout = own.timeout;
+    app.footer(exit_statuses);
+    app.option_defaults()->group("Common options");
+    add_connection_flags(app, connection_, own.chooses_store);
+    add_option(app, "--timeout", "DURATION", connection_.timeout, duration_up_to(timeout_max),
+               own.timeout_help);
+    app.add_flag("--json", is_json_, "Print JSON, one object per line");
+    app.add_flag("--curl", is_curl_,
+                 "Print the equivalent curl command instead of running this one");
+    app.option_defaults()->group("Options");
+    add_flags(app);
+}
+
+void ClusterCommand::prepare(CLI::App& app, const server::Environment& environment) {
+    connection_.has_timeout = app.count("--timeout") > 0;
+    if (name_ != nullptr) {
+        decode_name(app);
+    }
+    check(app);
+    if (is_curl_ && !curl_request()) {
+        throw CLI::ValidationError("--curl", "can't show a command that sends several requests");
+    }
+    if (std::string warning = resolve_connection(app, environment, connection_); !warning.empty()) {
+        messages_.push_back(std::move(warning));
+    }
+}
+
+int ClusterCommand::execute() {
+    reserve_standard_streams();
+    std::ranges::for_each(messages_, complain);
+    if (is_curl_) {
+        return printed(curl_line(connection_, *curl_request()));
+    }
+    server::ParseResult<server::HttpAccess> access = connection_.access();
+    if (!access) {
+        complain(access.error().text);
+        return exit_usage;
+    }
+    Session session{
+        connection_, {connection_.endpoints, connection_.timeout, *std::move(access)}, is_json_};
+    if (writes() && !connection_.context.empty()) {
+        complain(server::printable("context " + connection_.context + ", store " +
+                                   written_store(session)));
+    }
+    const int status = run(session);
+    raise_deferred_signal();
+    return status;
+}
+
+std::string ClusterCommand::written_store(Session& session) const {
+    if (!connection_.store.empty() || !connection_.has_credentials()) {
+        return connection_.store.empty() ? "default" : connection_.store;
+    }
+    // Only a node knows the token's store. If none responds, the write itself will report that.
+    Endpoints impatient =
+        session.endpoints.copy(std::min(connection_.timeout, std::chrono::milliseconds(1'500)), {});
+    const auto cluster = call(impatient, GetCluster());
+    return !cluster ? "of the token" : cluster->store.empty() ? "default" : cluster->store;
+}
+
+void ClusterCommand::add_name(CLI::App& app, std::string& name) {
+    name_ = &name;
+    add_option(app, "NAME", "", name, any_text, "Name of the value").required();
+    app.add_flag("--name-base64", is_name_base64_,
+                 "NAME is in base64, for example because it has a NUL byte");
+}
+
+CLI::Option& ClusterCommand::add_prefix(CLI::App& app, std::string& name, const std::string& help) {
+    name_ = &name;
+    CLI::Option& operand = add_option(app, "PREFIX", "", name, any_text, help);
+    app.add_flag("--name-base64", is_name_base64_,
+                 "PREFIX is in base64, for example because it has a NUL byte");
+    return operand;
+}
+
+void ClusterCommand::decode_name(const CLI::App& app) {
+    const std::string operand = app.get_option_no_throw("NAME") != nullptr ? "NAME" : "PREFIX";
+    if (is_name_base64_) {
+        const std::string text = std::exchange(*name_, {});
+        if (!server::decode_base64(text, *name_)) {
+            throw CLI::ValidationError(
+                operand, server::in_quotes(text) + " is not standard base64 with padding");
+        }
+    }
+    const CLI::Option* const prefix = app.get_option_no_throw("--prefix");
+    check_name(operand, *name_, operand == "PREFIX" || (prefix != nullptr && prefix->as<bool>()));
+}
+
+CLI::Option& ClusterCommand::add_moment(CLI::App& app, const std::string& option,
+                                        std::string& moment, const std::string& help) {
+    const auto parse = [option, this](const std::string& text) -> server::ParseResult<std::string> {
+        const std::int64_t now_ns = server::system_clock().utc_ns();
+        std::string cause;
+        const std::optional<server::Moment> parsed =
+            server::parse_local_moment(text, now_ns, &cause);
+        if (!cause.empty()) {
+            return server::parse_error(server::in_quotes(text) + ": " + cause);
+        }
+        if (!parsed) {
+            return server::parse_error(server::in_quotes(text) +
+                                       " is not a moment; use an index, a time such as 14:05 or "
+                                       "'2026-12-26 14:05', or a duration such as 10m");
+        }
+        if (parsed->utc_ns && !server::parse_moment(text, now_ns)) {
+            messages_.push_back(option + " " + server::printable(text) + " means " +
+                                server::local_time_text(*parsed->utc_ns));
+        }
+        return server::ParseResult<std::string>(parsed->text());
+    };
+    return add_option(app, option, "MOMENT", moment, parse, help);
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,98 @@
+// The base of the commands for a running cluster. For the main thread.
+//
+// To add a command, write a class and add_NAME_commands() in NAME.cc, and list NAME in meson.build.
+#pragma once
+
+#include <chrono>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/client/commands/commands.h"
+#include "server/client/commands/flags.h"
+#include "server/client/session/connection.h"
+#include "server/client/session/curl.h"
+#include "server/client/session/session.h"
+#include "server/settings/environment.h"
+
+namespace cairn::client {
+
+// Has --endpoint, --context, --json, --curl and the other common options.
+class ClusterCommand : public Command {
+ public:
+    struct Traits {
+        bool chooses_store = true;  // with --store, its variable or the context
+        std::chrono::milliseconds timeout{10'000};
+        const char* timeout_help = "Time for the command, including retries\n[default 10s]";
+    };
+
+    void declare(CLI::App& app) final;
+    void prepare(CLI::App& app, const server::Environment& environment) final;
+    int execute() final;
+
+    const Connection& connection() const { return connection_; }
+
+    // Returns none if the command sends several requests.
+    virtual std::optional<CurlRequest> curl_request() const { return std::nullopt; }
+
+ protected:
+    virtual Traits traits() const { return {}; }
+    virtual void add_flags(CLI::App& /*app*/) {}
+    // Runs after parsing. Throws CLI::ValidationError.
+    virtual void check(const CLI::App& /*app*/) {}
+    // With a context, a command that writes first says where.
+    virtual bool writes() const { return false; }
+    virtual std::string written_store(Session& session) const;
+    virtual int run(Session& session) = 0;
+
+    bool is_json() const { return is_json_; }
+    bool is_curl() const { return is_curl_; }
+
+    // Both also add --name-base64. `name` is decoded and checked before check() runs.
+    void add_name(CLI::App& app, std::string& name);
+    CLI::Option& add_prefix(CLI::App& app, std::string& name, const std::string& help);
+
+    // `moment` gets the text for requests. Standard error says what a local time was taken for.
+    CLI::Option& add_moment(CLI::App& app, const std::string& option, std::string& moment,
+                            const std::string& help);
+
+ private:
+    void decode_name(const CLI::App& app);
+
+    Connection connection_;
+    bool is_json_ = false;
+    bool is_curl_ = false;
+    std::string* name_ = nullptr;
+    bool is_name_base64_ = false;
+    std::vector<std::string> messages_;  // for standard error
+};
+
+class CommandSet {
+ public:
+    CommandSet(CLI::App& program, std::shared_ptr<Command>& chosen)
+        : program_(program), chosen_(chosen) {}
+
+    // `group` is its heading in the program's help.
+    template <class Type, class... Arguments>
+    CLI::App& add(const char* group, const char* name, const char* help, Arguments... arguments) {
+        return *attach(program_, name, help, std::make_shared<Type>(arguments...)).group(group);
+    }
+
+    template <class Type>
+    CLI::App& add(CLI::App& parent, const char* name, const char* help) {
+        return attach(parent, name, help, std::make_shared<Type>());
+    }
+
+    // Adds a word such as `token`, which needs a subcommand.
+    CLI::App& add_parent(const char* group, const char* name, const char* help);
+
+ private:
+    CLI::App& attach(CLI::App& parent, const char* name, const char* help,
+                     const std::shared_ptr<Command>& command);
+
+    CLI::App& program_;
+    std::shared_ptr<Command>& chosen_;
+};
+
+}  // namespace cairn::client

@@ -1,0 +1,159 @@
+#include "server/client/commands/connection_flags.h"
+
+#include <algorithm>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/endpoint.h"
+#include "server/base/parse_result.h"
+#include "server/base/printable.h"
+#include "server/base/shell_word.h"
+#include "server/base/token_text.h"
+#include "server/client/commands/flags.h"
+#include "server/client/session/contexts.h"
+#include "server/settings/cli_option.h"
+
+namespace cairn::client {
+namespace {
+
+bool has_all_endpoints(const Context& context, const std::vector<server::Endpoint>& endpoints) {
+    return std::ranges::all_of(endpoints, [&](const server::Endpoint& endpoint) {
+        return std::ranges::any_of(context.endpoints, [&](const std::string& text) {
+            return *server::parse_endpoint(text) == endpoint;
+        });
+    });
+}
+
+// Sets or clears connection.context, which has the name from the flag or variable so far.
+std::optional<Context> choose_context(const CLI::App& command,
+                                      const server::Environment& environment,
+                                      Connection& connection) {
+    std::string& name = connection.context;
+    const bool has_endpoint_flag = command.count("--endpoint") > 0;
+    if (name.empty() &&
+        (has_endpoint_flag || !server::variable_text(environment, "CAIRN_ENDPOINT").empty())) {
+        return std::nullopt;
+    }
+    const server::ParseResult<Contexts> contexts = read_contexts(contexts_path(environment));
+    if (!contexts) {
+        throw CLI::ValidationError(contexts.error().text);
+    }
+    name = name.empty() ? contexts->current : name;
+    if (name.empty()) {
+        return std::nullopt;
+    }
+    const auto found = contexts->by_name.find(name);
+    if (found == contexts->by_name.end()) {
+        throw CLI::ValidationError(contexts->unknown_text(name));
+    }
+    if (!has_endpoint_flag || has_all_endpoints(found->second, connection.endpoints)) {
+        return found->second;
+    }
+    if (command.count("--context") > 0) {
+        throw CLI::ValidationError("--endpoint", "is not an endpoint of the context " +
+                                                     server::in_quotes(name) +
+                                                     "; give only one of the two options");
+    }
+    name.clear();  // a flag overrides a variable
+    return std::nullopt;
+}
+
+void apply_context(const Context& context, const CLI::App& command, Connection& connection) {
+    if (command.count("--endpoint") == 0) {
+        connection.endpoints.clear();
+        for (const std::string& text : context.endpoints) {
+            connection.endpoints.push_back(*connection.parse_endpoint(text));
+        }
+    }
+    if (connection.ca.empty()) {
+        connection.ca = context.ca;
+    }
+    // A node prefers a token to a certificate, so the context's token would overrule that flag.
+    if (connection.token_file.empty() && connection.certificate.empty()) {
+        connection.token_file = context.token_file;
+    }
+    if (connection.certificate.empty() && connection.key.empty()) {
+        connection.certificate = context.certificate;
+        connection.key = context.key;
+    }
+    if (connection.store.empty() && command.get_option_no_throw("--store") != nullptr) {
+        connection.store = context.store;
+    }
+}
+
+// Variables count too, because they may have been set for this one command.
+std::string connection_words(const CLI::App& command, const std::string& context) {
+    std::string words = context.empty() ? "" : " --context " + server::shell_word(context);
+    for (const char* name : std::span(connection_options).subspan(1)) {
+        const CLI::Option* const option = command.get_option_no_throw(name);
+        if (option != nullptr && option->count() > 0) {
+            words += fmt::format(" {} {}", name,
+                                 server::shell_word(CLI::detail::join(option->results(), ",")));
+        }
+    }
+    return words;
+}
+
+}  // namespace
+
+void add_connection_flags(CLI::App& command, Connection& connection, bool chooses_store) {
+    add_option(command, "--context", "CONTEXT", connection.context, parse_context_name,
+               "Saved nodes and credentials to use; see cairn context\n[CAIRN_CONTEXT]");
+    server::add_list(
+        command, "--endpoint", "HOST:PORT", connection.endpoints,
+        [&connection](const std::string& text) { return connection.parse_endpoint(text); },
+        "Node to use. Repeat the option or separate nodes with commas: if\n"
+        "one can't respond, the next is tried. Write https:// before a node\n"
+        "that uses TLS\n"
+        "[CAIRN_ENDPOINT, default 127.0.0.1:8080]");
+    add_option(command, "--ca", "FILE", connection.ca, parse_credentials_path,
+               "PEM file with the CAs to trust for https:// nodes\n"
+               "[CAIRN_CA, default those of this machine]");
+    add_option(command, "--client-cert", "FILE", connection.certificate, parse_credentials_path,
+               "PEM file with a client certificate for https:// nodes\n[CAIRN_CLIENT_CERT]");
+    add_option(command, "--client-key", "FILE", connection.key, parse_credentials_path,
+               "PEM file with the key of --client-cert\n[CAIRN_CLIENT_KEY, default the same file]");
+    add_option(command, "--token-file", "FILE", connection.token_file, parse_credentials_path,
+               "File with the access token. The environment variable CAIRN_TOKEN\n"
+               "can contain the token itself");
+    if (chooses_store) {
+        add_option(command, "--store", "STORE-NAME", connection.store, parse_store_name,
+                   "Store to use\n[CAIRN_STORE, default that of the token, or the default store]");
+    }
+}
+
+std::string resolve_connection(CLI::App& command, const server::Environment& environment,
+                               Connection& connection) {
+    if (connection.context.empty()) {
+        connection.context = server::variable_text(environment, "CAIRN_CONTEXT");
+    }
+    const bool is_named = !connection.context.empty();
+    // The token has no option: everybody on the machine can read the command lines of others.
+    const std::string token = server::variable_text(environment, "CAIRN_TOKEN");
+    const std::optional<Context> context = choose_context(command, environment, connection);
+    if (!context) {
+        server::read_variables(command, environment);
+        connection.context.clear();
+        connection.token =
+            token.empty() ? "" : server::parse_or_throw("CAIRN_TOKEN", server::parse_token, token);
+    } else {
+        if (!is_named) {
+            server::read_variables(
+                command, {{"CAIRN_STORE", server::variable_text(environment, "CAIRN_STORE")}});
+        }
+        apply_context(*context, command, connection);
+    }
+    connection.words = connection_words(command, connection.context);
+    // The user may expect the rights of that token.
+    if (context && !is_named && !token.empty() && command.count("--token-file") == 0) {
+        return "ignoring CAIRN_TOKEN, because the context " +
+               server::printable(connection.context) +
+               " is in use; for another token, use --token-file";
+    }
+    return "";
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,21 @@
+// Makes a Connection of flags, variables and contexts. For the main thread, before others start.
+#pragma once
+
+#include <string>
+
+#include "server/client/session/connection.h"
+#include "server/settings/environment.h"
+namespace cairn::client {
+
+// These options take a value, and choose the cluster, the store or the credentials.
+inline constexpr const char* connection_options[] = {
+    "--context", "--endpoint", "--ca", "--client-cert", "--client-key", "--token-file", "--store"};
+
+void add_connection_flags(CLI::App& command, Connection& connection, bool chooses_store);
+
+// Completes the flags, either from a context or from variables, so that credentials never mix.
+// Returns a warning or an empty string. Throws CLI::ValidationError.
+std::string resolve_connection(CLI::App& command, const server::Environment& environment,
+                               Connection& connection);
+
+}  // namespace cairn::client

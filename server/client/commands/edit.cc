@@ -1,0 +1,120 @@
+// `cairn edit`: opens a value in the user's editor, and saves it if nobody else has changed it
+// meanwhile.
+#include <cstdint>
+#include <cstdlib>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include <nlohmann/json.hpp>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "server/base/parse_result.h"
+#include "server/base/printable.h"
+#include "server/base/shell_word.h"
+#include "server/client/api/expiry.h"
+#include "server/client/api/value_requests.h"
+#include "server/client/commands/command.h"
+#include "server/client/terminal/output.h"
+#include "server/client/terminal/text.h"
+#include "server/client/terminal/value_text.h"
+
+namespace cairn::client {
+namespace {
+
+// Returns the exit status of the editor.
+int run_editor(const std::string& path) {
+    const char* editor = std::getenv("VISUAL");
+    editor = editor != nullptr && *editor != '\0' ? editor : std::getenv("EDITOR");
+    const std::string command = std::string(editor != nullptr && *editor != '\0' ? editor : "vi") +
+                                " " + server::shell_word(path);
+    const int status = std::system(command.c_str());  // NOLINT(concurrency-mt-unsafe)
+    return WIFEXITED(status) ? WEXITSTATUS(status) : 1;
+}
+
+// Returns what the user makes of `bytes` in the file `path`.
+server::ParseResult<std::string> edit_in_file(const std::string& bytes, const std::string& path) {
+    if (std::string fault = write_file(path, bytes); !fault.empty()) {
+        return server::parse_error(std::move(fault));
+    }
+    if (run_editor(path) != 0) {
+        return server::parse_error("the editor failed, so nothing was changed");
+    }
+    server::ParseResult<std::string> edited = read_file(path, sendable_bytes_max());
+    // Editors end the last line, also where it had no end.
+    if (edited && edited->ends_with('\n') && !bytes.ends_with('\n')) {
+        edited->pop_back();
+    }
+    return edited;
+}
+
+class EditCommand final : public ClusterCommand {
+    void add_flags(CLI::App& app) override {
+        add_details(
+            app,
+            "Uses $VISUAL, $EDITOR or vi, and keeps the expiry and the lease. Saves only if\n"
+            "nobody else has changed the value meanwhile.\n\n");
+        add_name(app, name_);
+    }
+
+    bool writes() const override { return true; }
+
+    int run(Session& session) override {
+        const auto before = call(session.endpoints, GetValue{name_});
+        const bool is_new = before.status() == exit_not_found;
+        if (!before && !is_new) {
+            return fail(session, before.asked);
+        }
+        const std::uint64_t index = before->value.index;
+        const char* const directory = std::getenv("TMPDIR");
+        std::string path =
+            std::string(directory == nullptr || *directory == '\0' ? "/tmp" : directory) +
+            "/cairn-XXXXXX";
+        const int file = ::mkstemp(path.data());  // only for its owner
+        if (file < 0) {
+            complain(system_error(path));
+            return exit_refused;
+        }
+        ::close(file);
+        const std::string kept = "; your text is in " + path;
+        const server::ParseResult<std::string> edited = edit_in_file(before->value.bytes, path);
+        if (!edited) {
+            complain(edited.error().text + kept);
+            return exit_refused;
+        }
+        if (*edited == before->value.bytes) {
+            ::unlink(path.c_str());
+            Json same = with_bytes("name", name_);
+            same.update({{"index", index}, {"changed", false}});
+            return printed(session.json ? json_line(same.dump()) : "not changed\n");
+        }
+        const PutValue create{.name = name_, .bytes = *edited, .create = true};
+        const auto saved = is_new ? call(session.endpoints, create)
+                                  : rewrite_value(name_, index, *edited, session.endpoints);
+        if (!saved) {
+            std::string reason = saved.asked.verdict.reason;
+            if (reason.ends_with('.')) {
+                reason.pop_back();
+            }
+            return fail(
+                session, saved.asked,
+                (saved.status() == exit_condition
+                     ? server::in_quotes(name_) + " was changed by somebody else or has expired"
+                     : reason) +
+                    kept);
+        }
+        ::unlink(path.c_str());
+        return report_response(session, saved.asked, put_text(saved, !is_new));
+    }
+
+    std::string name_;
+};
+
+}  // namespace
+
+void add_edit_commands(CommandSet& commands) {
+    commands.add<EditCommand>("Values", "edit", "Change a value in your editor");
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,174 @@
+#include "server/client/commands/flags.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "fsm/catalog.h"
+#include "fsm/text.h"
+#include "server/base/duration.h"
+#include "server/base/printable.h"
+#include "server/client/files/exclude_checks.h"
+#include "server/client/terminal/text.h"
+#include "server/settings/operand_list.h"
+#include "server/settings/options.h"
+
+namespace cairn::client {
+namespace {
+
+using std::chrono::milliseconds;
+
+server::ParseResult<std::string> parse_key(const std::string& key) {
+    const bool visible =
+        std::ranges::all_of(key, [](char letter) { return letter > ' ' && letter < 0x7f; });
+    if (key.empty() || key.size() > 255 || !visible) {
+        return server::parse_error("must be 1 to 255 ASCII characters without spaces");
+    }
+    return server::ParseResult<std::string>(key);
+}
+
+}  // namespace
+
+FlagParser<milliseconds> duration_up_to(milliseconds longest) {
+    return [longest](const std::string& text) -> server::ParseResult<milliseconds> {
+        const std::int64_t longest_ns = longest.count() * server::ns_per_ms;
+        const std::optional<std::int64_t> ns = server::parse_duration(text);
+        if (!ns || *ns < server::ns_per_ms || *ns > longest_ns) {
+            return server::parse_error(server::in_quotes(text) + " is not a duration from 1ms to " +
+                                       server::format_duration(longest_ns));
+        }
+        return milliseconds(*ns / server::ns_per_ms);
+    };
+}
+
+FlagParser<std::string> index_from(std::uint64_t lowest) {
+    return [lowest](const std::string& text) -> server::ParseResult<std::string> {
+        const auto number = server::whole_number<std::uint64_t>(lowest, UINT64_MAX)(text);
+        return number ? server::ParseResult<std::string>(std::to_string(*number)) : number.error();
+    };
+}
+
+server::ParseResult<std::string> parse_ttl(const std::string& text) {
+    if (!server::parse_duration(text)) {
+        return server::parse_error(server::in_quotes(text) + " is not a duration such as 30s");
+    }
+    return server::ParseResult<std::string>(text);
+}
+
+server::ParseResult<std::string> parse_store_name(const std::string& text) {
+    if (!fsm::is_store_name(text)) {
+        return server::parse_error(
+            server::in_quotes(text) +
+            " is not the name of a store; use 1 to 63 lower-case letters, digits "
+            "and hyphens, with no hyphen at either end");
+    }
+    return server::ParseResult<std::string>(text);
+}
+
+server::ParseResult<std::string> parse_context_name(const std::string& text) {
+    if (text.empty() || text.size() > 100 || !is_plain_text(text, "")) {
+        return server::parse_error(
+            server::in_quotes(text) +
+            " is not a valid name; use 1 to 100 bytes of UTF-8 without control characters");
+    }
+    return any_text(text);
+}
+
+server::ParseResult<std::string> any_text(const std::string& text) {
+    return server::ParseResult<std::string>(text);
+}
+
+// Standard input belongs to values and commands.
+server::ParseResult<std::string> parse_credentials_path(const std::string& text) {
+    if (text == "-") {
+        return server::parse_error("must be a file; for standard input, write /dev/stdin");
+    }
+    return server::parse_path(text);
+}
+
+server::ParseResult<std::uint64_t> parse_count(const std::string& text) {
+    return server::whole_number<std::uint64_t>(0, UINT64_MAX)(text);
+}
+
+void add_details(CLI::App& command, const std::string& details) {
+    command.footer(details + exit_statuses);
+}
+
+void add_repeated(CLI::App& command, const std::string& option, const std::string& type_name,
+                  std::vector<std::string>& texts, const std::string& help) {
+    // Not the texts that it is called with: newer versions of CLI11 add "%%" to a lone "{}".
+    CLI::callback_t read = [&command, option, &texts](const CLI::results_t&) {
+        texts = command.get_option(option)->results();
+        return true;
+    };
+    command.add_option(option, std::move(read), help)
+        ->type_name(type_name)
+        ->allow_extra_args(false)
+        ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
+}
+
+void add_program(CLI::App& command, std::vector<std::string>& words) {
+    server::add_operand_list(
+        command, "COMMAND", [&words](std::string word) { words.push_back(std::move(word)); },
+        "Command with its arguments, after --")
+        .required();
+}
+
+void add_consistency(CLI::App& command, Consistency& consistency) {
+    add_choice(command, "--consistency", "linearizable|local|lease", consistency.level,
+               "Read consistency\n[default linearizable]");
+    add_option(command, "--min-index", "INDEX", consistency.min_index, index_from(0),
+               "Wait until the node has applied this index");
+}
+
+void add_index(CLI::App& command, std::string& if_match) {
+    add_option(command, "--index", "INDEX", if_match, index_from(1),
+               "Fail unless the value has this index");
+}
+
+void add_idempotency_key(CLI::App& command, std::string& key) {
+    add_option(command, "--idempotency-key", "KEY", key, parse_key,
+               "Apply the change only once, even if you repeat the command with\n"
+               "this key\n[default a new key for each run]");
+}
+
+CLI::Option& add_stop_timeout(CLI::App& command, milliseconds& timeout) {
+    return add_option(
+        command, "--stop-timeout", "DURATION", timeout, duration_up_to(std::chrono::hours(1)),
+        "How long the command has from the signal to end until SIGKILL\n[default 10s]");
+}
+
+void add_exclude(CLI::App& command, FolderOptions& options) {
+    add_repeated(command, "--exclude", "PATTERN", options.excluded,
+                 "Skip the files that match this pattern, as in .gitignore or\n"
+                 "DIR/.cairnignore. Can be repeated");
+}
+
+void add_plan_flags(CLI::App& command, PlanOptions& options, const char* dry_run_help) {
+    command.add_flag("--dry-run", options.dry_run, dry_run_help);
+    command.add_flag("--atomic", options.atomic,
+                     "Fail if the changes don't fit into one transaction");
+    command.add_flag("--keys-only", options.keys_only,
+                     "Print only the names, for example to keep secrets out of a log");
+}
+
+std::string as_folder(const std::string& prefix) {
+    return prefix.empty() || prefix.ends_with('/') ? prefix : prefix + '/';
+}
+
+void check_name(const std::string& operand, const std::string& name, bool may_be_empty) {
+    if (name.size() > fsm::any_name_bytes_max || (name.empty() && !may_be_empty)) {
+        throw CLI::ValidationError(
+            operand, server::in_quotes(name) + " is not a valid name; use 1 to 4096 bytes");
+    }
+}
+
+void check_exclude_patterns(const FolderOptions& options) {
+    for (const std::string& pattern : options.excluded) {
+        if (const std::string fault = exclusion_fault(options.directory, pattern); !fault.empty()) {
+            throw CLI::ValidationError("--exclude", fault);
+        }
+    }
+}
+
+}  // namespace cairn::client

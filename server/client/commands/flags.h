@@ -1,0 +1,78 @@
+// Operands and options that several commands have. For the main thread, before others start. A
+// variable that an option sets must outlive the CLI::App.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "server/base/parse_result.h"
+#include "server/client/api/encoding.h"
+#include "server/client/files/folder_options.h"
+#include "server/client/values/plan_writer.h"
+#include "server/settings/cli_option.h"
+
+namespace cairn::client {
+
+using server::add_choice;
+using server::add_option;
+
+inline constexpr const char* exit_statuses =
+    "Exit status: 0 success, 1 rejected or failed, 2 invalid command line, 3 not found,\n"
+    "4 condition not met, 5 unavailable (nothing was changed), 6 unknown (the change may or\n"
+    "may not have been applied).";
+inline constexpr const char* at_help =
+    "Read the data as it was then: at an index, at a time such as\n14:05, or so long ago, such as "
+    "10m";
+
+inline constexpr const char* moment_help =
+    "A MOMENT is an index (1234), a time (14:05, '2026-12-26 14:05' or RFC 3339), or a duration\n"
+    "that means so long ago (10m).\n\n";
+
+inline constexpr const char* reversal_help =
+    "It prints the difference, then writes without asking. Values with an expiry or a lease\n"
+    "are left out.\n\n";
+
+template <class Value>
+using FlagParser = std::function<server::ParseResult<Value>(const std::string&)>;
+
+FlagParser<std::chrono::milliseconds> duration_up_to(std::chrono::milliseconds longest);
+// An index, which requests carry as text.
+FlagParser<std::string> index_from(std::uint64_t lowest);
+server::ParseResult<std::string> parse_ttl(const std::string& text);
+server::ParseResult<std::string> parse_store_name(const std::string& text);
+server::ParseResult<std::string> parse_context_name(const std::string& text);
+server::ParseResult<std::string> any_text(const std::string& text);
+
+server::ParseResult<std::uint64_t> parse_count(const std::string& text);
+server::ParseResult<std::string> parse_credentials_path(const std::string& text);
+
+// Puts `details`, which end with an empty line, before the exit statuses in the help.
+void add_details(CLI::App& command, const std::string& details);
+
+// An option that can be repeated. Unlike server::add_list, it keeps commas and spaces.
+void add_repeated(CLI::App& command, const std::string& option, const std::string& type_name,
+                  std::vector<std::string>& texts, const std::string& help);
+// COMMAND, which must be the last operand.
+void add_program(CLI::App& command, std::vector<std::string>& words);
+// --consistency and --min-index.
+void add_consistency(CLI::App& command, Consistency& consistency);
+void add_index(CLI::App& command, std::string& if_match);
+void add_idempotency_key(CLI::App& command, std::string& key);
+CLI::Option& add_stop_timeout(CLI::App& command, std::chrono::milliseconds& timeout);
+void add_exclude(CLI::App& command, FolderOptions& options);
+// --dry-run, --atomic and --keys-only.
+void add_plan_flags(
+    CLI::App& command, PlanOptions& options,
+    const char* dry_run_help = "Only show the changes, and check that they can be written");
+
+// Adds the slash that keeps `app` from reaching into `app2/`.
+std::string as_folder(const std::string& prefix);
+
+// These throw CLI::ValidationError.
+void check_name(const std::string& operand, const std::string& name, bool may_be_empty);
+void check_exclude_patterns(const FolderOptions& options);
+
+}  // namespace cairn::client

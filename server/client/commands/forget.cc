@@ -1,0 +1,44 @@
+// `cairn forget`.
+#include <spdlog/fmt/fmt.h>
+
+#include "server/client/api/value_requests.h"
+#include "server/client/commands/command.h"
+
+namespace cairn::client {
+namespace {
+
+class ForgetCommand final : public ClusterCommand {
+    void add_flags(CLI::App& app) override {
+        add_details(
+            app, std::string(
+                     "Current values stay, so replace or delete the secret first. This needs an\n"
+                     "administrator's token, and can't be undone.\n\n") +
+                     moment_help);
+        add_moment(app, "--before", request_.before,
+                   "Erase the changes up to this moment, and the values that they\nreplaced")
+            .required();
+    }
+
+    std::optional<CurlRequest> curl_request() const override {
+        return CurlRequest{request_.http()};
+    }
+
+    bool writes() const override { return true; }
+
+    int run(Session& session) override {
+        const auto erased = call(session.endpoints, request_);
+        return report_response(session, erased.asked,
+                               fmt::format("erased the history up to index {}\n", erased->index));
+    }
+
+    Forget request_;
+};
+
+}  // namespace
+
+void add_forget_commands(CommandSet& commands) {
+    commands.add<ForgetCommand>("History", "forget",
+                                "Erase older history on all nodes, such as a leaked secret");
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,112 @@
+// `cairn history`: the latest versions of one value.
+#include <cstdint>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/printable.h"
+#include "server/client/api/expiry.h"
+#include "server/client/api/value_requests.h"
+#include "server/client/commands/command.h"
+#include "server/client/terminal/output.h"
+#include "server/client/terminal/text.h"
+#include "server/client/terminal/value_text.h"
+#include "server/settings/cli_option.h"
+
+namespace cairn::client {
+namespace {
+
+std::string history_text(const VersionList& history) {
+    Rows rows{{"INDEX", "TIME", "BY", "VALUE"}};
+    for (const Json& version : history.versions) {
+        const bool is_deleted = member_of(version, "deleted") == true;
+        const std::string deletion =
+            member_of(version, "expired") == true ? "(expired)" : "(deleted)";
+        rows.push_back({shown(version, "index"), or_dash(shown(version, "time")),
+                        or_dash(shown(version, "by")),
+                        is_deleted ? deletion : shown_value(version)});
+    }
+    return table(rows) + (history.has_more ? "(older versions are not shown)\n" : "");
+}
+
+class HistoryCommand final : public ClusterCommand {
+    void add_flags(CLI::App& app) override {
+        add_name(app, name_);
+        add_option(
+            app, "--restore", "INDEX", restored_index_,
+            server::whole_number<std::uint64_t>(1, UINT64_MAX),
+            "Set the value to its version with this index again. An existing\nvalue keeps its "
+            "expiry and lease");
+        add_option(app, "--ttl", "DURATION", ttl_, parse_ttl,
+                   "Expire the restored value after this time instead")
+            .needs("--restore");
+        app.add_flag("--keep-expiry", keeps_expiry_,
+                     "Fail if the value is deleted, instead of restoring it without expiry")
+            ->needs("--restore")
+            ->excludes("--ttl");
+    }
+
+    std::optional<CurlRequest> curl_request() const override {
+        if (restored_index_ != 0) {
+            return std::nullopt;
+        }
+        return CurlRequest{ListVersions{name_}.http()};
+    }
+
+    bool writes() const override { return restored_index_ != 0; }
+
+    int run(Session& session) override {
+        const auto history = call(session.endpoints, ListVersions{name_});
+        if (!history) {
+            return fail(session, history.asked);
+        }
+        if (restored_index_ == 0) {
+            return printed(session.json ? json_lines(history->versions)
+                                        : history_text(history.result));
+        }
+        for (const Json& version : history->versions) {
+            const std::optional<std::string> bytes = value_bytes(version);
+            if (bytes && number_of(version, "index") == restored_index_) {
+                return restore(session, history->versions.front(), *bytes);
+            }
+        }
+        complain(fmt::format("there is no version with index {}", restored_index_));
+        return exit_not_found;
+    }
+
+    // Writes only if `newest` is still the newest version.
+    int restore(Session& session, const Json& newest, const std::string& bytes) const {
+        const bool is_deleted = member_of(newest, "deleted") == true;
+        if (is_deleted && keeps_expiry_) {
+            complain("--keep-expiry: " + server::in_quotes(name_) + " doesn't exist");
+            return exit_not_found;
+        }
+        const std::uint64_t index = number_of(newest, "index");
+        const PutValue put{.name = name_,
+                           .bytes = bytes,
+                           .ttl = ttl_,
+                           .create = is_deleted,
+                           .if_match = is_deleted ? "" : std::to_string(index)};
+        const auto written = ttl_.empty() && !is_deleted
+                                 ? rewrite_value(name_, index, bytes, session.endpoints)
+                                 : call(session.endpoints, put);
+        const int status = report_response(session, written.asked, put_text(written, !is_deleted));
+        if (written && is_deleted && ttl_.empty()) {
+            complain("the restored value has no expiry and no lease; --ttl would make it expire");
+        }
+        return status;
+    }
+
+    std::string name_;
+    std::uint64_t restored_index_ = 0;  // 0: the versions are only listed
+    std::string ttl_;
+    bool keeps_expiry_ = false;
+};
+
+}  // namespace
+
+void add_history_commands(CommandSet& commands) {
+    commands.add<HistoryCommand>("Values", "history",
+                                 "Show the latest versions of a value, also of a deleted one");
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,46 @@
+// `cairn import`.
+#include "server/client/import/import.h"
+
+#include "server/client/commands/command.h"
+
+namespace cairn::client {
+namespace {
+
+class ImportCommand final : public ClusterCommand {
+    void add_flags(CLI::App& app) override {
+        add_option(app, "FILE", "", options_.file, any_text,
+                   "File to read; - or nothing reads standard input");
+        add_choice(app, "--format", "cairn|consul|etcd|env|properties", options_.format,
+                   "Format of the file\n[default found from the content]");
+        add_option(app, "--prefix", "PREFIX", options_.prefix, any_text,
+                   "Put the values into this folder, such as app/");
+        add_option(app, "--strip-prefix", "PREFIX", options_.stripped_prefix, any_text,
+                   "Remove this from the start of the names in the file, such as /app/");
+        app.add_flag("--replace", options_.replace,
+                     "Also replace values that exist\n[default keep them]");
+        app.add_flag("--dry-run", options_.dry_run,
+                     "Check the file and show what would change, but write nothing");
+    }
+
+    void check(const CLI::App& /*app*/) override {
+        check_name("PREFIX", options_.prefix, true);
+        options_.prefix = as_folder(options_.prefix);
+        options_.json = is_json();
+    }
+
+    bool writes() const override { return !options_.dry_run; }
+
+    int run(Session& session) override { return import_values(options_, session); }
+
+    ImportOptions options_;
+};
+
+}  // namespace
+
+void add_import_commands(CommandSet& commands) {
+    commands.add<ImportCommand>(
+        "Files and programs", "import",
+        "Set values from an export of Cairn, Consul or etcd, or a .env or .properties file");
+}
+
+}  // namespace cairn::client

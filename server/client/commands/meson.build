@@ -1,0 +1,38 @@
+# Each has a file NAME.cc with add_NAME_commands(). The help lists them in this order.
+command_files = [
+  'get',
+  'list',
+  'usage',
+  'history',
+  'set',
+  'delete',
+  'txn',
+  'lock',
+  'edit',
+  'changes',
+  'undo',
+  'revert',
+  'forget',
+  'watch',
+  'sync',
+  'export',
+  'import',
+  'run',
+  'backup',
+  'status',
+  'top',
+  'members',
+  'token',
+  'store',
+  'context',
+  'whoami',
+  'completion',
+]
+
+client_sources += files('command.cc', 'commands.cc', 'connection_flags.cc', 'flags.cc')
+command_macro = ''
+foreach name : command_files
+  client_sources += files(name + '.cc')
+  command_macro += ' X(@0@)'.format(name)
+endforeach
+configure_file(output: 'command_files.h', configuration: {'CAIRN_COMMAND_FILES(X)': command_macro})

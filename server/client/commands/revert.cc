@@ -1,0 +1,170 @@
+// `cairn revert`.
+#include <algorithm>
+#include <deque>
+#include <utility>
+
+#include "server/base/printable.h"
+#include "server/client/api/value_requests.h"
+#include "server/client/commands/command.h"
+#include "server/client/history/reversal.h"
+#include "server/client/import/spool.h"
+#include "server/client/terminal/output.h"
+#include "server/client/values/listing.h"
+#include "server/client/values/plan_writer.h"
+
+namespace cairn::client {
+namespace {
+
+// The values of a list in order, with one page in memory.
+class ValueQueue {
+ public:
+    ValueQueue(const ListValues& request, Session& session)
+        : prefix_(request.prefix),
+          endpoints_(session.endpoints),
+          reader_(request, session, false) {}
+
+    // Reads until there is a value, or the list ends. Returns the exit status.
+    int fill() {
+        while (values_.empty() && reader_.has_more()) {
+            ValuePage page;
+            if (const int status = reader_.read(page); status != exit_done) {
+                return status;
+            }
+            for (const Json& value : page.values) {
+                std::string name = name_of(value);
+                std::optional<StoredValue> stored = stored_value_of(value);
+                if (!stored || !name.starts_with(prefix_)) {
+                    return foreign_answer({.endpoint = endpoints_.current()});
+                }
+                values_.emplace_back(std::move(name), *std::move(stored));
+            }
+        }
+        return exit_done;
+    }
+
+    // Returns null at the end.
+    const std::string* next_name() const {
+        return values_.empty() ? nullptr : &values_.front().first;
+    }
+
+    // Returns none if the next value has another name.
+    std::optional<StoredValue> take(const std::string& name) {
+        if (values_.empty() || values_.front().first != name) {
+            return std::nullopt;
+        }
+        StoredValue value = std::move(values_.front().second);
+        values_.pop_front();
+        return value;
+    }
+
+ private:
+    std::string prefix_;
+    Endpoints& endpoints_;
+    PageReader reader_;
+    std::deque<std::pair<std::string, StoredValue>> values_;
+};
+
+class RevertCommand final : public ClusterCommand {
+    void add_flags(CLI::App& app) override {
+        add_details(app, std::string(reversal_help) + moment_help);
+        add_prefix(app, name_, "Folder of the values, such as app/, or name of one value");
+        app.add_flag("--all", reverts_all_, "Revert all values instead of a folder")
+            ->excludes("PREFIX");
+        add_moment(app, "--to", moment_, "Moment to go back to").required();
+        add_plan_flags(app, options_);
+    }
+
+    void check(const CLI::App& /*app*/) override {
+        // The cause is most likely a variable of the shell that isn't set.
+        if (name_.empty() && !reverts_all_) {
+            throw CLI::ValidationError("PREFIX", "name a folder, or revert every value with --all");
+        }
+    }
+
+    bool writes() const override { return !options_.dry_run; }
+
+    int run(Session& session) override {
+        try {
+            return revert(session);
+        } catch (const importing::Failure& failure) {
+            complain(failure.what());
+            return exit_refused;
+        }
+    }
+
+    int revert(Session& session) const {
+        const std::string folder = as_folder(name_);
+        ValueQueue then({.prefix = folder, .at = moment_}, session);
+        // The present needs no single moment, because each write has a condition. Only such a list
+        // shows which values are leases.
+        ValueQueue now({.prefix = folder, .with_details = true}, session);
+        Reversal reversal(options_, session);
+        bool has_names = false;
+        while (true) {
+            for (ValueQueue* const queue : {&then, &now}) {
+                if (const int status = queue->fill(); status != exit_done) {
+                    return status;
+                }
+            }
+            const std::string* const past_name = then.next_name();
+            const std::string* const present_name = now.next_name();
+            if (past_name == nullptr && present_name == nullptr) {
+                break;
+            }
+            has_names = true;
+            const std::string name = past_name == nullptr ? *present_name
+                                     : present_name == nullptr
+                                         ? *past_name
+                                         : std::min(*past_name, *present_name);
+            if (!reversal.add(name, {now.take(name), then.take(name)})) {
+                return exit_refused;
+            }
+        }
+        Difference own;
+        if (const int status = folder == name_ ? exit_done : read_own_value(session, own);
+            status != exit_done) {
+            return status;
+        }
+        // A name that was only a folder then means only the folder.
+        const bool is_value = own.then || (own.now && !has_names);
+        if (is_value && !reversal.add(name_, own)) {
+            return exit_refused;
+        }
+        if (!is_value && !has_names && !reverts_all_) {
+            complain("there are no values under " + server::in_quotes(name_) +
+                     ", now or at that moment");
+            return exit_not_found;
+        }
+        return reversal.apply("run the command again for the rest, with --to " + moment_);
+    }
+
+    // Reads the value that has exactly this name. Returns the exit status.
+    int read_own_value(Session& session, Difference& own) const {
+        for (const bool is_past : {true, false}) {
+            auto found =
+                call(session.endpoints, GetValue{.name = name_, .at = is_past ? moment_ : ""});
+            if (found) {
+                (is_past ? own.then : own.now) = std::move(found->value);
+            } else if (is_past && found.asked.reply.status == 403) {
+                return exit_done;  // the token has only the folder
+            } else if (found.status() != exit_not_found) {
+                return fail(session, found.asked);
+            }
+        }
+        return find_ties(session, name_, own);
+    }
+
+    std::string name_;
+    bool reverts_all_ = false;
+    std::string moment_;
+    PlanOptions options_;
+};
+
+}  // namespace
+
+void add_revert_commands(CommandSet& commands) {
+    commands.add<RevertCommand>("History", "revert",
+                                "Make a folder what it was at an earlier moment");
+}
+
+}  // namespace cairn::client

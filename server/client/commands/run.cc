@@ -1,0 +1,228 @@
+// `cairn run`: runs a command with the values under a prefix as environment variables. Without
+// --restart, the command replaces this process.
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "server/base/printable.h"
+#include "server/client/commands/command.h"
+#include "server/client/processes/child_process.h"
+#include "server/client/processes/guard.h"
+#include "server/client/processes/transaction_feed.h"
+#include "server/client/processes/variables.h"
+#include "server/client/terminal/faults.h"
+#include "server/client/terminal/output.h"
+#include "server/client/values/listing.h"
+#include "server/settings/cli_option.h"
+
+namespace cairn::client {
+namespace {
+
+struct RunOptions : VariableOptions {
+    std::vector<std::string> command;
+    bool restart = false;
+    std::chrono::milliseconds stop_timeout{10'000};  // from SIGTERM to SIGKILL
+    bool has_stop_timeout = false;                   // it isn't the default
+};
+
+// As with env and docker run: a status that commands rarely use themselves.
+constexpr int exit_not_started = 125;
+
+using ValuesByRest = std::map<std::string, std::string>;
+
+// None, after reporting the causes and `outcome`, if the values can't be variables.
+std::optional<Variables> checked_variables(const RunOptions& options, const ValuesByRest& values,
+                                           const std::string& outcome) {
+    Faults faults;
+    Variables variables = make_variables(options, values, faults);
+    if (!faults.empty()) {
+        faults.report(outcome);
+        return std::nullopt;
+    }
+    if (variables.empty()) {
+        complain("there are no values under " + server::in_quotes(options.prefix));
+    }
+    return variables;
+}
+
+std::vector<std::string> assignments_of(const Variables& variables) {
+    std::vector<std::string> assignments;
+    assignments.reserve(variables.size());
+    for (const auto& [name, value] : variables) {
+        assignments.push_back(name + "=" + value);
+    }
+    return assignments;
+}
+
+// Only names: values can be secrets, and this goes to logs.
+std::string changed_names(const Variables& before, const Variables& after) {
+    constexpr std::size_t named_max = 5;
+    Variables changed;
+    std::ranges::set_symmetric_difference(before, after, std::inserter(changed, changed.end()));
+    std::string text;
+    std::size_t count = 0;
+    for (const auto& [name, value] : changed) {
+        if (count++ == named_max) {
+            return text + " and " + std::to_string(changed.size() - named_max) + " more";
+        }
+        text += (text.empty() ? "" : ", ") + name;
+    }
+    return text;
+}
+
+int become_command(const RunOptions& options, Session& session) {
+    StoredValues stored;
+    if (read_stored_values({options.prefix}, session, stored) != exit_done) {
+        return exit_not_started;
+    }
+    ValuesByRest values;
+    for (auto& [rest, value] : stored) {
+        values.emplace(rest, std::move(value.bytes));
+    }
+    const std::optional<Variables> variables =
+        checked_variables(options, values, "the command was not started");
+    if (!variables) {
+        return exit_not_started;
+    }
+    std::string joined = join_variables(assignments_of(*variables));
+    execute(options.command, joined);
+}
+
+// Starts the command again whenever its variables change.
+class Supervisor {
+ public:
+    Supervisor(const RunOptions& options, const Session& session, ChildProcess& child)
+        : options_(options),
+          session_(session),
+          child_(child),
+          feed_(options.prefix, session.endpoints, TransactionFeed::Patience::unlimited,
+                [&child] { child.wake(); }) {}
+
+    // Returns the exit status. Processes that the command has left behind may still run.
+    int run();
+
+ private:
+    // Updates `wanted_`, unless the new values can't be variables. False: nothing has arrived.
+    bool take_changes(const std::string& outcome);
+
+    const RunOptions& options_;
+    const Session& session_;
+    ChildProcess& child_;
+    ValuesByRest values_;
+    std::optional<Variables> wanted_;
+    TransactionFeed feed_;
+};
+
+bool Supervisor::take_changes(const std::string& outcome) {
+    const std::optional<ValueBatch> batch = feed_.take();
+    if (!batch) {
+        return false;
+    }
+    for (const auto& [name, message] : batch->messages) {
+        const std::string rest = name.substr(std::min(options_.prefix.size(), name.size()));
+        if (std::optional<std::string> bytes = value_bytes(parse_json(message))) {
+            values_[rest] = *std::move(bytes);
+        } else {
+            values_.erase(rest);
+        }
+    }
+    // Most likely a mistake, such as a node that was started with an empty data directory.
+    if (values_.empty() && wanted_) {
+        complain("all values under " + server::in_quotes(options_.prefix) + " are gone; " +
+                 outcome);
+    } else if (std::optional<Variables> variables = checked_variables(options_, values_, outcome)) {
+        wanted_ = std::move(variables);
+    }
+    return true;
+}
+
+int Supervisor::run() {
+    while (!take_changes("the command was not started")) {
+        if (const std::optional<Asked> failure = feed_.failure()) {
+            (void)fail(session_, *failure);
+            return exit_not_started;
+        }
+        if (child_.stop_signal() != 0 || !child_.has_guard()) {
+            return child_.has_guard() ? 128 + child_.stop_signal() : exit_not_started;
+        }
+        (void)child_.wait();
+    }
+    const std::string keeps = "the command keeps its last valid environment";
+    while (wanted_) {
+        const Variables running = *wanted_;
+        child_.start(assignments_of(running));
+        // A command that was told to end isn't started again.
+        while (*wanted_ == running || child_.stop_signal() != 0) {
+            const std::optional<ChildProcess::Ended> ended = child_.wait();
+            // Without --stop-timeout, the first process decides: it may survive Ctrl-C on purpose.
+            if (child_.stop_signal() != 0 && (ended || options_.has_stop_timeout)) {
+                return child_.stop(options_.stop_timeout).status;
+            }
+            if (ended) {
+                return ended->status;
+            }
+            take_changes(keeps);
+        }
+        complain("restarting the command for " + changed_names(running, *wanted_));
+        const int status = child_.stop(options_.stop_timeout).status;
+        if (child_.stop_signal() != 0 || !child_.has_guard()) {
+            return status;
+        }
+        take_changes(keeps);
+    }
+    return exit_not_started;
+}
+
+class RunCommand final : public ClusterCommand {
+    void add_flags(CLI::App& app) override {
+        app.footer(
+            "With the prefix app/, the value app/db/host is the variable DB_HOST:\n"
+            "  cairn run app/ -- printenv DB_HOST\n\n"
+            "Exit status: that of COMMAND; 125 if the values couldn't be read or can't be "
+            "variables.");
+        add_prefix(app, options_.prefix, "Folder of the values, such as app/").required();
+        add_program(app, options_.command);
+        app.add_flag("--keep-case", options_.keep_case,
+                     "Don't turn names into capitals, for variables such as TF_VAR_region");
+        app.add_flag("--restart", options_.restart,
+                     "Stop the command and start it again when a variable changes, once\n"
+                     "for a whole transaction");
+        add_stop_timeout(app, options_.stop_timeout).needs("--restart");
+        server::add_list(app, "--allow", "VARIABLE", options_.allowed_variables, any_text,
+                         "Let a value set this variable, although it controls what programs\n"
+                         "load or trust, such as PATH or LD_PRELOAD. Can be repeated");
+    }
+
+    void check(const CLI::App& app) override {
+        options_.prefix = as_folder(options_.prefix);
+        options_.has_stop_timeout = app.count("--stop-timeout") > 0;
+        for (const std::string& name : options_.allowed_variables) {
+            if (name.empty() || variable_name(name, options_.keep_case) != name) {
+                throw CLI::ValidationError(
+                    "--allow", server::in_quotes(name) + " is not the name of a variable" +
+                                   (options_.keep_case ? "" : " in capitals") + ", such as PATH");
+            }
+        }
+    }
+
+    int run(Session& session) override {
+        if (!options_.restart) {
+            return become_command(options_, session);
+        }
+        ChildProcess child(options_.command, ChildProcess::Role::service);
+        const int status = Supervisor(options_, session, child).run();
+        (void)child.finish();
+        return status;
+    }
+
+    RunOptions options_;
+};
+
+}  // namespace
+
+void add_run_commands(CommandSet& commands) {
+    commands.add<RunCommand>("Files and programs", "run",
+                             "Run a command with values as environment variables");
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,86 @@
+// `cairn set` and `cairn update`.
+#include <utility>
+
+#include "server/client/api/value_requests.h"
+#include "server/client/commands/command.h"
+#include "server/client/terminal/output.h"
+#include "server/client/terminal/value_text.h"
+
+namespace cairn::client {
+namespace {
+
+class SetCommand final : public ClusterCommand {
+ public:
+    explicit SetCommand(bool is_update) : is_update_(is_update) {}
+
+ private:
+    void add_flags(CLI::App& app) override {
+        add_details(
+            app, "If NAME or VALUE starts with a dash, put -- before it: cairn set -- NAME -5\n");
+        add_name(app, request_.name);
+        CLI::Option& value = add_option(app, "VALUE", "", value_, any_text,
+                                        "Value to store; - reads it from standard input");
+        add_option(app, "--file", "FILE", file_, any_text,
+                   "Read the value from this file; - is standard input")
+            .excludes(&value);
+        add_option(app, "--ttl", "DURATION", request_.ttl, parse_ttl,
+                   "Expire the value after this time, such as 30s or 1h30m\n[default never]");
+        app.add_flag("--keep-expiry", request_.keep_expiry,
+                     "Keep the expiry and the lease; the value must exist")
+            ->excludes("--ttl");
+        add_idempotency_key(app, request_.idempotency_key);
+        if (is_update_) {
+            request_.if_match = "*";
+            add_index(app, request_.if_match);
+        } else {
+            app.add_flag("--create", request_.create, "Fail if the value already exists")
+                ->excludes("--keep-expiry");
+        }
+    }
+
+    void check(const CLI::App& app) override {
+        if (app.count("--file") > 0 && file_.empty()) {
+            throw CLI::ValidationError("--file", "the path is empty");
+        }
+        if (file_.empty() && app.count("VALUE") == 0) {
+            throw CLI::ValidationError(
+                "VALUE", "is missing; give a text, - for standard input, or --file FILE");
+        }
+        if (value_ == "-") {
+            file_ = std::exchange(value_, {});
+        }
+        request_.bytes = value_;
+    }
+
+    std::optional<CurlRequest> curl_request() const override {
+        return CurlRequest{.http = request_.http(), .has_value = true, .input_file = file_};
+    }
+
+    bool writes() const override { return true; }
+
+    int run(Session& session) override {
+        if (!file_.empty()) {
+            if (const int status = read_value(file_, sendable_bytes_max(), value_);
+                status != exit_done) {
+                return status;
+            }
+            request_.bytes = value_;
+        }
+        const auto written = call(session.endpoints, request_);
+        return report_response(session, written.asked, put_text(written, is_update_));
+    }
+
+    bool is_update_;
+    PutValue request_;
+    std::string value_;
+    std::string file_;  // has the value, unless it is empty
+};
+
+}  // namespace
+
+void add_set_commands(CommandSet& commands) {
+    commands.add<SetCommand>("Values", "set", "Create or replace a value", false).alias("put");
+    commands.add<SetCommand>("Values", "update", "Replace an existing value", true);
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,173 @@
+// `cairn store create`, `list`, `update`, `delete` and `restore`.
+#include <cstdint>
+
+#include "server/base/byte_size.h"
+#include "server/base/endpoint.h"
+#include "server/base/parse_result.h"
+#include "server/client/api/cluster_requests.h"
+#include "server/client/api/reason.h"
+#include "server/client/backup/store_restore.h"
+#include "server/client/commands/command.h"
+#include "server/client/terminal/cluster_text.h"
+#include "server/client/terminal/output.h"
+#include "server/client/terminal/text.h"
+#include "server/settings/options.h"
+
+namespace cairn::client {
+namespace {
+
+server::ParseResult<std::uint64_t> parse_store_quota(const std::string& text) {
+    return text == "none" ? server::ParseResult<std::uint64_t>(0) : server::parse_byte_size(text);
+}
+
+void add_store_quota(CLI::App& app, CreateStore& request) {
+    add_option(app, "--max-bytes", "SIZE", request.max_bytes, server::parse_byte_size,
+               "Quota for the data of the store, such as 50MB\n[default only the limit of the "
+               "cluster]");
+}
+
+// Changes the store that its first operand names.
+class StoreCommand : public ClusterCommand {
+ protected:
+    void add_store_name(CLI::App& app, std::string& name) {
+        store_ = &name;
+        add_option(app, "STORE-NAME", "", name, parse_store_name, "Name of the store").required();
+    }
+
+ private:
+    Traits traits() const override { return {.chooses_store = false}; }
+    bool writes() const override { return true; }
+    std::string written_store(Session& /*session*/) const override { return *store_; }
+
+    const std::string* store_ = nullptr;
+};
+
+class CreateStoreCommand final : public StoreCommand {
+    void add_flags(CLI::App& app) override {
+        add_store_name(app, request_.name);
+        add_store_quota(app, request_);
+    }
+
+    std::optional<CurlRequest> curl_request() const override {
+        return CurlRequest{request_.http()};
+    }
+
+    int run(Session& session) override {
+        const auto store = call(session.endpoints, request_);
+        return report_response(session, store.asked, "created store " + request_.name + "\n");
+    }
+
+    CreateStore request_;
+};
+
+class ListStoresCommand final : public ClusterCommand {
+    Traits traits() const override { return {.chooses_store = false}; }
+
+    std::optional<CurlRequest> curl_request() const override {
+        return CurlRequest{ListStores().http()};
+    }
+
+    int run(Session& session) override {
+        const auto list = call(session.endpoints, ListStores());
+        if (!list) {
+            return fail(session, list.asked);
+        }
+        return printed(session.json ? json_lines(list->stores) : stores_text(list->stores));
+    }
+};
+
+class UpdateStoreCommand final : public StoreCommand {
+    void add_flags(CLI::App& app) override {
+        add_store_name(app, request_.name);
+        add_option(app, "--max-bytes", "SIZE", request_.max_bytes, parse_store_quota,
+                   "Quota for the data of the store, such as 50MB, or none")
+            .required();
+    }
+
+    std::optional<CurlRequest> curl_request() const override {
+        return CurlRequest{request_.http()};
+    }
+
+    int run(Session& session) override {
+        const auto store = call(session.endpoints, request_);
+        return report_response(session, store.asked, "updated store " + request_.name + "\n");
+    }
+
+    UpdateStore request_;
+};
+
+class DeleteStoreCommand final : public StoreCommand {
+    void add_flags(CLI::App& app) override {
+        add_store_name(app, request_.name);
+        app.add_flag("--force", request_.force, "Delete it even if it has values");
+    }
+
+    std::optional<CurlRequest> curl_request() const override {
+        return CurlRequest{request_.http()};
+    }
+
+    int run(Session& session) override {
+        Asked asked = call(session.endpoints, request_).asked;
+        if (problem_reason(asked.reply) == Reason::store_not_empty) {
+            asked.verdict.reason =
+                "the store " + request_.name + " has values; to delete it with them, add --force";
+        }
+        return report_response(session, asked, "deleted store " + request_.name + "\n");
+    }
+
+    DeleteStore request_;
+};
+
+class RestoreStoreCommand final : public StoreCommand {
+    Traits traits() const override {
+        return {
+            .chooses_store = false,
+            .timeout_help = "Time for each part of the upload, including retries\n[default 10s]"};
+    }
+
+    void add_flags(CLI::App& app) override {
+        add_store_name(app, options_.request.name);
+        add_store_quota(app, options_.request);
+        CLI::Option& file = add_option(app, "FILE", "", options_.backup_file, server::parse_path,
+                                       "Backup file of any store or cluster, or directory of cairn "
+                                       "backup\n--follow; - is standard input");
+        CLI::Option& to =
+            add_moment(app, "--to", options_.at,
+                       "For a directory: an index, a time such as 14:05, or a duration "
+                       "ago\nsuch as 10m\n[default the newest]");
+        app.add_flag("--replace", options_.request.replace,
+                     "Replace the store if it exists. It keeps its tokens and its quota");
+        CLI::Option* const keep = app.add_flag("--keep-tokens", options_.request.keep_tokens,
+                                               "Give the store the access tokens of the backup");
+        add_option(app, "--from-etcd", "URL", options_.from_etcd, server::parse_endpoint,
+                   "Copy the keys and leases of this etcd instead. Uses --ca,\n"
+                   "--client-cert, --client-key and ETCDCTL_USER=NAME:PASSWORD")
+            .excludes(&file)
+            ->excludes(&to)
+            ->excludes(keep);
+    }
+
+    void check(const CLI::App& /*app*/) override {
+        if (options_.backup_file.empty() && !options_.from_etcd) {
+            throw CLI::ValidationError("FILE", "is missing; name a backup, or use --from-etcd");
+        }
+    }
+
+    int run(Session& session) override { return restore_store(options_, session); }
+
+    StoreRestoreOptions options_;
+};
+
+}  // namespace
+
+void add_store_commands(CommandSet& commands) {
+    CLI::App& store =
+        commands.add_parent("Cluster", "store", "Create, list, change, delete or restore stores");
+    commands.add<CreateStoreCommand>(store, "create", "Create an empty store");
+    commands.add<ListStoresCommand>(store, "list", "List the stores with their leaders and sizes");
+    commands.add<UpdateStoreCommand>(store, "update", "Change the quota of a store");
+    commands.add<DeleteStoreCommand>(store, "delete", "Delete a store with its values and tokens");
+    commands.add<RestoreStoreCommand>(store, "restore", "Create or replace a store from a backup");
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,114 @@
+// `cairn undo`.
+#include "server/client/history/undo.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <utility>
+
+#include "server/base/parse_result.h"
+#include "server/base/printable.h"
+#include "server/client/commands/command.h"
+#include "server/client/history/changes.h"
+#include "server/client/import/spool.h"
+#include "server/client/terminal/output.h"
+#include "server/client/values/plan_writer.h"
+#include "server/settings/cli_option.h"
+#include "server/settings/operand_list.h"
+
+namespace cairn::client {
+namespace {
+
+// Reads "11" or "11-14".
+server::ParseResult<IndexRange> parse_index_range(const std::string& text) {
+    // Each index takes a request.
+    constexpr std::uint64_t indexes_max = 1'000'000;
+    const auto parse = server::whole_number<std::uint64_t>(1, UINT64_MAX);
+    const std::size_t dash = text.find('-');
+    const auto first = parse(text.substr(0, dash));
+    const auto last = parse(text.substr(dash + 1));
+    if (!first || !last || *first > *last) {
+        return server::parse_error(server::in_quotes(text) +
+                                   " is not an index such as 11, or a range such as 11-14");
+    }
+    if (*last - *first >= indexes_max) {
+        return server::parse_error(server::in_quotes(text) +
+                                   " has more than a million indexes; use cairn revert");
+    }
+    return IndexRange{*first, *last};
+}
+
+class UndoCommand final : public ClusterCommand {
+    void add_flags(CLI::App& app) override {
+        add_details(app, std::string("If one of its names has changed since, nothing changes and "
+                                     "the exit status is 4.\n") +
+                             reversal_help);
+        server::add_operand_list(
+            app, "INDEX", [this](std::string word) { operands_.push_back(std::move(word)); },
+            "Index of the write, as cairn changes shows it. Several, or ranges\nsuch as 11-14, are "
+            "taken back together");
+        app.add_flag("--last", is_last_,
+                     "Take back the newest write. With a folder or a name instead of\nINDEX, the "
+                     "newest one there");
+        add_plan_flags(app, options_);
+    }
+
+    void check(const CLI::App& /*app*/) override {
+        if (is_last_) {
+            // An empty word is most likely a variable of the shell that isn't set.
+            if (operands_.size() > 1 || std::ranges::count(operands_, "") > 0) {
+                throw CLI::ValidationError("--last", "takes one folder or name, or none");
+            }
+            operands_.resize(1);
+            check_name("--last", operands_.front(), true);
+            return;
+        }
+        if (operands_.empty()) {
+            throw CLI::ValidationError("INDEX", "is required, unless you use --last");
+        }
+        for (const std::string& operand : operands_) {
+            ranges_.push_back(server::parse_or_throw("INDEX", parse_index_range, operand));
+        }
+        std::ranges::sort(ranges_, {}, &IndexRange::first);
+        for (std::size_t i = 1; i < ranges_.size(); ++i) {
+            if (ranges_[i].first <= ranges_[i - 1].last) {
+                throw CLI::ValidationError("INDEX",
+                                           std::to_string(ranges_[i].first) + " is given twice");
+            }
+        }
+    }
+
+    bool writes() const override { return !options_.dry_run; }
+
+    int run(Session& session) override {
+        if (is_last_) {
+            Json change;
+            if (const int status = find_last_write(operands_.front(), session, change);
+                status != exit_done) {
+                return status;
+            }
+            if (!session.json && !print("undo " + change_heading(change) + "\n")) {
+                return exit_refused;
+            }
+            ranges_ = {{number_of(change, "index"), number_of(change, "index")}};
+        }
+        try {
+            return undo_writes(ranges_, options_, session);
+        } catch (const importing::Failure& failure) {
+            complain(failure.what());
+            return exit_refused;
+        }
+    }
+
+    std::vector<std::string> operands_;
+    bool is_last_ = false;
+    std::vector<IndexRange> ranges_;
+    PlanOptions options_;
+};
+
+}  // namespace
+
+void add_undo_commands(CommandSet& commands) {
+    commands.add<UndoCommand>("History", "undo", "Take back one write or transaction");
+}
+
+}  // namespace cairn::client

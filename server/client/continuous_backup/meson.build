@@ -1,4 +1,0 @@
-continuous_backup_sources = files(
-  'backup_store.cc',
-  'follower.cc',
-)

@@ -1,0 +1,258 @@
+#include "server/client/processes/exec.h"
+
+#include <algorithm>
+#include <chrono>
+#include <condition_variable>
+#include <csignal>
+#include <deque>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <utility>
+
+#include <nlohmann/json.hpp>
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/duration.h"
+#include "server/base/printable.h"
+#include "server/client/processes/child_process.h"
+#include "server/client/processes/exec_transactions.h"
+#include "server/client/terminal/output.h"
+#include "server/client/terminal/text.h"
+#include "server/client/terminal/value_text.h"
+#include "server/client/values/follow.h"
+
+namespace cairn::client {
+namespace {
+
+using std::chrono::milliseconds;
+
+// A message of the watch.
+struct WatchUpdate {
+    std::string name;  // empty: it isn't a value
+    std::string line;
+    milliseconds pause{0};  // before this attempt; 0: it is the first
+};
+
+// Reads the watch on a thread of its own, so that signals and retries don't wait for the network.
+class WatchInbox {
+ public:
+    WatchInbox(const Subscribe& request, const Endpoints& endpoints, const ChildProcess& child)
+        : thread_([this, &request, &endpoints, &child](const std::stop_token& stop) {
+              read(request, endpoints.copy(endpoints.timeout(), stop), child);
+          }) {}
+
+    std::optional<WatchUpdate> take() {
+        const std::lock_guard lock(mutex_);
+        if (updates_.empty()) {
+            return std::nullopt;
+        }
+        WatchUpdate update = std::move(updates_.front());
+        updates_.pop_front();
+        bytes_ -= update.line.size();
+        taken_.notify_one();
+        return update;
+    }
+
+    bool contains(const std::string& name) {
+        const std::lock_guard lock(mutex_);
+        return std::ranges::find(updates_, name, &WatchUpdate::name) != updates_.end();
+    }
+
+    // Why the watch has ended, once all its messages are taken.
+    std::optional<Asked> failure() {
+        const std::lock_guard lock(mutex_);
+        return updates_.empty() ? failure_ : std::nullopt;
+    }
+
+ private:
+    static constexpr std::size_t updates_max = 1000;
+    static constexpr std::size_t bytes_max = std::size_t{16} << 20U;
+
+    void read(const Subscribe& request, Endpoints endpoints, const ChildProcess& child) {
+        const auto has_room = [this] {
+            return updates_.size() < updates_max && bytes_ < bytes_max;
+        };
+        Asked asked =
+            read_for_user(request, endpoints, [&](const Json& message, std::string_view line) {
+                std::unique_lock lock(mutex_);
+                if (!taken_.wait(lock, endpoints.stop(), has_room)) {
+                    return false;
+                }
+                updates_.push_back({name_of(message), std::string(line)});
+                bytes_ += line.size();
+                child.wake();
+                return true;
+            });
+        const std::lock_guard lock(mutex_);
+        failure_ = std::move(asked);
+        child.wake();
+    }
+
+    std::mutex mutex_;
+    std::condition_variable_any taken_;
+    std::deque<WatchUpdate> updates_;
+    std::size_t bytes_ = 0;
+    std::optional<Asked> failure_;
+    std::jthread thread_;
+};
+
+// The updates for which the command has failed, at most one for each name.
+class RetrySchedule {
+ public:
+    // Returns the pause before the next attempt. None: too many are waiting.
+    std::optional<milliseconds> add(WatchUpdate update) {
+        if (bytes_ >= retried_bytes_max) {
+            return std::nullopt;
+        }
+        const milliseconds pause = next_retry_pause(update.pause);
+        update.pause = pause;
+        bytes_ += update.line.size();
+        const auto added = by_time_.emplace(Endpoints::Clock::now() + pause, std::move(update));
+        by_name_[added->second.name] = added;
+        return pause;
+    }
+
+    std::optional<WatchUpdate> remove(const std::string& name) {
+        const auto found = by_name_.extract(name);
+        if (!found) {
+            return std::nullopt;
+        }
+        bytes_ -= found.mapped()->second.line.size();
+        return std::move(by_time_.extract(found.mapped()).mapped());
+    }
+
+    std::optional<WatchUpdate> take_due() {
+        return due_in_ms() == 0 ? remove(by_time_.begin()->second.name) : std::nullopt;
+    }
+
+    // -1: none is waiting.
+    int due_in_ms() const {
+        if (by_time_.empty()) {
+            return -1;
+        }
+        const auto left = by_time_.begin()->first - Endpoints::Clock::now();
+        return std::max(0, static_cast<int>(std::chrono::ceil<milliseconds>(left).count()));
+    }
+
+ private:
+    using ByTime = std::multimap<Endpoints::Clock::time_point, WatchUpdate>;
+
+    ByTime by_time_;
+    std::map<std::string, ByTime::iterator> by_name_;
+    std::size_t bytes_ = 0;
+};
+
+class WatchExecutor {
+ public:
+    WatchExecutor(const ExecOptions& options, const Session& session, ChildProcess& child)
+        : options_(options),
+          session_(session),
+          child_(child),
+          inbox_(options.stream, session.endpoints, child) {}
+
+    int run();
+
+ private:
+    bool goes_on() const {
+        return child_.stop_signal() == 0 && child_.has_guard() &&
+               (options_.limit == 0 || counted_ < options_.limit);
+    }
+    void handle(WatchUpdate update);
+    // Returns the exit status of the command; none if the watch ends first.
+    std::optional<int> run_command(const Json& message);
+
+    const ExecOptions& options_;
+    const Session& session_;
+    ChildProcess& child_;
+    RetrySchedule retries_;
+    std::uint64_t counted_ = 0;
+    WatchInbox inbox_;
+};
+
+int WatchExecutor::run() {
+    while (goes_on()) {
+        // New values and retries take turns, so that neither can starve the other.
+        std::optional<WatchUpdate> update = inbox_.take();
+        const bool was_idle = !update;
+        if (update) {
+            if (session_.json && !print(json_line(update->line))) {
+                return exit_refused;
+            }
+            retries_.remove(update->name);
+            handle(*std::move(update));
+        } else if (const std::optional<Asked> failure = inbox_.failure()) {
+            return fail(session_, *failure, failure->verdict.reason);
+        }
+        update = retries_.take_due();
+        if (update && goes_on() && !inbox_.contains(update->name)) {
+            handle(*std::move(update));
+        } else if (was_idle && !update) {
+            (void)child_.wait(retries_.due_in_ms());
+        }
+    }
+    return child_.has_guard() ? exit_done : exit_refused;
+}
+
+void WatchExecutor::handle(WatchUpdate update) {
+    const Json message = parse_json(update.line);
+    const std::optional<int> status = update.name.empty() ? 0 : run_command(message);
+    if (!status) {
+        return;
+    }
+    if (*status != 0) {
+        std::string reason =
+            fmt::format("--exec: the command failed for index {} of {} with status {}",
+                        number_of(message, "index"), server::in_quotes(update.name), *status);
+        if (options_.retry) {
+            const std::optional<milliseconds> pause = retries_.add(std::move(update));
+            reason += pause ? "; retrying in " +
+                                  server::format_duration(pause->count() * server::ns_per_ms)
+                            : "; not retrying, because too many values wait for that";
+        }
+        complain(reason);
+    }
+    if (!message_text(message).empty() && (*status == 0 || !options_.retry)) {
+        ++counted_;
+    }
+}
+
+std::optional<int> WatchExecutor::run_command(const Json& message) {
+    const std::optional<std::string> bytes = value_bytes(message);
+    // A NUL would end the variable, and the rest of the name would become another one.
+    std::string name;
+    for (const char letter : name_of(message)) {
+        name += letter == '\0' ? std::string("\\x00") : std::string(1, letter);
+    }
+    child_.start(
+        {"CAIRN_NAME=" + name, "CAIRN_INDEX=" + std::to_string(number_of(message, "index")),
+         bytes ? "CAIRN_DELETED=" : "CAIRN_DELETED=1"},
+        bytes ? *bytes : std::string_view());
+    while (goes_on()) {
+        if (const std::optional<ChildProcess::Ended> ended = child_.wait(); ended && goes_on()) {
+            return ended->status;
+        }
+    }
+    return std::nullopt;
+}
+
+}  // namespace
+
+int watch_and_exec(const ExecOptions& options, const Session& session) {
+    ChildProcess child({"/bin/sh", "-c", "--", options.script}, ChildProcess::Role::handler);
+    const int status = options.per_transaction ? exec_transactions(options, session, child)
+                                               : WatchExecutor(options, session, child).run();
+    if (child.stop_signal() != 0) {
+        (void)child.stop(options.stop_timeout);
+    }
+    (void)child.finish();
+    if (child.stop_signal() != 0) {
+        std::raise(child.stop_signal());  // blocked until `child` is gone
+    }
+    return status;
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,252 @@
+#include "server/client/processes/lock.h"
+
+#include <algorithm>
+#include <csignal>
+#include <limits>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <utility>
+
+#include <nlohmann/json.hpp>
+#include <spdlog/fmt/fmt.h>
+#include <unistd.h>
+
+#include "server/base/clock.h"
+#include "server/base/duration.h"
+#include "server/base/printable.h"
+#include "server/client/api/endpoints.h"
+#include "server/client/api/reason.h"
+#include "server/client/api/stream.h"
+#include "server/client/api/value_requests.h"
+#include "server/client/processes/child_process.h"
+#include "server/client/terminal/output.h"
+
+namespace cairn::client {
+namespace {
+
+using server::in_quotes;
+using server::ns_per_ms;
+using std::chrono::milliseconds;
+
+constexpr std::int64_t for_ever = std::numeric_limits<std::int64_t>::max();
+// Older nodes keep a stream open while they are cut off, so a wait begins anew after this time.
+constexpr milliseconds wait_per_stream{30'000};
+constexpr milliseconds pause_after_failure{1'000};
+
+// Also advances while the machine sleeps.
+std::int64_t now_ns() {
+    return server::system_clock().steady_ns();
+}
+
+std::int64_t ttl_ns_of(const LockOptions& options) {
+    return server::parse_duration(options.ttl).value_or(0);  // checked with the command line
+}
+
+struct Held {
+    std::uint64_t index = 0;
+    std::int64_t since_ns = 0;  // when the request began
+};
+
+// The lock's value: host and process id of its holder.
+std::string holder_text(const LockOptions& options) {
+    if (options.is_election) {
+        return options.value;
+    }
+    char host[256] = "";
+    (void)::gethostname(host, sizeof host - 1);
+    return fmt::format("{} pid {}", host, ::getpid());
+}
+
+// Extends the value's time. Updates `held` if the verdict is exit_done.
+Verdict renew(const LockOptions& options, Held& held, Endpoints& endpoints) {
+    const std::int64_t began_ns = now_ns();
+    const Asked asked = call(endpoints, RenewValue{options.name, options.ttl, held.index}).asked;
+    if (asked.verdict.exit_status == exit_done) {
+        held.since_ns = began_ns;
+    }
+    return asked.verdict;
+}
+
+// The value is gone, or somebody else's.
+bool is_lost(const Verdict& verdict) {
+    return verdict.exit_status == exit_not_found || verdict.exit_status == exit_condition;
+}
+
+// Waits up to `limit`. True: the value is gone, or has another index or another `holder`. A cluster
+// that was set up anew can give the same index to somebody else.
+bool wait_for_change(const LockOptions& options, std::uint64_t index, milliseconds limit,
+                     Endpoints& endpoints, const std::optional<std::string>& holder = {}) {
+    bool has_changed = false;
+    const auto take = [&](const Json& message, std::string_view) {
+        has_changed = string_of(message, "type") == "value" &&
+                      (!value_bytes(message) || number_of(message, "index") != index ||
+                       (holder && value_bytes(message) != holder));
+        return !has_changed;
+    };
+    const Asked asked =
+        read_stream({.name = options.name}, endpoints, take, Endpoints::Clock::now() + limit);
+    if (holder && problem_reason(asked.reply) == Reason::no_such_store) {
+        complain(asked.verdict.reason);
+        return true;
+    }
+    if (asked.verdict.exit_status != exit_done) {  // the caller's next write finds out why
+        endpoints.pause(std::min(pause_after_failure, limit));
+    }
+    return has_changed;
+}
+
+// None, after complain(), if somebody else has the value for too long.
+std::optional<Held> acquire(const LockOptions& options, std::int64_t give_up_at_ns,
+                            Session& session) {
+    Endpoints& endpoints = session.endpoints;
+    const LockTimes times = lock_times(ttl_ns_of(options));
+    const std::string holder = holder_text(options);
+    const PutValue create{
+        .name = options.name, .bytes = holder, .ttl = options.ttl, .create = true};
+    bool was_full = false;
+    while (true) {
+        Held held{.since_ns = now_ns()};
+        const auto [asked, created] = call(endpoints, create);
+        const Verdict& verdict = asked.verdict;
+        const Json answer = parse_json(asked.reply.body);
+        if (verdict.exit_status == exit_done) {
+            held.index = created.index;
+            // After a slow node, little of the value's time may be left, or none.
+            const bool is_late = now_ns() - held.since_ns >= times.renew_ns;
+            if (!(is_late && is_lost(renew(options, held, endpoints))) &&
+                now_ns() - held.since_ns < times.terminate_ns) {
+                return held;
+            }
+            continue;
+        }
+        // If all candidates gave up, nobody would lead once there is room again.
+        if (options.is_election && string_of(answer, "code") == "QUOTA_EXCEEDED") {
+            if (!std::exchange(was_full, true)) {
+                complain("waiting for room to store " + in_quotes(options.name) + ": " +
+                         verdict.reason);
+            }
+            endpoints.pause(pause_after_failure);
+            continue;
+        }
+        const bool is_taken = verdict.exit_status == exit_condition;
+        const std::int64_t left_ns = give_up_at_ns - now_ns();
+        if (left_ns <= 0 || verdict.exit_status == exit_refused) {
+            fail(session, asked,
+                 is_taken
+                     ? in_quotes(options.name) + (options.wait.count() == 0
+                                                      ? " is locked; to wait for it, use --wait"
+                                                      : " is still locked")
+                     : asked.endpoint.text() + ": " + verdict.reason);
+            return std::nullopt;
+        }
+        if (is_taken) {
+            const milliseconds left(left_ns / ns_per_ms + 1);
+            wait_for_change(options, number_of(answer, "current_index"),
+                            std::min(left, wait_per_stream), endpoints);
+        }
+    }
+}
+
+void set_deadline(const LockTimes& times, const Held& held, ChildProcess& child) {
+    child.set_deadline(held.since_ns + times.terminate_ns, held.since_ns + times.kill_ns);
+}
+
+// Runs until the stop token of `endpoints` ends it. If renewals fail, the deadline passes.
+void keep_renewing(const LockOptions& options, Held held, Endpoints endpoints,
+                   ChildProcess& child) {
+    const LockTimes times = lock_times(ttl_ns_of(options));
+    while (endpoints.pause(std::chrono::nanoseconds(
+        std::max(held.since_ns + times.renew_ns - now_ns(), times.renew_ns / 10)))) {
+        if (now_ns() - held.since_ns >= times.terminate_ns) {
+            return;  // the command is being ended, so a renewal would only delay the next holder
+        }
+        if (is_lost(renew(options, held, endpoints))) {
+            child.kill_all();
+            return;
+        }
+        set_deadline(times, held, child);
+    }
+}
+
+// A deleted lock is free at once, so the next renewal would notice it too late.
+void watch_for_loss(const LockOptions& options, const Held& held, Endpoints endpoints,
+                    ChildProcess& child) {
+    while (!endpoints.stop().stop_requested()) {
+        if (wait_for_change(options, held.index, wait_per_stream, endpoints,
+                            holder_text(options))) {
+            child.kill_all();
+            return;
+        }
+    }
+}
+
+struct LockedRun {
+    ChildProcess::Ended ended;
+    bool is_all_gone = false;
+    bool is_told_to_stop = false;
+};
+
+LockedRun run_command(const LockOptions& options, const Held& held, const Endpoints& endpoints) {
+    const LockTimes times = lock_times(ttl_ns_of(options));
+    ChildProcess child(options.command, ChildProcess::Role::job);
+    set_deadline(times, held, child);
+    child.start({"CAIRN_LOCK_INDEX=" + std::to_string(held.index)});
+    const std::jthread renewing([&](const std::stop_token& stop) {
+        const milliseconds timeout(times.renew_ns / ns_per_ms);
+        keep_renewing(options, held, endpoints.copy(timeout, stop), child);
+    });
+    const std::jthread watching([&](const std::stop_token& stop) {
+        watch_for_loss(options, held, endpoints.copy(wait_per_stream, stop), child);
+    });
+    std::optional<ChildProcess::Ended> ended;
+    while (!ended) {
+        ended = child.wait();
+    }
+    // Many services reload on SIGHUP and go on, so it may have come long ago.
+    const int signal = child.stop_signal();
+    if (signal != 0 && (signal != SIGHUP || ended->status == 128 + SIGHUP)) {
+        ended = child.stop(std::nullopt);
+    }
+    const bool is_all_gone = child.finish();
+    return {*ended, is_all_gone, child.stop_signal() != 0};
+}
+
+// Others needn't wait for the ttl.
+void release(const LockOptions& options, const Held& held, Endpoints& endpoints) {
+    const DeleteValue request{options.name, std::to_string(held.index)};
+    const Asked asked = call(endpoints, request, {.is_harmless = true}).asked;
+    if (asked.verdict.exit_status != exit_done && !is_lost(asked.verdict)) {
+        complain(fmt::format("{} stays locked for up to {}: {}", in_quotes(options.name),
+                             options.ttl, asked.verdict.reason));
+    }
+}
+
+}  // namespace
+
+int run_with_lock(const LockOptions& options, Session& session) {
+    const bool campaigns = options.is_election;
+    const std::int64_t give_up_at_ns =
+        campaigns ? for_ever : now_ns() + options.wait.count() * ns_per_ms;
+    while (true) {
+        const std::optional<Held> held = acquire(options, give_up_at_ns, session);
+        if (!held) {
+            return exit_lock_lost;
+        }
+        const LockedRun run = run_command(options, *held, session.endpoints);
+        if (!run.is_all_gone) {
+            return exit_lock_lost;  // the value expires, which gives the process some more time
+        }
+        if (!run.ended.is_cut_short) {
+            release(options, *held, session.endpoints);
+            return run.ended.status;
+        }
+        complain(in_quotes(options.name) + " was lost, so the command was ended");
+        if (!campaigns || run.is_told_to_stop) {
+            return exit_lock_lost;
+        }
+    }
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,38 @@
+#include "server/client/session/connection.h"
+
+#include <utility>
+
+#include "server/base/token_text.h"
+
+namespace cairn::client {
+
+server::ParseResult<server::Endpoint> Connection::parse_endpoint(const std::string& text) {
+    const server::ParseResult<server::Endpoint> endpoint = server::parse_endpoint(text);
+    if (endpoint && !endpoint->address.is_loopback() && text.find("://") == std::string::npos) {
+        ambiguous_endpoint = text;
+    }
+    return endpoint;
+}
+
+server::ParseResult<server::HttpAccess> Connection::access() const {
+    if (certificate.empty() && !key.empty()) {
+        return server::parse_error(
+            "--client-key: needs --client-cert, the certificate that it belongs to");
+    }
+    server::HttpAccess found{
+        .token = token, .ca = ca, .certificate = certificate, .key = key, .store = store};
+    if (!token_file.empty()) {
+        server::ParseResult<std::string> read = server::read_token_file(token_file);
+        if (!read) {
+            return server::parse_error("--token-file: " + read.error().text);
+        }
+        found.token = *std::move(read);
+    }
+    if (!found.token.empty() && !ambiguous_endpoint.empty()) {
+        return server::parse_error("--endpoint: write https:// before " + ambiguous_endpoint +
+                                   ", or http:// to send the token without encryption");
+    }
+    return found;
+}
+
+}  // namespace cairn::client

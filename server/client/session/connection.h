@@ -1,0 +1,43 @@
+// Which cluster and store a command uses, and as whom. For the main thread.
+#pragma once
+
+#include <chrono>
+#include <string>
+#include <vector>
+
+#include "server/base/endpoint.h"
+#include "server/base/parse_result.h"
+#include "server/client/api/http_client.h"
+namespace cairn::client {
+
+struct Connection {
+    std::string context;  // empty: none
+    std::vector<server::Endpoint> endpoints{{{"127.0.0.1", 8080}}};
+    // An endpoint on another machine without http:// or https://, or empty. No token is sent then.
+    std::string ambiguous_endpoint;
+    std::string ca;           // PEM file with trusted CAs; empty: those of the system
+    std::string certificate;  // PEM file with a client certificate; empty: none
+    std::string key;          // PEM file with its key; empty: it is in `certificate`
+    std::string token_file;   // if not empty, instead of `token`
+    std::string token;        // empty: none
+    std::string store = {};   // empty: that of the token, or the default one
+    std::chrono::milliseconds timeout{10'000};  // for all attempts together
+    bool has_timeout = false;                   // it isn't the default
+
+    // The options that make a printed command reach the same store, each after a space.
+    std::string words;
+
+    // Like server::parse_endpoint(), and sets `ambiguous_endpoint`.
+    server::ParseResult<server::Endpoint> parse_endpoint(const std::string& text);
+
+    // Reads the token's file. The error names the option that is wrong.
+    server::ParseResult<server::HttpAccess> access() const;
+
+    // The credentials of a context go only to its endpoints, and not to other members.
+    bool is_confined() const { return !context.empty() && has_credentials(); }
+    bool has_credentials() const {
+        return !token.empty() || !token_file.empty() || !certificate.empty();
+    }
+};
+
+}  // namespace cairn::client

@@ -1,0 +1,189 @@
+#include "server/client/session/contexts.h"
+
+#include <cerrno>
+#include <filesystem>
+#include <sstream>
+#include <string_view>
+#include <utility>
+
+#include <fcntl.h>
+#include <spdlog/fmt/fmt.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "fsm/catalog.h"
+#include "server/base/endpoint.h"
+#include "server/base/printable.h"
+#include "server/client/files/descriptor.h"
+#include "server/client/terminal/output.h"
+
+#define TOML_EXCEPTIONS 0
+#include <toml++/toml.h>
+
+namespace cairn::client {
+namespace {
+
+constexpr std::pair<std::string_view, std::string Context::*> context_settings[] = {
+    {"ca", &Context::ca},
+    {"client-cert", &Context::certificate},
+    {"client-key", &Context::key},
+    {"token-file", &Context::token_file},
+    {"store", &Context::store}};
+
+// Returns an empty string, or what is wrong.
+std::string read_context_setting(std::string_view key, const toml::node& node, Context& context) {
+    if (key == "endpoints") {
+        if (!node.is_array()) {
+            return "must be a list of addresses";
+        }
+        for (const toml::node& element : *node.as_array()) {
+            context.endpoints.emplace_back(element.value_or(""));
+            if (const auto endpoint = server::parse_endpoint(context.endpoints.back()); !endpoint) {
+                return endpoint.error().text;
+            }
+        }
+        return "";
+    }
+    for (const auto& [name, member] : context_settings) {
+        if (name != key) {
+            continue;
+        }
+        const std::string& text = context.*member = node.value_or("");
+        if (key == "store") {
+            return fsm::is_store_name(text) ? "" : "must be the name of a store";
+        }
+        return text.starts_with('/') ? "" : "must be an absolute path";
+    }
+    return "is not a setting of a context";
+}
+
+// An unknown key is an error, because a misspelled `store` would send writes to another one.
+server::ParseResult<Contexts> contexts_of(const toml::table& file) {
+    const auto error = [](const toml::key& key, const std::string& text) {
+        return server::parse_error(fmt::format("line {}: {}: {}", key.source().begin.line,
+                                               server::in_quotes(key.str()), text));
+    };
+    Contexts contexts;
+    for (const auto& [key, node] : file) {
+        if (key == "current" && node.is_string()) {
+            contexts.current = node.value_or("");
+            continue;
+        }
+        if (key != "contexts" || !node.is_table()) {
+            return error(key, "the file can have only current = \"NAME\" and [contexts.NAME]");
+        }
+        for (const auto& [name, settings] : *node.as_table()) {
+            if (!settings.is_table()) {
+                return error(name, "must be a table");
+            }
+            Context& context = contexts.by_name[std::string(name.str())];
+            for (const auto& [setting, value] : *settings.as_table()) {
+                if (const std::string fault = read_context_setting(setting.str(), value, context);
+                    !fault.empty()) {
+                    return error(setting, fault);
+                }
+            }
+            if (context.endpoints.empty()) {
+                return error(name, "has no endpoints");
+            }
+        }
+    }
+    return contexts;
+}
+
+std::string toml_of(const Contexts& contexts) {
+    toml::table all;
+    for (const auto& [name, context] : contexts.by_name) {
+        toml::array endpoints;
+        for (const std::string& endpoint : context.endpoints) {
+            endpoints.push_back(endpoint);
+        }
+        toml::table settings{{"endpoints", endpoints}};
+        for (const auto& [key, member] : context_settings) {
+            if (!(context.*member).empty()) {
+                settings.insert(key, context.*member);
+            }
+        }
+        all.insert(name, settings);
+    }
+    toml::table file{{"contexts", all}};
+    if (!contexts.current.empty()) {
+        file.insert("current", contexts.current);
+    }
+    std::ostringstream text;
+    text << toml::toml_formatter(file, toml::format_flags::allow_unicode_strings) << '\n';
+    return text.str();
+}
+
+}  // namespace
+
+std::string Contexts::unknown_text(const std::string& name) const {
+    return "there is no context " + server::in_quotes(name) +
+           (by_name.empty() ? "; create it with cairn context add" : "; see cairn context list");
+}
+
+std::string contexts_path(const server::Environment& environment) {
+    // The XDG specification says to ignore a relative path.
+    if (const std::string base = server::variable_text(environment, "XDG_CONFIG_HOME");
+        base.starts_with('/')) {
+        return base + "/cairn/contexts.toml";
+    }
+    const std::string home = server::variable_text(environment, "HOME");
+    return home.empty() ? "" : home + "/.config/cairn/contexts.toml";
+}
+
+server::ParseResult<Contexts> read_contexts(const std::string& path) {
+    // A service may run with the HOME of another user, which it can't enter.
+    if (::access(path.c_str(), F_OK) != 0 &&
+        (errno == ENOENT || errno == ENOTDIR || errno == EACCES)) {
+        return Contexts();
+    }
+    const server::ParseResult<std::string> text = read_file(path, std::size_t{16} << 20U);
+    if (!text) {
+        return text.error();
+    }
+    const toml::parse_result parsed = toml::parse(*text);
+    if (!parsed) {
+        return server::parse_error(server::printable(fmt::format("{}: line {}: {}", path,
+                                                                 parsed.error().source().begin.line,
+                                                                 parsed.error().description())));
+    }
+    server::ParseResult<Contexts> contexts = contexts_of(parsed.table());
+    if (!contexts) {
+        return server::parse_error(server::printable(path) + ": " + contexts.error().text);
+    }
+    return contexts;
+}
+
+std::string change_contexts(const std::string& path, const std::function<bool(Contexts&)>& change) {
+    if (path.empty()) {
+        return "there is no folder for contexts; set HOME or XDG_CONFIG_HOME";
+    }
+    // The file may be a link into a repository of dotfiles, and must stay one.
+    std::error_code error;
+    const std::filesystem::path target = std::filesystem::weakly_canonical(path, error);
+    if (!error) {
+        std::filesystem::create_directories(target.parent_path(), error);
+    }
+    if (error) {
+        return server::printable(path) + ": " + error.message();
+    }
+    // NFS locks only files that are open for writing.
+    const std::string lock_path = path + ".lock";
+    const Descriptor lock(::open(lock_path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
+    if (!lock.is_open() || ::flock(lock.get(), LOCK_EX) != 0) {
+        return system_error(lock_path);
+    }
+    server::ParseResult<Contexts> contexts = read_contexts(path);
+    if (!contexts || !change(*contexts)) {
+        return contexts ? "" : contexts.error().text;
+    }
+    const std::string draft = target.string() + ".new";
+    Descriptor file(::open(draft.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
+    const bool is_written = file.is_open() && write_whole(file.get(), toml_of(*contexts)) &&
+                            ::fsync(file.get()) == 0 && file.close() &&
+                            ::rename(draft.c_str(), target.c_str()) == 0;
+    return is_written ? "" : system_error(draft);
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,41 @@
+// Named connections in $XDG_CONFIG_HOME/cairn/contexts.toml. For the main thread; blocks. Errors
+// are one printable line.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "server/base/parse_result.h"
+#include "server/settings/environment.h"
+namespace cairn::client {
+
+// Paths are absolute. An empty member isn't set.
+struct Context {
+    std::vector<std::string> endpoints;
+    std::string ca;
+    std::string certificate;
+    std::string key;
+    std::string token_file;
+    std::string store;
+};
+
+struct Contexts {
+    std::map<std::string, Context> by_name;
+    std::string current;  // chosen with `cairn context use`; empty: none
+
+    std::string unknown_text(const std::string& name) const;
+};
+
+// Returns an empty string if the environment names no home.
+std::string contexts_path(const server::Environment& environment);
+
+// A file that doesn't exist has no contexts.
+server::ParseResult<Contexts> read_contexts(const std::string& path);
+
+// Replaces the file atomically if `change` returns true. Other writers wait meanwhile. Returns an
+// empty string, or what has failed.
+std::string change_contexts(const std::string& path, const std::function<bool(Contexts&)>& change);
+
+}  // namespace cairn::client

@@ -1,0 +1,267 @@
+#include "server/client/terminal/cluster_text.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <cstring>
+#include <map>
+#include <optional>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/byte_size.h"
+#include "server/base/duration.h"
+#include "server/base/printable.h"
+#include "server/client/terminal/text.h"
+
+namespace cairn::client {
+namespace {
+
+struct NewestFirst {
+    bool operator()(const std::string& a, const std::string& b) const {
+        return ::strverscmp(a.c_str(), b.c_str()) > 0;
+    }
+};
+
+// "0.2.0 on node 1; 0.1.0 on nodes 2, 3"
+std::string versions_text(const Json& members) {
+    std::map<std::string, std::string, NewestFirst> nodes;  // ids by version
+    for (const Json& member : members) {
+        std::string& ids = nodes[shown(member, "version")];
+        ids += (ids.empty() ? "" : ", ") + shown(member, "id");
+    }
+    std::string text;
+    for (const auto& [version, ids] : nodes) {
+        const char* const node = ids.find(',') == std::string::npos ? "node " : "nodes ";
+        text += fmt::format("{}{} on {}", text.empty() ? "" : "; ",
+                            version.empty() ? "unknown" : version,
+                            nodes.size() == 1 ? "all members" : node + ids);
+    }
+    return text;
+}
+
+// Which member can be restarted without an outage: the oldest version first, the leader last.
+std::string restart_text(const Json& cluster) {
+    constexpr std::uint64_t lag_max = 1'000;  // under load, it is never 0
+    const Json& members = member_of(cluster, "members");
+    const Json* next = nullptr;
+    std::size_t voters = 0;
+    const auto is_before = [](const Json& a, const Json& b) {
+        const int order =
+            ::strverscmp(string_of(a, "version").c_str(), string_of(b, "version").c_str());
+        return order < 0 || (order == 0 && string_of(b, "state") == "leader");
+    };
+    for (const Json& member : members) {  // the others may be waiting for it
+        if (string_of(member, "version").empty()) {
+            return fmt::format("wait until node {} is ready", shown(member, "id"));
+        }
+    }
+    bool is_mixed = false;
+    for (const Json& member : members) {
+        if (member_of(member, "ready") != true || member_of(member, "catching_up") == true ||
+            number_of(member, "lag") > lag_max) {
+            return fmt::format("wait until node {} is ready", shown(member, "id"));
+        }
+        is_mixed = is_mixed || member_of(member, "version") != members[0]["version"];
+        voters += string_of(member, "role") == "voter" ? 1 : 0;
+        if (next == nullptr || is_before(member, *next)) {
+            next = &member;
+        }
+    }
+    for (const Json& store : member_of(cluster, "stores")) {
+        if (number_of(store, "leader") == 0 || store.contains("damaged_on")) {
+            return fmt::format("wait until the store {} {}", shown(store, "name"),
+                               store.contains("damaged_on") ? "is repaired" : "has a leader");
+        }
+    }
+    return next == nullptr
+               ? "-"
+               : fmt::format(
+                     "{}node {}{}",
+                     is_mixed ? "next is " : "not needed; a rolling restart would begin with ",
+                     shown(*next, "id"), voters < 3 ? "; requests fail until it is back" : "");
+}
+
+// Which voters the limit comes from, unless all have the same.
+std::string limit_origin_text(const Json& members, std::uint64_t max_bytes) {
+    std::string ids;
+    bool is_mixed = false;
+    for (const Json& member : members) {
+        const std::uint64_t own_bytes = number_of(member, "max_data_bytes");
+        if (string_of(member, "role") == "voter" && own_bytes == max_bytes) {
+            ids += (ids.empty() ? "" : ", ") + shown(member, "id");
+        } else if (string_of(member, "role") == "voter") {
+            is_mixed = is_mixed || own_bytes != 0;
+        }
+    }
+    const char* const node = ids.find(',') == std::string::npos ? "node" : "nodes";
+    return is_mixed && !ids.empty() ? fmt::format("; the limit is that of {} {}", node, ids) : "";
+}
+
+// The cluster's limit is for all stores together.
+Json total_usage(const Json& cluster) {
+    Json usage = member_of(cluster, "usage");
+    const Json& stores = member_of(cluster, "stores");
+    if (usage.is_object() && stores.is_array()) {
+        for (const char* const key : {"values", "bytes"}) {
+            std::uint64_t sum = 0;
+            for (const Json& store : stores) {
+                sum += number_of(store, key);
+            }
+            usage[key] = sum;
+        }
+    }
+    return usage;
+}
+
+// A line of the status from 80 % of the limit on, where the alerts begin, too.
+std::string capacity_text(const std::string& subject, const Json& usage) {
+    const std::uint64_t bytes = number_of(usage, "bytes");
+    const std::uint64_t max_bytes = number_of(usage, "max_bytes");
+    const bool refuses_writes = member_of(usage, "full") == true;
+    if (!refuses_writes && (max_bytes == 0 || bytes < max_bytes - max_bytes / 5)) {
+        return {};
+    }
+    return fmt::format("problem  The {} is {}full: it takes {}.\n", subject,
+                       refuses_writes || bytes >= max_bytes ? "" : "nearly ", use_text(usage));
+}
+
+// A line of the status; none if the node is too old to count.
+std::string data_text(const Json& cluster) {
+    const Json usage = total_usage(cluster);
+    if (!usage.is_object()) {
+        return {};
+    }
+    const std::uint64_t max_bytes = number_of(usage, "max_bytes");
+    return fmt::format("data     {}, {} value{}{}\n", use_text(usage), shown(usage, "values"),
+                       number_of(usage, "values") == 1 ? "" : "s",
+                       max_bytes == 0
+                           ? "; no limit until all members support it"
+                           : limit_origin_text(member_of(cluster, "members"), max_bytes));
+}
+
+std::string store_problems_text(const Json& cluster) {
+    std::string text =
+        capacity_text(cluster.contains("store") ? "store " + shown(cluster, "store") : "cluster",
+                      total_usage(cluster));
+    for (const Json& store : member_of(cluster, "stores")) {
+        const std::string subject = "store " + shown(store, "name");
+        if (number_of(store, "leader") == 0) {
+            text += fmt::format("problem  The {} has no leader.\n", subject);
+        }
+        if (const Json& nodes = member_of(store, "damaged_on"); !nodes.empty()) {
+            text +=
+                fmt::format("problem  The {} is damaged on node{} {}; the log there says more.\n",
+                            subject, nodes.size() == 1 ? "" : "s", comma_list(nodes));
+        }
+        text += capacity_text(subject, store);
+        if (store.contains("short_history_seconds")) {
+            const auto seconds = static_cast<std::int64_t>(std::clamp<std::uint64_t>(
+                number_of(store, "short_history_seconds"), 1, UINT32_MAX));
+            text += fmt::format("problem  The history of the {} reaches back only {}.\n", subject,
+                                server::format_duration(seconds * server::ns_per_s));
+        }
+    }
+    for (const Json& member : member_of(cluster, "members")) {
+        if (const std::uint64_t count = number_of(member, "short_histories"); count > 0) {
+            text += fmt::format(
+                "problem  Node {} keeps less than half of --history for {} store{}; enlarge its "
+                "disk or raise --history-bytes.\n",
+                shown(member, "id"), count, count == 1 ? "" : "s");
+        }
+    }
+    return text;
+}
+
+// Lines of the status: why the answering node isn't ready, and which disks and stores have
+// problems.
+std::string problems_text(const Json& cluster) {
+    const std::string reason = string_of(cluster, "not_ready_reason");
+    std::string text = reason.empty() ? "" : "problem  " + server::printable(reason) + "\n";
+    for (const Json& member : member_of(cluster, "members")) {
+        if (!string_of(member, "disk_problem").empty()) {
+            text += fmt::format("problem  The disk of node {} is {}; its log says more.\n",
+                                shown(member, "id"), shown(member, "disk_problem"));
+        }
+    }
+    return text + store_problems_text(cluster);
+}
+
+}  // namespace
+
+std::string members_text(const Json& cluster) {
+    Rows rows{{"ID", "ROLE", "STATE", "RAFT", "HTTP", "MATCH", "LAG", "LAST CONTACT"}};
+    for (const Json& member : member_of(cluster, "members")) {
+        const std::string contact_ms = shown(member, "last_contact_ms");
+        rows.push_back({shown(member, "id"), shown(member, "role"), shown(member, "state"),
+                        or_dash(shown(member, "raft")), or_dash(shown(member, "http")),
+                        or_dash(shown(member, "match_index")), or_dash(shown(member, "lag")),
+                        contact_ms.empty() ? "-" : contact_ms + " ms ago"});
+    }
+    return table(rows);
+}
+
+std::string stores_text(const Json& stores) {
+    Rows rows{{"NAME", "LEADER", "VALUES", "SIZE"}};
+    for (const Json& store : stores) {
+        rows.push_back({shown(store, "name"),
+                        number_of(store, "leader") == 0 ? "none" : shown(store, "leader"),
+                        shown(store, "values"), use_text(store)});
+    }
+    return table(rows);
+}
+
+std::string cluster_label(const Json& cluster) {
+    const std::string name = shown(cluster, "cluster_name");
+    return (name.empty() ? "" : name + ", id ") + shown(cluster, "cluster_id");
+}
+
+std::string access_text(const Json& token) {
+    std::string access;
+    for (const Json& grant : member_of(token, "grants")) {
+        const std::optional<std::string> prefix = bytes_of(grant, "prefix");
+        access += (access.empty() ? "" : ", ") + shown(grant, "access") +
+                  (prefix ? " " + server::in_quotes(*prefix) : "");
+        if (const std::uint64_t max_bytes = number_of(grant, "max_bytes"); max_bytes != 0) {
+            access += " up to " + server::byte_size_text(max_bytes);
+        }
+    }
+    if (const std::string common_name = string_of(token, "certificate"); !common_name.empty()) {
+        access += "; certificate " + server::in_quotes(common_name, common_name.size());
+    }
+    return access;
+}
+
+std::string tokens_text(const Json& tokens) {
+    Rows rows{{"ID", "NAME", "EXPIRES", "LAST USED", "ACCESS"}};
+    for (const Json& token : tokens) {
+        rows.push_back({shown(token, "id"), shown(token, "name"), or_dash(shown(token, "expire")),
+                        or_dash(shown(token, "last_used")), access_text(token)});
+    }
+    return table(rows);
+}
+
+std::string status_text(const Json& cluster) {
+    const std::uint64_t leader = number_of(cluster, "leader");
+    const std::string store = shown(cluster, "store");
+    const Json& stores = member_of(cluster, "stores");
+    const std::string founding_id = string_of(cluster, "founding_id");
+    return fmt::format(
+               "cluster  {}{}\n{}"
+               "leader   {}, term {}\n"
+               "seen by  node {} ({}, {})\n{}"
+               "log      last index {}, committed {}, applied {}\n{}"
+               "version  {}\n"
+               "restart  {}\n\n",
+               cluster_label(cluster),
+               founding_id.empty() ? "" : ", founding " + shown(cluster, "founding_id"),
+               store.empty() ? "" : "store    " + store + "\n",
+               leader == 0 ? "none" : fmt::format("node {}", leader), shown(cluster, "term"),
+               shown(cluster, "node"), shown(cluster, "state"),
+               member_of(cluster, "ready") == true ? "ready" : "not ready", problems_text(cluster),
+               shown(cluster, "last_index"), shown(cluster, "commit_index"),
+               shown(cluster, "applied_index"), data_text(cluster),
+               versions_text(member_of(cluster, "members")), restart_text(cluster)) +
+           members_text(cluster) + (stores.is_array() ? "\n" + stores_text(stores) : "");
+}
+
+}  // namespace cairn::client

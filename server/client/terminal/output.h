@@ -1,0 +1,64 @@
+// Standard output and error, and the files of a command.
+//
+// For the main thread; blocks. SIGPIPE ends the command when the reader of standard output is gone,
+// and SIGINT when the user presses Ctrl-C.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "server/base/parse_result.h"
+#include "server/client/api/exit_status.h"
+
+namespace cairn::client {
+
+// Keeps sockets and files from getting the number of a standard stream that is closed. Using that
+// stream still fails.
+void reserve_standard_streams();
+
+bool is_terminal();
+
+// If standard output is an empty file, as after `> FILE`, only its owner can read it from now on.
+// Complains if that fails.
+void make_new_output_private();
+
+// "-", or another name for it, such as /dev/stdout.
+bool is_standard_output(const std::string& path);
+
+// Unbuffered, so that the reader of a stream gets each message at once. False, after complain(), if
+// it failed.
+bool print(std::string_view text);
+
+// Returns `status`, or exit_refused if print() fails.
+int printed(std::string_view text, int status = exit_done);
+
+// One line on standard error. `reason` is printable.
+void complain(const std::string& reason);
+
+// "`what`: " and the text of errno.
+std::string system_error(const std::string& what);
+
+// False, with errno, if it failed.
+bool write_whole(int descriptor, std::string_view bytes);
+
+// Makes `bytes` the content of a file that is open for writing. If the disk is too full for them,
+// the old content stays. False, with errno, if it failed.
+bool overwrite_file(int descriptor, std::string_view bytes);
+
+// Writes into the file, whatever its kind, so that it keeps its permissions and links. Returns an
+// empty string, or what failed.
+std::string write_file(const std::string& path, std::string_view bytes);
+
+// The most that a command can send as one value, with this machine's memory.
+std::size_t sendable_bytes_max();
+// The same for the body of a transaction.
+std::size_t transaction_bytes_max();
+
+// A larger file is an error, and isn't read.
+server::ParseResult<std::string> read_file(const std::string& path, std::size_t bytes_max);
+
+// Reads the value of set and update, or the body of a transaction. The file "-" is standard input.
+// After an error, which it prints, it returns exit_usage, or exit_refused for too large an input.
+Exit read_value(const std::string& path, std::size_t bytes_max, std::string& value);
+
+}  // namespace cairn::client

@@ -1,0 +1,89 @@
+#include "server/client/values/change.h"
+
+#include <algorithm>
+
+#include <nlohmann/json.hpp>
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/printable.h"
+#include "server/client/files/line_diff.h"
+#include "server/client/terminal/output.h"
+#include "server/client/terminal/text.h"
+
+namespace cairn::client {
+namespace {
+
+std::string_view kind_of(const FileChange& change) {
+    return !change.before ? "create" : !change.after ? "delete" : "update";
+}
+
+}  // namespace
+
+bool print_changes(const Session& session, const std::string& prefix, const std::string& folder,
+                   std::span<const FileChange> changes, bool with_diff) {
+    return std::ranges::all_of(changes, [&](const FileChange& change) {
+        if (session.json) {
+            Json line{{"change", kind_of(change)}};
+            set_bytes(line, "name", prefix + change.rest);
+            return print(json_line(line.dump()));
+        }
+        return print(fmt::format(
+            "{} {}{}\n{}", kind_of(change), server::printable(folder + change.rest), change.note,
+            with_diff && !change.hides_content
+                ? line_diff(change.before.value_or(""), change.after.value_or(""))
+                : ""));
+    });
+}
+
+ChangeCounts counts_of(std::span<const FileChange> changes) {
+    ChangeCounts counts;
+    for (const FileChange& change : changes) {
+        counts.add(change);
+    }
+    return counts;
+}
+
+bool print_summary(const Session& session, bool is_dry_run, ChangeCounts changes,
+                   Untouched untouched, std::span<const std::uint64_t> indexes) {
+    const auto [created, updated, deleted] = changes;
+    const bool has_changes = created + updated + deleted != 0;
+    if (session.json) {
+        Json counts{{"created", created},
+                    {"updated", updated},
+                    {"deleted", deleted},
+                    {"unchanged", untouched.equal}};
+        if (untouched.extra) {
+            counts["extra"] = *untouched.extra;
+        }
+        if (untouched.excluded != 0) {
+            counts["excluded"] = untouched.excluded;
+        }
+        if (untouched.left_out != 0) {
+            counts["left_out"] = untouched.left_out;
+        }
+        if (!indexes.empty()) {
+            counts["index"] = indexes.back();
+        }
+        if (indexes.size() > 1) {
+            counts["indexes"] = indexes;
+        }
+        return print(json_line(counts.dump()));
+    }
+    std::string text = "nothing to change";
+    if (has_changes) {
+        text = is_dry_run
+                   ? fmt::format("would create {}, update {}, delete {}", created, updated, deleted)
+                   : fmt::format("created {}, updated {}, deleted {}", created, updated, deleted);
+    }
+    text += !indexes.empty() ? fmt::format(" at index {}", indexes.back()) : "";
+    text += fmt::format("; {} unchanged", untouched.equal);
+    text += untouched.excluded != 0 ? fmt::format("; {} excluded", untouched.excluded) : "";
+    text += untouched.left_out != 0 ? fmt::format("; {} left out", untouched.left_out) : "";
+    if (untouched.extra > 0U) {
+        text +=
+            fmt::format("; kept {} without a file, which --prune would delete", *untouched.extra);
+    }
+    return print(text + "\n");
+}
+
+}  // namespace cairn::client

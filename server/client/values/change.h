@@ -1,0 +1,53 @@
+// What sync, export --dir, undo and revert change, and how they show it. For the main thread.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "server/client/session/session.h"
+
+namespace cairn::client {
+
+// The change of a value or a file. The views must outlive it.
+struct FileChange {
+    std::string rest;                        // the path within the folder
+    std::optional<std::string_view> before;  // none: it is created
+    std::optional<std::string_view> after;   // none: it is deleted
+    std::string note = {};                   // for people; printable
+    bool hides_content = false;
+};
+
+struct ChangeCounts {
+    std::size_t created = 0;
+    std::size_t updated = 0;
+    std::size_t deleted = 0;
+
+    void add(const FileChange& change) {
+        ++(!change.before ? created : !change.after ? deleted : updated);
+    }
+};
+
+ChangeCounts counts_of(std::span<const FileChange> changes);
+
+// What stays as it is.
+struct Untouched {
+    std::size_t equal = 0;
+    std::optional<std::size_t> extra;  // values that sync --prune would delete
+    std::size_t excluded = 0;          // values that export doesn't write
+    std::size_t left_out = 0;          // locks and leases, which undo and revert don't write
+};
+
+// Prints a line for each, with `folder` before its path, or in JSON `prefix`. With `with_diff`,
+// the changed lines follow. False, after complain(), if that failed.
+bool print_changes(const Session& session, const std::string& prefix, const std::string& folder,
+                   std::span<const FileChange> changes, bool with_diff);
+
+// Prints the numbers, and the `indexes` of the writes. False, after complain(), if that failed.
+bool print_summary(const Session& session, bool is_dry_run, ChangeCounts changes,
+                   Untouched untouched, std::span<const std::uint64_t> indexes);
+
+}  // namespace cairn::client

@@ -1,0 +1,58 @@
+// Reads the values under a prefix, page by page, as they were at one moment.
+//
+// For the main thread; blocks. A failure is reported on standard error.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "server/client/api/value_requests.h"
+#include "server/client/session/session.h"
+
+namespace cairn::client {
+
+class PageReader {
+ public:
+    // request.limit is for all pages together. Without `is_one_moment` and request.at, each page
+    // shows the present.
+    PageReader(ListValues request, Session& session, bool is_one_moment = true)
+        : request_(std::move(request)), session_(session), is_one_moment_(is_one_moment) {}
+
+    bool has_more() const { return has_more_; }
+    // Reads the next page. Returns the exit status.
+    int read(ValuePage& page);
+
+ private:
+    ListValues request_;
+    Session& session_;
+    bool is_one_moment_;
+    bool has_more_ = true;
+};
+
+// Gets the values of a page. False ends the list with exit_refused.
+using PageSink = std::function<bool(const Json& values, bool is_first)>;
+
+// Returns the exit status.
+int for_each_page(ListValues request, Session& session, const PageSink& sink);
+
+// By the rest of the name after the prefix.
+using StoredValues = std::map<std::string, StoredValue>;
+
+// An empty value whose name ends with a slash, which is how Consul marks a folder. It is neither a
+// file nor a variable. `rest` is the name after the prefix of a folder.
+bool is_folder_marker(const std::string& rest, const std::string& bytes);
+
+// How much memory the values of a prefix may take, and how much the files of a folder.
+std::uint64_t held_bytes_max();
+// The memory for one value or file, with what is planned for it.
+std::uint64_t held_bytes(std::size_t name_bytes, std::uint64_t content_bytes);
+
+// Reads all values of the list into memory, except folder markers. Refuses more than
+// held_bytes_max(). Returns the exit status.
+int read_stored_values(const ListValues& request, Session& session, StoredValues& values);
+
+}  // namespace cairn::client
