@@ -28,8 +28,9 @@ def cairn(ports, *arguments, stdin=b"", timeout=30.0, environment=None):
 
 def done(result, status=0):
     assert result.returncode == status, result
-    assert (result.stderr == b"") == (status == 0), result
-    assert result.stderr.count(b"\n") <= 1, result
+    errors = result.stderr.partition(b"cairn: to take back what was applied: ")[0]
+    assert (errors == b"") == (status == 0), result
+    assert errors.count(b"\n") <= 1, result
     return result.stdout
 
 

@@ -91,6 +91,7 @@ def test_commands_say_where_they_are(make_cluster, directory):
     assert cairn(directory, "set app/a 1").stderr == "cairn: context team, store shop\n"
     assert cairn(directory, "set a 1 --context admin").stderr == "cairn: context admin, store default\n"
     assert cairn(directory, "get app/a").stderr == cairn(directory, "undo --last --dry-run").stderr == ""
+    assert "ignoring CAIRN_STORE" in cairn(directory, "get a --context admin", CAIRN_STORE="shop").stderr
     me = json.loads(cairn(directory, "whoami --json").stdout)
     assert (me["context"], me["cluster_name"], me["store"], me["token"]["name"]) == ("team", "Production", "shop", "ci"), me
     assert 'write "app/"' in cairn(directory, "whoami").stdout and "Production" in cairn(directory, "status").stdout

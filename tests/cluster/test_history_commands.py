@@ -428,7 +428,9 @@ def test_undo_last_and_revert_of_one_value(cluster, name):
     done(cairn(ports, "revert", f"{name}/db", "--to", then))
     assert contents(ports, name) == {"db": "1", "db2": "kept"}
     done(cairn(ports, "revert", f"{name}/db2", "--to", then))
-    assert contents(ports, name) == {"db": "1"}
+    client.put(f"{name}/db/later", "kept")
+    done(cairn(ports, "revert", f"{name}/db", "--to", then))
+    assert contents(ports, name) == {"db": "1", "db/later": "kept"}
 
 
 def test_an_added_ttl_is_taken_back(cluster, name):
@@ -452,3 +454,15 @@ def test_import_writes_only_what_differs(cluster, name):
     assert done(cairn(ports, "import", "--replace", "--dry-run", stdin=exported)).count(b"replace " + name.encode()) == 2
     assert done(cairn(ports, "import", "--replace", stdin=exported)) == b"imported 2 values, kept 13 that are equal\n"
     assert [rest for rest, value in stored(ports, name).items() if value["index"] > index] == ["1", "2"]
+
+
+def test_undo_last_warns_of_earlier_batches():
+    def change(index):
+        return {"index": index, "type": "created", "name": "a", "value": "x", "time": "2026-01-01T00:00:00.000Z"}
+
+    def respond(request):
+        changes = [change(8)] * 128 if "until=8" in request.path else [] if "since=9" in request.path else [change(9)]
+        request.answer(200, {"changes": changes, "values": [], "index": 10})
+
+    with StandIn(respond) as node:
+        refused(cairn([node.port], "undo", "--last"), "takes back one transaction", status=0)

@@ -131,6 +131,7 @@ std::string resolve_connection(CLI::App& command, const server::Environment& env
         connection.context = server::variable_text(environment, "CAIRN_CONTEXT");
     }
     const bool is_named = !connection.context.empty();
+    const std::string store = server::variable_text(environment, "CAIRN_STORE");
     // The token has no option: everybody on the machine can read the command lines of others.
     const std::string token = server::variable_text(environment, "CAIRN_TOKEN");
     const std::optional<Context> context = choose_context(command, environment, connection);
@@ -152,6 +153,10 @@ std::string resolve_connection(CLI::App& command, const server::Environment& env
         return "ignoring CAIRN_TOKEN, because the context " +
                server::printable(connection.context) +
                " is in use; for another token, use --token-file";
+    }
+    const CLI::Option* const store_option = command.get_option_no_throw("--store");
+    if (!store.empty() && connection.store.empty() && store_option != nullptr) {
+        return "ignoring CAIRN_STORE, because a context is named; use --store";
     }
     return "";
 }

@@ -98,9 +98,19 @@ class RevertCommand final : public ClusterCommand {
         // The present needs no single moment, because each write has a condition. Only such a list
         // shows which values are leases.
         ValueQueue now({.prefix = folder, .with_details = true}, session);
+        Difference own;
+        if (const int status = folder == name_ ? exit_done : read_own_value(session, own);
+            status != exit_done) {
+            return status;
+        }
+        if (const int status = then.fill(); status != exit_done) {
+            return status;
+        }
+        // The name means what it was at that moment: a value, a folder, or both.
+        const bool is_folder = !own.then || then.next_name() != nullptr;
         Reversal reversal(options_, session);
         bool has_names = false;
-        while (true) {
+        while (is_folder) {
             for (ValueQueue* const queue : {&then, &now}) {
                 if (const int status = queue->fill(); status != exit_done) {
                     return status;
@@ -120,12 +130,6 @@ class RevertCommand final : public ClusterCommand {
                 return exit_refused;
             }
         }
-        Difference own;
-        if (const int status = folder == name_ ? exit_done : read_own_value(session, own);
-            status != exit_done) {
-            return status;
-        }
-        // A name that was only a folder then means only the folder.
         const bool is_value = own.then || (own.now && !has_names);
         if (is_value && !reversal.add(name_, own)) {
             return exit_refused;
@@ -164,7 +168,7 @@ class RevertCommand final : public ClusterCommand {
 
 void add_revert_commands(CommandSet& commands) {
     commands.add<RevertCommand>("History", "revert",
-                                "Make a folder what it was at an earlier moment");
+                                "Make a folder or a value what it was at an earlier moment");
 }
 
 }  // namespace cairn::client

@@ -5,8 +5,11 @@
 #include <cstdint>
 #include <utility>
 
+#include "fsm/types.h"
+#include "server/base/clock.h"
 #include "server/base/parse_result.h"
 #include "server/base/printable.h"
+#include "server/base/rfc3339.h"
 #include "server/client/commands/command.h"
 #include "server/client/history/changes.h"
 #include "server/client/import/spool.h"
@@ -35,6 +38,30 @@ server::ParseResult<IndexRange> parse_index_range(const std::string& text) {
                                    " has more than a million indexes; use cairn revert");
     }
     return IndexRange{*first, *last};
+}
+
+// The history doesn't say which transactions belong to one command, but full ones in a row mostly
+// do.
+void warn_if_last_of_several(const Json& last, Session& session) {
+    constexpr std::size_t full = fsm::transaction_operations_max;
+    const auto before =
+        call(session.endpoints, ListChanges{.until = std::to_string(number_of(last, "index") - 1),
+                                            .by = string_of(last, "by"),
+                                            .limit = full,
+                                            .keys_only = true});
+    // The request fails if the history begins with that write.
+    if (!before || before->changes.size() < full ||
+        number_of(before->changes.front(), "index") != number_of(before->changes.back(), "index")) {
+        return;
+    }
+    const auto time_ns = [](const Json& change) {
+        return server::parse_rfc3339(string_of(change, "time")).value_or(0);
+    };
+    if (time_ns(last) - time_ns(before->changes.front()) < server::ns_per_s) {
+        complain(
+            "warning: this takes back one transaction, and a full one came just before it; for a "
+            "whole sync or import, use the cairn undo that it printed");
+    }
 }
 
 class UndoCommand final : public ClusterCommand {
@@ -89,6 +116,7 @@ class UndoCommand final : public ClusterCommand {
             if (!session.json && !print("undo " + change_heading(change) + "\n")) {
                 return exit_refused;
             }
+            warn_if_last_of_several(change, session);
             ranges_ = {{number_of(change, "index"), number_of(change, "index")}};
         }
         try {
@@ -108,7 +136,7 @@ class UndoCommand final : public ClusterCommand {
 }  // namespace
 
 void add_undo_commands(CommandSet& commands) {
-    commands.add<UndoCommand>("History", "undo", "Take back one write or transaction");
+    commands.add<UndoCommand>("History", "undo", "Take back writes or transactions");
 }
 
 }  // namespace cairn::client

@@ -108,7 +108,8 @@ bool Reversal::add(const std::string& name, const Difference& difference) {
                          : fmt::format("left out {} ({})\n", server::printable(name), reason));
     }
     const auto& [now, then] = difference;
-    const FileChange change{name, bytes_if_any(now), bytes_if_any(then)};
+    const FileChange change{name, bytes_if_any(now), bytes_if_any(then),
+                            now && then && now->expires ? " (loses its expiry)" : ""};
     counts_.add(change);
     plan(planned_operation(name, now ? &*now : nullptr, change.after));
     return print_changes(session_, "", "", {&change, 1}, !options_.keys_only);

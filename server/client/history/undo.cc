@@ -9,6 +9,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "server/base/printable.h"
+#include "server/client/api/cluster_requests.h"
 #include "server/client/api/value_requests.h"
 #include "server/client/history/changes.h"
 #include "server/client/history/reversal.h"
@@ -61,6 +62,13 @@ ListChanges changes_after(std::uint64_t index, std::span<const std::string_view>
 
 int Undo::run(const PlanOptions& options) {
     int status = read_ranges();
+    // A node refuses an index in the future, at which no value was changed either.
+    if (status == exit_refused && undone_.empty()) {
+        const auto cluster = call(session_.endpoints, GetCluster());
+        return cluster && number_of(cluster->all, "commit_index") < ranges_.back().last
+                   ? exit_not_found
+                   : status;
+    }
     if (status != exit_done) {
         return status;
     }
@@ -295,7 +303,7 @@ int find_last_write(const std::string& name, Session& session, Json& found) {
         });
     if (status == exit_done && found.is_null()) {
         complain("the history has no write" +
-                 (name.empty() ? "" : " under " + server::in_quotes(name)));
+                 (name.empty() ? "" : " under " + server::in_quotes(name)) + " that you may read");
         return exit_not_found;
     }
     return status;
