@@ -121,7 +121,7 @@ class ChangesCommand final : public ClusterCommand {
         const std::optional<server::Moment> since = server::parse_moment(request_.since, 0);
         const std::optional<server::Moment> until = server::parse_moment(request_.until, 0);
         if (since && until && since->utc_ns.has_value() == until->utc_ns.has_value() &&
-            (since->index > until->index || since->utc_ns > until->utc_ns)) {
+            (since->index > until->index || since->earliest_ns() > until->utc_ns.value_or(0))) {
             throw CLI::ValidationError("--since", "is later than --until; swap them");
         }
         shown_.json = is_json();

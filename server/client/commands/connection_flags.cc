@@ -142,8 +142,7 @@ std::string resolve_connection(CLI::App& command, const server::Environment& env
             token.empty() ? "" : server::parse_or_throw("CAIRN_TOKEN", server::parse_token, token);
     } else {
         if (!is_named) {
-            server::read_variables(
-                command, {{"CAIRN_STORE", server::variable_text(environment, "CAIRN_STORE")}});
+            server::read_variables(command, {{"CAIRN_STORE", store}});
         }
         apply_context(*context, command, connection);
     }

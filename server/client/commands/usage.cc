@@ -8,7 +8,6 @@
 #include "server/client/commands/command.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
-#include "server/client/values/listing.h"
 
 namespace cairn::client {
 namespace {
@@ -24,20 +23,21 @@ struct Folders {
 
 // Finds the folders directly under the prefix. Returns the exit status.
 int list_folders(const GetUsage& usage, Session& session, Folders& found) {
-    PageReader reader({.prefix = usage.prefix,
-                       .keys_only = true,
-                       .by_folder = true,
-                       .consistency = usage.consistency},
-                      session, false);
+    ListValues list{.prefix = usage.prefix,
+                    .keys_only = true,
+                    .by_folder = true,
+                    .consistency = usage.consistency};
+    found.is_truncated = true;
     for (std::size_t pages = 0;
-         pages < pages_max && reader.has_more() && found.prefixes.size() <= folders_max; ++pages) {
-        ValuePage page;
-        if (const int status = reader.read(page); status != exit_done) {
-            return status;
+         pages < pages_max && found.is_truncated && found.prefixes.size() <= folders_max; ++pages) {
+        const auto page = call(session.endpoints, list);
+        if (!page) {
+            return fail(session, page.asked);
         }
-        found.prefixes.insert(found.prefixes.end(), page.folders.begin(), page.folders.end());
+        found.prefixes.insert(found.prefixes.end(), page->folders.begin(), page->folders.end());
+        list.after = page->next.value_or("");
+        found.is_truncated = !list.after.empty() || found.prefixes.size() > folders_max;
     }
-    found.is_truncated = reader.has_more() || found.prefixes.size() > folders_max;
     found.prefixes.resize(std::min(found.prefixes.size(), folders_max));
     return exit_done;
 }
