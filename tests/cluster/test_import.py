@@ -315,8 +315,8 @@ def test_what_the_cluster_would_refuse_is_found_first(make_cluster) -> None:
     assert done(cairn(ports_of(cluster), "export", environment={"CAIRN_TOKEN": admin})) == b""
     assert 412 in [line["status"] for line in audit.lines("/v1/txn")]
     # 128 of these values exceed the limit for a request. The second time, the store doesn't grow.
-    for _ in range(2):
-        assert done(load(cluster, many + "b/1=\n", "--replace", CAIRN_TOKEN=team)) == b"imported 131 values\n"
+    for text in (many + "b/1=x\n", many.replace("x", "y") + "b/1=y\n"):
+        assert done(load(cluster, text, "--replace", CAIRN_TOKEN=team)) == b"imported 131 values\n"
 
 
 def test_a_failure_while_writing_says_where_it_stopped() -> None:

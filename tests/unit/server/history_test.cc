@@ -437,7 +437,7 @@ void HistoryModel::check_replay() {
     INFO("replay of ", name, " after ", from.format());
     std::string expected;
     for (const fsm::Event& event : events_) {
-        if (Cursor::before(event) >= from &&
+        if (Cursor::before(event) >= from && !event.only_adds_ttl() &&
             (is_prefix ? event.name.starts_with(name) : event.name == name)) {
             expected += text_of(event);
         }

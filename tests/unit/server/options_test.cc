@@ -380,8 +380,7 @@ TEST_CASE("without a subcommand there is the help, as an error") {
 
 TEST_CASE("what is no command line is refused in one line") {
     CHECK(refusal({"--nonsense"}) == "unexpected argument \"--nonsense\"; see cairn serve --help");
-    CHECK(
-        refusal({"--nonsense=1", "--id", "1"}).starts_with("unexpected argument \"--nonsense=1\""));
+    CHECK(refusal({"--nonsense=1", "--id", "1"}).starts_with("unexpected argument \"--nonsense\""));
     CHECK(refusal({"--no\nsense\x1b"}).starts_with("unexpected argument \"--no\\nsense\\x1b\""));
     for (const Arguments& arguments :
          {Arguments{"word"}, Arguments{"serve"}, Arguments{""}, Arguments{"-x"},
