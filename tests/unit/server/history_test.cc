@@ -330,7 +330,7 @@ void HistoryModel::forget() {
         disk += node_.files.content(path);
     }
     for (const fsm::Event& event : events_) {
-        const fsm::Value* const ended = event.ended();
+        const fsm::Value* const ended = event.only_adds_ttl() ? nullptr : event.ended();
         if (event.at_index <= forgotten_index() && ended != nullptr && ended->bytes.size() > 8) {
             REQUIRE(disk.find(*ended->bytes) == std::string::npos);
             ++seen["erased"];
