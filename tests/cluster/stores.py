@@ -167,7 +167,8 @@ def restore(client, name, backup, **fields):
 def directories(node):
     """Those of the stores besides the default one, oldest first."""
     parent = os.path.join(node.data_dir, "stores")
-    return [os.path.join(parent, name) for name in sorted(os.listdir(parent), key=int)] if os.path.isdir(parent) else []
+    names = filter(str.isdigit, os.listdir(parent)) if os.path.isdir(parent) else ()  # uploads are there too
+    return [os.path.join(parent, name) for name in sorted(names, key=int)]
 
 
 def flip_bit(directory, part="body"):

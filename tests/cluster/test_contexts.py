@@ -54,7 +54,8 @@ def test_credentials_never_mix(directory):
         cairn(directory, "context use prod")
         assert goes_to("get a") == goes_to("status") == goes_to("complete get a", 5) == ours
         assert goes_to("get a", CAIRN_ENDPOINT=elsewhere) == goes_to(f"get a --endpoint {elsewhere}") == theirs
-        assert goes_to("get a", CAIRN_STORE="blog") == goes_to("get a --context prod --store blog") == {("prod", OWN, "blog")}
+        assert goes_to("get a", CAIRN_STORE="blog") == {("prod", OWN, "blog")}
+        assert goes_to("get a --context prod --store blog") == {("prod", OWN, "blog")}
         assert "ignoring CAIRN_TOKEN" in cairn(directory, "get a", CAIRN_TOKEN=OTHER).stderr
 
 

@@ -60,7 +60,8 @@ def test_help_version_and_members_list(cluster: harness.Cluster, directory: str)
 
 def test_a_typo_gets_the_nearest_name(cluster: harness.Cluster, directory: str) -> None:
     shell = Shell(cluster, directory)
-    for typed, meant in (("stauts --json", "status"), ("help lsit", "list"), ("token lsit", "list"), ("get a --jsno", "--json")):
+    for typed, meant in (("stauts --json", "status"), ("help lsit", "list"), ("token lsit", "list"),
+                         ("get a --jsno", "--json")):
         assert shell.error("cairn " + typed).endswith(f"; did you mean {meant}?"), typed
     for typed in ("undelete a", "unset a", "frobnicate", "get a --nonsense", "get a b"):
         assert shell.error("cairn " + typed).endswith("--help"), typed

@@ -47,11 +47,13 @@ void mark_malformed(Asked& asked);
 void mark_too_old(Asked& asked, std::string_view ability);
 
 template <class Request>
-Response<typename Request::Result> call(Endpoints& endpoints, Request request,
+Response<typename Request::Result> call(Endpoints& endpoints, const Request& request,
                                         const CallOptions& options = {}) {
     if constexpr (requires { request.idempotency_key; }) {
         if (request.idempotency_key.empty() && !options.is_harmless) {
-            request.idempotency_key = new_idempotency_key();
+            Request keyed = request;
+            keyed.idempotency_key = new_idempotency_key();
+            return call(endpoints, keyed, options);
         }
     }
     const Repeat repeat = options.is_harmless ? Repeat::harmless : Request::repeat;

@@ -66,8 +66,8 @@ bool read_captured(const Descriptor& file, std::string& bytes) {
 }
 
 struct GitResult {
-    std::set<std::string> paths = {};
-    std::string fault = {};  // why `paths` may be incomplete; printable
+    std::set<std::string> paths;
+    std::string fault;  // why `paths` may be incomplete; printable
 };
 
 // In `input` and in git's output, each path ends with a NUL byte.
