@@ -1,6 +1,7 @@
 #include "fsm/catalog.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/snapshot_format.h"
@@ -39,6 +40,9 @@ bool is_store_name(std::string_view name) {
 }
 
 Version version_of(const server::v1::StoreCommand& command) {
+    if (command.has_saved_backups() || command.has_own_name()) {
+        return cluster_backup_version;
+    }
     const bool is_newer = command.has_finish_deletion() || command.has_reserve() ||
                           command.has_release() || command.stores_max() != 0 ||
                           command.keeps_max_bytes();
@@ -62,7 +66,37 @@ bool Catalog::was_name_used(std::string_view name) const {
            std::ranges::binary_search(former_names_, hash_of_store_name(name));
 }
 
+std::optional<std::int64_t> Catalog::backup_time_ns(StoreId store) const {
+    const auto found = backup_times_ns_.find(store);
+    return found == backup_times_ns_.end() ? std::nullopt : std::optional(found->second);
+}
+
+void Catalog::record_backups(const server::v1::SavedBackups& saved, std::int64_t utc_ns) {
+    constexpr std::int64_t millisecond_ns = 1'000'000;
+    for (const server::v1::SavedBackups::Backup& backup : saved.backups()) {
+        if ((backup.store() != default_store_id && find(backup.store()) == nullptr) ||
+            std::cmp_greater_equal(backup.age_ms(), utc_ns / millisecond_ns)) {
+            continue;
+        }
+        std::int64_t& time_ns = backup_times_ns_[backup.store()];
+        // A time in the future comes from a clock that was wrong.
+        time_ns = std::max(time_ns > utc_ns ? 0 : time_ns,
+                           utc_ns - static_cast<std::int64_t>(backup.age_ms()) * millisecond_ns);
+    }
+}
+
+Catalog Catalog::without_labels() const {
+    Catalog copy = *this;
+    copy.backup_times_ns_.clear();
+    copy.own_name_.clear();
+    return copy;
+}
+
 Output Catalog::run(const server::v1::StoreCommand& command, Index index) {
+    if (command.has_own_name()) {
+        own_name_ = command.own_name();
+        return {.status = is_store_name(own_name_) ? Status::ok : Status::invalid};
+    }
     if (command.has_create()) {
         StoreEntry store = entry_of(command.create());
         store.id = index;
@@ -163,6 +197,7 @@ void Catalog::release_all_of(StoreId store) {
 
 void Catalog::remove(StoreId id) {
     release_all_of(id);
+    backup_times_ns_.erase(id);
     const auto removed = stores_.extract(id);
     if (removed && removed.mapped().is_published() && !was_name_used(removed.mapped().name)) {
         const std::uint64_t hash = hash_of_store_name(removed.mapped().name);
@@ -181,6 +216,7 @@ void Catalog::end_changes() {
     std::erase_if(stores_, [](const auto& each) { return !each.second.is_published(); });
     leaving_member_ = 0;
     reservations_.clear();
+    backup_times_ns_.clear();
 }
 
 std::string Catalog::encode() const {
@@ -200,6 +236,12 @@ std::string Catalog::encode() const {
         added.set_store(reservation.store);
         added.set_certificate(reservation.certificate);
     }
+    for (const auto& [store, utc_ns] : backup_times_ns_) {
+        server::v1::Catalog::BackupTime& added = *message.add_backup_times();
+        added.set_store(store);
+        added.set_utc_ns(utc_ns);
+    }
+    message.set_own_name(own_name_);
     message.set_leaving_member(leaving_member_);
     message.mutable_former_names()->Add(former_names_.begin(), former_names_.end());
     return message.SerializeAsString();
@@ -226,6 +268,10 @@ std::optional<Catalog> Catalog::decode(std::string_view bytes) {
             return std::nullopt;
         }
     }
+    for (const server::v1::Catalog::BackupTime& each : message.backup_times()) {
+        catalog.backup_times_ns_[each.store()] = std::max<std::int64_t>(each.utc_ns(), 0);
+    }
+    catalog.own_name_ = is_store_name(message.own_name()) ? message.own_name() : "";
     catalog.leaving_member_ = message.leaving_member();
     catalog.former_names_.assign(message.former_names().begin(), message.former_names().end());
     const bool is_valid = catalog.former_names_.size() <= former_names_max &&

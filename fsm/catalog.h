@@ -1,5 +1,5 @@
 // The stores of a cluster besides the default one. Part of the default store's replicated state,
-// since cluster version 14; empty in all other stores.
+// since cluster version 14; in all other stores it has only their own name.
 //
 // A catalog never changes once it is published: every change makes a new one. Deterministic.
 //
@@ -18,8 +18,9 @@
 #include "fsm/types.h"
 
 namespace cairn::server::v1 {
+class SavedBackups;
 class StoreCommand;
-}
+}  // namespace cairn::server::v1
 
 namespace cairn::fsm {
 
@@ -71,6 +72,15 @@ class Catalog {
     // Otherwise the command fails with Status::conflict.
     bool can_reserve(std::string_view certificate) const;
 
+    // The time (UTC) up to which a client has confirmed a backup of the store; none: never.
+    std::optional<std::int64_t> backup_time_ns(StoreId store) const;
+    void record_backups(const server::v1::SavedBackups& saved, std::int64_t utc_ns);
+    // Lets a backup name its store. Empty in the default store, and before cluster version 18.
+    const std::string& own_name() const { return own_name_; }
+    void set_own_name(std::string name) { own_name_ = std::move(name); }
+    // For digests, which a restore must reproduce: a copy without backup times and own name.
+    Catalog without_labels() const;
+
     // Carries out the command of the entry `index`, on a copy that isn't published yet. For
     // Status::already_exists, the output's index is the id of the store that has the name.
     // Status::store_full means that there are too many stores.
@@ -94,6 +104,8 @@ class Catalog {
     std::map<Index, Reservation> reservations_;
     std::vector<std::uint64_t> former_names_;  // hashes, sorted
     std::uint64_t leaving_member_ = 0;
+    std::map<StoreId, std::int64_t> backup_times_ns_;
+    std::string own_name_;
 };
 
 using SharedCatalog = std::shared_ptr<const Catalog>;

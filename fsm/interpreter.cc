@@ -233,7 +233,8 @@ Output StateMachine::Interpreter::run(const server::v1::EtcdCommand& command) {
 }
 
 Output StateMachine::Interpreter::run(const server::v1::StoreCommand& command) {
-    if (machine_.version_ < version_of(command) || machine_.tokens_->is_of_store()) {
+    if (machine_.version_ < version_of(command) ||
+        machine_.tokens_->is_of_store() != command.has_own_name()) {
         return {.status = Status::invalid};
     }
     const bool is_of_client = command.has_create() || command.has_update() || command.has_remove();
@@ -241,6 +242,12 @@ Output StateMachine::Interpreter::run(const server::v1::StoreCommand& command) {
         return {.status = rights};
     }
     auto next = std::make_shared<Catalog>(*machine_.catalog_);
+    if (command.has_saved_backups()) {
+        // It stays out of the history, or each backup would cause a change to back up.
+        next->record_backups(command.saved_backups(), machine_.utc_ns());
+        machine_.catalog_ = std::move(next);
+        return {};
+    }
     Output output = next->run(command, machine_.applied_index_);
     if (output.status == Status::ok) {
         machine_.side_effects_ = SideEffects::command;

@@ -166,6 +166,14 @@ void StateMachine::set_tokens(TokenTable tokens) {
     tokens_ = std::make_shared<const TokenTable>(std::move(tokens));
 }
 
+void StateMachine::set_store_name(std::string name) {
+    if (version_ >= cluster_backup_version) {
+        auto named = std::make_shared<Catalog>(*catalog_);
+        named->set_own_name(std::move(name));
+        catalog_ = std::move(named);
+    }
+}
+
 void StateMachine::remove_stores(const std::function<bool(const StoreEntry&)>& is_lost) {
     auto remaining = std::make_shared<Catalog>(*catalog_);
     remaining->end_changes();
@@ -544,7 +552,7 @@ std::uint64_t StateMachine::digest() const {
         digest.add(snapshot::fields_of(*this));
     }
     if (version_ >= stores_version) {
-        digest.add(catalog_->encode());
+        digest.add(catalog_->without_labels().encode());
     }
     std::vector<snapshot::Record> records;
     const auto add_all = [&](std::string_view name) {

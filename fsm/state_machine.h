@@ -195,6 +195,7 @@ class StateMachine {
 
     // Never null. Another pointer after each change.
     const SharedCatalog& catalog() const { return catalog_; }
+    const std::string& store_name() const { return catalog_->own_name(); }
     const Freeze& freeze() const { return freeze_; }
     const WriteTimes& write_times() const { return write_times_; }
     // Administrators' tokens that were revoked before version 7, as far as this node has seen it.
@@ -204,6 +205,8 @@ class StateMachine {
     // For a restored cluster, before its first entry: all nodes must do the same.
     void remove_tokens();
     void set_tokens(TokenTable tokens);
+    // Does nothing before cluster version 18.
+    void set_store_name(std::string name);
     // Ends the changes of the catalog that were under way, also a freeze, and removes the stores
     // that `is_lost`.
     void remove_stores(const std::function<bool(const StoreEntry&)>& is_lost);

@@ -13,7 +13,7 @@ namespace cairn::fsm {
 namespace {
 
 bool is_valid_grant(const Grant& grant) {
-    return grant.access >= Access::read && grant.access <= Access::backup &&
+    return grant.access >= Access::read && grant.access <= Access::backup_all_stores &&
            (takes_prefix(grant.access) || grant.prefix.empty()) &&
            (grant.access == Access::write || grant.max_bytes == 0) &&
            is_storable_prefix(grant.prefix);
@@ -21,6 +21,7 @@ bool is_valid_grant(const Grant& grant) {
 
 bool includes(Access granted, Access wanted) {
     return granted == wanted || granted == Access::admin ||
+           (granted == Access::backup_all_stores && wanted == Access::backup) ||
            (granted == Access::write && wanted == Access::read);
 }
 
@@ -291,6 +292,7 @@ Version version_of_grants(const Token& token) {
     for (const Grant& grant : token.grants) {
         version = std::max({version, grant.max_bytes != 0 ? limits_version : 0,
                             grant.access == Access::backup ? backup_access_version : 0,
+                            grant.access == Access::backup_all_stores ? cluster_backup_version : 0,
                             version_of_prefix(grant.prefix)});
     }
     return version;

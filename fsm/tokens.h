@@ -49,8 +49,15 @@ constexpr std::size_t token_children_max = 32;
 constexpr std::size_t revoked_tokens_max = 10'000;
 
 // `write` includes `read`, and `admin` includes all others. `backup` allows downloading backups;
-// since cluster version 9.
-enum class Access : std::uint8_t { read = 1, write = 2, admin = 3, backup = 4 };
+// since cluster version 9. `backup_all_stores` extends that to every store, if the token is of the
+// default one; since version 18.
+enum class Access : std::uint8_t {
+    read = 1,
+    write = 2,
+    admin = 3,
+    backup = 4,
+    backup_all_stores = 5
+};
 
 // The others are for the whole cluster.
 constexpr bool takes_prefix(Access access) {

@@ -12,7 +12,8 @@ bool ClusterAccess::admits(fsm::TokenId administrator) {
     if (left_ns < lease_ns / 4 * 3) {
         renew_lease();
     }
-    return left_ns > 0 && node_.metadata.tokens().may_administrate(administrator);
+    return left_ns > 0 &&
+           node_.metadata.tokens().allows(administrator, fsm::Access::backup_all_stores);
 }
 
 Procedure<Failure> ClusterAccess::confirm(fsm::TokenId administrator, std::int64_t deadline_ns) {
@@ -25,8 +26,9 @@ Procedure<Failure> ClusterAccess::confirm(fsm::TokenId administrator, std::int64
         }
     }
     // After `draining` the service checks the token again, and finds the cause.
-    co_return node_.metadata.tokens().may_administrate(administrator) ? Failure::none
-                                                                      : Failure::draining;
+    co_return node_.metadata.tokens().allows(administrator, fsm::Access::backup_all_stores)
+        ? Failure::none
+        : Failure::draining;
 }
 
 void ClusterAccess::renew_lease() {
@@ -59,7 +61,7 @@ Procedure<bool> ClusterAccess::run(Asked<Write>& asked) {
     const bool locks_out =
         change.revoke() == 0
             ? command.sender() == 0
-            : revoked == nullptr ||
+            : revoked == nullptr || revoked->allows(fsm::Access::backup_all_stores, {}) ||
                   std::ranges::count(revoked->grants, fsm::Access::admin, &fsm::Grant::access) > 0;
     const bool binds = change.create_size() == 1 && !change.create(0).certificate().empty();
     if (!co_await (binds ? bind(asked, command) : pass_on(asked, command))) {

@@ -5,7 +5,7 @@
 // Stores don't know the cluster's administrators. A node lets them into a store only if it has
 // confirmed the metadata within the last lease_ns. In return, a change that locks one out succeeds
 // only when every member has applied it, or its lease has run out. So no write needs a second
-// round.
+// round. The same holds for tokens that back up all stores, which the service limits to backups.
 //
 // Owned by the node, on the Raft thread.
 #pragma once

@@ -71,6 +71,16 @@ std::vector<const fsm::StoreEntry*> ClusterMetadata::published() const {
     return all;
 }
 
+BackupAge ClusterMetadata::backup_age(fsm::StoreId store, std::int64_t own_utc_ns) const {
+    const std::optional<std::int64_t> saved_ns = catalog()->backup_time_ns(store);
+    if (!saved_ns) {
+        return {.is_known = version() >= fsm::cluster_backup_version && replica_.has_caught_up()};
+    }
+    const std::int64_t cluster_ns = replica_.reads().now_utc_ns();
+    // A time that a wrong clock has put into the future must not count as fresh.
+    return {true, std::abs((cluster_ns != 0 ? cluster_ns : own_utc_ns) - *saved_ns) / ns_per_s};
+}
+
 const fsm::StoreEntry* ClusterMetadata::find(fsm::StoreId store) const {
     return store == entry_.id ? &entry_ : catalog()->find(store);
 }

@@ -66,6 +66,9 @@ class ClusterMetadata {
         return store <= index() && find(store) == nullptr;
     }
 
+    // `own_utc_ns` is this node's clock, which counts while the cluster has no leader.
+    BackupAge backup_age(fsm::StoreId store, std::int64_t own_utc_ns) const;
+
     bool may_propose() const { return replica_.may_propose(); }
     // Appends it to the log of this leader, so that no later leader gets it. False if that is full.
     bool propose(const v1::StoreCommand& command, std::int64_t steady_ns);

@@ -33,6 +33,7 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
     if (const fsm::StoreEntry* const entry = metadata_.catalog()->find(store.id())) {
         status.store = entry->name;
     }
+    status.backup_age = metadata_.backup_age(store.id(), node_.clock.utc_ns());
     status.founding_id = store.lineage().founding_id();
     status.node = core.id();
     status.state = role_text(core.role());

@@ -61,7 +61,7 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
       disks_(metadata_.node(), node_.transport),
       links_(node_.transport, metadata_.core().id(), steady_ns_),
       heartbeat_(stores_, metadata_, node_.transport),
-      health_(stores_, metadata_, heartbeat_, state_, 4 * options_.disk.stall_ns),
+      health_(stores_, metadata_, heartbeat_, state_, node_.clock, 4 * options_.disk.stall_ns),
       procedures_(node_.request_turn),
       catalog_(stores_, metadata_, heartbeat_, health_, procedures_),
       access_(parts_, heartbeat_, node_.clock),

@@ -27,9 +27,15 @@ Procedure<bool> StoreAdmin::run(Asked<ConfirmTokens>& asked) {
 
 // A store without a leader is listed as such.
 Procedure<bool> StoreAdmin::run(Asked<ListStores>& asked) {
+    std::map<fsm::StoreId, std::int64_t> confirmed_utc_ns;
     asked.served.consistency = asked.query.read.consistency;
     if (asked.query.read.consistency != Consistency::local) {
-        asked.failure = (co_await node_.catalog.confirm_all(asked.deadline_ns)).failure;
+        node_.stores.for_each([&](const Replica& replica) {
+            confirmed_utc_ns[replica.id()] = replica.reads().now_utc_ns();
+        });
+        const CatalogClient::Confirmation round =
+            co_await node_.catalog.confirm_all(asked.deadline_ns);
+        asked.failure = round.failure;
         // That didn't wait for long entries, which change the sizes of their stores.
         std::map<fsm::StoreId, raft::Index> committed;
         node_.stores.for_each([&](const Replica& replica) {
@@ -42,7 +48,10 @@ Procedure<bool> StoreAdmin::run(Asked<ListStores>& asked) {
                 const Replica* const replica = node_.stores.replica_of(each.first);
                 return replica == nullptr || replica->core().handed_out_commit() >= each.second;
             };
-            co_await node_.procedures.until(is_applied, until_ns);
+            if (!co_await node_.procedures.until(is_applied, until_ns) ||
+                round.unconfirmed.contains(each.first)) {
+                confirmed_utc_ns.erase(each.first);
+            }
         }
     } else {
         // After a restart, the catalog lacks the stores that are still in the log.
@@ -56,6 +65,13 @@ Procedure<bool> StoreAdmin::run(Asked<ListStores>& asked) {
     }
     for (const fsm::StoreEntry* const store : node_.metadata.published()) {
         asked.answer.push_back(node_.health.status_of(*store));
+        const Replica* const replica = node_.stores.replica_of(store->id);
+        if (replica != nullptr && confirmed_utc_ns.contains(store->id) &&
+            !replica->state_machine().is_dropped()) {
+            const fsm::StateMachine& state = replica->state_machine();
+            asked.answer.back().position = {replica->lineage().founding_id(), state.applied_index(),
+                                            state.time_ns(), confirmed_utc_ns[store->id]};
+        }
     }
     std::ranges::sort(asked.answer, {}, &StoreStatus::name);
     co_return true;
@@ -117,6 +133,14 @@ void StoreAdmin::tick() {
         if (is_decided && replica.leads() && ending_.insert(replica.id()).second) {
             node_.procedures.spawn(end_freeze(replica.id(), successor));
         }
+        const fsm::StateMachine& state = replica.state_machine();
+        if (replica.leads() && state.version() >= fsm::cluster_backup_version &&
+            state.store_name().empty()) {
+            const fsm::StoreEntry* const entry = node_.metadata.catalog()->find(replica.id());
+            if (entry != nullptr && successor == 0 && ending_.insert(entry->id).second) {
+                node_.procedures.spawn(record_name(entry->id, entry->name));
+            }
+        }
     });
     for (const auto& [index, reservation] : node_.metadata.catalog()->reservations()) {
         // The reservation of a restore ends with its new store.
@@ -127,7 +151,17 @@ void StoreAdmin::tick() {
     }
 }
 
-// If a write of these two fails, the next tick() begins again.
+// If a write of these three fails, the next tick() begins again.
+Procedure<> StoreAdmin::record_name(fsm::StoreId store, std::string name) {
+    v1::Command command;
+    command.mutable_store()->set_own_name(name);
+    Write write{.command = command.SerializeAsString(),
+                .needed_version = fsm::cluster_backup_version};
+    co_await node_.catalog.write(store, std::move(write),
+                                 node_.procedures.now_ns() + change_patience_ns);
+    ending_.erase(store);
+}
+
 Procedure<> StoreAdmin::end_freeze(fsm::StoreId store, fsm::StoreId successor) {
     const std::int64_t deadline_ns = node_.procedures.now_ns() + change_patience_ns;
     if (successor != fsm::Freeze::deletion) {

@@ -22,11 +22,13 @@ class StoreAdmin {
 
  private:
     Procedure<bool> remove(StoreChange& change, fsm::StoreId store, bool is_forced);
+    // For a store that was created before cluster version 18.
+    Procedure<> record_name(fsm::StoreId store, std::string name);
     Procedure<> end_freeze(fsm::StoreId store, fsm::StoreId successor);
     Procedure<> end_reservation(fsm::Index index, fsm::StoreId store);
 
     const NodeParts node_;
-    // The stores and reservations that those two are running for. Both are indexes of one log.
+    // The stores and reservations that those three are running for. Both are indexes of one log.
     std::set<fsm::Index> ending_;
 };
 

@@ -184,6 +184,7 @@ Procedure<bool> StoreCreator::write_first_snapshot(Creation& creation) {
     plan.meta.configuration.founding_id = creation.entry.founding_id;
     plan.limits = node_.metadata.limits_of(creation.entry);
     plan.version = node_.metadata.version();
+    plan.name = creation.name;
     plan.is_name_used = node_.metadata.catalog()->was_name_used(creation.name);
     const auto write = [plan, snapshots = node_.stores.find(creation.entry.id)->snapshots()](
                            FirstState& first) { return first.write(plan, snapshots->writer()); };

@@ -114,7 +114,8 @@ std::uint64_t StoreHealth::free_bytes(const Replica& replica) const {
 }
 
 StoreStatus StoreHealth::status_of(const fsm::StoreEntry& store) const {
-    StoreStatus status{.name = store.name};
+    StoreStatus status{.name = store.name,
+                       .backup_age = metadata_.backup_age(store.id, clock_.utc_ns())};
     if (const std::uint64_t limit =
             store.max_bytes != 0 ? store.max_bytes : metadata_.limits().data_bytes_max;
         limit != fsm::Limits::none) {

@@ -14,11 +14,13 @@ class StoreHealth {
  public:
     // `patience_ns` is enough for several elections.
     StoreHealth(const StoreSet& stores, const ClusterMetadata& metadata,
-                const SharedHeartbeat& heartbeat, const NodeState& state, std::int64_t patience_ns)
+                const SharedHeartbeat& heartbeat, const NodeState& state, Clock& clock,
+                std::int64_t patience_ns)
         : stores_(stores),
           metadata_(metadata),
           heartbeat_(heartbeat),
           state_(state),
+          clock_(clock),
           patience_ns_(patience_ns) {}
 
     // With each heartbeat.
@@ -56,6 +58,7 @@ class StoreHealth {
     const ClusterMetadata& metadata_;
     const SharedHeartbeat& heartbeat_;
     const NodeState& state_;
+    Clock& clock_;
     const std::int64_t patience_ns_;
     std::map<fsm::StoreId, Watched> watched_;
     std::uint64_t limit_bytes_ = fsm::Limits::none;  // as it was logged

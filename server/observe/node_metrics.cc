@@ -175,10 +175,6 @@ void add_history_metrics(const Replica& replica, const StoreGauges& gauges, Metr
     out.gauge("cairn_history_oldest_timestamp_seconds",
               "Time of the oldest moment that this node can read; missing if it isn't known.");
     out.add(seconds(oldest_ns > 0 ? std::optional(oldest_ns) : std::nullopt), {});
-    out.gauge("cairn_backup_age_seconds",
-              "Time since this node last sent a whole backup, or brought a continuous one up to "
-              "date; missing if it hasn't since its start.");
-    out.add(seconds(replica.backups().age_ns()), {});
 }
 
 void add_state_metrics(const Replica& replica, const StoreGauges& gauges, const StoreCounts& counts,

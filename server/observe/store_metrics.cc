@@ -45,7 +45,6 @@ void add_metrics_of_store(const MeasuredStore& store, MetricsBuilder& out) {
     const auto sum_of = [](const auto& counts) {
         return std::reduce(counts.begin(), counts.end());
     };
-    const std::optional<std::int64_t> age_ns = replica.backups().age_ns();
     out.gauge("cairn_store_is_leader", "1 if this node is the leader of the store, otherwise 0.");
     out.add(replica.leads(), labels);
     out.counter("cairn_store_leader_changes_total",
@@ -69,9 +68,23 @@ void add_metrics_of_store(const MeasuredStore& store, MetricsBuilder& out) {
               "1 if the store keeps less than half of --history for lack of space, otherwise 0.");
     out.add(store.status.short_history_ns.has_value(), labels);
     out.gauge("cairn_store_backup_age_seconds",
-              "Time since this node last sent a backup of the store; missing if it hasn't since "
-              "its start.");
-    out.add(age_ns ? std::optional(*age_ns / ns_per_s) : std::nullopt, labels);
+              "Age of the store's newest confirmed backup; missing if it has none.");
+    out.add(store.status.backup_age.seconds, labels);
+}
+
+void add_backup_summary(const std::vector<MeasuredStore>& stores, MetricsBuilder& out) {
+    std::optional<std::int64_t> oldest_s;
+    std::uint64_t missing = 0;
+    for (const MeasuredStore& store : stores) {
+        const BackupAge& age = store.status.backup_age;
+        oldest_s = std::max(oldest_s, age.seconds);
+        missing += age.is_known && !age.seconds ? 1 : 0;
+    }
+    out.gauge("cairn_backup_age_seconds",
+              "Age of the newest confirmed backup, for the store where it is highest; missing if "
+              "no store has one.");
+    out.add(oldest_s, {});
+    out.gauge("cairn_missing_backups", "Stores that have no confirmed backup.", missing);
 }
 
 }  // namespace
@@ -89,6 +102,7 @@ void add_store_summary(const NodeHost& node, MetricsBuilder& out) {
         "cairn_short_histories", "Stores that keep less than half of --history for lack of space.",
         std::ranges::count_if(
             stores, [](const auto& each) { return each.status.short_history_ns.has_value(); }));
+    add_backup_summary(stores, out);
     double ratio = 0;
     for (const MeasuredStore& store : stores) {
         if (store.has_quota && store.status.max_bytes) {

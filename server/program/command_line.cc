@@ -55,7 +55,7 @@ void add_verify_and_dump(CLI::App& app, CommandLineResult& result) {
         "For a data directory, stop its node first.\nExit status: 0 intact, 1 corrupt, 2 not "
         "checked.");
     add_option(verify, "FILE", "", result.verify.file, parse_path,
-               "Backup file, or directory of cairn backup --follow, to check instead\n"
+               "Backup file, or directory with one store or all, to check instead\n"
                "of the data directory; - is standard input");
     verify.add_flag("--json", result.verify.json, "Print JSON");
     verify.callback([&result, &verify] {
@@ -127,11 +127,12 @@ void add_restore(CLI::App& app, CommandLineResult& result) {
         "same --initial-cluster and --keep-tokens on each of them before you start any.\n"
         "Exit status: 0 done, 1 the backup is corrupt or has a hole, 2 not done.");
     add_option(restore, "FILE", "", options.file, parse_path,
-               "Backup file, or directory of cairn backup --follow; - is standard\ninput")
+               "Backup file, or directory with one store or all; - is standard\ninput")
         .required();
     add_option(restore, "--to", "MOMENT", options.to, parse_restored_moment,
                "For a directory: an index, a time such as 14:05 or\n"
-               "'2026-12-26 14:05', or a duration ago such as 10m\n[default the newest]");
+               "'2026-12-26 14:05', or a duration ago such as 10m. A backup of\nall stores takes "
+               "no index\n[default the newest]");
     add_option(restore, "--id", "ID", options.id, parse_node_id, "Id of this node\n[default 1]");
     CLI::Option& raft =
         add_option(restore, "--raft", "HOST:PORT", result.options.raft, parse_peer_address,

@@ -82,12 +82,13 @@ struct Terms {
 
 struct Claim {
     enum class Who : std::uint8_t {
-        anybody,        // also without a token
-        token,          // any that has the rights in `uses`
-        writer,         // any that can write some name
-        cluster,        // an administrator of the default store; is audited
-        administrator,  // of the store; is audited
-        backup,         // also a token for backups; is audited
+        anybody,         // also without a token
+        token,           // any that has the rights in `uses`
+        writer,          // any that can write some name
+        cluster,         // an administrator of the default store; is audited
+        administrator,   // of the store; is audited
+        backup,          // also a token for backups; is audited
+        cluster_backup,  // a token that may back up all stores
     };
     struct Use {
         fsm::Access access = fsm::Access::read;

@@ -84,7 +84,7 @@ void Caller::authenticate() {
 void Caller::find_store() {
     const std::string_view own = home_ != nullptr ? home_->name : fsm::default_store_name;
     std::shared_ptr<const VisibleStore> store =
-        access_->find(chosen_ && is_cluster_administrator() ? *chosen_ : own);
+        access_->find(chosen_ && may_back_up_all_stores() ? *chosen_ : own);
     if (!store) {
         state_ = State::no_store;
     } else if (std::exchange(has_store_, true) && store_id_ != store->view->id) {

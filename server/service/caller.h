@@ -73,9 +73,12 @@ class Caller {
     }
     bool has_wrong_store() const { return state_ >= State::no_store; }
     bool is_cluster_administrator() const { return !is_tenant() && allows(fsm::Access::admin, {}); }
+    bool may_back_up_all_stores() const {
+        return !is_tenant() && allows(fsm::Access::backup_all_stores, {});
+    }
     // Its token is of another store than the default one.
     bool is_tenant() const { return home_ != nullptr && home_->view->id != fsm::default_store_id; }
-    // It administers the cluster, and has chosen another store than the default one.
+    // It administers or backs up the cluster, and has chosen another store than the default one.
     bool is_visitor() const { return store_id() != fsm::default_store_id && !is_tenant(); }
 
     // For Request::administrator.

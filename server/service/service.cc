@@ -129,6 +129,16 @@ std::optional<Problem> Service::authorize(Context& context, const Claim& claim) 
     if (!caller.is_admitted()) {
         return caller.refusal();
     }
+    // A store trusts every command that comes from outside, so this is the only check.
+    if (caller.is_visitor() && !caller.is_cluster_administrator() &&
+        claim.who != Claim::Who::backup && claim.who != Claim::Who::cluster_backup) {
+        return Problem{Cause::forbidden, "Your token only allows backups of this store."};
+    }
+    if (claim.who == Claim::Who::cluster_backup && !caller.may_back_up_all_stores()) {
+        return Problem{Cause::forbidden,
+                       "Your token doesn't allow backups of all stores; create one with cairn "
+                       "token create NAME --backup --all-stores."};
+    }
     if (claim.who == Claim::Who::administrator && !caller.allows(fsm::Access::admin, {})) {
         return Problem{Cause::forbidden, "Only tokens of administrators allow this."};
     }

@@ -302,9 +302,12 @@ template <class Query>
 void Service::complete(Query& query, const Context& context, const Claim& claim) const {
     // Calls that need no token name their sender themselves.
     // A store doesn't know the tokens of the cluster's administrators.
+    // Nor does the default store know a tenant that confirms its backup.
     const bool is_visit = context.caller.is_visitor() && !claim.store;
     const fsm::TokenId sender =
-        claim.who == Claim::Who::anybody || is_visit ? 0 : context.caller.id();
+        claim.who == Claim::Who::anybody || claim.who == Claim::Who::backup || is_visit
+            ? 0
+            : context.caller.id();
     if constexpr (std::is_same_v<Query, Write>) {
         complete_write(query, context, claim, sender);
     } else if constexpr (requires { query.sender; }) {

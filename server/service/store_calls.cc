@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "cairn/server/v1/command.pb.h"
+
 namespace cairn::server {
 namespace {
 
@@ -62,6 +64,43 @@ Result<StoreStatus> store_of(const StoreOutcome& outcome) {
 // Dashboards poll it, so it gets no line in the audit log.
 Claim claim_of(const ListStores& /*call*/) {
     return {.who = Claim::Who::cluster, .is_continuation = true, .store = fsm::default_store_id};
+}
+
+Result<ListStores> query_of(ListPositions& call, const Terms& /*terms*/) {
+    return ListStores{call.read};
+}
+
+Claim claim_of(const ListPositions& /*call*/) {
+    return {.who = Claim::Who::cluster_backup, .store = fsm::default_store_id};
+}
+
+Result<Write> query_of(ConfirmBackups& call, const Terms& terms) {
+    v1::Command command;
+    v1::SavedBackups& saved = *command.mutable_store()->mutable_saved_backups();
+    for (const std::shared_ptr<const VisibleStore>& store : terms.caller.access().stores) {
+        const auto age = call.ages_ms.find(store->view->founding_id);
+        if (age != call.ages_ms.end() &&
+            (store->view->id == terms.caller.store_id() || terms.caller.may_back_up_all_stores())) {
+            v1::SavedBackups::Backup& backup = *saved.add_backups();
+            backup.set_store(store->view->id);
+            backup.set_age_ms(age->second);
+        }
+    }
+    call.confirmed = saved.backups_size();
+    return Write{.command = command.SerializeAsString(),
+                 .needed_version = fsm::cluster_backup_version};
+}
+
+Claim claim_of(const ConfirmBackups& /*call*/) {
+    return {.who = Claim::Who::backup, .store = fsm::default_store_id};
+}
+
+Result<int> result_of(const ConfirmBackups& call, Write::Answer& answer,
+                      const Context& /*context*/) {
+    if (answer.output.status != fsm::Status::ok) {
+        return problem_of(answer.output, {});
+    }
+    return call.confirmed;
 }
 
 Result<CreateStore> query_of(CreateStore& call, const Terms& /*terms*/) {

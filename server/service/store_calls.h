@@ -1,11 +1,29 @@
 // The calls that manage stores; see call.h. The queries are in server/store/catalog_queries.h.
 #pragma once
 
+#include <map>
+
 #include "server/service/call.h"
 
 namespace cairn::server {
 
 Claim claim_of(const ListStores& call);
+
+// The list of stores, for a backup of all of them.
+struct ListPositions : ListStores {};
+
+Result<ListStores> query_of(ListPositions& call, const Terms& terms);
+Claim claim_of(const ListPositions& call);
+
+// Records that backups are safely stored. It skips stores that are gone, or not the caller's.
+struct ConfirmBackups {
+    std::map<std::uint64_t, std::uint64_t> ages_ms;  // by founding id
+    int confirmed = 0;                               // set by query_of()
+};
+
+Result<Write> query_of(ConfirmBackups& call, const Terms& terms);
+Claim claim_of(const ConfirmBackups& call);
+Result<int> result_of(const ConfirmBackups& call, Write::Answer& answer, const Context& context);
 
 Result<CreateStore> query_of(CreateStore& call, const Terms& terms);
 Claim claim_of(const CreateStore& call);

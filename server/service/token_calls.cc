@@ -53,6 +53,12 @@ std::optional<Problem> refusal_by_stores(const fsm::Token& token, const Caller& 
                        "This cluster has no tokens, so everybody can use every store. Create a "
                        "token for an administrator of the cluster first."};
     }
+    if (std::ranges::count(token.grants, fsm::Access::backup_all_stores, &fsm::Grant::access) > 0 &&
+        (token.grants.size() > 1 || caller.store_id() != fsm::default_store_id)) {
+        return invalid(
+            "A token for backups of all stores must be created in the default store, and can have "
+            "no other grant.");
+    }
     if (token.certificate.empty() || !caller.allows(fsm::Access::admin, {})) {
         return std::nullopt;
     }

@@ -10,6 +10,14 @@
 
 namespace cairn::server {
 
+// Where a store's log ends. A backup needs no request for a store whose position stays the same.
+struct StorePosition {
+    std::uint64_t founding_id = 0;
+    fsm::Index index = 0;
+    std::int64_t stamp_ns = 0;    // differs if a store has gone back and used the index again
+    std::int64_t now_utc_ns = 0;  // no later entry was committed by then; 0: not known
+};
+
 // As the answering node sees it.
 struct StoreStatus {
     std::string name;
@@ -19,6 +27,8 @@ struct StoreStatus {
     std::vector<std::uint64_t> damaged_on = {};   // the members whose copy of it can't be read
     bool is_full = false;  // it has just refused a write, and has got no more capacity since
     std::optional<std::int64_t> short_history_ns = {};  // history::ArchiveStatus::short_ns
+    BackupAge backup_age = {};
+    std::optional<StorePosition> position = {};  // only if a linearizable list has confirmed it
 };
 
 struct ListStores {

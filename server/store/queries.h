@@ -163,6 +163,12 @@ struct MemberStatus {
     bool is_catching_up = false;                  // in some store, since its start
 };
 
+// The age of the newest backup of a store that a client has confirmed.
+struct BackupAge {
+    bool is_known = false;  // not while this node catches up, or before cluster version 18
+    std::optional<std::int64_t> seconds = {};  // none: never, or not known
+};
+
 struct ClusterStatus {
     std::uint64_t cluster_id = 0;
     std::string store;              // that the rest is about; empty: the default one
@@ -183,6 +189,7 @@ struct ClusterStatus {
     GetUsage::Answer data;     // of all values
     // Stores with a StoreStatus::short_history_ns. Only `store` counts, unless that is empty.
     std::uint64_t short_histories = 0;
+    BackupAge backup_age;
     std::vector<MemberStatus> members;
     std::vector<std::uint64_t> removed;  // ids of former members, which can't be used again
 };

@@ -46,7 +46,6 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
                       host_.answer_status(*this, std::move(asked), failure);
                   },
               .backup = std::bind_front(&Replica::open_backup, this),
-              .on_backed_up = [this] { backups_.note_backed_up(); },
               .on_tokens = [this] { tokens_.on_confirmed(); }},
              request_turn_, host_.permits),
       snapshots_(node_, storage_, state_machine_, surroundings.runner, options.snapshots,

@@ -102,10 +102,10 @@ void TokenKeeper::maybe_create_operator_token(std::int64_t steady_ns) {
     submit_(std::move(write), own_requests_);
 }
 
-bool TokenKeeper::may_administrate(fsm::TokenId sender) const {
+bool TokenKeeper::allows(fsm::TokenId sender, fsm::Access access) const {
     const fsm::TokenTable& tokens = *state_machine_.tokens();
     const fsm::Token* const token = tokens.find(sender);
-    return tokens.trusts(sender) || (token != nullptr && token->allows(fsm::Access::admin, {}));
+    return tokens.trusts(sender) || (token != nullptr && token->allows(access, {}));
 }
 
 }  // namespace cairn::server

@@ -33,7 +33,8 @@ class TokenKeeper {
     const fsm::SharedTokens& visible() const { return visible_; }
     // The last applied entry that a restart would have to wait for; 0: none.
     fsm::Index changed_index() const { return changed_index_; }
-    bool may_administrate(fsm::TokenId sender) const;
+    bool allows(fsm::TokenId sender, fsm::Access access) const;
+    bool may_administrate(fsm::TokenId sender) const { return allows(sender, fsm::Access::admin); }
     bool is_operator_token_revoked() const;
     bool revokes_operator_token(const Write& write) const;
 

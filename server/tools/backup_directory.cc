@@ -39,6 +39,17 @@ raft::IoResult<void> read_changes_file(const std::string& path, std::string& byt
 
 }  // namespace
 
+BackupOrigin BackupOrigin::of(const LoadedSnapshot& backup) {
+    return {backup.meta.cluster_id, backup.state.tokens()->is_of_store()
+                                        ? backup.state.store_name()
+                                        : std::string(fsm::default_store_name)};
+}
+
+std::string BackupOrigin::text() const {
+    return fmt::format("{} of cluster {:016x}",
+                       store.empty() ? "an unnamed store" : "the store " + store, cluster_id);
+}
+
 BackupFile BackupFile::of(const LoadedSnapshot& base) {
     const fsm::Cursor place{base.meta.last_included_index};
     return {true, base.meta.configuration.founding_id, place, place, base.state.utc_ns()};
@@ -131,6 +142,16 @@ std::string BackupDirectory::list() {
     return {};
 }
 
+void BackupDirectory::accept(const BackupFile& file) {
+    damage_.erase(file);
+    founding_id_ = file.founding_id;
+    newest_ = std::max(newest_, file.last);
+    std::vector<BackupFile>& files = file.is_base ? bases_ : changes_;
+    if (!std::ranges::binary_search(files, file)) {
+        files.insert(std::ranges::lower_bound(files, file), file);
+    }
+}
+
 std::vector<BackupRange> BackupDirectory::ranges() const {
     std::vector<BackupRange> found;
     auto next = changes_.begin();
@@ -152,6 +173,9 @@ std::vector<BackupRange> BackupDirectory::ranges() const {
                 range.end = next->last;
             }
         }
+        if (range.end == idle_.place) {
+            range.last_ns = std::max(range.last_ns, idle_.time_ns);
+        }
     }
     return found;
 }
@@ -171,6 +195,7 @@ std::optional<LoadedSnapshot> BackupDirectory::read_base(BackupFile file) {
     std::string error;
     std::optional<LoadedSnapshot> base = read_backup(raft::posix_file_system(), path, error);
     if (base && BackupFile::of(*base) == file) {
+        origin_ = BackupOrigin::of(*base);
         return base;
     }
     if (error.starts_with(path + ": ")) {
@@ -218,6 +243,9 @@ void BackupDirectory::read_all_changes() {
 void BackupDirectory::add_clock_steps(const v1::HistoryPart& part) {
     std::string_view rest = part.records();
     while (const std::optional<history::Record> record = history::take_record(rest)) {
+        if (record->end > last_record_.place) {
+            last_record_ = {record->end, record->time_ns};
+        }
         if (const std::optional<v1::ClockStep> step = history::clock_step_of(*record)) {
             timeline_.add(*step);
         }

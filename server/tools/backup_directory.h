@@ -1,4 +1,5 @@
-// The directory of a continuous backup. Its files never change, and their names say what they have:
+// One generation of a continuous backup (backup_layout.h). Its files never change, and their names
+// say what they have:
 //
 //   CLUSTER-INDEX-TIME.backup          a base: an ordinary backup
 //   CLUSTER-AFTER-LAST-TIME.changes    a CRC32C, and a HistoryPart with the records in between.
@@ -22,6 +23,15 @@
 #include "server/tools/verify.h"
 
 namespace cairn::server {
+
+struct BackupOrigin {
+    std::uint64_t cluster_id = 0;
+    std::string store;  // empty: another than the default one, before cluster version 18
+
+    static BackupOrigin of(const LoadedSnapshot& backup);
+    // "the store red of cluster 00c0ffee00c0ffee"
+    std::string text() const;
+};
 
 struct BackupFile {
     bool is_base = false;
@@ -88,11 +98,17 @@ class BackupDirectory {
     // Has the clock steps of the changes that were read or added.
     const history::Timeline& timeline() const { return timeline_; }
     void add_clock_steps(const v1::HistoryPart& part);
+    // The newest record of those changes.
+    const fsm::TimedCursor& last_record() const { return last_record_; }
+    // Returns what the last base that was read says about itself.
+    const BackupOrigin& origin() const { return origin_; }
 
     // Lists the directory again, and counts the file as damaged if it is still there.
     void reject(BackupFile file, std::string what);
-    // After a damaged file was written anew, and before list().
-    void accept(const BackupFile& file) { damage_.erase(file); }
+    // Adds a file that was just written, without a new listing. It may replace a damaged one.
+    void accept(const BackupFile& file);
+    // Extends the range that ends at this place: nothing had followed by that time.
+    void extend(const fsm::TimedCursor& idle) { idle_ = idle; }
     // The damaged files, each with a text that says what is wrong with it.
     const std::map<BackupFile, std::string>& damage() const { return damage_; }
 
@@ -104,6 +120,9 @@ class BackupDirectory {
     std::vector<BackupFile> changes_;
     std::map<BackupFile, std::string> damage_;
     history::Timeline timeline_;
+    fsm::TimedCursor last_record_;
+    fsm::TimedCursor idle_;
+    BackupOrigin origin_;
 };
 
 // Whether it is a directory with such files.

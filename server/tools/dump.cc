@@ -146,7 +146,13 @@ void describe_store_command(const v1::StoreCommand& command, Json& json) {
         json["does"] = does;
         json[key] = id;
     };
-    if (command.has_create()) {
+    if (command.has_saved_backups()) {
+        describe("confirm_backups", "stores",
+                 static_cast<std::uint64_t>(command.saved_backups().backups_size()));
+    } else if (command.has_own_name()) {
+        json["does"] = "name_store";
+        describe_text("name", command.own_name(), json);
+    } else if (command.has_create()) {
         const v1::Store& store = command.create();
         describe("create_store", "founder", store.founder());
         describe_text("name", store.name(), json);

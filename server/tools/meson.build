@@ -1,5 +1,8 @@
 tools_sources = files(
   'backup_directory.cc',
+  'backup_layout.cc',
+  'backup_reader.cc',
+  'backup_report.cc',
   'certs.cc',
   'dump.cc',
   'dump_reader.cc',

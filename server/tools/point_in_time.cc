@@ -260,28 +260,26 @@ nlohmann::ordered_json verify_backup_directory(BackupDirectory& directory) {
     return describe_backup_directory(directory);
 }
 
-std::string backup_report_text(const nlohmann::ordered_json& report) {
+std::string backup_report_text(const nlohmann::ordered_json& report, const std::string& indent) {
     std::string text;
     for (const nlohmann::ordered_json& range : report["ranges"]) {
-        text += "can restore " + backup_range_text(range) + "\n";
+        text += indent + "can restore " + backup_range_text(range) + "\n";
     }
     if (report["ranges"].empty()) {
-        text += "problem: there is no intact .backup file, so nothing can be restored\n";
+        text += indent + "problem: there is no intact .backup file, so nothing can be restored\n";
     }
     for (const nlohmann::ordered_json& hole : report["holes"]) {
-        text += "problem: a hole after " + backup_moment_text(hole["after"]) +
+        text += indent + "problem: a hole after " + backup_moment_text(hole["after"]) +
                 (hole.contains("before") ? ", before " + backup_moment_text(hole["before"])
                                          : "; the later changes can't be restored") +
                 "\n";
     }
     for (const nlohmann::ordered_json& damage : report["damage"]) {
-        text += fmt::format("problem: {}: {}\n", printable(damage["file"].get<std::string>()),
-                            printable(damage["what"].get<std::string>()));
+        text +=
+            indent + fmt::format("problem: {}: {}\n", printable(damage["file"].get<std::string>()),
+                                 printable(damage["what"].get<std::string>()));
     }
-    return text + printable(report["directory"].get<std::string>()) +
-           (report["sound"] == true    ? ": intact\n"
-            : report["damage"].empty() ? ": INCOMPLETE\n"
-                                       : ": CORRUPT\n");
+    return text;
 }
 
 }  // namespace cairn::server

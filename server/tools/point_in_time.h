@@ -27,7 +27,8 @@ ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& 
 // Reads all files and replays their changes. The result is what `cairn verify --json` prints;
 // "sound" is false if there are holes or damage.
 nlohmann::ordered_json verify_backup_directory(BackupDirectory& directory);
-// That report for people.
-std::string backup_report_text(const nlohmann::ordered_json& report);
+// Its ranges and problems for people, a line each.
+std::string backup_report_text(const nlohmann::ordered_json& report,
+                               const std::string& indent = "");
 
 }  // namespace cairn::server

@@ -6,8 +6,12 @@
 #include <utility>
 #include <vector>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "raft/disk/data_directory.h"
 #include "server/base/backup_trailer.h"
+#include "server/base/progress_line.h"
+#include "server/node/stored_data.h"
 #include "server/store/snapshot/new_cluster.h"
 #include "server/tools/read_only_files.h"
 
@@ -113,6 +117,19 @@ std::string other_kind_of(raft::FileSystem& files, const std::string& path) {
     return head.empty() ? "the file is empty" : "";
 }
 
+ClusterBeginning restored_store_beginning(ClusterBeginning beginning, fsm::StoreId id,
+                                          const raft::SnapshotMeta& meta) {
+    beginning.store = id;
+    beginning.last = {meta.last_included_index, meta.last_included_term,
+                      meta.last_included_stamp_ns};
+    beginning.term = meta.last_included_term;
+    beginning.snapshot_salt += id;
+    for (raft::Member& member : beginning.configuration.details) {
+        member.address.clear();  // only the default store has addresses
+    }
+    return beginning;
+}
+
 }  // namespace
 
 std::optional<std::uint64_t> bytes_before_trailer(raft::File& file) {
@@ -159,9 +176,20 @@ std::uint64_t restored_cluster_id(const InitialCluster& founders, const raft::Sn
     return cluster_id_of(text + initial_cluster_text(founders));
 }
 
+raft::SnapshotContent content_with_stores(raft::SnapshotContent content,
+                                          const std::map<fsm::StoreId, LoadedSnapshot>& stores) {
+    for (const auto& [id, store] : stores) {
+        content.bytes =
+            cluster_id_of(fmt::format("{} {} {} {}", content.bytes, id,
+                                      store.meta.last_included_index, store.state.digest()));
+    }
+    return content;
+}
+
 std::string restore_backup(raft::FileSystem& files, const std::string& directory,
                            LoadedSnapshot backup, raft::NodeId id, const InitialCluster& founders,
-                           const RestoreNumbers& numbers, const raft::WalOptions& log_sizes) {
+                           const RestoreNumbers& numbers, const raft::WalOptions& log_sizes,
+                           std::map<fsm::StoreId, LoadedSnapshot> stores) {
     raft::Configuration configuration;
     std::vector<std::pair<raft::NodeId, std::string>> members;
     for (const InitialMember& founder : founders) {
@@ -169,7 +197,9 @@ std::string restore_backup(raft::FileSystem& files, const std::string& directory
         configuration.details.push_back({founder.id, founder.raft.text(), 0, false});
         members.emplace_back(founder.id, founder.raft.text());
     }
-    backup.state.remove_stores([](const fsm::StoreEntry& /*store*/) { return true; });
+    backup.state.remove_stores(
+        [&stores](const fsm::StoreEntry& store) { return !stores.contains(store.id); });
+    backup.state.set_store_name("");
     // A store's tokens lack the cluster's administrators, and must not gain their rights.
     if (backup.state.tokens()->is_of_store()) {
         backup.state.remove_tokens();
@@ -193,9 +223,23 @@ std::string restore_backup(raft::FileSystem& files, const std::string& directory
                                      .configuration = std::move(configuration),
                                      .snapshot_salt = numbers.snapshot_salt,
                                      .log_salt = numbers.log_salt};
-    const std::string error = write_cluster_beginning(files, raft::snapshot_directory_of(directory),
-                                                      raft::wal_directory_of(directory), beginning,
-                                                      std::move(backup.state), log_sizes);
+    std::vector<ClusterBeginning> beginnings;
+    for (auto& [store_id, store] : stores) {
+        beginnings.push_back(restored_store_beginning(beginning, store_id, store.meta));
+        const ProgressLine progress("writing store", beginnings.size(), stores.size());
+        store.state.remove_stores(
+            [](const fsm::StoreEntry& /*store*/) { return true; });  // thaws it
+        store.state.forget_history();
+        std::string error = write_first_snapshot(
+            files, raft::snapshot_directory_of(store_directory_of(directory, store_id)),
+            beginnings.back(), store.state);
+        if (!error.empty()) {
+            return error;
+        }
+    }
+    const std::string error = write_cluster_beginning(
+        files, raft::snapshot_directory_of(directory), raft::wal_directory_of(directory), beginning,
+        std::move(backup.state), log_sizes, beginnings);
     return error.empty() ? raft::write_identity(files, directory, identity) : error;
 }
 

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 
@@ -32,6 +33,10 @@ std::optional<LoadedSnapshot> read_backup(raft::FileSystem& files, const std::st
 std::uint64_t restored_cluster_id(const InitialCluster& founders, const raft::SnapshotMeta& meta,
                                   const raft::SnapshotContent& content, bool has_tokens);
 
+// Makes the content of the default store stand for the others too, for restored_cluster_id().
+raft::SnapshotContent content_with_stores(raft::SnapshotContent content,
+                                          const std::map<fsm::StoreId, LoadedSnapshot>& stores);
+
 // Random.
 struct RestoreNumbers {
     std::uint64_t disk_id = 0;
@@ -40,9 +45,11 @@ struct RestoreNumbers {
 };
 
 // Writes the data directory of node `id`, one of the founders. The backup becomes the default
-// store, and the only one. Returns an empty string, or one line that says what failed.
+// store. Of the others in its catalog, only `stores` remain. Returns an empty string, or one line
+// that says what failed.
 std::string restore_backup(raft::FileSystem& files, const std::string& directory,
                            LoadedSnapshot backup, raft::NodeId id, const InitialCluster& founders,
-                           const RestoreNumbers& numbers, const raft::WalOptions& log_sizes = {});
+                           const RestoreNumbers& numbers, const raft::WalOptions& log_sizes = {},
+                           std::map<fsm::StoreId, LoadedSnapshot> stores = {});
 
 }  // namespace cairn::server

@@ -18,6 +18,7 @@
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
 #include "server/base/shell_word.h"
+#include "server/tools/backup_report.h"
 #include "server/tools/piped_file.h"
 #include "server/tools/point_in_time.h"
 #include "server/tools/restore.h"
@@ -76,11 +77,12 @@ ReadBackup read_file_or_pipe(const std::string& file, std::unique_ptr<raft::File
 
 std::string backup_line(const std::string& file, const LoadedSnapshot& backup) {
     const raft::SnapshotMeta& meta = backup.meta;
+    const std::string store = BackupOrigin::of(backup).store;
     return fmt::format(
-        "{}: intact, {} bytes, {} value{}, index {}, term {}, cluster {:016x}, digest {:016x}\n",
+        "{}: intact, {} bytes, {} value{}, index {}, term {}, cluster {:016x}, digest {:016x}{}\n",
         printable(backup_name(file)), backup.file_bytes, backup.state.size(),
         backup.state.size() == 1 ? "" : "s", meta.last_included_index, meta.last_included_term,
-        meta.cluster_id, backup.state.digest());
+        meta.cluster_id, backup.state.digest(), store.empty() ? "" : ", store " + store);
 }
 
 int verify_backup(const VerifyOptions& options) {
@@ -103,6 +105,7 @@ int verify_backup(const VerifyOptions& options) {
     if (backup) {
         report["bytes"] = backup->file_bytes;
         report["cluster_id"] = fmt::format("{:016x}", backup->meta.cluster_id);
+        report["store"] = BackupOrigin::of(*backup).store;
         report["index"] = backup->meta.last_included_index;
         describe_usage(backup->state, report);
         if (!others.empty()) {
@@ -116,42 +119,68 @@ int verify_backup(const VerifyOptions& options) {
 }
 
 int verify_continuous_backup(const std::string& path, bool json) {
-    BackupDirectory directory(path);
-    if (const std::string error = directory.list(); !error.empty()) {
+    BackupReader reader;
+    if (const std::string error = reader.open(path); !error.empty()) {
         return print_refusal(error);
     }
-    const nlohmann::ordered_json report = verify_backup_directory(directory);
-    print(json ? json_text(report) + "\n" : backup_report_text(report));
+    std::string text;
+    const nlohmann::ordered_json report = verify_backups(reader, text);
+    print(json ? json_text(report) + "\n" : text);
     return finish(report["sound"] == true ? 0 : 1);
 }
 
-// Sets `text` to the lines that say what was read.
-ReadBackup read_continuous_backup(const std::string& path, const std::optional<Moment>& to,
-                                  std::string& text) {
-    BackupDirectory directory(path);
-    if (std::string error = directory.list(); !error.empty()) {
-        return {.error = std::move(error)};
+std::string restored_state_line(const std::string& label, const fsm::StateMachine& state) {
+    return fmt::format("{}: {} value{}, index {} of {}, digest {:016x}\n", printable(label),
+                       state.size(), state.size() == 1 ? "" : "s", state.applied_index(),
+                       local_time_text(state.utc_ns()), state.digest());
+}
+
+void read_continuous_backup(const std::string& path, const std::optional<Moment>& to,
+                            const std::string& store, RestoreSource& source) {
+    BackupReader reader;
+    source.error = reader.open(path);
+    if (!source.error.empty()) {
+        return;
     }
-    if (directory.founding_id() == 0) {
-        return {.error = in_quotes(path, 1000) +
-                         ": the directory has no files of cairn backup --follow"};
+    source.has_all_stores = reader.has_all_stores();
+    const bool reads_all = source.has_all_stores && store.empty();
+    static_cast<RestoredCluster&>(source) =
+        reads_all ? reader.read_cluster(to) : RestoredCluster{reader.read_store(store, to), {}};
+    if (!source.backup) {
+        return;
     }
-    ReadBackup read = read_moment(directory, to);
-    if (!read.backup) {
-        return read;
+    for (const std::string& warning : reader.warnings()) {
+        print_refusal("warning: " + warning);
     }
-    for (const auto& [file, what] : directory.damage()) {
-        print_refusal("warning: " + directory.path_of(file) + ": " + what +
-                      "; this moment doesn't need the file");
-    }
-    const fsm::StateMachine& state = read.backup->state;
     if (to && to->utc_ns) {
-        text = "--to is " + local_time_text(*to->utc_ns) + ".\n";
+        source.text = "--to is " + local_time_text(*to->utc_ns) + ".\n";
     }
-    text += fmt::format("{}: {} value{}, index {} of {}, digest {:016x}\n", printable(path),
-                        state.size(), state.size() == 1 ? "" : "s", state.applied_index(),
-                        local_time_text(state.utc_ns()), state.digest());
-    return read;
+    const fsm::StateMachine& state = source.backup->state;
+    source.text += restored_state_line(reads_all ? "store default" : path, state);
+    for (const auto& [id, other] : source.stores) {
+        source.text += restored_state_line("store " + state.catalog()->find(id)->name, other.state);
+    }
+}
+
+// An index is only unambiguous within one generation of one store.
+std::string other_nodes_text(const RestoreOptions& options, fsm::Index index) {
+    const bool has_one_history = list_generations(options.file).size() == 1;
+    const std::optional<Moment> to = has_one_history ? Moment{index} : options.to;
+    return fmt::format("On the other nodes, restore the same files {}.\n",
+                       to ? "with --to " + to->text() : "without --to");
+}
+
+// Returns how many tokens the other stores had.
+std::ptrdiff_t restore_store_tokens(RestoreSource& source, bool keeps_tokens) {
+    std::ptrdiff_t count = 0;
+    for (auto& [id, store] : source.stores) {
+        count += count_access_tokens(store.state);
+        if (!keeps_tokens) {
+            store.state.remove_tokens();
+            store.state.set_tokens(store.state.tokens()->for_store(0, 0, 0));
+        }
+    }
+    return count;
 }
 
 // Only the catalog has the quotas, and knows which files are those of deleted stores.
@@ -173,13 +202,14 @@ std::string left_stores_text(const fsm::Catalog& catalog, const RestoreOptions& 
 
 }  // namespace
 
-RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to) {
+RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to,
+                                  const std::string& store) {
     RestoreSource source;
     ReadBackup& read = source;
     std::error_code unknown;  // then read_file_or_pipe() says why
     source.is_continuous = file != "-" && std::filesystem::is_directory(file, unknown);
     if (source.is_continuous) {
-        read = read_continuous_backup(file, to, source.text);
+        read_continuous_backup(file, to, store, source);
     } else if (to) {
         read.error = "--to: needs the directory of cairn backup --follow, but " +
                      in_quotes(file, 1000) + " is not a directory";
@@ -197,7 +227,7 @@ int run_verify(const VerifyOptions& options) {
     }
     const std::string& directory = options.file.empty() ? options.data_dir : options.file;
     if (!refuse_directory(raft::posix_file_system(), directory).empty() &&
-        is_backup_directory(directory)) {
+        (is_cluster_backup(directory) || !list_generations(directory).empty())) {
         return verify_continuous_backup(directory, options.json);
     }
     std::string refusal;
@@ -261,7 +291,7 @@ int run_recover(const RecoverOptions& options) {
 
 int run_restore(const RestoreOptions& options) {
     raft::FileSystem& files = raft::posix_file_system();
-    RestoreSource source = read_restore_source(options.file, options.to);
+    RestoreSource source = read_restore_source(options.file, options.to, "");
     source.piped.reset();
     std::optional<LoadedSnapshot>& backup = source.backup;
     if (!backup) {
@@ -274,8 +304,7 @@ int run_restore(const RestoreOptions& options) {
     }
     std::string text = source.text;
     if (source.is_continuous) {
-        text += fmt::format("On the other nodes, restore the same files with --to {}.\n",
-                            backup->state.applied_index());
+        text += other_nodes_text(options, backup->state.applied_index());
     }
     std::string error;
     const std::unique_ptr<raft::DataDirectory> directory =
@@ -287,7 +316,9 @@ int run_restore(const RestoreOptions& options) {
         return print_refusal(in_quotes(options.data_dir, 1000) +
                              ": the directory already contains data; restore into a new one");
     }
-    const std::ptrdiff_t token_count = count_access_tokens(backup->state);
+    const std::ptrdiff_t token_count =
+        count_access_tokens(backup->state) + restore_store_tokens(source, options.keep_tokens);
+    backup->content = content_with_stores(backup->content, source.stores);
     if (!options.keep_tokens) {
         backup->state.remove_tokens();
     }
@@ -298,7 +329,10 @@ int run_restore(const RestoreOptions& options) {
         restored_cluster_id(options.founders, backup->meta, backup->content,
                             !backup->state.tokens()->empty()),
         initial_cluster_text(options.founders));
-    const std::uint64_t data_bytes = backup->state.values().usage().bytes;
+    std::uint64_t data_bytes = backup->state.usage().bytes;
+    for (const auto& [id, store] : source.stores) {
+        data_bytes += store.state.usage().bytes;
+    }
     text += fmt::format(
         "The data takes {} ({} bytes); it can grow up to the new cluster's --max-data-bytes.\n",
         byte_size_text(data_bytes), data_bytes);
@@ -308,9 +342,10 @@ int run_restore(const RestoreOptions& options) {
                     : "The access tokens of the backup were not restored: until you create the "
                       "first token, clients need none.\n";
     }
-    text += left_stores_text(*backup->state.catalog(), options);
+    text += source.has_all_stores ? "" : left_stores_text(*backup->state.catalog(), options);
     error = restore_backup(files, options.data_dir, *std::move(backup), options.id,
-                           options.founders, {random_number(), random_number(), random_number()});
+                           options.founders, {random_number(), random_number(), random_number()},
+                           {}, std::move(source.stores));
     if (!error.empty()) {
         return print_refusal(
             error + "; the restore is incomplete, delete the directory before you try again");

@@ -13,9 +13,9 @@
 
 #include "server/base/moment.h"
 #include "server/settings/initial_cluster.h"
+#include "server/tools/backup_reader.h"
 #include "server/tools/certs.h"
 #include "server/tools/dump.h"
-#include "server/tools/point_in_time.h"
 #include "server/tools/recover.h"
 
 namespace cairn::server {
@@ -36,15 +36,18 @@ struct RestoreOptions {
 };
 
 // What a restore begins with.
-struct RestoreSource : ReadBackup {
+struct RestoreSource : RestoredCluster {
+    bool has_all_stores = false;  // the backup has; `stores` may still be empty
     bool is_continuous = false;
     std::unique_ptr<raft::FileSystem> piped;  // has the file if it came through a pipe
     std::string text;                         // lines that say what was read
 };
 
-// `file` is a backup, "-" for standard input, or the directory of a continuous backup. Prints
-// warnings.
-RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to);
+// Reads one store at a moment out of any backup: a file, "-" for standard input, or a directory.
+// `store` chooses it in a backup of all stores, where an empty name reads them all. Other backups
+// ignore it; see BackupOrigin. Prints warnings.
+RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to,
+                                  const std::string& store);
 
 int run_verify(const VerifyOptions& options);
 int run_dump(const DumpOptions& options);

@@ -1,5 +1,6 @@
 """cairn backup --follow, and cairn restore and cairn verify with its directory."""
 import json
+import os
 import pathlib
 import re
 import shutil
@@ -251,6 +252,14 @@ def test_small_files_are_merged_and_old_ones_deleted(make_cluster, directory):
             follower.wait_for(index)
             follower.stop()
         shutil.copytree(follower.path, unmerged, dirs_exist_ok=True)  # a copy that never deletes
+    assert len(files_in(follower.path)) == len(files_in(unmerged))  # a copy may still need them
+    for file in files_in(follower.path):
+        os.utime(file, (0, 0))
+    with follower:
+        index = write(node, "a", "an hour later")
+        follower.wait_for(index)
+        follower.stop()
+    shutil.copytree(follower.path, unmerged, dirs_exist_ok=True)
     assert len(files_in(follower.path)) <= len(files_in(unmerged)) - 13
     newest = restored(directory, follower.path)
     assert newest[0] == index and restored(directory, unmerged) == newest and len(verify(unmerged)["ranges"]) == 1

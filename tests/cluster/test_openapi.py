@@ -89,6 +89,7 @@ def requests(cluster, name):
         # Refused with 409: the first token must be permanent.
         "createToken": (b'{"name":"x","grants":[{"access":"admin"}],"ttl":"1s"}', as_json, ""),
         "forget": (b'{"before":0}', as_json, ""), "getHistoryPart": (None, {}, "?after=0"),
+        "confirmBackups": (b'{"ages_ms":{}}', as_json, ""),
         "revokeToken": (None, {}, "0123456789abcdef"),
         "createStore": (b'{"name":"default"}', as_json, ""), "updateStore": (b'{"max_bytes":1000}', as_json, "default"),
         "deleteStore": (None, {}, "default"), "uploadPiece": (b"x", {}, "0123456789abcdef?offset=1"),

@@ -80,7 +80,7 @@ HttpQuestion CreateToken::http() const {
         grants.push_back({{"access", "admin"}});
     }
     if (backup) {
-        grants.push_back({{"access", "backup"}});
+        grants.push_back({{"access", all_stores ? "backup_all_stores" : "backup"}});
     }
     for (const std::string& prefix : readable) {
         grants.emplace_back(with_bytes("prefix", prefix))["access"] = "read";
@@ -168,6 +168,20 @@ HttpQuestion DeleteStore::http() const {
 
 void DeleteStore::explain(Asked& asked) const {
     explain_store_failure(asked);
+}
+
+HttpQuestion ListPositions::http() const {
+    return {.target = "/v1/cluster/backup/stores"};
+}
+
+void ListPositions::explain(Asked& asked) const {
+    if (asked.reply.status == 404) {
+        mark_too_old(asked, "back up all stores at once");
+    }
+}
+
+HttpQuestion ConfirmBackups::http() const {
+    return json_request("POST", "/v1/cluster/backup/confirm", Json{{"ages_ms", ages_ms}});
 }
 
 HttpQuestion GetBackup::http() const {

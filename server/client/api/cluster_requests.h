@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -87,6 +88,7 @@ struct CreateToken {
     std::vector<std::string> writable;
     std::uint64_t max_bytes = 0;  // under each writable prefix; 0: no limit
     bool backup = false;
+    bool all_stores = false;  // with `backup`
     bool admin = false;
     std::string common_name;  // of the client certificates that get its rights; empty: none
     std::string ttl;
@@ -170,6 +172,21 @@ struct DeleteStore {
 
     server::HttpQuestion http() const;
     void explain(Asked& asked) const;
+};
+
+struct ListPositions {
+    using Result = StoreList;
+    static constexpr Repeat repeat = Repeat::harmless;
+
+    server::HttpQuestion http() const;
+    void explain(Asked& asked) const;
+};
+
+// It is sent only once, because a retry would make the backups look newer than they are.
+struct ConfirmBackups {
+    std::map<std::string, std::int64_t> ages_ms;  // by founding id
+
+    server::HttpQuestion http() const;
 };
 
 // The response is streamed, so this is for download_backup() instead of call().

@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
+#include <fstream>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -21,12 +22,14 @@
 
 #include "raft/base/crc32c.h"
 #include "raft/disk/snapshot_format.h"
+#include "server/base/clock.h"
 #include "server/base/digest_field.h"
 #include "server/base/file_access.h"
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
 #include "server/client/api/encoding.h"
 #include "server/client/api/reason.h"
+#include "server/client/backup/confirmation.h"
 #include "server/client/backup/etcd_source.h"
 #include "server/client/files/descriptor.h"
 #include "server/client/session/members.h"
@@ -64,6 +67,39 @@ std::optional<std::string> replaceable_file(const std::string& given) {
     return std::nullopt;
 }
 
+// Returns nullopt unless the file begins like a backup.
+std::optional<raft::SnapshotMeta> read_backup_meta(const std::string& path) {
+    std::string head(server::backup_head_bytes, '\0');
+    std::ifstream(path, std::ios::binary).read(head.data(), std::ssize(head));
+    head.resize(std::min(head.size(), raft::snapshot_header_bytes(head).value_or(0)));
+    raft::SnapshotHeader header;
+    return raft::decode_snapshot_header(head, header) == raft::SnapshotHeaderVerdict::valid
+               ? std::optional(header.meta)
+               : std::nullopt;
+}
+
+// Gives the backup at `path` a second name, unless `next` continues it. False, with errno, if that
+// fails.
+bool keep_other_backup(const std::string& path, const raft::SnapshotMeta& next) {
+    const std::optional<raft::SnapshotMeta> old = read_backup_meta(path);
+    if (!old || (old->cluster_id == next.cluster_id &&
+                 old->configuration.founding_id == next.configuration.founding_id &&
+                 old->last_included_index <= next.last_included_index)) {
+        return true;
+    }
+    const std::uint64_t id = old->configuration.founding_id;
+    const std::string kept = fmt::format("{}.{:016x}-{}", path, id != 0 ? id : old->cluster_id,
+                                         old->last_included_index);
+    if (::link(path.c_str(), kept.c_str()) != 0 && ::rename(path.c_str(), kept.c_str()) != 0) {
+        return false;
+    }
+    complain(
+        server::printable(fmt::format("warning: {} had the backup of another store or cluster, or "
+                                      "of a later state; that one stays as {}",
+                                      path, kept)));
+    return true;
+}
+
 // Where the backup goes. Functions that return false set errno.
 class BackupTarget {
  public:
@@ -79,6 +115,8 @@ class BackupTarget {
 
     bool is_stream() const { return !replaced_; }
     const std::string& path() const { return path_; }
+    // Identifies the store once finish() has stored a file; otherwise 0.
+    std::uint64_t founding_id() const { return founding_id_; }
     int descriptor() const { return file_.get(); }
 
     // Waits for the reader of a named pipe. A file starts empty each time.
@@ -109,8 +147,17 @@ class BackupTarget {
             has_part_ = false;
             return false;
         }
-        has_part_ = !file_.close() || ::rename(path_.c_str(), replaced_->c_str()) != 0;
-        return !has_part_;
+        const std::optional<raft::SnapshotMeta> meta = read_backup_meta(path_);
+        has_part_ = !file_.close() || (meta && !keep_other_backup(*replaced_, *meta)) ||
+                    ::rename(path_.c_str(), replaced_->c_str()) != 0;
+        if (has_part_) {
+            return false;
+        }
+        founding_id_ = meta ? meta->configuration.founding_id : 0;
+        // A directory that can be written but not read can't be synced.
+        const Descriptor parent(
+            ::open((std::filesystem::path(path_).parent_path() / ".").c_str(), O_RDONLY));
+        return !parent.is_open() || ::fsync(parent.get()) == 0 || errno == EINVAL;
     }
 
  private:
@@ -135,6 +182,7 @@ class BackupTarget {
     std::string path_;  // that is written
     Descriptor file_;
     bool has_part_ = false;
+    std::uint64_t founding_id_ = 0;
 };
 
 // Something else must never replace a good backup, such as the login page of a proxy. But a proxy
@@ -231,6 +279,7 @@ int save_one_store(const BackupOptions& options, Session& session, Downloaded& g
     }
     session.endpoints.begin();
     while (true) {
+        const std::int64_t began_ns = server::system_clock().steady_ns();
         got = download_backup(options.request, target.descriptor(), session);
         const Verdict& verdict = got.asked.verdict;
         errno = got.write_error;
@@ -238,6 +287,14 @@ int save_one_store(const BackupOptions& options, Session& session, Downloaded& g
             return refuse(options.output);
         }
         if (verdict.exit_status == exit_done) {
+            // Nobody knows how old the state of a single node is.
+            if (target.founding_id() != 0 && options.request.consistency.level != "local") {
+                const std::string warning =
+                    confirm_backups({{target.founding_id(), began_ns}}, session.endpoints);
+                if (!warning.empty()) {
+                    complain(warning);
+                }
+            }
             return report_backup(options, session, got.bytes, target.is_stream());
         }
         // What a stream has got can't be taken back.

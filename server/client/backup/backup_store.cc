@@ -3,43 +3,52 @@
 #include <algorithm>
 #include <cerrno>
 #include <filesystem>
+#include <tuple>
 
-#include <fcntl.h>
-#include <sys/file.h>
+#include <unistd.h>
 
 #include "server/base/duration.h"
 #include "server/base/printable.h"
+#include "server/client/backup/backup_files.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
 
 using server::BackupFile;
 
-BackupStore::~BackupStore() {
-    if (lock_.is_open()) {
-        ::unlink(download_path().c_str());
-    }
+namespace {
+
+bool supersedes(const BackupFile& file, const BackupFile& other) {
+    return file.after <= other.after &&
+           std::tie(file.last, file.time_ns) >= std::tie(other.last, other.time_ns);
 }
+
+// Returns the files that no other supersedes. Both lists are sorted.
+std::vector<BackupFile> outermost_files(const std::vector<BackupFile>& files) {
+    std::vector<BackupFile> outer;
+    for (const BackupFile& file : files) {
+        if (!outer.empty() && supersedes(file, outer.back())) {
+            outer.back() = file;
+        } else if (outer.empty() || !supersedes(outer.back(), file)) {
+            outer.push_back(file);
+        }
+    }
+    return outer;
+}
+
+}  // namespace
 
 std::string BackupStore::open() {
     raft::FileSystem& files = raft::posix_file_system();
     const std::string& path = directory_.path();
-    if (const raft::IoResult<void> created = files.create_directories(path); !created) {
-        return path + ": " + created.error().message();
-    }
-    Descriptor lock(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (!lock.is_open() || ::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
-        return errno == EWOULDBLOCK ? path + ": another cairn backup --follow uses this directory"
-                                    : system_error(path);
-    }
-    lock_ = std::move(lock);
     const raft::IoResult<std::vector<std::string>> names = files.list(path);
     if (!names) {
         return path + ": " + names.error().message();
     }
     for (const std::string& name : *names) {
         if (name.ends_with(".tmp") && BackupFile::parse(name.substr(0, name.rfind('.')))) {
-            ::unlinkat(lock_.get(), name.c_str(), 0);  // readers ignore one that stays
+            ::unlink(
+                (std::filesystem::path(path) / name).c_str());  // readers ignore one that stays
         }
     }
     if (std::string error = directory_.list(); !error.empty()) {
@@ -71,16 +80,19 @@ bool BackupStore::is_base_due() const {
     }
     const BackupFile& base = directory_.bases().back();
     std::uint64_t changes_bytes = 0;
-    for (const BackupFile& file : directory_.changes()) {
+    for (const BackupFile& file : outermost_files(directory_.changes())) {
         changes_bytes += file.after >= base.last ? bytes_of(file) : 0;
     }
     return range->end > base.last && (age_ns(base) > std::min(keep_ns_.value_or(day_ns), day_ns) ||
                                       changes_bytes > std::max(bytes_of(base), changes_bytes_min));
 }
 
-std::string BackupStore::add_base(const BackupFile& base) {
+std::string BackupStore::add_base(const BackupFile& base, const std::string& download_path) {
+    if (const auto made = raft::posix_file_system().create_directories(directory_.path()); !made) {
+        return directory_.path() + ": " + made.error().message();
+    }
     const std::string path = directory_.path_of(base);
-    if (::rename(download_path().c_str(), path.c_str()) != 0) {
+    if (::rename(download_path.c_str(), path.c_str()) != 0) {
         return system_error(path);
     }
     const raft::IoResult<void> synced = raft::posix_file_system().sync_directory(directory_.path());
@@ -89,28 +101,47 @@ std::string BackupStore::add_base(const BackupFile& base) {
 }
 
 std::string BackupStore::add_changes(const server::v1::HistoryPart& part) {
-    directory_.add_clock_steps(part);
+    const BackupFile file = BackupFile::of(part);
+    if (std::ranges::binary_search(directory_.changes(), file)) {
+        return {};
+    }
+    std::string error = publish_backup_file(directory_.path_of(file), server::encode_changes(part));
+    if (error.empty()) {
+        directory_.add_clock_steps(part);
+        directory_.accept(file);
+    }
+    return error;
+}
+
+std::string BackupStore::tidy() {
+    std::string error = directory_.list();
     // Deleting comes first, because the disk may be full.
-    std::string error = prune();
-    error = error.empty() ? write(part) : error;
+    error = error.empty() ? prune() : error;
+    error = error.empty() ? remove_merged() : error;
     error = error.empty() ? merge() : error;
     warn_of_damage();
     return error;
 }
 
-std::string BackupStore::write(const server::v1::HistoryPart& part) {
-    const BackupFile file = BackupFile::of(part);
-    if (std::ranges::binary_search(directory_.changes(), file)) {
-        return {};
+std::string BackupStore::remove_merged() {
+    std::vector<BackupFile> old = directory_.changes();
+    std::erase_if(old, [this](const BackupFile& file) {
+        return !is_seen_by_all_copies(directory_.path_of(file));
+    });
+    std::vector<BackupFile> superseded;
+    for (const BackupFile& outer : outermost_files(old)) {
+        const std::size_t before = superseded.size();
+        for (auto file = std::ranges::lower_bound(old, outer.after, {}, &BackupFile::after);
+             file != old.end() && file->after <= outer.last; ++file) {
+            if (*file != outer && supersedes(outer, *file)) {
+                superseded.push_back(*file);
+            }
+        }
+        if (superseded.size() > before && !directory_.read_changes(outer)) {
+            superseded.resize(before);
+        }
     }
-    const raft::IoResult<void> written = raft::write_file_atomically(
-        raft::posix_file_system(), directory_.path(), file.name(), server::encode_changes(part));
-    if (!written) {
-        ::unlink((directory_.path_of(file) + ".tmp").c_str());  // it would keep the disk full
-        return directory_.path_of(file) + ": " + written.error().message();
-    }
-    directory_.accept(file);
-    return directory_.list();
+    return superseded.empty() ? "" : remove(superseded);
 }
 
 std::string BackupStore::remove(const std::vector<BackupFile>& files) {
@@ -129,7 +160,7 @@ std::vector<BackupFile> BackupStore::files_to_merge() const {
     constexpr std::size_t files_min = 16;
     constexpr std::uint64_t small_bytes = std::uint64_t{16} << 10U;
     constexpr std::uint64_t merged_bytes_max = std::uint64_t{32} << 20U;
-    const std::vector<BackupFile>& changes = directory_.changes();
+    const std::vector<BackupFile> changes = outermost_files(directory_.changes());
     std::vector<BackupFile> run;
     std::uint64_t total_bytes = 0;
     for (auto file = changes.rbegin(); file != changes.rend(); ++file) {
@@ -148,7 +179,7 @@ std::vector<BackupFile> BackupStore::files_to_merge() const {
 }
 
 std::string BackupStore::merge() {
-    std::vector<BackupFile> files = files_to_merge();
+    const std::vector<BackupFile> files = files_to_merge();
     if (files.empty()) {
         return {};
     }
@@ -165,10 +196,7 @@ std::string BackupStore::merge() {
             *merged.mutable_last() = part->last();
         }
     }
-    // If only time has passed, one of them is the merged file already.
-    std::erase(files, BackupFile::of(merged));
-    const std::string error = write(merged);
-    return error.empty() ? remove(files) : error;
+    return add_changes(merged);
 }
 
 // Counts only the time that the backup covers. So nothing expires because a clock jumps, or while
@@ -187,6 +215,30 @@ std::int64_t BackupStore::age_ns(const BackupFile& base) const {
         }
     }
     return sum_ns;
+}
+
+std::int64_t BackupStore::covered_ns(std::int64_t since_ns) const {
+    const BackupFile& oldest = directory_.bases().front();
+    const std::optional<history::StampedTime> time =
+        directory_.timeline().find(since_ns, {oldest.last, oldest.time_ns});
+    if (!time || since_ns <= oldest.time_ns) {
+        return age_ns(oldest);
+    }
+    return age_ns({.last = {std::max(time->first, oldest.last.index)}, .time_ns = time->stamp_ns});
+}
+
+std::string BackupStore::remove_all_if(const std::function<bool(std::int64_t)>& has_expired) {
+    std::string error = directory_.list();
+    std::vector<BackupFile> files = directory_.bases();
+    files.insert(files.end(), directory_.changes().begin(), directory_.changes().end());
+    // The newest go first, so that a crash leaves no hole.
+    std::ranges::sort(files, std::greater(),
+                      [](const BackupFile& file) { return std::tie(file.last, file.time_ns); });
+    if (!files.empty() && has_expired(files.front().time_ns)) {
+        error = remove(files);
+        ::rmdir(directory_.path().c_str());  // it stays if it has other files
+    }
+    return error;
 }
 
 std::string BackupStore::prune() {

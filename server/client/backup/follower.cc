@@ -1,357 +1,431 @@
 #include "server/client/backup/follower.h"
 
+#include <algorithm>
 #include <chrono>
-#include <climits>
 #include <csignal>
-#include <optional>
-#include <string>
+#include <map>
+#include <ranges>
 #include <thread>
 #include <utility>
 
 #include <fcntl.h>
-#include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 #include <spdlog/fmt/ranges.h>
+#include <sys/file.h>
 
+#include "server/base/clock.h"
 #include "server/base/duration.h"
-#include "server/base/moment.h"
 #include "server/base/printable.h"
-#include "server/client/api/encoding.h"
+#include "server/base/progress_line.h"
+#include "server/base/rfc3339.h"
+#include "server/client/api/call.h"
+#include "server/client/backup/after_command.h"
 #include "server/client/backup/backup.h"
-#include "server/client/backup/backup_store.h"
+#include "server/client/backup/backup_files.h"
+#include "server/client/backup/store_follower.h"
 #include "server/client/files/descriptor.h"
 #include "server/client/terminal/output.h"
-#include "server/client/terminal/text.h"
-#include "server/tools/restore.h"
 
 namespace cairn::client {
 namespace {
 
-// What came of asking one node, or all of them.
-struct BackupAttempt {
-    enum class Kind : std::uint8_t {
-        done,
-        unavailable,  // it may work later
-        gone,         // the history doesn't have the place
-        refused,      // it won't work until somebody changes something
-    };
-    Kind kind = Kind::done;
-    std::string reason;
-};
-
-BackupAttempt backup_attempt_of(const server::HttpReply& reply, const Verdict& verdict) {
-    using enum BackupAttempt::Kind;
-    return {verdict.exit_status == exit_done   ? done
-            : reply.status == 410              ? gone
-            : verdict.again && !reply.is_final ? unavailable
-                                               : refused,
-            verdict.reason};
-}
-
+// Works in rounds: it lists the stores, gives each a step, writes a checkpoint, and reports what
+// is safe. The backup of one store has neither list nor checkpoints.
 class BackupFollower {
  public:
     BackupFollower(const FollowOptions& options, Session& session)
-        : options_(options),
-          session_(session),
-          endpoints_(session.endpoints),
-          store_(options.directory, options.keep_ns) {}
+        : options_(options), session_(session), endpoints_(session.endpoints) {}
 
-    // Returns an empty string after a stop, or the error that has ended it.
-    std::string run();
+    // Returns the exit status.
+    int run();
 
  private:
-    using Kind = BackupAttempt::Kind;
     using Clock = Endpoints::Clock;
+    using Positions = std::map<std::string, StoreFollower::Position>;
 
-    bool step();
-    void finish();
-    template <class Ask>
-    BackupAttempt ask_each_node(const Ask& ask);
-    BackupAttempt fetch_changes(const server::BackupRange& range);
-    BackupAttempt fetch_base();
-    BackupAttempt check_cluster(std::uint64_t founding_id) const;
-    BackupAttempt start_range(const std::optional<server::BackupRange>& before);
-    void renew_base();
-    void warn_of_stores(const Downloaded& got);
-    void save_changes();
-    void save_base();
-    void note(const BackupAttempt& attempt);
-    void fail_unless_empty(const std::string& error) { error_ = error_.empty() ? error : error_; }
+    std::string open();
+    bool goes_on() const {
+        return state_.error.empty() && !endpoints_.stop().stop_requested() &&
+               Clock::now() < end_at_;
+    }
+    void follow();
+    void save_once();
+    bool run_round();
+    std::optional<Positions> list_stores();
+    bool step(const std::string& name, const StoreFollower::Position& position);
+    void write_checkpoint(bool is_last);
+    void remove_expired();
+    void remove_generations(const StoreFollower& reference);
+    SavedTimes saved_times() const;
+    void copy_directory();
+    void confirm(bool is_urgent);
+    void warn_of_stores();
 
     const FollowOptions& options_;
     Session& session_;
     Endpoints& endpoints_;
-    BackupStore store_;
-    std::string error_;
-    bool is_behind_ = false;       // the last part wasn't the newest
-    bool is_failing_ = false;      // and that has been reported
-    bool has_stores_ = false;      // according to the last response with changes
-    bool has_new_stores_ = false;  // the one before it showed none
-    bool has_warned_ = false;      // that stores are left out
-    std::optional<Clock::time_point> gone_since_;
-    Clock::time_point next_base_at_;
-    std::optional<server::v1::HistoryPart> unsaved_changes_;
-    std::optional<server::BackupFile> unsaved_base_;  // at BackupStore::download_path()
+    Descriptor lock_;
+    FollowerState state_;
+    std::map<std::string, StoreFollower> stores_;
+    std::vector<std::string> failures_;  // of the last round
+    bool is_list_failing_ = false;
+    bool has_warned_ = false;  // that stores are left out
+    bool shows_progress_ = true;
+    Clock::time_point end_at_ = Clock::time_point::max();
+    Clock::time_point next_removal_at_;
+
+    server::Checkpoint checkpoint_;
+    std::uint64_t checkpoint_number_ = 0;
+    Clock::time_point checkpoint_at_;
+    Clock::time_point changed_at_ = Clock::now();
+
+    // What the directory had when a run of the command began.
+    struct Copy {
+        std::optional<std::uint64_t> written_files;
+        SavedTimes times;
+    };
+    AfterCommand after_;
+    Copy copying_;
+    Copy copied_;
+    Clock::time_point next_copy_at_;
+
+    SavedTimes confirmed_;
+    Clock::time_point next_confirmation_at_;
+    bool is_confirmation_failing_ = false;
 };
 
-std::string BackupFollower::run() {
-    constexpr std::chrono::seconds poll_interval{1};
-    error_ = store_.open();
-    if (const std::optional<server::BackupRange> range = store_.newest_range()) {
-        complain(fmt::format("the backup resumes after {} (index {})",
-                             server::local_time_text(range->last_ns), range->last_index()));
+int BackupFollower::run() {
+    state_.fail_unless_empty(open());
+    options_.follows ? follow() : save_once();
+    write_checkpoint(true);
+    confirm(true);
+    if (!state_.error.empty()) {
+        complain(server::printable(state_.error));
+        return exit_refused;
     }
-    while (error_.empty() && !endpoints_.stop().stop_requested()) {
-        if (!step() && error_.empty()) {
-            endpoints_.pause(poll_interval);
+    if (!options_.follows && !failures_.empty()) {
+        complain(fmt::format("the backup is incomplete: {}", fmt::join(failures_, "; ")));
+        return exit_unavailable;
+    }
+    return options_.follows || session_.json
+               ? exit_done
+               : printed(fmt::format("saved {} store{} in {}\n", stores_.size(),
+                                     stores_.size() == 1 ? "" : "s",
+                                     server::printable(options_.directory)));
+}
+
+std::string BackupFollower::open() {
+    const std::string& path = options_.directory;
+    if (const auto created = raft::posix_file_system().create_directories(path); !created) {
+        return path + ": " + created.error().message();
+    }
+    lock_ = Descriptor(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    if (!lock_.is_open() || ::flock(lock_.get(), LOCK_EX | LOCK_NB) != 0) {
+        return errno == EWOULDBLOCK ? path + ": another cairn backup --follow uses this directory"
+                                    : system_error(path);
+    }
+    if (!options_.all_stores) {
+        return server::is_cluster_backup(path)
+                   ? path + ": has a backup of all stores; add --all-stores"
+                   : "";
+    }
+    if (!server::list_generations(path).empty()) {
+        return path + ": has the backup of one store; use a new directory for --all-stores";
+    }
+    if (const std::vector<std::uint64_t> numbers = server::list_checkpoints(path);
+        !numbers.empty()) {
+        checkpoint_number_ = numbers.back();
+        // The next round replaces a damaged one.
+        checkpoint_ = server::read_checkpoint(server::checkpoint_path(path, numbers.back()))
+                          .value_or(server::Checkpoint());
+    }
+    for (const auto& [name, mark] : checkpoint_) {
+        const server::ProgressLine progress("checking store", stores_.size() + 1,
+                                            checkpoint_.size());
+        stores_.try_emplace(name, options_, session_, state_, name, mark);
+    }
+    return {};
+}
+
+void BackupFollower::follow() {
+    while (goes_on()) {
+        const Clock::time_point next_at = Clock::now() + std::chrono::seconds(1);
+        const bool has_copied = after_.take_success();
+        copied_ = has_copied ? copying_ : copied_;
+        state_.may_delete = !after_.is_running();
+        state_.may_renew_base = true;
+        const bool is_behind = run_round();
+        shows_progress_ = is_behind && shows_progress_;
+        write_checkpoint(false);
+        remove_expired();
+        copy_directory();
+        confirm(has_copied);
+        warn_of_stores();
+        if (!is_behind && goes_on()) {
+            endpoints_.pause(next_at - Clock::now());
         }
     }
-    if (error_.empty()) {
-        finish();
+    // Fetches the last changes, so that a planned stop loses none.
+    constexpr std::chrono::seconds time_max{3};
+    end_at_ = Clock::now() + time_max;
+    endpoints_ = endpoints_.copy(time_max, {});
+    state_.may_delete = state_.may_renew_base = false;
+    while (goes_on() && run_round()) {
     }
-    return error_;
+    if (!options_.all_stores && !stores_.empty()) {
+        stores_.begin()->second.flush();
+    }
+}
+
+// The second complete round gives all stores a time in common.
+void BackupFollower::save_once() {
+    std::optional<Clock::time_point> give_up_at;
+    for (int complete = 0; complete < 2 && goes_on();) {
+        const Clock::time_point began_at = Clock::now();
+        const bool is_behind = run_round();
+        if (failures_.empty() || is_behind) {
+            complete += is_behind ? 0 : 1;
+            continue;
+        }
+        give_up_at = give_up_at.value_or((is_list_failing_ ? began_at : Clock::now()) +
+                                         session_.connection.timeout);
+        if (Clock::now() >= *give_up_at) {
+            return;
+        }
+        endpoints_.pause(std::chrono::milliseconds(250));
+    }
+    if (endpoints_.stop().stop_requested()) {
+        failures_ = {"it was interrupted"};
+    }
+    remove_expired();
 }
 
 // Returns whether there is more to do at once.
-bool BackupFollower::step() {
-    const std::optional<server::BackupRange> range = store_.newest_range();
-    BackupAttempt attempt{Kind::gone, ""};
-    if (range) {
-        attempt = ask_each_node([&] { return fetch_changes(*range); });
+bool BackupFollower::run_round() {
+    failures_.clear();
+    const std::optional<Positions> positions =
+        options_.all_stores ? list_stores() : Positions{{"", {}}};
+    if (!positions) {
+        return false;
     }
-    if (attempt.kind != Kind::done) {
-        save_changes();
-    }
-    if (attempt.kind == Kind::gone) {
-        attempt = start_range(range);
-        is_behind_ = true;
-    }
-    note(attempt);
-    if (attempt.kind == Kind::done && error_.empty()) {
-        renew_base();
-    }
-    if (std::exchange(has_new_stores_, false) && !has_warned_ &&
-        session_.connection.store.empty()) {
-        warn_of_stores(download_backup({}, -1, session_));
-    }
-    return attempt.kind == Kind::done && is_behind_;
-}
-
-// Fetches the last changes, so that a planned stop loses none.
-void BackupFollower::finish() {
-    constexpr std::chrono::seconds time_max{3};
-    const Clock::time_point end_at = Clock::now() + time_max;
-    endpoints_ = endpoints_.copy(time_max, {});
-    for (bool has_more = true; has_more && error_.empty() && Clock::now() < end_at;) {
-        const std::optional<server::BackupRange> range = store_.newest_range();
-        has_more = range &&
-                   ask_each_node([&] { return fetch_changes(*range); }).kind == Kind::done &&
-                   is_behind_;
-    }
-    save_changes();
-}
-
-// Stays with the first node that succeeds. The result is `refused` only if all nodes refuse. It is
-// `gone` if no other node can help, or none has for --timeout.
-template <class Ask>
-BackupAttempt BackupFollower::ask_each_node(const Ask& ask) {
-    BackupAttempt all{Kind::refused, ""};
-    bool is_gone = false;
-    for (std::size_t tried = 0; tried < endpoints_.size(); ++tried) {
-        const BackupAttempt one = ask();
-        if (one.kind == Kind::done || !error_.empty() || endpoints_.stop().stop_requested()) {
-            gone_since_.reset();
-            return {one.kind == Kind::done ? Kind::done : Kind::unavailable, ""};
+    for (auto store = stores_.begin(); store != stores_.end();) {
+        if (positions->contains(store->first)) {
+            ++store;
+        } else {
+            store->second.flush();  // no later checkpoint has its time
+            store = stores_.erase(store);
         }
-        is_gone = is_gone || one.kind == Kind::gone;
-        all.kind = one.kind == Kind::unavailable ? one.kind : all.kind;
-        all.reason += (tried == 0 ? "" : "; ") + endpoints_.current().text() + ": " + one.reason;
+    }
+    bool is_behind = false;
+    std::size_t number = 0;
+    for (const auto& [name, position] : *positions) {
+        std::optional<server::ProgressLine> progress;
+        if (shows_progress_ && options_.all_stores) {
+            progress.emplace("saving store", ++number, positions->size());
+        }
+        stores_.try_emplace(name, options_, session_, state_, name);
+        is_behind = (goes_on() && step(name, position)) || is_behind;
+    }
+    if (options_.all_stores) {
+        endpoints_.client().choose_store("");
+    }
+    if (options_.all_stores && !failures_.empty()) {  // another node may have those stores
         Asked ignored;
         endpoints_.begin();
         endpoints_.next(ignored);
     }
-    // After an outage of all nodes, the one with the history gets its whole time again.
-    const Clock::time_point since = gone_since_.value_or(Clock::now());
-    gone_since_ = is_gone ? std::optional(since) : std::nullopt;
-    if (is_gone &&
-        (all.kind == Kind::refused || Clock::now() - since >= session_.connection.timeout)) {
-        all.kind = Kind::gone;
-    }
-    return all;
+    return is_behind;
 }
 
-BackupAttempt BackupFollower::fetch_changes(const server::BackupRange& range) {
-    constexpr std::int64_t idle_file_interval_ns = 5 * server::ns_per_s;
-    server::HttpQuestion question{.target = "/v1/cluster/history?after=" + range.end.format()};
-    add_deadline(server_deadline(endpoints_.attempt()), question);
-    const server::HttpReply reply = endpoints_.client().ask(endpoints_.current(), question,
-                                                            {.timeout = endpoints_.attempt(),
-                                                             .silence = endpoints_.attempt(),
-                                                             .answer_bytes_max = INT_MAX,
-                                                             .stop = endpoints_.stop()});
-    BackupAttempt attempt = backup_attempt_of(reply, judge(reply, Repeat::harmless, false));
-    if (attempt.kind != Kind::done) {
-        return attempt;
+std::optional<BackupFollower::Positions> BackupFollower::list_stores() {
+    const std::int64_t began_ns = server::system_clock().steady_ns();
+    endpoints_.client().choose_store("");
+    auto list = call(endpoints_, ListPositions());
+    // Another node may have been upgraded already.
+    for (std::size_t tried = 1;
+         list.asked.reply.status == 404 && tried < endpoints_.size() && endpoints_.next(list.asked);
+         ++tried) {
+        list = call(endpoints_, ListPositions());
     }
-    has_new_stores_ = !std::exchange(has_stores_, reply.has_stores) && has_stores_;
-    server::v1::HistoryPart part;
-    if (!part.ParseFromString(reply.body) || !server::is_valid_part(part) ||
-        server::BackupFile::of(part).after != range.end) {
-        return {Kind::unavailable, "the response is damaged, or not from a Cairn node"};
+    Positions positions;
+    for (const Json& store : list->stores) {
+        positions[string_of(store, "name")] = {
+            string_of(store, "position"),
+            server::parse_rfc3339(string_of(store, "time")).value_or(0), began_ns};
     }
-    attempt = check_cluster(part.founding_id());
-    if (attempt.kind != Kind::done) {
-        return attempt;
+    if (list && (!positions.contains(std::string(fsm::default_store_name)) ||
+                 !std::ranges::all_of(positions | std::views::keys, fsm::is_store_name))) {
+        mark_malformed(list.asked);
     }
-    const server::BackupFile file = server::BackupFile::of(part);
-    is_behind_ = !part.is_newest() && file.last > range.end;
-    if (file.last > range.end || file.time_ns > range.last_ns) {
-        unsaved_changes_ = std::move(part);
-    }
-    if (file.last > range.end || file.time_ns - range.last_ns >= idle_file_interval_ns) {
-        save_changes();
-    }
-    return {};
-}
-
-BackupAttempt BackupFollower::fetch_base() {
-    unsaved_base_.reset();
-    const std::string path = store_.download_path();
-    ::unlink(path.c_str());
-    Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-    if (!file.is_open() || !raft::give_to_owner_of_parent(path)) {
-        fail_unless_empty(system_error(path));
-        return {Kind::refused, ""};
-    }
-    const Downloaded got = download_backup({}, file.get(), session_);
-    errno = got.write_error;
-    if (got.write_error != 0 || ::fsync(file.get()) != 0 || !file.close()) {
-        fail_unless_empty(system_error(path));
-        return {Kind::refused, ""};
-    }
-    if (got.asked.verdict.exit_status != exit_done) {
-        return backup_attempt_of(got.asked.reply, got.asked.verdict);
-    }
-    if (!has_warned_ && session_.connection.store.empty()) {
-        warn_of_stores(got);
-    }
-    std::string error;
-    const std::optional<server::LoadedSnapshot> backup =
-        server::read_backup(raft::posix_file_system(), path, error);
-    if (!backup) {
-        return {Kind::refused, server::printable(error)};
-    }
-    const server::BackupFile base = server::BackupFile::of(*backup);
-    const std::optional<server::BackupRange> range = store_.newest_range();
-    BackupAttempt attempt = check_cluster(base.time_ns > 0 ? base.founding_id : 0);
-    if (attempt.kind == Kind::done && range && base.last < range->end) {
-        return {Kind::refused,
-                fmt::format("the cluster has gone back from index {} to {}; use a new directory",
-                            range->end.index, base.last.index)};
-    }
-    if (attempt.kind == Kind::done) {
-        unsaved_base_ = base;
-    }
-    return attempt;
-}
-
-BackupAttempt BackupFollower::check_cluster(std::uint64_t founding_id) const {
-    const std::uint64_t known = store_.directory().founding_id();
-    if (founding_id == 0) {
-        return {Kind::unavailable, "the cluster is still starting"};
-    }
-    if (known != 0 && known != founding_id) {
-        return {
-            Kind::refused,
-            server::in_quotes(options_.directory, 1000) +
-                " has the backup of another cluster or store; check --endpoint and --store, or use "
-                "a new directory after a restore or recovery"};
-    }
-    return {};
-}
-
-BackupAttempt BackupFollower::start_range(const std::optional<server::BackupRange>& before) {
-    BackupAttempt attempt = ask_each_node([this] { return fetch_base(); });
-    if (!unsaved_base_ || attempt.kind != Kind::done) {
-        return attempt;
-    }
-    if (before && unsaved_base_->last == before->end) {
-        return {Kind::unavailable, "no node has the history after index " + before->end.format()};
-    }
-    if (before) {
-        complain(fmt::format(
-            "warning: the backup has a hole after {} (index {}), because no node has those changes "
-            "any more; it continues at {} (index {})",
-            server::local_time_text(before->last_ns), before->last_index(),
-            server::local_time_text(unsaved_base_->time_ns), unsaved_base_->last.index));
-    }
-    save_base();
-    return attempt;
-}
-
-// The changes go on if this fails.
-void BackupFollower::renew_base() {
-    constexpr std::chrono::minutes retry_interval{1};
-    if (!unsaved_base_ && !is_behind_ && Clock::now() >= next_base_at_ && store_.is_base_due()) {
-        const BackupAttempt attempt = ask_each_node([this] { return fetch_base(); });
-        if (!attempt.reason.empty()) {
-            complain("warning: can't download a new full backup: " + attempt.reason);
-            next_base_at_ = Clock::now() + retry_interval;
-        }
-    }
-    // It waits until the changes have reached it, or a crash would leave a hole before it.
-    const std::optional<server::BackupRange> range = store_.newest_range();
-    if (unsaved_base_ && range && unsaved_base_->last <= range->end) {
-        save_base();
-    }
-}
-
-void BackupFollower::warn_of_stores(const Downloaded& got) {
-    const bool is_known = got.asked.verdict.exit_status == exit_done && got.stores;
-    if (is_known && got.stores->empty()) {
-        return;
-    }
-    has_warned_ = true;
-    complain(fmt::format(
-        "warning: this backup has only one store and leaves out {}; run cairn backup --follow "
-        "--store NAME for each store, with a directory of its own",
-        is_known ? fmt::format("{} and all that are created later", fmt::join(*got.stores, ", "))
-                 : "all others"));
-}
-
-void BackupFollower::save_changes() {
-    if (unsaved_changes_) {
-        fail_unless_empty(store_.add_changes(*unsaved_changes_));
-        unsaved_changes_.reset();
-    }
-}
-
-void BackupFollower::save_base() {
-    const std::optional<server::BackupFile> base = std::exchange(unsaved_base_, std::nullopt);
-    if (!base) {
-        return;
-    }
-    fail_unless_empty(store_.add_base(*base));
-    if (error_.empty()) {
-        const std::string path = store_.directory().path_of(*base);
-        const Json summary{{"file", path}, {"index", base->last.index}};
-        print(session_.json
-                  ? json_line(summary.dump(-1, ' ', false, Json::error_handler_t::replace))
-                  : fmt::format("wrote a full backup of index {} to {}\n", base->last.index,
-                                server::printable(path)));
-    }
-}
-
-// An outage gets one line when it begins, and one when it ends.
-void BackupFollower::note(const BackupAttempt& attempt) {
-    if (attempt.kind == Kind::refused) {
-        fail_unless_empty(attempt.reason);
-    } else if (attempt.kind == Kind::done) {
-        if (std::exchange(is_failing_, false)) {
+    const bool was_failing = std::exchange(is_list_failing_, !list);
+    if (list) {
+        if (was_failing) {
             complain("the backup continues");
         }
-    } else if (!attempt.reason.empty() && !std::exchange(is_failing_, true)) {
-        complain("warning: the backup is waiting for a node: " + attempt.reason);
+        return positions;
+    }
+    failures_.push_back(list.asked.endpoint.text() + ": " + list.asked.verdict.reason);
+    if (list.status() != exit_unavailable) {
+        state_.fail_unless_empty(failures_.back());
+    } else if (!was_failing && options_.follows && goes_on()) {
+        complain("warning: the backup is waiting for a node: " + failures_.back());
+    }
+    return std::nullopt;
+}
+
+// Returns whether the store is behind. In the backup of all stores, one that fails stops no other.
+bool BackupFollower::step(const std::string& name, const StoreFollower::Position& position) {
+    using Kind = BackupAttempt::Kind;
+    StoreFollower& store = stores_.at(name);
+    if (options_.all_stores) {
+        endpoints_.client().choose_store(name);
+    }
+    state_.may_renew_base = state_.may_renew_base || !options_.follows;
+    const BackupAttempt attempt =
+        options_.all_stores && position.text.empty()
+            ? BackupAttempt{Kind::unavailable, "the store has no leader, or is damaged"}
+            : store.step(position);
+    if (attempt.kind == Kind::refused && !options_.all_stores) {
+        state_.fail_unless_empty(attempt.reason);
+    } else if (options_.follows) {
+        store.report(attempt);
+    }
+    if (attempt.kind != Kind::done) {
+        failures_.push_back("store " + name + ": " + attempt.reason);
+    }
+    return attempt.kind == Kind::done && store.is_behind();
+}
+
+// While only time passes, the pause between checkpoints doubles, up to a minute.
+void BackupFollower::write_checkpoint(bool is_last) {
+    if (!options_.all_stores || !state_.error.empty()) {
+        return;
+    }
+    server::Checkpoint next;
+    for (const auto& [name, store] : stores_) {
+        next[name] = store.mark();
+    }
+    const bool is_idle = std::ranges::equal(next, checkpoint_, [](const auto& a, const auto& b) {
+        return a.first == b.first && a.second.generation == b.second.generation &&
+               a.second.index == b.second.index;
+    });
+    const Clock::time_point now = Clock::now();
+    const auto pause =
+        std::min<Clock::duration>(checkpoint_at_ - changed_at_, std::chrono::minutes(1));
+    if (next == checkpoint_ || (is_idle && !is_last && now < checkpoint_at_ + pause)) {
+        return;
+    }
+    changed_at_ = is_idle ? changed_at_ : now;
+    checkpoint_at_ = now;
+    checkpoint_ = std::move(next);
+    checkpoint_number_ = next_backup_number(checkpoint_number_);
+    const std::string path = server::checkpoint_path(options_.directory, checkpoint_number_);
+    const auto made = raft::posix_file_system().create_directories(path.substr(0, path.rfind('/')));
+    state_.fail_unless_empty(made
+                                 ? publish_backup_file(path, server::encode_checkpoint(checkpoint_))
+                                 : path + ": " + made.error().message());
+    ++state_.written_files;
+}
+
+void BackupFollower::remove_expired() {
+    if (!goes_on() || !state_.may_delete || Clock::now() < next_removal_at_) {
+        return;
+    }
+    next_removal_at_ =
+        Clock::now() + std::chrono::nanoseconds(
+                           std::min(options_.keep_ns.value_or(INT64_MAX), 60 * server::ns_per_s));
+    const std::string& root = options_.directory;
+    const std::vector<std::uint64_t> numbers = server::list_checkpoints(root);
+    for (std::size_t next = 1; next < numbers.size() &&
+                               is_seen_by_all_copies(server::checkpoint_path(root, numbers[next]));
+         ++next) {
+        if (const std::string path = server::checkpoint_path(root, numbers[next - 1]);
+            ::unlink(path.c_str()) != 0) {
+            state_.fail_unless_empty(system_error(path));
+        }
+    }
+    const auto reference =
+        stores_.find(options_.all_stores ? std::string(fsm::default_store_name) : "");
+    if (options_.keep_ns && reference != stores_.end()) {
+        remove_generations(reference->second);
+    }
+}
+
+// A generation that has ended expires when `reference` has covered --keep since then.
+void BackupFollower::remove_generations(const StoreFollower& reference) {
+    const std::string& root = options_.directory;
+    for (const std::string& name :
+         options_.all_stores ? server::list_saved_stores(root) : std::vector<std::string>(1)) {
+        const std::string path = name.empty() ? root : server::store_backup_path(root, name);
+        std::vector<std::uint64_t> ended = server::list_generations(path);
+        if (stores_.contains(name) && !ended.empty()) {
+            ended.pop_back();
+        }
+        for (const std::uint64_t generation : ended) {
+            BackupStore old(server::generation_path(path, generation), {});
+            state_.fail_unless_empty(old.remove_all_if([&](std::int64_t end_ns) {
+                return reference.covered_ns(end_ns) >= options_.keep_ns;
+            }));
+        }
+    }
+}
+
+SavedTimes BackupFollower::saved_times() const {
+    SavedTimes times;
+    for (const auto& [name, store] : stores_) {
+        store.add_saved_time(times);
+    }
+    return times;
+}
+
+void BackupFollower::copy_directory() {
+    if (options_.after.empty() || !goes_on() || after_.is_running() ||
+        copied_.written_files == state_.written_files || Clock::now() < next_copy_at_) {
+        return;
+    }
+    copying_ = {state_.written_files, saved_times()};
+    // Syncing a directory that is still empty would erase the copy.
+    if (std::ranges::any_of(stores_,
+                            [](const auto& each) { return each.second.mark().index != 0; })) {
+        next_copy_at_ = Clock::now() + std::chrono::nanoseconds(options_.after_interval_ns);
+        after_.start(options_.after);
+    }
+}
+
+// Each confirmation is a write in the default store, so there are few.
+void BackupFollower::confirm(bool is_urgent) {
+    const bool is_all_safe =
+        options_.after.empty() || copied_.written_files == state_.written_files;
+    const SavedTimes times = is_all_safe ? saved_times() : copied_.times;
+    const bool has_new_store =
+        !is_confirmation_failing_ &&
+        !std::ranges::includes(confirmed_ | std::views::keys, times | std::views::keys);
+    if (!state_.error.empty() || times.empty() || times == confirmed_ ||
+        !(is_urgent || has_new_store || Clock::now() >= next_confirmation_at_)) {
+        return;
+    }
+    const std::string warning = confirm_backups(times, endpoints_);
+    next_confirmation_at_ = Clock::now() + std::chrono::seconds(5);
+    if (!std::exchange(is_confirmation_failing_, !warning.empty()) && !warning.empty()) {
+        complain(warning);
+    }
+    confirmed_ = warning.empty() ? times : confirmed_;
+}
+
+void BackupFollower::warn_of_stores() {
+    if (options_.all_stores || !state_.has_stores || !session_.connection.store.empty() ||
+        !state_.error.empty() || std::exchange(has_warned_, true)) {
+        return;
+    }
+    const Downloaded got = download_backup({}, -1, session_);
+    const bool is_known = got.asked.verdict.exit_status == exit_done && got.stores;
+    if (!is_known || !got.stores->empty()) {
+        complain(fmt::format(
+            "warning: this backup has only one store and leaves out {}; use --all-stores, or "
+            "choose one with --store NAME",
+            is_known
+                ? fmt::format("{} and all that are created later", fmt::join(*got.stores, ", "))
+                : "all others"));
     }
 }
 
@@ -359,7 +433,8 @@ void BackupFollower::note(const BackupAttempt& attempt) {
 
 int follow_backup(const FollowOptions& options, Session& session) {
     if (options.directory == "-") {
-        complain("--follow: needs a directory, not standard output");
+        complain(fmt::format("{}: needs a directory, not standard output",
+                             options.follows ? "--follow" : "--all-stores"));
         return exit_usage;
     }
     sigset_t signals;
@@ -379,11 +454,7 @@ int follow_backup(const FollowOptions& options, Session& session) {
         }
     });
     session.endpoints = session.endpoints.copy(session.connection.timeout, stop.get_token());
-    const std::string error = BackupFollower(options, session).run();
-    if (!error.empty()) {
-        complain(server::printable(error));
-    }
-    return error.empty() ? exit_done : exit_refused;
+    return BackupFollower(options, session).run();
 }
 
 }  // namespace cairn::client

@@ -1,4 +1,4 @@
-// `cairn backup --follow`: keeps a directory seconds behind the cluster.
+// `cairn backup --follow` and `--all-stores`: keep a directory seconds behind the cluster.
 #pragma once
 
 #include <cstdint>
@@ -12,11 +12,15 @@ namespace cairn::client {
 struct FollowOptions {
     std::string directory;
     std::optional<std::int64_t> keep_ns;  // none: nothing is deleted
+    bool follows = false;                 // otherwise it ends once the directory is up to date
+    bool all_stores = false;
+    std::string after;  // a shell command that copies the directory; empty: none
+    std::int64_t after_interval_ns = 60'000'000'000;
 };
 
-// Waits for nodes that are down, however long. Ends at SIGTERM or SIGINT, when the directory can't
-// be written, or when all nodes refuse for a reason that only an operator can remove. For the main
-// thread, before others start; blocks. Returns the exit status.
+// With `follows`, waits for nodes that are down, however long. Ends at SIGTERM or SIGINT, when the
+// directory can't be written, or when all nodes refuse for a reason that only an operator can
+// remove. For the main thread, before others start; blocks. Returns the exit status.
 int follow_backup(const FollowOptions& options, Session& session);
 
 }  // namespace cairn::client

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <cstdint>
 #include <cstdio>
+#include <iostream>
 #include <memory>
 #include <optional>
 #include <string>
@@ -37,22 +38,30 @@ struct PlainBackup {
     std::unique_ptr<raft::FileSystem> piped;  // `file` may refer to it
     std::unique_ptr<raft::File> file;
     std::uint64_t bytes = 0;
+    std::optional<server::BackupOrigin> origin;  // none for etcd
 };
 
-server::ParseResult<std::unique_ptr<raft::File>> open_backup(
-    const StoreRestoreOptions& options, const Connection& connection,
-    std::unique_ptr<raft::FileSystem>& piped) {
+server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreOptions& options,
+                                                             const Connection& connection,
+                                                             PlainBackup& backup) {
     if (options.from_etcd) {
         server::ParseResult<EtcdState> state = read_etcd(*options.from_etcd, connection);
         return state ? make_backup(state->machine, state->cluster_id, "") : state.error();
     }
-    server::RestoreSource source =
-        server::read_restore_source(options.backup_file, server::parse_moment(options.at, 0));
+    server::RestoreSource source = server::read_restore_source(
+        options.backup_file, server::parse_moment(options.at, 0),
+        options.from_store.empty() ? options.request.name : options.from_store);
     if (!source.backup) {
         return server::parse_error(source.error);
     }
+    server::BackupOrigin& origin = backup.origin.emplace(server::BackupOrigin::of(*source.backup));
+    if (!options.from_store.empty() && !origin.store.empty() &&
+        origin.store != options.from_store) {
+        return server::parse_error("--from: the backup has only " + origin.text());
+    }
     fsm::StateMachine& state = source.backup->state;
-    if (const auto names = server::store_names(*state.catalog()); !names.empty()) {
+    if (const auto names = server::store_names(*state.catalog());
+        !names.empty() && !source.has_all_stores) {
         complain(
             fmt::format("this is a backup of the default store; it doesn't contain the stores {}",
                         fmt::join(names, ", ")));
@@ -62,8 +71,8 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(
         state.forget_history();
         return make_backup(state, source.backup->meta.cluster_id, "");
     }
-    piped = std::move(source.piped);
-    auto file = (piped ? *piped : raft::posix_file_system())
+    backup.piped = std::move(source.piped);
+    auto file = (backup.piped ? *backup.piped : raft::posix_file_system())
                     .open(options.backup_file, raft::FileSystem::OpenMode::read);
     if (!file) {
         return server::parse_error(options.backup_file + ": " + file.error().message());
@@ -75,7 +84,7 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(
 std::optional<PlainBackup> read_plain_backup(const StoreRestoreOptions& options,
                                              const Connection& connection) {
     PlainBackup backup;
-    auto file = open_backup(options, connection, backup.piped);
+    auto file = open_backup(options, connection, backup);
     if (!file) {
         complain(server::printable(file.error().text));
         return std::nullopt;
@@ -139,6 +148,33 @@ Response<ChangedStore> restore_on_node(CreateStore request, const PlainBackup& b
                 {.wait = restore_time_max, .is_last = [](const Asked& /*asked*/) { return true; }});
 }
 
+// Warns before a store is replaced with the backup of another. Returns exit_done to go on.
+int check_origin(const StoreRestoreOptions& options, const server::BackupOrigin& origin,
+                 Session& session) {
+    const auto cluster = call(session.endpoints, GetCluster());
+    if (!cluster) {
+        return fail(session, cluster.asked);
+    }
+    const std::string cluster_id = string_of(cluster->all, "cluster_id");
+    const bool is_meant =
+        !options.from_store.empty() || origin.store.empty() || origin.store == options.request.name;
+    if (is_meant && cluster_id == server::hexadecimal(origin.cluster_id)) {
+        return exit_done;
+    }
+    complain(fmt::format("warning: the backup has {}, but replaces the store {} of cluster {}",
+                         origin.text(), options.request.name, server::printable(cluster_id)));
+    if (::isatty(STDIN_FILENO) == 0 || ::isatty(STDERR_FILENO) == 0) {
+        return exit_done;
+    }
+    std::fputs("Replace it? [y/N] ", stderr);
+    std::string reply;
+    if (std::getline(std::cin, reply) && (reply == "y" || reply == "Y" || reply == "yes")) {
+        return exit_done;
+    }
+    complain("nothing was changed");
+    return exit_refused;
+}
+
 std::string restored_text(const Response<ChangedStore>& store) {
     return fmt::format("{} store {} with {} value{}{}\n",
                        store.asked.reply.status == 201 ? "restored" : "replaced",
@@ -156,16 +192,22 @@ int restore_store(const StoreRestoreOptions& options, Session& session) {
     if (!list) {
         return fail(session, list.asked);
     }
-    for (const Json& store : list->stores) {
-        if (!request.replace && string_of(store, "name") == request.name) {
-            complain("the store " + request.name +
-                     " exists; choose another name, or add --replace");
-            return exit_refused;
-        }
+    const bool exists =
+        std::any_of(list->stores.begin(), list->stores.end(),
+                    [&](const Json& store) { return string_of(store, "name") == request.name; });
+    if (exists && !request.replace) {
+        complain("the store " + request.name + " exists; choose another name, or add --replace");
+        return exit_refused;
     }
     const std::optional<PlainBackup> backup = read_plain_backup(options, session.connection);
     if (!backup) {
         return exit_refused;
+    }
+    if (exists && backup->origin) {
+        if (const int status = check_origin(options, *backup->origin, session);
+            status != exit_done) {
+            return status;
+        }
     }
     for (std::size_t tried = 1;; ++tried) {
         auto store = restore_on_node(request, *backup, endpoints.only_current());

@@ -13,6 +13,7 @@ struct StoreRestoreOptions {
     CreateStore request;
     std::string backup_file;  // or a directory; "-" is standard input
     std::string at;           // the moment to take from a directory; empty: the newest
+    std::string from_store;   // empty: the name in the request
     std::optional<server::Endpoint> from_etcd;
 };
 

@@ -14,12 +14,20 @@
 namespace cairn::client {
 namespace {
 
-server::ParseResult<std::int64_t> parse_keep_ns(const std::string& text) {
+server::ParseResult<std::int64_t> parse_backup_duration(const std::string& text) {
     const std::optional<std::int64_t> keep_ns = server::parse_duration(text);
     if (!keep_ns) {
         return server::parse_error(server::in_quotes(text) + " is not a duration such as 7d");
     }
     return server::ParseResult<std::int64_t>(*keep_ns);
+}
+
+// An empty command would succeed, and so confirm a copy that nobody has made.
+server::ParseResult<std::string> parse_after_command(const std::string& text) {
+    if (text.find_first_not_of(" \t\n") == std::string::npos) {
+        return server::parse_error("the command is empty");
+    }
+    return server::ParseResult<std::string>(text);
 }
 
 class BackupCommand final : public ClusterCommand {
@@ -33,22 +41,49 @@ class BackupCommand final : public ClusterCommand {
         add_option(
             app, "FILE", "", options_.output, server::parse_path,
             "File for cairn restore; replaced if it exists. The backup is streamed\nto a pipe, "
-            "a device, or - for standard output. With --follow, a directory")
+            "a device, or - for standard output. With --follow or --all-stores,\na directory")
             .required();
         add_details(
             app,
-            "Without --store, each store but the default one goes to FILE.stores/NAME.backup.\n\n");
+            "Without --store, each store but the default one goes to FILE.stores/NAME.backup.\n"
+            "A file that has another store, or a later state, stays as FILE.ID-INDEX.\n"
+            "The age in cairn status counts files and directories, but no pipes.\n\n"
+            "A directory can be copied while it is written, within an hour or a shorter --keep.\n"
+            "With --all-stores, a store is covered from its first full backup to about a second\n"
+            "before its deletion. While all stores are idle, the newest time to restore lags by "
+            "up\n"
+            "to a minute. Full backups are taken one by one, and are checked in memory.\n\n");
         add_consistency(app, options_.request.consistency);
         add_option(app, "--from-etcd", "URL", options_.from_etcd, server::parse_endpoint,
                    "Make the backup from the keys and leases of this etcd, to move to\n"
                    "Cairn. Uses --ca, --client-cert, --client-key and\nETCDCTL_USER=NAME:PASSWORD");
-        app.add_flag("--follow", follows_,
+        app.add_flag("--follow", directory_.follows,
                      "Keep saving all changes in the directory until stopped, so that\n"
                      "cairn restore can return to any moment")
             ->excludes("--from-etcd", "--consistency", "--min-index", "--curl");
-        add_option(app, "--keep", "AGE", keep_ns_, parse_keep_ns,
+        add_option(app, "--keep", "AGE", directory_.keep_ns, parse_backup_duration,
                    "Delete the files that only older moments need, such as 7d\n[default keep all]")
             .needs("--follow");
+        app.add_flag("--all-stores", directory_.all_stores,
+                     "Save every store with its quota and tokens in the directory, which\nkeeps "
+                     "its earlier moments")
+            ->excludes("--from-etcd", "--consistency", "--min-index", "--curl");
+        add_option(app, "--after", "COMMAND", directory_.after, parse_after_command,
+                   "Run this shell command when the directory has changed, one at a time.\nThe age "
+                   "of the backup then counts only what was there when a\nsuccessful run began. "
+                   "Stopping the backup stops the command")
+            .needs("--follow");
+        add_option(app, "--after-interval", "DURATION", directory_.after_interval_ns,
+                   parse_backup_duration,
+                   "Shortest time between two starts of that command\n[default 1m]")
+            .needs("--after");
+    }
+
+    void check(const CLI::App& app) override {
+        if (directory_.all_stores && app.count("--store") > 0) {
+            throw CLI::ValidationError("--all-stores excludes --store");
+        }
+        directory_.directory = options_.output;
     }
 
     std::optional<CurlRequest> curl_request() const override {
@@ -60,13 +95,12 @@ class BackupCommand final : public ClusterCommand {
     }
 
     int run(Session& session) override {
-        return follows_ ? follow_backup({options_.output, keep_ns_}, session)
-                        : save_backup(options_, session);
+        return directory_.follows || directory_.all_stores ? follow_backup(directory_, session)
+                                                           : save_backup(options_, session);
     }
 
     BackupOptions options_;
-    bool follows_ = false;
-    std::optional<std::int64_t> keep_ns_;
+    FollowOptions directory_;
 };
 
 }  // namespace

@@ -130,13 +130,19 @@ class RestoreStoreCommand final : public StoreCommand {
         add_store_quota(app, options_.request);
         CLI::Option& file = add_option(app, "FILE", "", options_.backup_file, server::parse_path,
                                        "Backup file of any store or cluster, or directory of cairn "
-                                       "backup\n--follow; - is standard input");
+                                       "backup\n--follow or --all-stores; - is standard input");
+        add_option(
+            app, "--from", "STORE-NAME", options_.from_store, parse_store_name,
+            "Store to take from the backup, also a deleted one\n[default the one to restore]")
+            .needs(&file);
         CLI::Option& to =
             add_moment(app, "--to", options_.at,
                        "For a directory: an index, a time such as 14:05, or a duration "
                        "ago\nsuch as 10m\n[default the newest]");
-        app.add_flag("--replace", options_.request.replace,
-                     "Replace the store if it exists. It keeps its tokens and its quota");
+        app.add_flag(
+            "--replace", options_.request.replace,
+            "Replace the store if it exists. It keeps its tokens and its quota.\nThe backup of "
+            "another store or cluster gets a warning, and at a\nterminal a question");
         CLI::Option* const keep = app.add_flag("--keep-tokens", options_.request.keep_tokens,
                                                "Give the store the access tokens of the backup");
         add_option(app, "--from-etcd", "URL", options_.from_etcd, server::parse_endpoint,

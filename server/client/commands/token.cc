@@ -60,6 +60,10 @@ class CreateTokenCommand final : public ClusterCommand {
         app.add_flag("--backup", request_.backup,
                      "Allow downloading backups, which contain all values");
         app.add_flag("--admin", request_.admin, "Allow everything, including members and tokens");
+        app.add_flag("--all-stores", request_.all_stores,
+                     "With --backup: allow backups of every store, and nothing else")
+            ->needs("--backup")
+            ->excludes("--read", "--write", "--admin");
         add_option(app, "--certificate", "COMMON_NAME", request_.common_name, parse_common_name,
                    "Also give its rights to client certificates with this common name,\n"
                    "on nodes with --client-ca");

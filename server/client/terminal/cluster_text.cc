@@ -139,6 +139,34 @@ std::string data_text(const Json& cluster) {
                            : limit_origin_text(member_of(cluster, "members"), max_bytes));
 }
 
+// A line of the status: the oldest backup, and the stores without one. Empty if that isn't known.
+std::string backup_age_text(const Json& cluster) {
+    constexpr std::size_t names_max = 10;
+    const bool has_stores = member_of(cluster, "stores").is_array();
+    std::optional<std::pair<std::uint64_t, std::string>> oldest;
+    Json never = Json::array();
+    std::size_t more = 0;
+    for (const Json& store : has_stores ? member_of(cluster, "stores") : Json::array({cluster})) {
+        if (member_of(store, "backup_age_seconds").is_number()) {
+            oldest =
+                std::max(oldest, std::optional(std::pair(number_of(store, "backup_age_seconds"),
+                                                         shown(store, "name"))));
+        } else if (store.contains("backup_age_seconds")) {
+            never.size() < names_max ? never.push_back(shown(store, "name")) : void(++more);
+        }
+    }
+    if (!oldest) {
+        return never.empty() ? "" : "backup   never backed up\n";
+    }
+    const auto seconds =
+        static_cast<std::int64_t>(std::clamp<std::uint64_t>(oldest->first, 1, UINT32_MAX));
+    return fmt::format("backup   {} old{}{}{}\n",
+                       server::format_duration(seconds * server::ns_per_s),
+                       has_stores ? " (the oldest, of the store " + oldest->second + ")" : "",
+                       never.empty() ? "" : "; never backed up: " + comma_list(never),
+                       more == 0 ? "" : fmt::format(" and {} more", more));
+}
+
 std::string store_problems_text(const Json& cluster) {
     std::string text =
         capacity_text(cluster.contains("store") ? "store " + shown(cluster, "store") : "cluster",
@@ -259,7 +287,7 @@ std::string status_text(const Json& cluster) {
                shown(cluster, "node"), shown(cluster, "state"),
                member_of(cluster, "ready") == true ? "ready" : "not ready", problems_text(cluster),
                shown(cluster, "last_index"), shown(cluster, "commit_index"),
-               shown(cluster, "applied_index"), data_text(cluster),
+               shown(cluster, "applied_index"), data_text(cluster) + backup_age_text(cluster),
                versions_text(member_of(cluster, "members")), restart_text(cluster)) +
            members_text(cluster) + (stores.is_array() ? "\n" + stores_text(stores) : "");
 }

@@ -96,6 +96,9 @@ Json cluster_json(const ClusterStatus& status) {
     if (status.short_histories != 0) {
         json["short_histories"] = status.short_histories;
     }
+    if (const BackupAge& age = status.backup_age; age.is_known) {
+        json["backup_age_seconds"] = age.seconds ? Json(*age.seconds) : Json();
+    }
     json["members"] = Json::array();
     for (const auto& member : status.members) {
         json["members"].push_back(member_json(member));

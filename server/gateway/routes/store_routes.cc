@@ -1,11 +1,14 @@
-// The routes that manage stores, and take the backups that stores are restored from.
+// The routes that manage stores, track their backups, and take the uploads for restores.
 #include <algorithm>
 #include <charconv>
 
 #include <nlohmann/json.hpp>
+#include <spdlog/fmt/fmt.h>
 
 #include "server/base/byte_size.h"
 #include "server/base/duration.h"
+#include "server/base/printable.h"
+#include "server/base/rfc3339.h"
 #include "server/connections/http/json_body.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/store_calls.h"
@@ -34,7 +37,7 @@ nlohmann::ordered_json store_json(const StoreStatus& store) {
 }
 
 // 0 unless it is 16 hexadecimal digits.
-std::uint64_t upload_id_of(std::string_view text) {
+std::uint64_t hexadecimal_id_of(std::string_view text) {
     std::uint64_t id = 0;
     const bool is_whole = std::from_chars(text.data(), text.data() + text.size(), id, 16).ptr ==
                           text.data() + text.size();
@@ -82,8 +85,57 @@ HttpResponse render_store_list(const ApiRequest& /*request*/,
     nlohmann::ordered_json json = {{"stores", nlohmann::ordered_json::array()}};
     for (const StoreStatus& store : stores) {
         json["stores"].push_back(store_json(store));
+        if (const BackupAge& age = store.backup_age; age.is_known) {
+            json["stores"].back()["backup_age_seconds"] =
+                age.seconds ? nlohmann::ordered_json(*age.seconds) : nlohmann::ordered_json();
+        }
     }
     return HttpResponse(json.dump());
+}
+
+Result<ListPositions> parse_positions(const ApiRequest& /*request*/) {
+    return ListPositions{};
+}
+
+HttpResponse render_positions(const ApiRequest& /*request*/,
+                              const std::vector<StoreStatus>& stores) {
+    nlohmann::ordered_json json = {{"stores", nlohmann::ordered_json::array()}};
+    for (const StoreStatus& store : stores) {
+        nlohmann::ordered_json& added = json["stores"].emplace_back();
+        added["name"] = store.name;
+        if (const std::optional<StorePosition>& at = store.position) {
+            added["position"] = fmt::format("{:x}-{}-{}", at->founding_id, at->index, at->stamp_ns);
+            added["time"] = rfc3339_text(at->now_utc_ns);
+        }
+    }
+    return HttpResponse(json.dump());
+}
+
+Result<ConfirmBackups> parse_confirmation(const ApiRequest& request) {
+    if (!request.has_content_type(json_type)) {
+        return unsupported_media_type();
+    }
+    const char* const rule =
+        "The body must be {\"ages_ms\":{FOUNDING_ID:N}}, with a whole number of milliseconds for "
+        "each store.";
+    std::string fault;
+    const nlohmann::json json = parse_json_body(request.http.body, fault, 4 * fsm::stores_max);
+    if (!fault.empty() || json.size() != 1 || !json.contains("ages_ms") ||
+        !json["ages_ms"].is_object()) {
+        return invalid(rule);
+    }
+    ConfirmBackups call;
+    for (const auto& [id, age_ms] : json["ages_ms"].items()) {
+        if (hexadecimal_id_of(id) == 0 || !age_ms.is_number_unsigned()) {
+            return invalid(rule);
+        }
+        call.ages_ms[hexadecimal_id_of(id)] = age_ms.get<std::uint64_t>();
+    }
+    return call;
+}
+
+HttpResponse render_confirmation(const ApiRequest& /*request*/, int count) {
+    return HttpResponse(nlohmann::json{{"confirmed", count}}.dump());
 }
 
 Result<CreateStore> parse_new_store(const ApiRequest& request) {
@@ -97,7 +149,7 @@ Result<CreateStore> parse_new_store(const ApiRequest& request) {
                                                                 : "";
     };
     CreateStore call{.name = text_of("name"),
-                     .upload = upload_id_of(text_of("upload")),
+                     .upload = hexadecimal_id_of(text_of("upload")),
                      .replaces = json->value("replace", false),
                      .keeps_tokens = json->value("keep_tokens", false)};
     if (call.upload == 0 && (json->contains("upload") || call.replaces || call.keeps_tokens)) {
@@ -141,7 +193,7 @@ HttpResponse render_store_change(const ApiRequest& request, const StoreStatus& s
 }
 
 Result<UploadPiece> parse_upload(const ApiRequest& request) {
-    const std::uint64_t id = upload_id_of(request.name);
+    const std::uint64_t id = hexadecimal_id_of(request.name);
     if (id == 0) {
         return invalid("The path must end with 16 random hexadecimal digits.");
     }
@@ -168,6 +220,10 @@ std::span<const Route> store_routes() {
          .watches_client = true},
         {"/v1/stores/{name}", "PATCH", Input::timeout | Input::body, change},
         {"/v1/stores/{name}", "DELETE", Input::timeout | Input::force, change},
+        {"/v1/cluster/backup/stores", "GET, HEAD", Input::timeout,
+         serve_call<parse_positions, render_positions>},
+        {"/v1/cluster/backup/confirm", "POST", Input::timeout | Input::body,
+         serve_call<parse_confirmation, render_confirmation>},
         {"/v1/uploads/{id}", "PUT", Input::timeout | Input::body | Input::offset,
          serve_call<parse_upload, render_upload>},
     };

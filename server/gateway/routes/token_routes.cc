@@ -31,7 +31,8 @@ using fsm::Access;
 constexpr std::size_t token_json_values_max = 2 * (5 + 4 * fsm::token_grants_max);
 
 // In the order of Access, from 1.
-constexpr auto access_names = std::to_array<std::string_view>({"read", "write", "admin", "backup"});
+constexpr auto access_names =
+    std::to_array<std::string_view>({"read", "write", "admin", "backup", "backup_all_stores"});
 
 Json grants_json(const fsm::Token& token) {
     Json grants = Json::array();
@@ -79,7 +80,8 @@ std::string take_max_bytes(const nlohmann::json& json, fsm::Grant& grant) {
 std::string take_grant(nlohmann::json& json, fsm::Token& token) {
     std::string rule =
         "Each grant must be {\"prefix\":\"app/\",\"access\":\"read\"}, with access read or write, "
-        "{\"access\":\"backup\"} or {\"access\":\"admin\"}. A write grant can also have "
+        "{\"access\":\"backup\"}, {\"access\":\"backup_all_stores\"} or {\"access\":\"admin\"}. A "
+        "write grant can also have "
         "\"max_bytes\". A prefix that isn't UTF-8 is \"prefix_base64\".";
     if (!json.is_object() || !json.contains("access") || !json["access"].is_string()) {
         return rule;

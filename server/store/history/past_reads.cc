@@ -244,13 +244,11 @@ class ChangesRead final : public RequestRead<Asked<ListChanges>> {
 
 class BackupPartRead final : public RequestRead<Asked<ReadHistory>> {
  public:
-    BackupPartRead(const AskedPointer<ReadHistory>& read, std::uint64_t founding_id,
-                   std::function<void()> on_newest)
+    BackupPartRead(const AskedPointer<ReadHistory>& read, std::uint64_t founding_id)
         : RequestRead(read),
           after_(read->query.after),
           served_(read->served),
-          founding_id_(founding_id),
-          on_newest_(std::move(on_newest)) {}
+          founding_id_(founding_id) {}
 
     ScanProgress step(const fsm::StateMachine& /*state_machine*/,
                       std::size_t& /*work_left*/) override {
@@ -259,9 +257,6 @@ class BackupPartRead final : public RequestRead<Asked<ReadHistory>> {
         }
         if (message_.empty()) {
             return ScanProgress::needs_disk;
-        }
-        if (is_newest_) {
-            on_newest_();
         }
         request_->answer.message = std::move(message_);
         return finish();
@@ -272,12 +267,13 @@ class BackupPartRead final : public RequestRead<Asked<ReadHistory>> {
         const Progress progress =
             history::read_part(archive, after_, archive.end().place, part_bytes, part);
         if (progress == Progress::done) {
-            is_newest_ = history::decode_place(part.last()).place >= fsm::Cursor{served_.index};
-            if (is_newest_ && served_.consistency != Consistency::local) {
+            const bool is_newest =
+                history::decode_place(part.last()).place >= fsm::Cursor{served_.index};
+            if (is_newest && served_.consistency != Consistency::local) {
                 part.mutable_last()->set_time_ns(
                     std::max(part.last().time_ns(), served_.now_utc_ns));
             }
-            part.set_is_newest(is_newest_);
+            part.set_is_newest(is_newest);
             part.set_founding_id(founding_id_);
             message_ = part.SerializeAsString();
         }
@@ -288,9 +284,7 @@ class BackupPartRead final : public RequestRead<Asked<ReadHistory>> {
     const fsm::Cursor after_;
     const Served served_;
     const std::uint64_t founding_id_;
-    const std::function<void()> on_newest_;
     std::string message_;
-    bool is_newest_ = false;
 };
 
 class StreamPartRead final : public RequestRead<StreamOpen> {
@@ -356,8 +350,8 @@ std::shared_ptr<HistoryRead> read_past(const AskedPointer<ListChanges>& list,
 }
 
 std::shared_ptr<HistoryRead> read_past(const AskedPointer<ReadHistory>& read,
-                                       std::uint64_t founding_id, std::function<void()> on_newest) {
-    return std::make_shared<BackupPartRead>(read, founding_id, std::move(on_newest));
+                                       std::uint64_t founding_id) {
+    return std::make_shared<BackupPartRead>(read, founding_id);
 }
 
 std::shared_ptr<HistoryRead> read_past(const std::shared_ptr<StreamOpen>& open,

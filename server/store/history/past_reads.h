@@ -14,9 +14,8 @@ std::shared_ptr<HistoryRead> read_past(AskedPointer<Get> get, const HistoryReads
 std::shared_ptr<HistoryRead> read_past(AskedPointer<List> list, const HistoryReads& reads);
 std::shared_ptr<HistoryRead> read_past(const AskedPointer<ListChanges>& list,
                                        const HistoryReads& reads);
-// `on_newest` is called if the answer goes up to the present.
 std::shared_ptr<HistoryRead> read_past(const AskedPointer<ReadHistory>& read,
-                                       std::uint64_t founding_id, std::function<void()> on_newest);
+                                       std::uint64_t founding_id);
 // After fill_stream_part() has found that memory lacks the events.
 std::shared_ptr<HistoryRead> read_past(const std::shared_ptr<StreamOpen>& open,
                                        fsm::Index inherited_index);

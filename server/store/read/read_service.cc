@@ -413,7 +413,7 @@ void ReadService::serve(AskedPointer<ListChanges>& list, Read& /*read*/) {
 
 void ReadService::serve(AskedPointer<ReadHistory>& asked, Read& /*read*/) {
     asked->served.now_utc_ns = now_utc_ns();
-    history_.start(read_past(asked, view_.founding_id, confirmed_.on_backed_up));
+    history_.start(read_past(asked, view_.founding_id));
 }
 
 void ReadService::serve(AskedPointer<Write>& transaction, Read& /*read*/) {

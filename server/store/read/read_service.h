@@ -40,8 +40,7 @@ class ReadService {
     struct Confirmed {
         std::function<void(AskedPointer<GetStatus>, Failure)> status;
         std::function<void(AskedPointer<CreateBackup>, Failure)> backup;
-        std::function<void()> on_backed_up;  // a continuous backup has got the newest changes
-        std::function<void()> on_tokens;     // the state has the current tokens
+        std::function<void()> on_tokens;  // the state has the current tokens
     };
 
     ReadService(raft::Node& node, const fsm::StateMachine& state_machine, StateLender& lender,
@@ -95,6 +94,7 @@ class ReadService {
     // The steady time at which it needs a turn although nothing has happened.
     std::int64_t next_turn_ns() const;
     const ReadLimits& limits() const { return limits_; }
+    std::int64_t now_utc_ns() const;
 
  private:
     using Poll = AskedPointer<Get>;
@@ -145,7 +145,6 @@ class ReadService {
     template <class Query>
     void serve(AskedPointer<Query>& asked, Read& read);
     void note_served(Request& request, bool has_lease) const;
-    std::int64_t now_utc_ns() const;
     void count_served(const Request& request);
     void fail(Read& read, Failure failure);
     template <class SomeRequest>

@@ -119,9 +119,6 @@ Procedure<> BackupService::send(Backup& backup) {
             spdlog::error("{}can't create a backup: {}", snapshots_.log_prefix, file->error);
             fail(backup, Failure::disk_error, file->error);
         } else if (backup.reading) {
-            if (number + 1 == file->reader->piece_count()) {
-                note_backed_up();
-            }
             backup.reading->answer = std::move(file->piece);
             answer(backup.reading);
         }

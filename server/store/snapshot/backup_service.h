@@ -40,11 +40,6 @@ class BackupService {
     void turn(std::int64_t now_ns);
     // Answers everything that waits.
     void stop();
-    // A backup is complete up to now. The last such time is steady.
-    void note_backed_up() { backed_up_ns_ = procedures_.now_ns(); }
-    std::optional<std::int64_t> age_ns() const {
-        return backed_up_ns_ ? std::optional(procedures_.now_ns() - *backed_up_ns_) : std::nullopt;
-    }
 
     std::size_t size() const { return backups_.size(); }
     bool is_idle() const { return procedures_.size() == 0; }
@@ -87,7 +82,6 @@ class BackupService {
     SnapshotRunner& runner_;
     const BackupLimits limits_;
     const std::uint64_t cluster_id_;
-    std::optional<std::int64_t> backed_up_ns_;
     Semaphore permits_;
     std::list<Backup> backups_;
     Procedures procedures_;

@@ -42,8 +42,13 @@ constexpr std::string_view no_stores_yet =
     "Stores are not available yet: every member must run a version of Cairn that supports them, "
     "and must have connected to the leader once.";
 
+constexpr std::string_view no_cluster_backup_yet =
+    "Tokens for all stores and the age of backups are not available yet: every member must run a "
+    "version of Cairn that supports them, and must have connected to the leader once.";
+
 std::string_view not_available_before(fsm::Version needed) {
-    return needed >= fsm::stores_version          ? no_stores_yet
+    return needed >= fsm::cluster_backup_version  ? no_cluster_backup_yet
+           : needed >= fsm::stores_version        ? no_stores_yet
            : needed >= fsm::history_version       ? no_forgetting_yet
            : needed >= fsm::etcd_version          ? no_etcd_yet
            : needed == fsm::backup_access_version ? no_backup_access_yet

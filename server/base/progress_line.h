@@ -1,0 +1,31 @@
+// Shows the progress of long work on standard error, if that is a terminal. For one thread.
+#pragma once
+
+#include <cstddef>
+#include <cstdio>
+
+#include <unistd.h>
+
+namespace cairn::server {
+
+// Shows "`action` 3 of 20" while it exists.
+class ProgressLine {
+ public:
+    ProgressLine(const char* action, std::size_t number, std::size_t count) {
+        if (is_shown_) {
+            std::fprintf(stderr, "%s %zu of %zu\r", action, number, count);
+        }
+    }
+    ~ProgressLine() {
+        if (is_shown_) {
+            std::fputs("\033[K", stderr);
+        }
+    }
+    ProgressLine(const ProgressLine&) = delete;
+    ProgressLine& operator=(const ProgressLine&) = delete;
+
+ private:
+    const bool is_shown_ = ::isatty(STDERR_FILENO) != 0;
+};
+
+}  // namespace cairn::server

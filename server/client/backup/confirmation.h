@@ -1,0 +1,19 @@
+// Reports to the cluster which backups are safely stored, so that it can show their age. Blocks.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+
+#include "server/client/api/endpoints.h"
+
+namespace cairn::client {
+
+// By the founding id of a store: the steady time before which all its writes are in the backup.
+using SavedTimes = std::map<std::uint64_t, std::int64_t>;
+
+// Tries each node once. Returns a warning, or an empty string after a success and for a cluster
+// that is too old to record it.
+std::string confirm_backups(const SavedTimes& saved, const Endpoints& endpoints);
+
+}  // namespace cairn::client

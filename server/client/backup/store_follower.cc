@@ -1,0 +1,427 @@
+#include "server/client/backup/store_follower.h"
+
+#include <algorithm>
+#include <chrono>
+#include <climits>
+#include <utility>
+
+#include <fcntl.h>
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/clock.h"
+#include "server/base/duration.h"
+#include "server/base/moment.h"
+#include "server/base/printable.h"
+#include "server/base/random_number.h"
+#include "server/client/api/encoding.h"
+#include "server/client/backup/backup.h"
+#include "server/client/backup/backup_files.h"
+#include "server/client/files/descriptor.h"
+#include "server/client/terminal/output.h"
+#include "server/client/terminal/text.h"
+#include "server/history/record.h"
+#include "server/tools/restore.h"
+
+namespace cairn::client {
+namespace {
+
+BackupAttempt backup_attempt_of(const server::HttpReply& reply, const Verdict& verdict) {
+    using enum BackupAttempt::Kind;
+    return {verdict.exit_status == exit_done   ? done
+            : reply.status == 410              ? gone
+            : verdict.again && !reply.is_final ? unavailable
+                                               : refused,
+            verdict.reason};
+}
+
+std::string backup_place_text(const fsm::TimedCursor& at) {
+    return fmt::format("{} (index {})", server::local_time_text(at.time_ns),
+                       server::BackupRange{.end = at.place}.last_index());
+}
+
+}  // namespace
+
+StoreFollower::StoreFollower(const FollowOptions& options, Session& session, FollowerState& state,
+                             const std::string& name, const server::StoreMark& mark)
+    : options_(options),
+      session_(session),
+      endpoints_(session.endpoints),
+      state_(state),
+      path_(name.empty() ? options.directory : server::store_backup_path(options.directory, name)),
+      subject_(name.empty() ? "the backup" : "the backup of the store " + name) {
+    const std::vector<std::uint64_t> generations = server::list_generations(path_);
+    if (generations.empty()) {
+        return;
+    }
+    generation_ = generations.back();
+    store_ =
+        std::make_unique<BackupStore>(server::generation_path(path_, generation_), options.keep_ns);
+    state_.fail_unless_empty(store_->open());
+    resume_at_files();
+    if (saved_ && mark.generation == generation_ && seen_.place == fsm::Cursor{mark.index}) {
+        set_idle_until(mark.time_ns);
+    }
+    if (saved_ && name.empty()) {
+        complain("the backup resumes after " + backup_place_text(seen_));
+    }
+}
+
+StoreFollower::~StoreFollower() {
+    ::unlink(download_path().c_str());
+}
+
+void StoreFollower::resume_at_files() {
+    const std::optional<server::BackupRange> range = store_->newest_range();
+    seen_ = range ? fsm::TimedCursor{range->end, range->last_ns} : fsm::TimedCursor();
+    saved_ = range ? std::optional(seen_) : std::nullopt;
+    saved_steady_ns_.reset();
+    position_.clear();
+}
+
+void StoreFollower::set_idle_until(std::int64_t utc_ns) {
+    seen_.time_ns = std::max(seen_.time_ns, utc_ns);
+    store_->extend({saved_.value_or(seen_).place, seen_.time_ns});
+}
+
+BackupAttempt StoreFollower::step(const Position& position) {
+    tidy();
+    if (!position_.empty() && position_ == position.text) {
+        set_idle_until(position.utc_ns);
+        saved_steady_ns_ = position.steady_ns;
+    } else if (BackupAttempt attempt = advance(); attempt.kind != Kind::done) {
+        position_.clear();
+        is_behind_ = false;
+        return attempt;
+    }
+    position_ = is_behind_ ? "" : position.text;
+    if (state_.error.empty()) {
+        renew_base();
+    }
+    return {};
+}
+
+void StoreFollower::tidy() {
+    if (!store_ || !state_.may_delete || Clock::now() < next_tidy_at_) {
+        return;
+    }
+    // The random part keeps the stores from doing this in the same round.
+    const auto interval_ns = static_cast<std::int64_t>(
+        5 * server::ns_per_s + server::random_number() % (10 * server::ns_per_s));
+    next_tidy_at_ = Clock::now() + std::chrono::nanoseconds(std::min(
+                                       interval_ns, options_.keep_ns.value_or(INT64_MAX) / 8));
+    state_.fail_unless_empty(store_->tidy());
+    const std::optional<server::BackupRange> range = store_->newest_range();
+    if (!range || !saved_ || range->end != saved_->place) {
+        resume_at_files();
+    }
+}
+
+BackupAttempt StoreFollower::advance() {
+    constexpr int requests_max = 8;  // then other stores get their turn
+    BackupAttempt attempt;
+    is_behind_ = true;
+    for (int count = 0;
+         count < requests_max && is_behind_ && attempt.kind == Kind::done && state_.error.empty();
+         ++count) {
+        attempt = saved_ ? ask_each_node([this] { return fetch_changes(); })
+                         : BackupAttempt{Kind::gone, ""};
+        if (attempt.kind != Kind::done && !options_.all_stores && state_.error.empty()) {
+            flush();
+        }
+        if (attempt.kind == Kind::gone || attempt.kind == Kind::diverged) {
+            attempt = start_range(attempt.kind == Kind::diverged);
+        }
+    }
+    return attempt;
+}
+
+// Stays with the first node that succeeds. The result is `refused` only if all nodes refuse. It is
+// `gone` if no other node can help, or none has for --timeout.
+template <class Ask>
+BackupAttempt StoreFollower::ask_each_node(const Ask& ask) {
+    BackupAttempt all{Kind::refused, ""};
+    bool is_gone = false;
+    for (std::size_t tried = 0; tried < endpoints_.size(); ++tried) {
+        const BackupAttempt one = ask();
+        const bool is_decided = one.kind == Kind::done || one.kind == Kind::diverged;
+        if (is_decided || !state_.error.empty() || endpoints_.stop().stop_requested()) {
+            gone_since_.reset();
+            return {is_decided ? one.kind : Kind::unavailable, ""};
+        }
+        is_gone = is_gone || one.kind == Kind::gone;
+        all.kind = one.kind == Kind::unavailable ? one.kind : all.kind;
+        all.reason += (tried == 0 ? "" : "; ") + endpoints_.current().text() + ": " + one.reason;
+        Asked ignored;
+        endpoints_.begin();
+        endpoints_.next(ignored);
+    }
+    // After an outage of all nodes, the one with the history gets its whole time again.
+    const Clock::time_point since = gone_since_.value_or(Clock::now());
+    gone_since_ = is_gone ? std::optional(since) : std::nullopt;
+    if (is_gone &&
+        (all.kind == Kind::refused || Clock::now() - since >= session_.connection.timeout)) {
+        all.kind = Kind::gone;
+    }
+    return all;
+}
+
+BackupAttempt StoreFollower::fetch_changes() {
+    const std::int64_t began_ns = server::system_clock().steady_ns();
+    server::HttpQuestion question{.target = "/v1/cluster/history?after=" + seen_.place.format()};
+    add_deadline(server_deadline(endpoints_.attempt()), question);
+    const server::HttpReply reply = endpoints_.client().ask(endpoints_.current(), question,
+                                                            {.timeout = endpoints_.attempt(),
+                                                             .silence = endpoints_.attempt(),
+                                                             .answer_bytes_max = INT_MAX,
+                                                             .stop = endpoints_.stop()});
+    // A single backup also works with --history 0: it is a full one.
+    if (reply.status == 409 && !options_.follows) {
+        is_behind_ = false;
+        return {saved_steady_ns_ ? Kind::done : Kind::gone, ""};
+    }
+    if (reply.status == 400) {  // the index is ahead of the store; a full backup shows why
+        return {Kind::gone, judge(reply, Repeat::harmless, false).reason};
+    }
+    BackupAttempt attempt = backup_attempt_of(reply, judge(reply, Repeat::harmless, false));
+    if (attempt.kind != Kind::done) {
+        return attempt;
+    }
+    state_.has_stores = reply.has_stores;
+    server::v1::HistoryPart part;
+    if (!part.ParseFromString(reply.body) || !server::is_valid_part(part) ||
+        server::BackupFile::of(part).after != seen_.place) {
+        return {Kind::unavailable, "the response is damaged, or not from a Cairn node"};
+    }
+    attempt = check_cluster(part.founding_id());
+    if (attempt.kind != Kind::done) {
+        return attempt;
+    }
+    if (!continues_backup(part)) {
+        return {Kind::diverged, ""};
+    }
+    saved_steady_ns_ = part.is_newest() ? began_ns : saved_steady_ns_;
+    take_changes(std::move(part));
+    return {};
+}
+
+// A store that has gone back uses its indexes again, but at other times. The part begins with the
+// time of an entry at or before its place, and not before the last record there.
+bool StoreFollower::continues_backup(const server::v1::HistoryPart& part) const {
+    constexpr std::int64_t tolerance_ns = server::ns_per_ms;
+    const server::BackupDirectory& directory = store_->directory();
+    const server::BackupFile& base = directory.bases().back();
+    const fsm::TimedCursor& record = directory.last_record();
+    const bool has_record = record.place > base.last && record.place <= seen_.place;
+    const std::int64_t begin_ns = part.after().time_ns();
+    if (part.founding_id() != directory.founding_id() ||
+        (begin_ns > 0 && (begin_ns - tolerance_ns > seen_.time_ns ||
+                          (has_record && begin_ns < record.time_ns - tolerance_ns)))) {
+        return false;
+    }
+    // A restarted node sets the clock, and so shows the time at which its log had ended.
+    std::string_view records = part.records();
+    const std::optional<history::Record> first = history::take_record(records);
+    const std::optional<server::v1::ClockStep> step =
+        first ? history::clock_step_of(*first) : std::nullopt;
+    return !step || step->before_ns() == 0 || record.place > base.last ||
+           step->before_ns() >= base.time_ns - tolerance_ns;
+}
+
+void StoreFollower::take_changes(server::v1::HistoryPart part) {
+    constexpr std::int64_t idle_file_interval_ns = 5 * server::ns_per_s;
+    const fsm::TimedCursor last = history::decode_place(part.last());
+    const bool has_moved = last.place > seen_.place;
+    const bool ends_entry = has_moved && seen_.place.position != fsm::Cursor::whole_entry;
+    is_behind_ = !part.is_newest() && has_moved;
+    seen_.place = last.place;
+    if (!part.records().empty() || ends_entry) {
+        seen_ = last;
+        save_changes(std::move(part));
+        return;
+    }
+    set_idle_until(last.time_ns);
+    // The backup of one store has no checkpoints to show that time has passed.
+    if (!options_.all_stores && saved_ &&
+        (has_moved || seen_.time_ns - saved_->time_ns >= idle_file_interval_ns)) {
+        flush();
+    }
+}
+
+BackupAttempt StoreFollower::fetch_base() {
+    unsaved_base_.reset();
+    if (const auto made = raft::posix_file_system().create_directories(path_); !made) {
+        state_.fail_unless_empty(path_ + ": " + made.error().message());
+        return {Kind::refused, ""};
+    }
+    const std::string path = download_path();
+    ::unlink(path.c_str());
+    Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+    if (!file.is_open() || !raft::give_to_owner_of_parent(path)) {
+        state_.fail_unless_empty(system_error(path));
+        return {Kind::refused, ""};
+    }
+    const Downloaded got = download_backup({}, file.get(), session_);
+    errno = got.write_error;
+    if (got.write_error != 0 || ::fsync(file.get()) != 0 || !file.close()) {
+        state_.fail_unless_empty(system_error(path));
+        return {Kind::refused, ""};
+    }
+    if (got.asked.verdict.exit_status != exit_done) {
+        return backup_attempt_of(got.asked.reply, got.asked.verdict);
+    }
+    std::string error;
+    const std::optional<server::LoadedSnapshot> backup =
+        server::read_backup(raft::posix_file_system(), path, error);
+    if (!backup) {
+        return {Kind::refused, server::printable(error)};
+    }
+    const server::BackupFile base = server::BackupFile::of(*backup);
+    BackupAttempt attempt = check_cluster(base.time_ns > 0 ? base.founding_id : 0);
+    if (attempt.kind == Kind::done) {
+        unsaved_base_ = base;
+    }
+    return attempt;
+}
+
+BackupAttempt StoreFollower::check_cluster(std::uint64_t founding_id) const {
+    const std::uint64_t known =
+        store_ && !options_.all_stores ? store_->directory().founding_id() : 0;
+    if (founding_id == 0) {
+        return {Kind::unavailable, "the cluster is still starting"};
+    }
+    if (known != 0 && known != founding_id) {
+        return {
+            Kind::refused,
+            server::in_quotes(options_.directory, 1000) +
+                " has the backup of another cluster or store; check --endpoint and --store, or use "
+                "a new directory after a restore or recovery"};
+    }
+    return {};
+}
+
+BackupAttempt StoreFollower::start_range(bool has_diverged) {
+    const std::int64_t began_ns = server::system_clock().steady_ns();
+    BackupAttempt attempt = ask_each_node([this] { return fetch_base(); });
+    if (!unsaved_base_ || attempt.kind != Kind::done) {
+        return attempt;
+    }
+    const server::BackupFile base = *unsaved_base_;
+    const bool is_replaced = store_ && base.founding_id != store_->directory().founding_id();
+    has_diverged = has_diverged || is_replaced || base.last < seen_.place;
+    if (saved_ && !has_diverged && base.last == seen_.place && options_.follows) {
+        return {Kind::unavailable, "no node has the history after index " + seen_.place.format()};
+    }
+    if (saved_ && (has_diverged || options_.follows)) {
+        complain(fmt::format(
+            "warning: {} {} after {}, because {}; it continues at {} with a full backup", subject_,
+            has_diverged ? "begins a new generation" : "has a hole", backup_place_text(seen_),
+            is_replaced    ? "the store or cluster is a different one now"
+            : has_diverged ? "the cluster has gone back to an earlier state"
+                           : "no node has those changes any more",
+            backup_place_text({base.last, base.time_ns})));
+    }
+    flush();
+    if (has_diverged || options_.all_stores) {
+        generation_ = next_backup_number(generation_);
+        store_.reset();
+    }
+    if (!store_) {
+        store_ = std::make_unique<BackupStore>(server::generation_path(path_, generation_),
+                                               options_.keep_ns);
+    }
+    save_base();
+    resume_at_files();
+    saved_steady_ns_ = began_ns;
+    return attempt;
+}
+
+// The changes go on if this fails.
+void StoreFollower::renew_base() {
+    constexpr std::chrono::minutes retry_interval{1};
+    if (!unsaved_base_ && !is_behind_ && state_.may_renew_base && Clock::now() >= next_base_at_ &&
+        store_->is_base_due()) {
+        state_.may_renew_base = false;
+        position_.clear();
+        const BackupAttempt attempt = ask_each_node([this] { return fetch_base(); });
+        if (!attempt.reason.empty()) {
+            complain("warning: can't download a new full backup: " + attempt.reason);
+            next_base_at_ = Clock::now() + retry_interval;
+        }
+        return;  // the next changes show whether it is of the same history
+    }
+    // It waits until the changes have reached it, or a crash would leave a hole before it.
+    if (unsaved_base_ && unsaved_base_->founding_id != store_->directory().founding_id()) {
+        unsaved_base_.reset();
+    } else if (unsaved_base_ && unsaved_base_->last <= seen_.place) {
+        flush();
+        save_base();
+    }
+}
+
+void StoreFollower::flush() {
+    if (saved_ && (seen_.place > saved_->place || seen_.time_ns > saved_->time_ns)) {
+        server::v1::HistoryPart part;
+        part.set_founding_id(store_->directory().founding_id());
+        history::encode_place(seen_, *part.mutable_last());
+        save_changes(std::move(part));
+    }
+}
+
+void StoreFollower::save_changes(server::v1::HistoryPart part) {
+    if (saved_ && state_.error.empty()) {
+        history::encode_place(*saved_, *part.mutable_after());
+        state_.fail_unless_empty(store_->add_changes(part));
+        saved_ = seen_;
+        ++state_.written_files;
+    }
+}
+
+void StoreFollower::save_base() {
+    const std::optional<server::BackupFile> base = std::exchange(unsaved_base_, std::nullopt);
+    if (!base) {
+        return;
+    }
+    state_.fail_unless_empty(store_->add_base(*base, download_path()));
+    ++state_.written_files;
+    if (state_.error.empty()) {
+        const std::string path = store_->directory().path_of(*base);
+        const Json summary{{"file", path}, {"index", base->last.index}};
+        print(session_.json
+                  ? json_line(summary.dump(-1, ' ', false, Json::error_handler_t::replace))
+                  : fmt::format("wrote a full backup of index {} to {}\n", base->last.index,
+                                server::printable(path)));
+    }
+}
+
+void StoreFollower::report(const BackupAttempt& attempt) {
+    if (attempt.kind == Kind::done) {
+        if (std::exchange(is_failing_, false)) {
+            complain(subject_ + " continues");
+        }
+    } else if (!attempt.reason.empty() && !std::exchange(is_failing_, true)) {
+        complain("warning: " + subject_ + " is waiting for a node: " + attempt.reason);
+    }
+}
+
+server::StoreMark StoreFollower::mark() const {
+    return saved_ ? server::StoreMark{generation_,
+                                      server::BackupRange{.end = saved_->place}.last_index(),
+                                      // The time of an incomplete entry says nothing about the
+                                      // index before it.
+                                      saved_->place.position == fsm::Cursor::whole_entry
+                                          ? seen_.time_ns
+                                          : 0}
+                  : server::StoreMark();
+}
+
+void StoreFollower::add_saved_time(SavedTimes& times) const {
+    if (saved_steady_ns_) {
+        times[store_->directory().founding_id()] = *saved_steady_ns_;
+    }
+}
+
+std::int64_t StoreFollower::covered_ns(std::int64_t since_ns) const {
+    return saved_ ? store_->covered_ns(since_ns) : 0;
+}
+
+}  // namespace cairn::client

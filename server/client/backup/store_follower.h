@@ -1,0 +1,113 @@
+// Keeps the backup of one store up to date, in steps. It begins a new generation
+// (server/tools/backup_layout.h) when the store no longer continues the saved history.
+//
+// For one thread; blocks. The session's client must have chosen the store.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "server/client/backup/backup_store.h"
+#include "server/client/backup/confirmation.h"
+#include "server/client/backup/follower.h"
+#include "server/tools/backup_layout.h"
+
+namespace cairn::client {
+
+// What came of asking one node, or all of them.
+struct BackupAttempt {
+    enum class Kind : std::uint8_t {
+        done,
+        unavailable,  // it may work later
+        gone,         // the history doesn't have the place
+        diverged,     // the store has another history than the backup
+        refused,      // it won't work until somebody changes something
+    };
+    Kind kind = Kind::done;
+    std::string reason;
+};
+
+// What the followers of all stores in one directory share.
+struct FollowerState {
+    void fail_unless_empty(const std::string& failure) { error = error.empty() ? failure : error; }
+
+    std::string error;  // ends the backup
+    std::uint64_t written_files = 0;
+    bool may_delete = true;
+    bool may_renew_base = true;  // cleared by the store that does, so that others wait for only one
+    bool has_stores = false;     // besides the default one, according to the last changes
+};
+
+class StoreFollower {
+ public:
+    // `name` is empty in the backup of one store. `mark` is from the last checkpoint.
+    StoreFollower(const FollowOptions& options, Session& session, FollowerState& state,
+                  const std::string& name, const server::StoreMark& mark = {});
+    ~StoreFollower();
+    StoreFollower(const StoreFollower&) = delete;
+    StoreFollower& operator=(const StoreFollower&) = delete;
+
+    // What the list of stores has said about this one.
+    struct Position {
+        std::string text;  // empty: there is no list
+        std::int64_t utc_ns = 0;
+        std::int64_t steady_ns = 0;  // before the list was requested
+    };
+
+    // Saves a full backup if that is needed, and the next changes.
+    BackupAttempt step(const Position& position);
+    // Writes a file that shows how long the store has been idle.
+    void flush();
+    // Prints one line when an outage begins, and one when it ends.
+    void report(const BackupAttempt& attempt);
+
+    bool is_behind() const { return is_behind_; }
+    server::StoreMark mark() const;
+    void add_saved_time(SavedTimes& times) const;
+    // How much time the current generation covers after this time of day.
+    std::int64_t covered_ns(std::int64_t since_ns) const;
+
+ private:
+    using Kind = BackupAttempt::Kind;
+    using Clock = Endpoints::Clock;
+
+    template <class Ask>
+    BackupAttempt ask_each_node(const Ask& ask);
+    BackupAttempt advance();
+    BackupAttempt fetch_changes();
+    bool continues_backup(const server::v1::HistoryPart& part) const;
+    void take_changes(server::v1::HistoryPart part);
+    BackupAttempt fetch_base();
+    BackupAttempt check_cluster(std::uint64_t founding_id) const;
+    BackupAttempt start_range(bool has_diverged);
+    void renew_base();
+    void save_base();
+    void save_changes(server::v1::HistoryPart part);
+    void resume_at_files();
+    void set_idle_until(std::int64_t utc_ns);
+    void tidy();
+    std::string download_path() const { return path_ + "/download.tmp"; }
+
+    const FollowOptions& options_;
+    Session& session_;
+    Endpoints& endpoints_;
+    FollowerState& state_;
+    const std::string path_;
+    const std::string subject_;  // for messages
+    std::uint64_t generation_ = 0;
+    std::unique_ptr<BackupStore> store_;           // null until there is a generation
+    std::optional<fsm::TimedCursor> saved_;        // where the files end; none: a base is needed
+    fsm::TimedCursor seen_;                        // there is no record between `saved_` and this
+    std::string position_;                         // the backup has everything up to this one
+    std::optional<std::int64_t> saved_steady_ns_;  // for SavedTimes
+    bool is_behind_ = false;                       // the last part wasn't the newest
+    bool is_failing_ = false;                      // and that has been reported
+    std::optional<Clock::time_point> gone_since_;
+    Clock::time_point next_base_at_;
+    Clock::time_point next_tidy_at_;
+    std::optional<server::BackupFile> unsaved_base_;  // at download_path()
+};
+
+}  // namespace cairn::client

@@ -1,0 +1,109 @@
+#include "server/tools/backup_layout.h"
+
+#include <algorithm>
+#include <charconv>
+#include <fstream>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "raft/base/crc32c.h"
+#include "server/tools/backup_directory.h"
+
+namespace cairn::server {
+namespace {
+
+std::vector<std::string> backup_entries_of(const std::string& path) {
+    raft::IoResult<std::vector<std::string>> names = raft::posix_file_system().list(path);
+    return names ? *std::move(names) : std::vector<std::string>();
+}
+
+std::vector<std::uint64_t> numbered_entries_of(const std::string& path, std::string_view prefix,
+                                               std::string_view suffix) {
+    std::vector<std::uint64_t> numbers;
+    for (const std::string& name : backup_entries_of(path)) {
+        std::uint64_t number = 0;
+        std::from_chars(name.data() + std::min(prefix.size(), name.size()),
+                        name.data() + name.size(), number);
+        if (number != 0 && name == fmt::format("{}{}{}", prefix, number, suffix)) {
+            numbers.push_back(number);
+        }
+    }
+    std::ranges::sort(numbers);
+    return numbers;
+}
+
+}  // namespace
+
+// A line with the CRC32C of the rest, and a line for each store.
+std::string encode_checkpoint(const Checkpoint& checkpoint) {
+    std::string lines;
+    for (const auto& [name, mark] : checkpoint) {
+        lines += fmt::format("{} {} {} {}\n", name, mark.generation, mark.index, mark.time_ns);
+    }
+    return fmt::format("{:08x}\n{}", raft::crc32c(lines), lines);
+}
+
+std::optional<Checkpoint> read_checkpoint(const std::string& path) {
+    constexpr std::streamsize word_bytes_max = 64;
+    std::ifstream file(path);
+    const auto read_word = [&file](std::string& word) -> std::istream& {
+        file.width(word_bytes_max);
+        return file >> word;
+    };
+    std::string crc;
+    std::string name;
+    StoreMark mark;
+    Checkpoint checkpoint;
+    read_word(crc);
+    while (checkpoint.size() <= 2 * fsm::stores_max &&
+           read_word(name) >> mark.generation >> mark.index >> mark.time_ns &&
+           fsm::is_store_name(name)) {
+        checkpoint[name] = mark;
+    }
+    const bool is_intact = file.eof() &&
+                           checkpoint.contains(std::string(fsm::default_store_name)) &&
+                           encode_checkpoint(checkpoint).starts_with(crc + "\n");
+    return is_intact ? std::optional(std::move(checkpoint)) : std::nullopt;
+}
+
+std::string checkpoint_path(const std::string& root, std::uint64_t number) {
+    return fmt::format("{}/checkpoints/{}.checkpoint", root, number);
+}
+
+std::string store_backup_path(const std::string& root, const std::string& store) {
+    return root + "/stores/" + store;
+}
+
+std::string generation_path(const std::string& store_path, std::uint64_t generation) {
+    return generation == 0 ? store_path : fmt::format("{}/generation-{}", store_path, generation);
+}
+
+std::vector<std::uint64_t> list_checkpoints(const std::string& root) {
+    return numbered_entries_of(root + "/checkpoints", "", ".checkpoint");
+}
+
+std::vector<std::string> list_saved_stores(const std::string& root) {
+    std::vector<std::string> names = backup_entries_of(root + "/stores");
+    std::erase_if(names, [&root](const std::string& name) {
+        return !fsm::is_store_name(name) || list_generations(store_backup_path(root, name)).empty();
+    });
+    std::ranges::sort(names);
+    return names;
+}
+
+std::vector<std::uint64_t> list_generations(const std::string& store_path) {
+    std::vector<std::uint64_t> numbers = numbered_entries_of(store_path, "generation-", "");
+    numbers.insert(numbers.begin(), 0);
+    std::erase_if(numbers, [&store_path](std::uint64_t number) {
+        const std::string path = generation_path(store_path, number);
+        // One that can't be listed stays, so that its reader reports the error.
+        return !is_backup_directory(path) && (number == 0 || raft::posix_file_system().list(path));
+    });
+    return numbers;
+}
+
+bool is_cluster_backup(const std::string& root) {
+    return !list_checkpoints(root).empty() || !list_saved_stores(root).empty();
+}
+
+}  // namespace cairn::server

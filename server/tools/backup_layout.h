@@ -1,0 +1,52 @@
+// Where the files of a continuous backup are. For any thread; blocks.
+//
+//   DIR/  DIR/generation-N/            the backup of one store
+//   DIR/stores/NAME/generation-N/      the backup of all stores,
+//   DIR/checkpoints/N.checkpoint       and how far each of them had come
+//
+// A generation (backup_directory.h) has one unbroken history. A store gets the next one when it is
+// replaced or goes back to an earlier state. Numbers only grow, and no file ever changes. Readers
+// need only names and contents, so any tool can copy the directory, in any order.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "fsm/history.h"
+
+namespace cairn::server {
+
+struct StoreMark {
+    std::uint64_t generation = 0;  // 0: the store exists, but has no backup yet
+    fsm::Index index = 0;          // the last one in its files
+    std::int64_t time_ns = 0;      // UTC; no change had followed by then
+
+    friend bool operator==(const StoreMark&, const StoreMark&) = default;
+};
+
+// All stores of the cluster, by name. It is written after the files that it refers to, and spares
+// idle stores from having files that only show the time.
+using Checkpoint = std::map<std::string, StoreMark>;
+
+std::string encode_checkpoint(const Checkpoint& checkpoint);
+// Returns nullopt if the file is damaged or can't be read.
+std::optional<Checkpoint> read_checkpoint(const std::string& path);
+
+std::string checkpoint_path(const std::string& root, std::uint64_t number);
+std::string store_backup_path(const std::string& root, const std::string& store);
+// Generation 0 is the store's directory itself.
+std::string generation_path(const std::string& store_path, std::uint64_t generation);
+
+// These are sorted, and empty if the directory can't be listed.
+std::vector<std::uint64_t> list_checkpoints(const std::string& root);
+std::vector<std::string> list_saved_stores(const std::string& root);
+// Leaves out generations without files.
+std::vector<std::uint64_t> list_generations(const std::string& store_path);
+
+// Whether `cairn backup --all-stores` has written to the directory.
+bool is_cluster_backup(const std::string& root);
+
+}  // namespace cairn::server

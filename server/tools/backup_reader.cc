@@ -1,0 +1,193 @@
+#include "server/tools/backup_reader.h"
+
+#include <algorithm>
+#include <ranges>
+#include <utility>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "raft/base/crc32c.h"
+#include "server/base/printable.h"
+#include "server/base/progress_line.h"
+
+namespace cairn::server {
+namespace {
+
+// The history has no record of an expiry, and the state's time is that of its last change.
+void drop_expired_tokens(LoadedSnapshot& backup, std::int64_t utc_ns) {
+    fsm::TokenTable tokens = *backup.state.tokens();
+    tokens.expire(fsm::utc_of(utc_ns, -backup.state.utc_offset_ns()));
+    if (tokens.size() != backup.state.tokens()->size()) {
+        // Nodes that have kept different tokens must get different cluster ids.
+        backup.content.crc = raft::crc32c(tokens.encode(), backup.content.crc);
+        backup.state.set_tokens(std::move(tokens));
+    }
+}
+
+}  // namespace
+
+std::string BackupReader::open(const std::string& path) {
+    path_ = path;
+    if (const auto names = raft::posix_file_system().list(path); !names) {
+        return in_quotes(path, 1000) + ": " + names.error().message();
+    }
+    // These come first, because a running backup writes them last.
+    const std::vector<std::uint64_t> checkpoints = list_checkpoints(path);
+    has_all_stores_ = is_cluster_backup(path);
+    for (const std::string& name :
+         has_all_stores_ ? list_saved_stores(path) : std::vector<std::string>(1)) {
+        const std::string store_path = has_all_stores_ ? store_backup_path(path, name) : path;
+        for (const std::uint64_t number : list_generations(store_path)) {
+            BackupDirectory directory(generation_path(store_path, number));
+            if (std::string error = directory.list(); !error.empty()) {
+                return error;
+            }
+            stores_[name].emplace(number, std::move(directory));
+        }
+    }
+    choose_checkpoint(checkpoints);
+    for (const auto& [name, mark] : checkpoint_) {
+        if (reaches(name, mark)) {
+            stores_.at(name).at(mark.generation).extend({{mark.index}, mark.time_ns});
+        }
+    }
+    for (const auto& [name, generations] : stores_) {
+        const std::vector<BackupRange> ranges = generations.rbegin()->second.ranges();
+        end_ns_ = std::max(end_ns_, ranges.empty() ? 0 : ranges.back().last_ns);
+    }
+    return stores_.empty() && !has_all_stores_
+               ? in_quotes(path, 1000) + ": the directory has no files of cairn backup --follow"
+               : "";
+}
+
+bool BackupReader::reaches(const std::string& store, const StoreMark& mark) const {
+    const auto found = stores_.find(store);
+    return found != stores_.end() && found->second.contains(mark.generation) &&
+           std::ranges::any_of(
+               found->second.at(mark.generation).ranges(), [&mark](const BackupRange& range) {
+                   return range.first_index <= mark.index && mark.index <= range.last_index();
+               });
+}
+
+// A copy can have checkpoints that were written after it had passed the directory of some store.
+void BackupReader::choose_checkpoint(const std::vector<std::uint64_t>& numbers) {
+    constexpr std::size_t tries_max = 10'000;  // more than are written in an hour
+    std::string lacking;
+    for (const std::uint64_t number : numbers | std::views::reverse | std::views::take(tries_max)) {
+        const std::optional<Checkpoint> read = read_checkpoint(checkpoint_path(path_, number));
+        if (!read) {
+            damaged_checkpoints_.push_back(checkpoint_path(path_, number));
+            warnings_.push_back(damaged_checkpoints_.back() +
+                                ": can't be read, so an older one counts");
+            continue;
+        }
+        const auto missing = std::ranges::find_if(*read, [this](const auto& each) {
+            return each.second.generation != 0 && !reaches(each.first, each.second);
+        });
+        if (missing != read->end()) {
+            checkpoint_ = checkpoint_.empty() ? *read : checkpoint_;
+            lacking = missing->first;
+            continue;
+        }
+        checkpoint_ = *read;
+        if (!lacking.empty()) {
+            warnings_.push_back(fmt::format(
+                "the backup is complete only up to {}; it lacks later files of the store {}, as a "
+                "copy does that was made during writes",
+                local_time_text(checkpoint_.at(std::string(fsm::default_store_name)).time_ns),
+                lacking));
+        }
+        return;
+    }
+}
+
+ReadBackup BackupReader::read_generation(BackupDirectory& directory,
+                                         const std::optional<Moment>& to) {
+    ReadBackup read = read_moment(directory, to);
+    if (read.backup) {
+        drop_expired_tokens(*read.backup, end_ns_);
+        for (const auto& [file, what] : directory.damage()) {
+            warnings_.push_back(directory.path_of(file) + ": " + what +
+                                "; this moment doesn't need the file");
+        }
+    }
+    return read;
+}
+
+ReadBackup BackupReader::read_store(const std::string& store, const std::optional<Moment>& to,
+                                    std::optional<fsm::StoreId> id) {
+    const auto found = stores_.find(has_all_stores_ ? store : "");
+    if (found == stores_.end()) {
+        return {.error = fmt::format(
+                    "{}: the backup has no store {}; cairn verify lists its stores", path_, store),
+                .is_damaged = id.has_value()};
+    }
+    ReadBackup failed;
+    for (auto& [number, directory] : found->second | std::views::reverse) {
+        ReadBackup read = read_generation(directory, to);
+        if (read.backup && id && read.backup->meta.group != *id) {
+            read = {.error =
+                        directory.path() + ": has another store of that name; choose another time"};
+        }
+        // Several generations can have the same index, so a damaged one has no substitute.
+        if (read.backup || !to || (read.is_damaged && !to->utc_ns)) {
+            return read;
+        }
+        failed.error += (failed.error.empty() ? "" : ". ") + read.error;
+        failed.is_damaged = failed.is_damaged || read.is_damaged;
+    }
+    return failed;
+}
+
+ReadBackup BackupReader::read_marked(const std::string& store) {
+    const auto mark = checkpoint_.find(store);
+    if (mark == checkpoint_.end() || !reaches(store, mark->second)) {
+        return {.error = fmt::format(
+                    "{}: the backup lacks {}; see cairn verify, and choose a time with --to", path_,
+                    checkpoint_.empty() ? "an intact checkpoint" : "files of the store " + store),
+                .is_damaged = true};
+    }
+    return read_generation(stores_.at(store).at(mark->second.generation),
+                           Moment{mark->second.index});
+}
+
+RestoredCluster BackupReader::read_cluster(const std::optional<Moment>& to) {
+    if (to && !to->utc_ns) {
+        return {
+            {.error = "--to: an index belongs to one store, so restoring all stores needs a time"},
+            {}};
+    }
+    const auto read = [&](const std::string& name, fsm::StoreId id) {
+        return to ? read_store(name, to, id) : read_marked(name);
+    };
+    RestoredCluster cluster{read(std::string(fsm::default_store_name), fsm::default_store_id), {}};
+    if (!cluster.backup) {
+        return cluster;
+    }
+    const fsm::SharedCatalog catalog = cluster.backup->state.catalog();
+    for (const auto& [id, entry] : catalog->stores()) {
+        if (!entry.is_published()) {
+            continue;
+        }
+        if (!to &&
+            (!checkpoint_.contains(entry.name) || checkpoint_.at(entry.name).generation == 0)) {
+            warnings_.push_back("the store " + entry.name +
+                                " is left out, because it had no backup yet");
+            continue;
+        }
+        const ProgressLine progress("reading store", cluster.stores.size() + 1,
+                                    catalog->stores().size());
+        ReadBackup store = read(entry.name, id);
+        if (!store.backup) {
+            return {std::move(store), {}};
+        }
+        if (store.backup->meta.group != id) {
+            warnings_.push_back("the store " + entry.name +
+                                " was being replaced when the backup ended; check its values");
+        }
+        cluster.stores.emplace(id, *std::move(store.backup));
+    }
+    return cluster;
+}
+
+}  // namespace cairn::server

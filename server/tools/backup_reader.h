@@ -1,0 +1,61 @@
+// Reads stores out of a backup directory (backup_layout.h), which has one store or all of them.
+//
+// For one thread; blocks. The results depend only on the files, so all nodes get the same.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/tools/backup_layout.h"
+#include "server/tools/point_in_time.h"
+
+namespace cairn::server {
+
+struct RestoredCluster : ReadBackup {
+    std::map<fsm::StoreId, LoadedSnapshot> stores;  // besides `backup`, which is the default one
+};
+
+class BackupReader {
+ public:
+    using Generations = std::map<std::uint64_t, BackupDirectory>;
+
+    // Lists the directory. Returns an empty string, or an error in one line.
+    std::string open(const std::string& path);
+
+    const std::string& path() const { return path_; }
+    bool has_all_stores() const { return has_all_stores_; }
+    // Includes deleted stores. In the backup of one store, its name is empty.
+    std::map<std::string, Generations>& stores() { return stores_; }
+    // The newest one whose files are all there, or else the newest. Empty if none is intact.
+    const Checkpoint& checkpoint() const { return checkpoint_; }
+    const std::vector<std::string>& damaged_checkpoints() const { return damaged_checkpoints_; }
+    // Whether the names of the files show that the mark can be restored.
+    bool reaches(const std::string& store, const StoreMark& mark) const;
+    // For people; the reads add to them.
+    const std::vector<std::string>& warnings() const { return warnings_; }
+
+    // Without a moment, these read the newest. They drop the tokens that had expired when the
+    // backup ended. The newest generation that has the moment counts; with `id`, only one of that
+    // store.
+    ReadBackup read_store(const std::string& store, const std::optional<Moment>& to,
+                          std::optional<fsm::StoreId> id = {});
+    // Needs memory for all stores.
+    RestoredCluster read_cluster(const std::optional<Moment>& to);
+
+ private:
+    void choose_checkpoint(const std::vector<std::uint64_t>& numbers);
+    ReadBackup read_generation(BackupDirectory& directory, const std::optional<Moment>& to);
+    ReadBackup read_marked(const std::string& store);
+
+    std::string path_;
+    bool has_all_stores_ = false;
+    std::map<std::string, Generations> stores_;
+    Checkpoint checkpoint_;
+    std::int64_t end_ns_ = 0;  // UTC
+    std::vector<std::string> damaged_checkpoints_;
+    std::vector<std::string> warnings_;
+};
+
+}  // namespace cairn::server

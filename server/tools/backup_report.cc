@@ -1,0 +1,99 @@
+#include "server/tools/backup_report.h"
+
+#include <algorithm>
+#include <vector>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/printable.h"
+#include "server/base/progress_line.h"
+
+namespace cairn::server {
+namespace {
+
+// The report of the newest generation, with the ranges and problems of all.
+nlohmann::ordered_json verify_generations(BackupReader::Generations& generations) {
+    nlohmann::ordered_json all;
+    for (auto& [number, directory] : generations) {
+        nlohmann::ordered_json one = verify_backup_directory(directory);
+        one["cluster_id"] = hexadecimal(directory.origin().cluster_id);
+        one["store"] = directory.origin().store;
+        if (!all.is_null()) {
+            one["sound"] = one["sound"] == true && all["sound"] == true;
+            for (const char* const list : {"ranges", "holes", "damage"}) {
+                one[list].insert(one[list].begin(), all[list].begin(), all[list].end());
+            }
+        }
+        all = std::move(one);
+    }
+    return all;
+}
+
+std::vector<std::string> checkpoint_problems(const BackupReader& reader) {
+    std::vector<std::string> problems;
+    for (const std::string& path : reader.damaged_checkpoints()) {
+        problems.push_back(path + ": corrupt or unreadable");
+    }
+    if (reader.checkpoint().empty()) {
+        problems.emplace_back("there is no intact checkpoint, so stores may be missing");
+    }
+    for (const auto& [name, mark] : reader.checkpoint()) {
+        if (mark.generation == 0) {
+            problems.push_back("the store " + name + " has no backup yet");
+        } else if (!reader.reaches(name, mark)) {
+            problems.push_back(
+                fmt::format("the store {} lacks files for index {}", name, mark.index));
+        }
+    }
+    return problems;
+}
+
+std::string backup_verdict(const std::string& path, bool is_sound, bool is_damaged) {
+    return printable(path) + (is_sound     ? ": intact\n"
+                              : is_damaged ? ": CORRUPT\n"
+                                           : ": INCOMPLETE\n");
+}
+
+}  // namespace
+
+nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text) {
+    nlohmann::ordered_json stores = nlohmann::ordered_json::array();
+    bool is_sound = true;
+    bool is_damaged = !reader.damaged_checkpoints().empty();
+    for (auto& [name, generations] : reader.stores()) {
+        const ProgressLine progress("checking store", stores.size() + 1, reader.stores().size());
+        nlohmann::ordered_json report = verify_generations(generations);
+        is_sound = is_sound && report["sound"] == true;
+        is_damaged = is_damaged || !report["damage"].empty();
+        const BackupOrigin& origin = generations.rbegin()->second.origin();
+        if (!reader.has_all_stores()) {
+            report["directory"] = reader.path();
+            text = backup_report_text(report) +
+                   (origin.cluster_id == 0 ? "" : "It has " + origin.text() + ".\n") +
+                   backup_verdict(reader.path(), is_sound, is_damaged);
+            return report;
+        }
+        report["store"] = name;
+        report["current"] = reader.checkpoint().contains(name);
+        text += fmt::format("store {} of cluster {:016x}{}\n{}", name, origin.cluster_id,
+                            report["current"] == true ? "" : " (not in the newest moment)",
+                            backup_report_text(report, "  "));
+        stores.push_back(std::move(report));
+    }
+    const std::vector<std::string> problems = checkpoint_problems(reader);
+    for (const std::string& problem : problems) {
+        text += "problem: " + printable(problem) + "\n";
+    }
+    for (const std::string& warning : reader.warnings()) {
+        text += "warning: " + printable(warning) + "\n";
+    }
+    is_sound = is_sound && problems.empty();
+    text += backup_verdict(reader.path(), is_sound, is_damaged);
+    return {{"directory", reader.path()},
+            {"sound", is_sound},
+            {"stores", stores},
+            {"problems", problems},
+            {"warnings", reader.warnings()}};
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,315 @@
+"""Backups of all stores, their age, --after, and backups that must not mislead."""
+import contextlib
+import datetime
+import json
+import os
+import pathlib
+import pty
+import re
+import shutil
+import subprocess
+import tempfile
+import time
+
+import cluster as harness
+from client import bearer
+from stores import Store, eventually, expect
+
+
+def environment_of(cluster, token=None):
+    return harness.clean_environment(CAIRN_TOKEN=token or cluster.token or "",
+                                     CAIRN_ENDPOINT=",".join(f"{node.host}:{node.http_port}" for node in cluster.nodes))
+
+
+def cairn(cluster, *arguments, status=0, token=None, wrapper=()):
+    result = subprocess.run([*wrapper, harness.binary, *map(str, arguments)], env=environment_of(cluster, token), text=True,
+                            stdin=subprocess.DEVNULL, capture_output=True, timeout=30 * harness.slowness, check=False)
+    assert status in (None, result.returncode), result
+    return result
+
+
+@contextlib.contextmanager
+def following(cluster, path, *options, token=None):
+    """Yields the follower's log. At the end, the follower saves the last changes."""
+    log = pathlib.Path(f"{path}.log")
+    with open(log, "ab") as output, subprocess.Popen(
+            harness.dying_with_parent([harness.binary, "backup", "--follow", str(path), *options]),
+            env=environment_of(cluster, token), stdout=output, stderr=output) as process:
+        try:
+            eventually(lambda: f" {process.pid} " in pathlib.Path("/proc/locks").read_text(), "the follower runs")
+            yield log
+        finally:
+            process.terminate()
+    assert process.returncode == 0, log.read_text()
+
+
+def new_store(cluster, name, *options):
+    cairn(cluster, "store", "create", name, *options)
+    store = Store(cluster, name)
+    store.write("name", name)
+    return store
+
+
+def listed(node, field):
+    return {each["name"]: each.get(field, "unknown") for each in node.client().request("GET", "/v1/stores").json["stores"]}
+
+
+def ages(node):
+    return listed(node, "backup_age_seconds")
+
+
+def wait_saved(cluster):
+    eventually(lambda: all(isinstance(age, int) for age in ages(cluster.nodes[0]).values()), "all stores have a backup")
+
+
+def now():
+    moment = datetime.datetime.now(datetime.timezone.utc).isoformat()
+    time.sleep(0.01)  # so that later writes have a later time
+    return moment
+
+
+def restore(make_cluster, original, path, *options, size=1):
+    copy = make_cluster(size, start=False)
+    copy.token = original.token if "--keep-tokens" in options else None
+    for node in copy.nodes:
+        cairn(original, "restore", path, "--data-dir", node.data_dir, "--id", node.id,
+              "--initial-cluster", copy.initial_cluster, *options)
+        cairn(original, "verify", node.data_dir)
+    return copy.start()
+
+
+def try_restore(cluster, path, *options, status=0):
+    return cairn(cluster, "restore", path, "--data-dir", tempfile.mkdtemp(dir=path.parent), *options, status=status)
+
+
+def test_all_stores_come_back_as_they_were(make_cluster, directory):
+    cluster = make_cluster(1).require_tokens()
+    path = pathlib.Path(directory, "all")
+    token = cairn(cluster, "token", "create", "backups", "--backup", "--all-stores").stdout.strip()
+    red = new_store(cluster, "red", "--max-bytes", "1MB").with_token()
+    new_store(cluster, "idle")
+    with following(cluster, path, "--all-stores", token=token):
+        wait_saved(cluster)
+        new_store(cluster, "gone")
+        wait_saved(cluster)
+        red.write("a", "then")
+        then = now()
+        red.write("a", "later")
+    cairn(cluster, "store", "delete", "gone", "--force")
+    cairn(cluster, "backup", "--all-stores", path, token=token)
+    assert [file.suffix for file in path.glob("stores/idle/*/*")] == [".backup"]
+    report = json.loads(cairn(cluster, "verify", path, "--json").stdout)
+    assert {each["store"]: each["current"] for each in report["stores"]} == {
+        "default": True, "gone": False, "idle": True, "red": True}
+    assert "needs a time" in try_restore(cluster, path, "--to", "5", status=2).stderr
+
+    copy = restore(make_cluster, cluster, path, "--to", then, "--keep-tokens", size=3)
+    assert Store(copy, "red", red.token).contents() == {"name": "red", "a": "then"}
+    assert Store(copy, "gone").contents() == {"name": "gone"} and listed(copy.nodes[0], "max_bytes")["red"] == 10**6
+    cairn(cluster, "store", "restore", "back", path, "--from", "gone")
+    assert Store(cluster, "back").contents() == {"name": "gone"}
+    assert "has no store nowhere" in cairn(cluster, "store", "restore", "nowhere", path, status=1).stderr
+
+    # The backup goes on with the restored cluster, and keeps the past of the old one.
+    Store(copy, "red").write("a", "restored")
+    cairn(copy, "backup", "--all-stores", path, token=token)
+    cairn(copy, "verify", path)
+    without_tokens = restore(make_cluster, copy, path)
+    assert Store(without_tokens, "red").contents()["a"] == "restored"
+    assert Store(without_tokens, "red").client().request("GET", "/v1/tokens").json["tokens"] == []
+    cairn(without_tokens, "store", "restore", "red", path, "--replace", "--to", then)
+    assert Store(without_tokens, "red").contents()["a"] == "then"
+
+
+def test_a_token_for_all_stores_only_takes_backups(make_cluster, directory):
+    cluster = make_cluster(1).require_tokens()
+    tenant = new_store(cluster, "red").with_token({"access": "backup"})
+    token = cairn(cluster, "token", "create", "backups", "--backup", "--all-stores").stdout.strip()
+    client = cluster.nodes[0].client()
+    for store in ("default", "red"):
+        for request in (("GET", "/v1/values/name", None), ("PUT", "/v1/values/a", {"value": "1"}),
+                        ("POST", "/v1/tokens", {"name": "x", "grants": [{"access": "admin"}]}),
+                        ("POST", "/v1/cluster/forget", {"before": 1}), ("DELETE", "/v1/stores/red", None)):
+            expect(client.request(*request, {**bearer(token), "Cairn-Store": store}), 403)
+    cairn(cluster, "token", "create", "x", "--backup", "--all-stores", "--store", "red", status=1)
+    cairn(cluster, "token", "create", "x", "--backup", "--all-stores", "--read", "", status=2)
+    cairn(cluster, "backup", "--all-stores", f"{directory}/all", token=tenant.token, status=1)
+    other = {"ages_ms": {cluster.nodes[0].status()["founding_id"]: 0}}
+    assert tenant.client().request("POST", "/v1/cluster/backup/confirm", other).json == {"confirmed": 0}
+    cairn(cluster, "backup", f"{directory}/red", token=tenant.token)
+    assert re.search(r"backup +\d+s old.*never backed up: default\n", cairn(cluster, "status").stdout)
+
+
+def test_the_age_counts_what_is_stored_and_survives_restarts(make_cluster, directory):
+    cluster = make_cluster()
+    Store(cluster, "default").write("large", "x" * 200_000)
+    cairn(cluster, "backup", "--follow", f"{directory}/full", wrapper=("prlimit", "--fsize=100000"), status=1)
+    Store(cluster, "default").backup()
+    for node in cluster.nodes:
+        assert b"\ncairn_backup_age_seconds " not in node.client().request("GET", "/metrics").body
+    eventually(lambda: "backup   never backed up" in cairn(cluster, "status").stdout, "the status says so")
+    cairn(cluster, "backup", f"{directory}/file")
+    expect(cluster.nodes[0].client().request("POST", "/v1/cluster/snapshot"), 200)
+    eventually(lambda: ages(cluster.nodes[0])["default"] >= 1, "the backup ages")
+    for node in cluster.nodes:
+        node.kill()
+    cluster.start()
+    Store(cluster, "default").write("a", "1")
+    for node in cluster.nodes:
+        assert ages(node)["default"] >= 1
+        assert b"\ncairn_backup_age_seconds " in node.client().request("GET", "/metrics").body
+
+
+def test_the_age_waits_for_the_after_command(make_cluster, directory):
+    cluster = make_cluster(1)
+    new_store(cluster, "red")
+    path, remote = pathlib.Path(directory, "all"), pathlib.Path(directory, "remote")
+    with following(cluster, path, "--all-stores", "--after", f"cp -rt {remote} {path}", "--after-interval", "1ms") as log:
+        eventually(lambda: "the command ended with status 1" in log.read_text(), "the copy fails")
+        assert ages(cluster.nodes[0]) == {"default": None, "red": None}
+        remote.mkdir()
+        wait_saved(cluster)
+    assert "store red: 1 value" in try_restore(cluster, remote / "all").stdout
+    for options in (("--after", "true"), ("--follow", "--after", " "), ("--follow", "--after-interval", "1s"),
+                    ("--all-stores", "--store", "red")):
+        cairn(cluster, "backup", path, *options, status=2)
+    assert "add --all-stores" in cairn(cluster, "backup", "--follow", path, status=1).stderr
+
+
+def check_rollback(make_cluster, directory, lost, written, *options, has_changes=True):
+    cluster = make_cluster(1)
+    node, store = cluster.nodes[0], Store(cluster, "default")
+    path = pathlib.Path(tempfile.mkdtemp(dir=directory), "backup")
+
+    def save():
+        with following(cluster, path, *options) as log:
+            return log
+
+    store.write("both", "1")
+    if has_changes:
+        save()
+    node.pause()
+    disk = shutil.copytree(node.data_dir, path.parent / "disk")
+    node.resume()
+    for number in range(lost):
+        store.write(f"lost/{number}", "1")
+    first, then = store.contents(), now()
+    save()
+    node.kill()
+    shutil.rmtree(node.data_dir)
+    shutil.move(disk, node.data_dir)
+    cluster.start()
+    for number in range(written):
+        store.write(f"new/{number}", "1")
+    assert "gone back" in save().read_text()
+    cairn(cluster, "verify", path)
+    for name, to, values in (("first", ("--to", then), first), ("second", (), store.contents())):
+        cairn(cluster, "store", "restore", name, path, "--from", "default", *to)
+        assert Store(cluster, name).contents() == values
+
+
+def test_both_pasts_of_a_node_that_went_back_are_kept(make_cluster, directory):
+    check_rollback(make_cluster, directory, 5, 20)
+
+
+@harness.long
+def test_every_kind_of_rollback_is_noticed(make_cluster, directory):
+    for lost, written in ((1, 5), (2, 5), (20, 1), (5, 3)):
+        for has_changes in (True, False):
+            check_rollback(make_cluster, directory, lost, written, "--all-stores", has_changes=has_changes)
+
+
+def test_slow_copies_are_complete(make_cluster, directory):
+    cluster = make_cluster(1)
+    red, path = new_store(cluster, "red"), pathlib.Path(directory, "all")
+    seen = set()
+    for number in range(19):
+        red.write(str(number), "1")
+        cairn(cluster, "backup", "--all-stores", path)
+        seen |= set(path.rglob("*.*"))
+        if number == 2:
+            copy = shutil.copytree(path, pathlib.Path(directory, "copy"))
+    assert all(file.exists() for file in seen)
+    shutil.copytree(path / "checkpoints", copy / "checkpoints", dirs_exist_ok=True)
+    assert "complete only up to" in cairn(cluster, "verify", copy).stdout
+    earlier, newest = (try_restore(cluster, each).stdout for each in (copy, path))
+    assert "store red: 4 values" in earlier and len(set(re.findall(r"new cluster (\w+)", earlier + newest))) == 2
+    shutil.rmtree(copy / "stores/red")
+    assert "the store red lacks files" in cairn(cluster, "verify", copy, status=1).stdout
+    try_restore(cluster, copy, status=1)
+
+    for file in seen:
+        os.utime(file, (0, time.time() - 7200))
+    cairn(cluster, "backup", "--all-stores", path)
+    assert len(list(path.rglob("*.*"))) < 10 and "store red: 20 values" in try_restore(cluster, path).stdout
+
+
+def test_an_expired_token_stays_expired(make_cluster, directory):
+    cluster = make_cluster(1).require_tokens()
+    path = pathlib.Path(directory, "backup")
+    with following(cluster, path):
+        token, _ = cluster.create_token("write ", ttl="1s")
+        eventually(lambda: cluster.nodes[0].client().get("a", headers=bearer(token)).status == 401, "the token expires")
+    assert "Access tokens kept: 1." in try_restore(cluster, path, "--keep-tokens").stdout
+    copy = restore(make_cluster, cluster, path, "--keep-tokens")
+    expect(copy.nodes[0].client().put("a", "1", headers=bearer(token)), 401)
+
+
+def test_a_backup_names_its_store(make_cluster, directory):
+    cluster = make_cluster(1)
+    target, file = new_store(cluster, "tenant-2"), pathlib.Path(directory, "file")
+    file.write_bytes(new_store(cluster, "tenant-20").backup())
+    assert "store tenant-20" in cairn(cluster, "verify", file).stdout
+    replace = ["store", "restore", "tenant-2", file, "--replace"]
+    keyboard, terminal = pty.openpty()
+    with open(keyboard, "r+b", buffering=0) as screen, open(terminal, "rb"):
+        screen.write(b"n\n")
+        assert subprocess.call([harness.binary, *replace], stdin=terminal, stderr=terminal, env=environment_of(cluster)) == 1
+        assert b"[y/N]" in screen.read(4096) and target.contents() == {"name": "tenant-2"}
+    assert "warning: the backup has the store tenant-20" in cairn(cluster, *replace).stderr
+    assert cairn(cluster, *replace, "--from", "tenant-20").stderr == ""
+    cairn(cluster, *replace, "--from", "other", status=1)
+
+
+def test_the_backup_of_a_deleted_store_stays(make_cluster, directory):
+    cluster = make_cluster(1)
+    new_store(cluster, "red")
+    cairn(cluster, "backup", f"{directory}/file")
+    cairn(cluster, "store", "delete", "red", "--force")
+    cairn(cluster, "store", "create", "red")
+    assert ["stays as" in cairn(cluster, "backup", f"{directory}/file").stderr for _ in range(2)] == [True, False]
+    [kept] = pathlib.Path(directory).glob("file.stores/red.backup.*")
+    cairn(cluster, "store", "restore", "red", kept, "--replace")
+    assert Store(cluster, "red").contents() == {"name": "red"}
+
+
+@harness.long
+def test_the_backup_goes_on_after_forget_replace_and_recovery(make_cluster, directory):
+    cluster = make_cluster(1)
+    node, red, path = cluster.nodes[0], new_store(cluster, "red"), pathlib.Path(directory, "all")
+    cairn(cluster, "backup", "--all-stores", path)
+    expect(red.client().request("POST", "/v1/cluster/forget", {"before": str(red.write("a", "1"))}), 200)
+    with following(cluster, path, "--all-stores"):
+        eventually(lambda: len(list(path.glob("stores/red/*/*.backup"))) == 2, "a new full backup")
+        cairn(cluster, "store", "restore", "red", path, "--replace")
+        wait_saved(cluster)
+        node.terminate()
+        cairn(cluster, "recover", "--data-dir", node.data_dir, "--yes")
+        cluster.start()
+        red.write("b", "1")
+        wait_saved(cluster)
+    cairn(cluster, "verify", path)
+    with following(cluster, path, "--all-stores", "--keep", "1s"):
+        eventually(lambda: len(list(path.glob("stores/*/generation-*"))) == 2, "the old generations expire")
+    assert "store red: 3 values" in try_restore(cluster, path).stdout
+
+
+@harness.long
+def test_a_single_backup_of_all_stores_needs_no_history(make_cluster, directory):
+    cluster = make_cluster(1, options=["--history", "0"])
+    red, path = new_store(cluster, "red"), pathlib.Path(directory, "all")
+    for count in (2, 3):
+        red.write(str(count), "1")
+        cairn(cluster, "backup", "--all-stores", path)
+        assert f"store red: {count} values" in try_restore(cluster, path).stdout
+    cairn(cluster, "verify", path)
