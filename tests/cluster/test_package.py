@@ -180,7 +180,7 @@ def test_package(directory):
         system.install(old)
         if shutil.which("systemd-analyze"):
             assert not system.run("systemd-analyze", "verify", f"--man={'yes' if shutil.which('man') else 'no'}",
-                                  "cairn.service")
+                                  "cairn.service", "cairn-backup.service")
         settings = "/etc/cairn/cairn.toml"
         # Each default can be set, and changes nothing. What has no default shows a kind of value, such as FILE.
         system.run("sed", "-i", "-E", r"/^#.*= (\"[A-Z]+(:PORT)?\"|N|true)$/!s/^#([a-z-]+ = )/\1/", settings)
@@ -213,6 +213,31 @@ def test_package(directory):
 
 
 test_package.deadline_seconds = 150  # dpkg computes, unlike most tests
+
+
+@harness.long
+def test_backup_unit(directory):
+    """The package leaves an administrator's unit of the same name alone, and never deletes backups."""
+    needs("systemctl", "systemd-analyze")
+    subprocess.run(["systemd-analyze", "security", "--offline=true", "--threshold=20",
+                    os.path.join(DEPLOY, "debian", "cairn-backup.service")], stdout=subprocess.DEVNULL, check=True)
+    package = make_package(directory)
+    own, link = (f"/etc/systemd/system/{folder}cairn-backup.service" for folder in ("", "multi-user.target.wants/"))
+    text = "[Service]\nExecStart=/usr/bin/cairn backup --follow /var/backups/cairn\n[Install]\nWantedBy=multi-user.target\n"
+    os.mkdir(os.path.join(directory, "system"))
+    with System(os.path.join(directory, "system")) as system:
+        system.run("tee", own, input=text.encode())
+        system.install(package)
+        system.run("systemctl", "enable", "cairn-backup")
+        system.run("dpkg", "--no-triggers", "--remove", "cairn")
+        system.install(package)
+        assert system.run("cat", link) == text
+        system.run("sh", "-ec", f"systemctl disable cairn-backup; rm {own}; systemctl enable cairn-backup")
+        assert "--all-stores" in system.run("cat", link)
+        system.run("install", "-D", "-o", "cairn", "/dev/null", "/var/lib/cairn-backup/kept")
+        system.run("dpkg", "--no-triggers", "--purge", "cairn")
+        system.run("test", "-L", link, status=1)
+        assert system.run("stat", "-c", "%U", "/var/lib/cairn-backup/kept") == "root\n"
 
 
 @harness.long
