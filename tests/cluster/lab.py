@@ -12,9 +12,12 @@ import unittest
 import cluster as harness
 import manual
 from test_containers import CLONE_NEWNET, check, libc
-from test_package import needs
+from test_package import make_package, needs
 
 READER = "10.0.0.100"
+SERVERS = ("10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4")
+PROXY, TOOLS = "10.0.0.10", "10.0.0.20"
+BACKUPS = "/var/lib/cairn-backup"  # on TOOLS
 # $0 is the directory of the lab, and the arguments are the addresses. As process 1, bash collects the orphans.
 BOOT = r"""
 set -e
@@ -82,6 +85,11 @@ class Lab:
         return ["nsenter", f"--target={self.holder.pid}", f"--pid=/proc/{self.holder.pid}/ns/pid_for_children", "--mount",
                 "--root", "--wd", f"{self.shared}/bin/ssh", address]
 
+    def enter_network(self, address):
+        """A prefix for a command that gets the machine's network, but keeps the test's files."""
+        with open(f"{self.shared}/machines/{address}", encoding="ascii") as file:
+            return ["nsenter", f"--net=/proc/{self.holder.pid}/root/proc/{int(file.read())}/ns/net"]
+
     def shell(self, address):
         return manual.Shell(self.shared, self.ssh(address))
 
@@ -107,3 +115,17 @@ class Lab:
                 yield
             finally:
                 check(libc.setns(own.fileno(), CLONE_NEWNET))
+
+
+@contextlib.contextmanager
+def installed(directory, *others):
+    """A lab with the running cluster of install.md, and the machines `others`."""
+    needs("curl", "jq", "openssl")
+    with Lab(directory, *SERVERS, *others) as lab:
+        release = f"{lab.shared}/releases/latest/download"
+        make_package(release)
+        lab.run(READER, f"cd {release}; echo > cairn-not-downloaded.tar.gz; sha256sum cairn* > SHA256SUMS")
+        lab.reader.run(f"REPOSITORY=file://{lab.shared}")
+        lab.follow("install.md#Download the package")
+        lab.follow("install.md#Set up a cluster")
+        yield lab

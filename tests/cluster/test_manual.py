@@ -1,5 +1,4 @@
 """The pages for operators, followed literally on the machines of lab.py, with the Debian package of the tested program."""
-import contextlib
 import http.client
 import json
 import socket
@@ -10,25 +9,10 @@ import manual
 import test_documentation as developers
 import websocket
 from client import wait_until
-from lab import READER, Lab
+from lab import BACKUPS, PROXY, READER, SERVERS, TOOLS, Lab, installed
 from test_package import make_package, needs
 
-SERVERS = ("10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4")
-PROXY, TOOLS = "10.0.0.10", "10.0.0.20"
 NAME = "cairn.example.com"
-
-
-@contextlib.contextmanager
-def installed(directory, *others):
-    needs("curl", "jq", "openssl")
-    with Lab(directory, *SERVERS, *others) as lab:
-        release = f"{lab.shared}/releases/latest/download"
-        make_package(release)
-        lab.run(READER, f"cd {release}; echo > cairn-not-downloaded.tar.gz; sha256sum cairn* > SHA256SUMS")
-        lab.reader.run(f"REPOSITORY=file://{lab.shared}")
-        lab.follow("install.md#Download the package")
-        lab.follow("install.md#Set up a cluster")
-        yield lab
 
 
 def signal_node(lab, address, name):
@@ -172,19 +156,26 @@ def renew_certificates(lab):
             wait_until(lambda: ssl.get_server_certificate(address) == wanted, 20 * harness.slowness, f"{name} is renewed")
 
 
+def schedule_backups(lab):
+    """Leaves out the bucket, so that rclone isn't needed. test_manual_backup.py has both."""
+    for machine in (READER, TOOLS):
+        lab.run(machine, "ln -sf /bin/true /usr/local/bin/rclone")
+    lab.run(READER, "touch rclone.conf")
+    lab.follow("backup.md#Schedule backups", slice(-1))
+
+
+def write_and_wait_for_backup(lab, value):
+    lab.reader.run(f"cairn set last '{value}'")
+    wait_until(lambda: lab.run(TOOLS, f"grep -rls --exclude '*.tmp' '{value}' {BACKUPS} || true"), 20 * harness.slowness,
+               f"the backup has the write {value}")
+
+
 def restore_scheduled_backup(lab):
-    lab.reader.run("cairn set last 'just before the restore'")
-    index = json.loads(lab.reader.run("cairn get last --json"))["index"]
-
-    def saved_index():
-        report = json.loads(lab.run(TOOLS, "cairn verify /var/backups/cairn --json 2> /dev/null || echo {}"))
-        return report["ranges"][-1]["last"]["index"] if report else 0
-
-    wait_until(lambda: saved_index() >= index, 20 * harness.slowness, "the backup has the write")
+    write_and_wait_for_backup(lab, "just before the restore")
     before = voters(lab)
     lab.follow("backup.md#Restore a backup")
     assert voters(lab) == before and lab.reader.run("cairn get last") == "just before the restore"
-    wait_until(lambda: saved_index() > 10 ** 12, 20 * harness.slowness, "the new cluster is backed up with the old token")
+    write_and_wait_for_backup(lab, "after the restore")
 
 
 def test_from_the_package_to_a_restore(directory):
@@ -196,7 +187,7 @@ def test_from_the_package_to_a_restore(directory):
         check_streams_through_proxy(lab)
         check_browser_through_proxy(lab)
         check_failover_of_proxy(lab, "PUT")
-        lab.follow("backup.md#Schedule backups")
+        schedule_backups(lab)
         replace_lost_server(lab)
         renew_certificates(lab)
         restore_scheduled_backup(lab)
@@ -217,8 +208,7 @@ def replace_ca(lab):
 
 @harness.long
 @manual.covers("install.md#Download the package", "install.md#Set up a cluster", "monitoring.md", "proxy.md",
-               "membership.md", "certificates.md", "configuration.md",
-               "backup.md#Schedule backups", "backup.md#Restore a backup")
+               "membership.md", "certificates.md", "configuration.md", "backup.md#Restore a backup")
 def test_production_cluster(directory):
     needs("nginx", "prometheus", "promtool", "systemd-analyze")
     with installed(directory, PROXY, TOOLS) as lab:
@@ -230,7 +220,7 @@ def test_production_cluster(directory):
         check_large_body_through_proxy(lab)
         check_proxy_verifies_nodes(lab)
         check_failover_of_proxy(lab, "GET", "DELETE")
-        lab.follow("backup.md#Schedule backups")
+        schedule_backups(lab)
         replace_lost_server(lab)
         lab.follow("membership.md#Move leadership")
         replace_ca(lab)
@@ -245,12 +235,13 @@ def test_production_cluster(directory):
 
 @harness.long
 @manual.covers("tokens.md", "logs.md", "upgrade.md", "troubleshooting.md", "recovery.md", "security.md",
-               "backup.md#Take a backup", "backup.md#Check a backup", "backup.md#Back up without a majority")
+               "backup.md#Take a backup", "backup.md#Back up without a majority")
 def test_maintenance_and_recovery(directory):
     with installed(directory) as lab:
         for place in ("tokens.md#Create a token", "tokens.md#Revoke or replace a token", "troubleshooting.md", "logs.md",
-                      "backup.md#Take a backup", "backup.md#Check a backup"):
+                      "backup.md#Take a backup"):
             lab.follow(place)
+        assert "standard input: intact" in lab.reader.run("cairn backup - | cairn verify -")
         lab.reader.run("if cairn get sessions/1 --token-file web.token; then false; fi")
         lab.follow("upgrade.md", slice(1))
         lab.follow("configuration.md#Restart the nodes")
@@ -263,7 +254,7 @@ def test_maintenance_and_recovery(directory):
         wait_for_output(lab, "cairn token list", "admin")
         lab.follow("recovery.md#Check a data directory")
 
-        lab.reader.run("cairn get greeting --endpoint https://10.0.0.1:8080")
+        lab.reader.run("cairn get greeting --endpoint https://10.0.0.1:8080 --ca $CA --token-file certs/admin.token")
         for lost in SERVERS[1:3]:
             signal_node(lab, lost, "KILL")
         lab.follow("backup.md#Back up without a majority")
