@@ -23,6 +23,7 @@ fsm_sources = files(
   'pinned_state.cc',
   'quota.cc',
   'redo.cc',
+  'restored_state.cc',
   'snapshot.cc',
   'snapshot_events.cc',
   'snapshot_format.cc',

@@ -89,7 +89,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} can't take snapshots"}
       - alert: CairnBackupOld
-        # Only the nodes that sent a backup have the metric, and they lose it when they restart.
+        # A node that is behind shows too high an age. The second line is for a restored cluster, which has none yet.
         # For backups on a schedule, raise 300 above their interval.
         expr: |
           min by (job) (cairn_backup_age_seconds) > 300
@@ -97,6 +97,11 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "The newest backup of {{ $labels.job }} is more than 5 minutes old"}
+      - alert: CairnBackupMissing
+        expr: max by (job) (cairn_missing_backups) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} stores of {{ $labels.job }} were never backed up"}
       - alert: CairnMemoryHigh
         # For nodes with a raised --max-data-bytes or a shared machine: set this to what they may use.
         expr: cairn_process_resident_memory_bytes > 6e9

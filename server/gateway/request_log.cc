@@ -26,8 +26,9 @@ void log_request(Connection& connection, const ApiRequest& request, std::int64_t
     gateway.statistics->count_request(request.route_number, context.route, request.method,
                                       response.status, duration_ns);
     count_problem(gateway, response);
-    // Changes of the cluster are always logged.
+    // Changes of the cluster are always logged. A backup is confirmed every few seconds.
     const bool is_administration = request.is_write && context.route.starts_with("/v1/cluster/") &&
+                                   context.route != "/v1/cluster/backup/confirm" &&
                                    context.caller.is_admitted();
     if (context.request_id.empty() && !gateway.options.access_log && !is_administration) {
         return;

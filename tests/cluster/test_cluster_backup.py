@@ -103,7 +103,7 @@ def test_all_stores_come_back_as_they_were(make_cluster, directory):
         "default": True, "gone": False, "idle": True, "red": True}
     assert "needs a time" in try_restore(cluster, path, "--to", "5", status=2).stderr
 
-    copy = restore(make_cluster, cluster, path, "--to", then, "--keep-tokens", size=3)
+    copy = restore(make_cluster, cluster, path, "--to", then, "--keep-tokens", size=3 if harness.is_long_run else 1)
     assert Store(copy, "red", red.token).contents() == {"name": "red", "a": "then"}
     assert Store(copy, "gone").contents() == {"name": "gone"} and listed(copy.nodes[0], "max_bytes")["red"] == 10**6
     cairn(cluster, "store", "restore", "back", path, "--from", "gone")
@@ -219,6 +219,7 @@ def test_every_kind_of_rollback_is_noticed(make_cluster, directory):
             check_rollback(make_cluster, directory, lost, written, "--all-stores", has_changes=has_changes)
 
 
+@harness.long
 def test_slow_copies_are_complete(make_cluster, directory):
     cluster = make_cluster(1)
     red, path = new_store(cluster, "red"), pathlib.Path(directory, "all")

@@ -15,6 +15,9 @@ from test_cli import content, refused, run
 from test_full_disk import BIG, small_disk
 from test_history_commands import proxy
 
+# For tests that compare exact indexes: confirming a backup would add log entries.
+UNCONFIRMED = ("--after", "false")
+
 
 class Follower:
     def __init__(self, directory, nodes, *options, token=""):
@@ -121,7 +124,7 @@ def test_every_moment_is_restored_exactly(make_cluster, directory):
         file.write_bytes(ok(client.request("GET", "/v1/cluster/backup")).body)
         moments.append(restored(directory, file)[:2])
 
-    with Follower(directory, [node], token=token) as follower:
+    with Follower(directory, [node], *UNCONFIRMED, token=token) as follower:
         second = run(*follower.arguments, environment={"CAIRN_TOKEN": token})
         assert second.returncode == 1 and "another cairn backup --follow" in second.stderr, second
         write(node, "lease", "", ttl="1h")
@@ -198,7 +201,7 @@ def test_the_backup_survives_a_failover_and_a_crash(make_cluster, directory):
 @harness.store_variant
 def test_holes_and_damage_are_reported(make_cluster, directory):
     node = make_cluster(1, etcd=True).nodes[0]
-    with Follower(directory, [node]) as follower:
+    with Follower(directory, [node], *UNCONFIRMED) as follower:
         first = write(node, "a", "1")
         follower.wait_for(first)
         second = write(node, "a", "2")

@@ -28,7 +28,8 @@ tests:
       - {series: 'cairn_disk_append_duration_seconds_bucket{job="cairn", instance="a", le="0.05"}', values: "0+100x80"}
       - {series: 'cairn_disk_append_duration_seconds_bucket{job="cairn", instance="a", le="+Inf"}', values: "0+100x80"}
       - {series: 'cairn_snapshots_failed_total{job="cairn", instance="a"}', values: "3x80"}
-      # The backup has moved to another node.
+      - {series: 'cairn_missing_backups{job="cairn", instance="a"}', values: "1x4 0x75"}
+      # One node is cut off, and doesn't learn of newer backups.
       - {series: 'cairn_backup_age_seconds{job="cairn", instance="a"}', values: "0+15x80"}
       - {series: 'cairn_backup_age_seconds{job="cairn", instance="c"}', values: "1x80"}
       - {series: 'cairn_process_resident_memory_bytes{job="cairn", instance="a"}', values: "5000000000x80"}
@@ -86,7 +87,8 @@ tests:
       - {series: 'cairn_disk_append_duration_seconds_bucket{job="cairn", instance="a", le="+Inf"}', values: "0+100x80"}
       - {series: 'cairn_snapshots_failed_total{job="cairn", instance="a"}', values: "0x60 1x19"}
       - {series: 'cairn_backup_age_seconds{job="cairn", instance="a"}', values: "0+15x80"}
-      # The node has restarted, and no backup followed.
+      - {series: 'cairn_missing_backups{job="cairn", instance="a"}', values: "1x80"}
+      # The cluster was restored, and no backup followed.
       - {series: 'cairn_backup_age_seconds{job="cairn-2", instance="b"}', values: "1x20 stale"}
       - {series: 'cairn_process_resident_memory_bytes{job="cairn", instance="a"}', values: "7000000000x80"}
       - {series: 'cairn_process_open_fds{job="cairn", instance="a"}', values: "950x80"}
@@ -140,6 +142,7 @@ tests:
           - {labels: '{alertname="CairnDiskSlow"}', value: 1}
           - {labels: '{alertname="CairnSnapshotsFail"}', value: 1}
           - {labels: '{alertname="CairnBackupOld"}', value: 2}
+          - {labels: '{alertname="CairnBackupMissing"}', value: 1}
           - {labels: '{alertname="CairnMemoryHigh"}', value: 1}
           - {labels: '{alertname="CairnFileDescriptorsLow"}', value: 1}
           - {labels: '{alertname="CairnOverloaded"}', value: 1}

@@ -262,7 +262,7 @@ def test_restore_from_files_and_pipes(make_cluster, directory):
     assert shell("get", "29", "--store", "copy") == "x" * 19000
     shell("set", "later", "", "--store", "copy")
     refused(shell.run("store", "restore", "copy", file), "--replace")
-    replaced = shell("store", "restore", "copy", "-", "--replace", stdin=file.read_bytes())
+    replaced = shell("store", "restore", "copy", "-", "--replace", "--from", "default", stdin=file.read_bytes())
     assert replaced == "replaced store copy with 30 values\n"
     refused(shell.run("get", "later", "--store", "copy"), status=3)
 

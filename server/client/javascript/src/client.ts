@@ -130,7 +130,7 @@ export interface Usage {
 /** What an access token allows, as in the requests and responses of /v1/tokens. */
 export interface Grant {
   /** write includes read; admin is for everything, backup for downloading backups; these two have no prefix. */
-  access: "read" | "write" | "admin" | "backup";
+  access: "read" | "write" | "admin" | "backup" | "backup_all_stores";
   prefix?: string;
   /** Only for write: the token can't grow the data under the prefix beyond this size. */
   max_bytes?: number;

@@ -47,10 +47,16 @@ export function listPrefix(grants: Grants, prefix: string): string {
   return prefix === "" && first !== undefined && others.length === 0 ? first : prefix;
 }
 
-const access_texts = { read: "read", write: "read and write", admin: "administrator", backup: "backups" };
+const access_texts = {
+  read: "read",
+  write: "read and write",
+  admin: "administrator",
+  backup: "backups",
+  backup_all_stores: "backups of all stores",
+};
 
 function grantText({ access, prefix, max_bytes }: Grant): string {
-  if (access === "backup") return access_texts.backup;
+  if (access === "backup" || access === "backup_all_stores") return access_texts[access];
   return `${prefix || "all names"} (${access_texts[access]}${max_bytes ? `, up to ${sizeText(max_bytes)}` : ""})`;
 }
 
