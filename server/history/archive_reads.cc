@@ -180,8 +180,12 @@ IoResult<void> scan_file(ChangeFile& file, fsm::ChangeScan& scan) {
 IoResult<void> copy_records(ChangeFile& file, const fsm::Cursor& after, const fsm::Cursor& until,
                             std::size_t bytes_max, server::v1::HistoryPart& part) {
     const int first = file.section_at(after);
-    fsm::TimedCursor begin{
-        after, (file.section_count() == 0 ? file.after() : file.before_section(first)).time_ns};
+    // Entries without records can come before the first section. A backup would take the time of
+    // a later entry for a sign that the store has gone back.
+    const bool is_in_section =
+        file.section_count() > 0 && file.before_section(first).place <= after;
+    fsm::TimedCursor begin{after,
+                           (is_in_section ? file.before_section(first) : file.after()).time_ns};
     fsm::TimedCursor last = file.last().place <= until ? file.last() : fsm::TimedCursor{until};
     std::string& bytes = *part.mutable_records();
     fsm::TimedCursor copied = begin;
