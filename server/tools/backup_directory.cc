@@ -7,6 +7,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "cairn/server/v1/command.pb.h"
 #include "raft/base/crc32c.h"
 #include "raft/core/little_endian.h"
 #include "server/base/duration.h"
@@ -35,6 +36,18 @@ raft::IoResult<void> read_changes_file(const std::string& path, std::string& byt
         return make_error_code(boost::system::errc::file_too_large);
     }
     return (*file)->read_at(0, *size, bytes);
+}
+
+std::optional<std::string> created_store_of(const history::Record& record) {
+    if (record.is_event()) {
+        return std::nullopt;
+    }
+    v1::SideEffects effects;
+    v1::Command command;
+    const bool creates =
+        effects.ParseFromArray(record.body.data(), static_cast<int>(record.body.size())) &&
+        command.ParseFromString(effects.command()) && command.store().has_create();
+    return creates ? std::optional(command.store().create().name()) : std::nullopt;
 }
 
 }  // namespace
@@ -196,6 +209,9 @@ std::optional<LoadedSnapshot> BackupDirectory::read_base(BackupFile file) {
     std::optional<LoadedSnapshot> base = read_backup(raft::posix_file_system(), path, error);
     if (base && BackupFile::of(*base) == file) {
         origin_ = BackupOrigin::of(*base);
+        for (const auto& [id, store] : base->state.catalog()->stores()) {
+            store_names_.insert(store.name);
+        }
         return base;
     }
     if (error.starts_with(path + ": ")) {
@@ -243,6 +259,9 @@ void BackupDirectory::read_all_changes() {
 void BackupDirectory::add_clock_steps(const v1::HistoryPart& part) {
     std::string_view rest = part.records();
     while (const std::optional<history::Record> record = history::take_record(rest)) {
+        if (std::optional<std::string> name = created_store_of(*record)) {
+            store_names_.insert(*std::move(name));
+        }
         if (record->end > last_record_.place) {
             last_record_ = {record->end, record->time_ns};
         }

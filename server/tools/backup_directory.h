@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -102,6 +103,8 @@ class BackupDirectory {
     const fsm::TimedCursor& last_record() const { return last_record_; }
     // Returns what the last base that was read says about itself.
     const BackupOrigin& origin() const { return origin_; }
+    // Returns the other stores that the files which were read mention.
+    const std::set<std::string>& store_names() const { return store_names_; }
 
     // Lists the directory again, and counts the file as damaged if it is still there.
     void reject(BackupFile file, std::string what);
@@ -123,6 +126,7 @@ class BackupDirectory {
     fsm::TimedCursor last_record_;
     fsm::TimedCursor idle_;
     BackupOrigin origin_;
+    std::set<std::string> store_names_;
 };
 
 // Whether it is a directory with such files.

@@ -69,6 +69,12 @@ bool BackupReader::reaches(const std::string& store, const StoreMark& mark) cons
                });
 }
 
+bool BackupReader::has_hole_before(const std::string& store, const StoreMark& mark) const {
+    const auto found = stores_.find(store);
+    return found != stores_.end() && found->second.contains(mark.generation) &&
+           found->second.at(mark.generation).newest() >= fsm::Cursor{mark.index};
+}
+
 // A copy can have checkpoints that were written after it had passed the directory of some store.
 void BackupReader::choose_checkpoint(const std::vector<std::uint64_t>& numbers) {
     constexpr std::size_t tries_max = 10'000;  // more than are written in an hour
@@ -78,7 +84,7 @@ void BackupReader::choose_checkpoint(const std::vector<std::uint64_t>& numbers) 
         if (!read) {
             damaged_checkpoints_.push_back(checkpoint_path(path_, number));
             warnings_.push_back(damaged_checkpoints_.back() +
-                                ": can't be read, so an older one counts");
+                                ": can't be read, so an older one is used");
             continue;
         }
         const auto missing = std::ranges::find_if(*read, [this](const auto& each) {
@@ -87,16 +93,22 @@ void BackupReader::choose_checkpoint(const std::vector<std::uint64_t>& numbers) 
         if (missing != read->end()) {
             checkpoint_ = checkpoint_.empty() ? *read : checkpoint_;
             lacking = missing->first;
+            // A copy only lacks the newest files. After a loss, the user has to choose the time.
+            if (has_hole_before(missing->first, missing->second)) {
+                return;
+            }
             continue;
         }
-        checkpoint_ = *read;
+        const auto time_of = [](const Checkpoint& each) {
+            return local_time_text(each.at(std::string(fsm::default_store_name)).time_ns);
+        };
         if (!lacking.empty()) {
-            warnings_.push_back(fmt::format(
-                "the backup is complete only up to {}; it lacks later files of the store {}, as a "
-                "copy does that was made during writes",
-                local_time_text(checkpoint_.at(std::string(fsm::default_store_name)).time_ns),
-                lacking));
+            warnings_.push_back(
+                fmt::format("the backup is complete only up to {}, not {}, because later files of "
+                            "the store {} are missing; that is normal if it was being copied then",
+                            time_of(*read), time_of(checkpoint_), lacking));
         }
+        checkpoint_ = *read;
         return;
     }
 }
@@ -119,7 +131,8 @@ ReadBackup BackupReader::read_store(const std::string& store, const std::optiona
     const auto found = stores_.find(has_all_stores_ ? store : "");
     if (found == stores_.end()) {
         return {.error = fmt::format(
-                    "{}: the backup has no store {}; cairn verify lists its stores", path_, store),
+                    "{}: the backup has no store {}; cairn verify lists the stores for --from",
+                    path_, store),
                 .is_damaged = id.has_value()};
     }
     ReadBackup failed;

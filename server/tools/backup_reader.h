@@ -45,6 +45,8 @@ class BackupReader {
     RestoredCluster read_cluster(const std::optional<Moment>& to);
 
  private:
+    // For a mark that isn't reached: whether there are files that end at or after it.
+    bool has_hole_before(const std::string& store, const StoreMark& mark) const;
     void choose_checkpoint(const std::vector<std::uint64_t>& numbers);
     ReadBackup read_generation(BackupDirectory& directory, const std::optional<Moment>& to);
     ReadBackup read_marked(const std::string& store);

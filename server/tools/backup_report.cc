@@ -1,6 +1,7 @@
 #include "server/tools/backup_report.h"
 
 #include <algorithm>
+#include <set>
 #include <vector>
 
 #include <spdlog/fmt/fmt.h>
@@ -48,6 +49,27 @@ std::vector<std::string> checkpoint_problems(const BackupReader& reader) {
     return problems;
 }
 
+// Finds stores that the catalog had, but that have no files. That is no damage: --keep may have
+// removed them, or the store was deleted before its first backup.
+std::vector<std::string> missing_store_warnings(BackupReader& reader) {
+    std::set<std::string> names;
+    if (const auto found = reader.stores().find(std::string(fsm::default_store_name));
+        found != reader.stores().end()) {
+        for (const auto& [number, directory] : found->second) {
+            names.insert(directory.store_names().begin(), directory.store_names().end());
+        }
+    }
+    std::vector<std::string> warnings;
+    for (const std::string& name : names) {
+        if (!reader.stores().contains(name)) {
+            warnings.push_back(
+                "the store " + name +
+                " has no files, so the whole cluster can't be restored to a time when it existed");
+        }
+    }
+    return warnings;
+}
+
 std::string backup_verdict(const std::string& path, bool is_sound, bool is_damaged) {
     return printable(path) + (is_sound     ? ": intact\n"
                               : is_damaged ? ": CORRUPT\n"
@@ -84,7 +106,9 @@ nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text) {
     for (const std::string& problem : problems) {
         text += "problem: " + printable(problem) + "\n";
     }
-    for (const std::string& warning : reader.warnings()) {
+    std::vector<std::string> warnings = missing_store_warnings(reader);
+    warnings.insert(warnings.end(), reader.warnings().begin(), reader.warnings().end());
+    for (const std::string& warning : warnings) {
         text += "warning: " + printable(warning) + "\n";
     }
     is_sound = is_sound && problems.empty();
@@ -93,7 +117,7 @@ nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text) {
             {"sound", is_sound},
             {"stores", stores},
             {"problems", problems},
-            {"warnings", reader.warnings()}};
+            {"warnings", warnings}};
 }
 
 }  // namespace cairn::server

@@ -15,6 +15,7 @@
 #include "raft/disk/data_directory.h"
 #include "raft/disk/shared_lock.h"
 #include "server/base/byte_size.h"
+#include "server/base/clock.h"
 #include "server/base/printable.h"
 #include "server/base/random_number.h"
 #include "server/base/shell_word.h"
@@ -179,6 +180,7 @@ std::ptrdiff_t restore_store_tokens(RestoreSource& source, bool keeps_tokens) {
             store.state.remove_tokens();
             store.state.set_tokens(store.state.tokens()->for_store(0, 0, 0));
         }
+        warn_of_revived_tokens(store.state);
     }
     return count;
 }
@@ -201,6 +203,19 @@ std::string left_stores_text(const fsm::Catalog& catalog, const RestoreOptions& 
 }
 
 }  // namespace
+
+void warn_of_revived_tokens(const fsm::StateMachine& state) {
+    for (const fsm::Token* const token : state.tokens()->tokens()) {
+        if (token->kind == fsm::Token::Kind::token && token->deadline_ns != 0 &&
+            fsm::utc_of(token->deadline_ns, state.utc_offset_ns()) <= system_clock().utc_ns()) {
+            print_refusal(
+                fmt::format("warning: the token {} has expired since the backup, but gets back the "
+                            "time it had left; run cairn token revoke {:016x}{}",
+                            in_quotes(token->name), token->id,
+                            state.store_name().empty() ? "" : " --store " + state.store_name()));
+        }
+    }
+}
 
 RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to,
                                   const std::string& store) {
@@ -322,6 +337,7 @@ int run_restore(const RestoreOptions& options) {
     if (!options.keep_tokens) {
         backup->state.remove_tokens();
     }
+    warn_of_revived_tokens(backup->state);
     text += fmt::format(
         "Restored as node {} of the new cluster {:016x} ({}). New writes get higher indexes than "
         "any before.\n",

@@ -49,6 +49,10 @@ struct RestoreSource : RestoredCluster {
 RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to,
                                   const std::string& store);
 
+// Prints a warning for each token whose time has passed since the backup ended. Dropping them by
+// this machine's clock would give the nodes of a cluster different states.
+void warn_of_revived_tokens(const fsm::StateMachine& state);
+
 int run_verify(const VerifyOptions& options);
 int run_dump(const DumpOptions& options);
 int run_recover(const RecoverOptions& options);

@@ -314,3 +314,24 @@ def test_a_single_backup_of_all_stores_needs_no_history(make_cluster, directory)
         cairn(cluster, "backup", "--all-stores", path)
         assert f"store red: {count} values" in try_restore(cluster, path).stdout
     cairn(cluster, "verify", path)
+
+
+def test_what_a_restore_would_lose_or_revive_is_reported(make_cluster, directory):
+    cluster = make_cluster(1).require_tokens()
+    path = pathlib.Path(directory, "all")
+    red = new_store(cluster, "red")
+    cairn(cluster, "backup", "--all-stores", path)
+    new_store(cluster, "gone")
+    cairn(cluster, "store", "delete", "gone", "--force")
+    for value in "12":
+        red.write("a", value)
+        cairn(cluster, "backup", "--all-stores", path)
+    assert "the store gone has no files" in cairn(cluster, "verify", path).stdout
+    min(path.glob("stores/red/*/*.changes"), key=os.path.getmtime).unlink()
+    assert "lacks files of the store red" in try_restore(cluster, path, status=1).stderr
+
+    token, token_id = cluster.create_token("write ", ttl=f"{harness.slowness}s")
+    file = pathlib.Path(directory, "file")
+    file.write_bytes(Store(cluster, "default").backup())
+    eventually(lambda: cluster.nodes[0].client().get("a", headers=bearer(token)).status == 401, "the token expires")
+    assert f"cairn token revoke {token_id}" in try_restore(cluster, file, "--keep-tokens").stderr

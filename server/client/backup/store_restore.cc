@@ -60,6 +60,9 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
         return server::parse_error("--from: the backup has only " + origin.text());
     }
     fsm::StateMachine& state = source.backup->state;
+    if (options.request.keep_tokens) {
+        server::warn_of_revived_tokens(state);
+    }
     if (const auto names = server::store_names(*state.catalog());
         !names.empty() && !source.has_all_stores) {
         complain(
