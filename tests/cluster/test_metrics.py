@@ -38,7 +38,9 @@ def test_the_format_and_the_table(make_cluster, name):
     wait_until(lambda: cluster.leader().client().request("POST", "/v1/stores", {"name": "shop"}).status == 201,
                10 * harness.slowness, "a store is created")
     stream = use_everything(cluster, name)
-    assert cluster.leader().client().request("GET", "/v1/cluster/history?after=0").status == 200
+    client = cluster.leader().client()
+    ages = {client.request("GET", "/v1/cluster").json["founding_id"]: 0}
+    assert client.request("POST", "/v1/cluster/backup/confirm", {"ages_ms": ages}).json == {"confirmed": 1}
     answer = cluster.leader().client().request("GET", "/metrics")
     assert answer.headers["content-type"] == "text/plain; version=0.0.4; charset=utf-8", answer.headers
     def all_links():

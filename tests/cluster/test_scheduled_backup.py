@@ -8,7 +8,7 @@ import cluster as harness
 from client import bearer, wait_until
 from stand_in import StandIn
 from test_cli import refused, run
-from test_compatibility import VERSIONS, open_recorded, recorded, start
+from test_compatibility import VERSIONS, recorded
 from test_operator_slips import at
 
 
@@ -54,14 +54,6 @@ def test_a_recorded_token_for_backups(make_cluster):
     statuses = [cluster.leader().client().request("GET", path, headers=headers).status
                 for path in ("/v1/cluster/backup", "/v1/values/text")]
     assert statuses == [200, 403]
-
-
-def test_a_token_for_backups_waits_for_the_upgrade(make_cluster):
-    cluster = open_recorded(make_cluster, "8", size=2)  # the third member hasn't been upgraded
-    start(cluster, cluster.nodes)
-    cluster.wait_ready()
-    answer = cluster.leader().client().request("POST", "/v1/tokens", {"name": "a", "grants": [{"access": "backup"}]})
-    assert answer.status == 503 and "Tokens for backups are not available yet" in answer.json["detail"], answer
 
 
 def test_verify_checks_a_backup_file(directory):

@@ -130,7 +130,8 @@ def test_streams_follow_their_store_and_end_with_it(etcd_cluster, transport):
         assert (event["value"], event["index"]) == ("own", index), event
     poll = harness.in_background(lambda: store.nodes[2].client().get("k", f"?after={index}&wait=30s"))
     store.delete()
-    expect(poll(), 404, "no_such_store")
+    polled = poll()  # it gets 503 if it arrives while the store is frozen
+    expect(store.nodes[2].client().get("k") if b"is being replaced" in polled.body else polled, 404, "no_such_store")
     assert not [message for stream in (by_header, by_query) for message in rest_of(stream) if "value" in message]
     Store(etcd_cluster, "default").write("k", "still here")
     assert [default.next()["value"] for _ in range(2)] == ["default", "still here"]

@@ -122,6 +122,7 @@ TEST_CASE("access: what each route requires") {
             : route.path == "/v1/stores"           ? R"({"name":"a"})"
             : route.path == "/v1/cluster/leader"   ? R"({"id":1})"
             : route.path == "/v1/cluster/forget"   ? R"({"before":1})"
+            : route.path.ends_with("/confirm")     ? R"({"ages_ms":{}})"
             : route.path == "/v1/cluster/members"  ? R"({"id":9,"raft":"h:1"})"
             : route.path == "/v1/tokens"           ? R"({"name":"n","grants":[{"access":"admin"}]})"
                                                    : "";
