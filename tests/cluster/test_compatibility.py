@@ -2,6 +2,7 @@
 import functools
 import json
 import os
+import pathlib
 import shutil
 import socket
 import subprocess
@@ -303,3 +304,13 @@ def test_a_token_for_backups_waits_for_the_upgrade(make_cluster):
     cluster.wait_ready()
     answer = cluster.leader().client().request("POST", "/v1/tokens", {"name": "a", "grants": [{"access": "backup"}]})
     assert answer.status == 503 and "Tokens for backups are not available yet" in answer.json["detail"], answer
+
+
+def test_a_recorded_token_for_backups(make_cluster):
+    cluster = open_recorded(make_cluster, VERSIONS[-1])
+    start(cluster, cluster.nodes)
+    cluster.wait_ready()
+    headers = bearer(pathlib.Path(recorded(VERSIONS[-1], "backup-token")).read_text())
+    statuses = [cluster.leader().client().request("GET", path, headers=headers).status
+                for path in ("/v1/cluster/backup", "/v1/values/text")]
+    assert statuses == [200, 403]

@@ -46,16 +46,6 @@ def test_a_token_for_backups_can_do_nothing_else(make_cluster, directory):
         assert node.client().request("POST", "/v1/tokens", {"name": "a", "grants": [grant]}).status == 400, grant
 
 
-def test_a_recorded_token_for_backups(make_cluster):
-    cluster = open_recorded(make_cluster, VERSIONS[-1])
-    start(cluster, cluster.nodes)
-    cluster.wait_ready()
-    headers = bearer(pathlib.Path(recorded(VERSIONS[-1], "backup-token")).read_text())
-    statuses = [cluster.leader().client().request("GET", path, headers=headers).status
-                for path in ("/v1/cluster/backup", "/v1/values/text")]
-    assert statuses == [200, 403]
-
-
 def test_verify_checks_a_backup_file(directory):
     for version in VERSIONS:
         assert ": intact, " in run("verify", recorded(version, "backup")).stdout, version
