@@ -45,8 +45,9 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //  17  forgetting also erases the values in idempotency results; giving a permanent value a TTL is
 //      an event (Event::only_adds_ttl)
 //  18  grants for backups of all stores; the times of backups, and a store's own name (catalog.h)
+//  19  configurations count the nodes that rejoined, and removed ids can return
 using Version = std::uint32_t;
-constexpr Version latest_version = 18;
+constexpr Version latest_version = 19;
 constexpr Version tokens_version = 4;
 constexpr Version transactions_version = 5;
 constexpr Version short_turns_version = 6;
@@ -64,6 +65,7 @@ constexpr Version eviction_version = 16;
 constexpr Version erased_results_version = 17;
 constexpr Version ttl_events_version = 17;
 constexpr Version cluster_backup_version = 18;
+constexpr Version rejoin_version = 19;
 
 using Index = std::uint64_t;
 

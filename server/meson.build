@@ -279,9 +279,11 @@ program_sources = files(
   'program/node_data.cc',
   'program/own_address.cc',
   'program/raft_thread.cc',
+  'program/rejoin.cc',
   'program/replication_limits.cc',
   'program/security.cc',
   'program/service_manager.cc',
+  'program/standby.cc',
 )
 
 # Apart from the rest, because it changes with every commit.

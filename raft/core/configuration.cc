@@ -27,7 +27,16 @@ bool is_set_of_ids(const std::vector<NodeId>& ids) {
 
 constexpr std::uint8_t format_version = 1;
 constexpr std::uint8_t format_version_with_founding = 2;
+constexpr std::uint8_t format_version_with_rejoins = 3;
 constexpr std::uint8_t flag_stays_learner = 1;
+
+std::uint8_t format_version_of(const Configuration& configuration) {
+    if (configuration.rejoins != 0) {
+        return format_version_with_rejoins;
+    }
+    const bool has_founding = configuration.founding_id != 0 || configuration.inherited_index != 0;
+    return has_founding ? format_version_with_founding : format_version;
+}
 
 void put_ids(std::string& bytes, const std::vector<NodeId>& ids) {
     bytes += little_endian(static_cast<std::uint32_t>(ids.size()));
@@ -133,12 +142,16 @@ std::string validate(const Configuration& configuration) {
 // Little-endian: a version, the four lists of ids, the details. Each list begins with its length.
 // Version 2 has the founding id and the inherited index before the lists. It is written only if one
 // of them is set, because members of an earlier release can't read it.
+// Likewise, version 3 adds the count of rejoins.
 std::string encode_configuration(const Configuration& configuration) {
-    const bool has_founding = configuration.founding_id != 0 || configuration.inherited_index != 0;
-    std::string bytes(little_endian(has_founding ? format_version_with_founding : format_version));
-    if (has_founding) {
+    const std::uint8_t version = format_version_of(configuration);
+    std::string bytes(little_endian(version));
+    if (version >= format_version_with_founding) {
         bytes += little_endian(configuration.founding_id);
         bytes += little_endian(configuration.inherited_index);
+    }
+    if (version >= format_version_with_rejoins) {
+        bytes += little_endian(configuration.rejoins);
     }
     put_ids(bytes, configuration.voters);
     put_ids(bytes, configuration.outgoing_voters);
@@ -159,12 +172,14 @@ bool decode_configuration(std::string_view bytes, Configuration& configuration) 
     ByteReader reader(bytes);
     const auto version = reader.number<std::uint8_t>();
     Configuration decoded;
-    if (version == format_version_with_founding) {
+    if (version >= format_version_with_founding) {
         decoded.founding_id = reader.number<std::uint64_t>();
         decoded.inherited_index = reader.number<Index>();
     }
-    const bool has_founding = decoded.founding_id != 0 || decoded.inherited_index != 0;
-    if (version != (has_founding ? format_version_with_founding : format_version)) {
+    if (version >= format_version_with_rejoins) {
+        decoded.rejoins = reader.number<std::uint64_t>();
+    }
+    if (version != format_version_of(decoded)) {
         return false;
     }
     decoded.voters = take_ids(reader);

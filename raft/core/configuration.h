@@ -31,13 +31,16 @@ struct Configuration {
     // Receive the log. They count in no quorum, except those that are still outgoing voters.
     std::vector<NodeId> learners;
     std::vector<Member> details;  // of some or all members
-    std::vector<NodeId> removed;  // former members, whose ids can't be used again
+    std::vector<NodeId> removed;  // former members, whose ids return only by plan_rejoin()
     // Random, and set once: it tells this group from any other that was founded with the same
     // members or from the same backup. 0: not yet.
     std::uint64_t founding_id = 0;
     // The last index that this group took over from an earlier one, whose state it continues; its
     // own log begins higher (raft/core/core_history.cc). 0: it began empty.
     Index inherited_index = 0;
+    // How many nodes have rejoined the cluster. What this configuration says about an id doesn't
+    // apply to a data directory that was admitted at a higher count.
+    std::uint64_t rejoins = 0;
 
     bool is_joint() const { return !outgoing_voters.empty(); }
     bool is_voter(NodeId id) const;

@@ -114,6 +114,24 @@ PlannedChange plan_new_disk(const Configuration& now, NodeId id, std::uint64_t d
     return planned;
 }
 
+PlannedChange plan_rejoin(const Configuration& now, const Member& member) {
+    if (member.disk_id == 0 || !is_member_address(member.address)) {
+        return {ChangeError::invalid_member, {}};
+    }
+    const auto owner = std::ranges::find(now.details, member.address, &Member::address);
+    if (owner != now.details.end() && owner->id != member.id) {
+        return {ChangeError::other_address, {}};
+    }
+    Configuration base = now;
+    std::erase(base.removed, member.id);
+    ++base.rejoins;
+    if (!base.contains(member.id)) {
+        return plan_addition(base, member);
+    }
+    detail_of(base, member.id).address = member.address;
+    return plan_new_disk(base, member.id, member.disk_id);
+}
+
 PlannedChange plan_notes(const Configuration& now, std::span<const Member> seen) {
     PlannedChange planned{ChangeError::unchanged, now};
     for (const Member& member : seen) {

@@ -19,7 +19,7 @@ enum class ChangeError : std::uint8_t {
     unchanged,  // nothing to change
     no_such_member,
     other_address,  // the member has another address, or another member has the address
-    was_removed,    // ids can't be used again
+    was_removed,    // the id returns only by plan_rejoin()
     too_many,
     invalid_member,  // id 0, or an invalid address
     last_voter,
@@ -39,6 +39,9 @@ PlannedChange plan_promotion(const Configuration& now, NodeId id);
 // A member lost its data directory and has a new one. A voter becomes a learner until it has caught
 // up.
 PlannedChange plan_new_disk(const Configuration& now, NodeId id, std::uint64_t disk_id);
+// Makes a node with an empty data directory a learner, whether its id is a member's, a removed one
+// or a new one. Counts it in Configuration::rejoins.
+PlannedChange plan_rejoin(const Configuration& now, const Member& member);
 
 // `seen` are members as they presented themselves. Notes data directories where none is noted yet,
 // and new addresses of members with the data directory that is noted. Ignores other ids.

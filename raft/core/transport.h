@@ -41,6 +41,7 @@ struct Standing {
     // Only a leader surely knows whether a member that lost its data has been added again. Other
     // nodes may lag behind, and must not refuse it.
     bool leads = true;
+    std::uint64_t rejoins = 0;  // Configuration::rejoins
     friend bool operator==(const Standing&, const Standing&) = default;
 };
 

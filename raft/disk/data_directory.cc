@@ -20,6 +20,7 @@ constexpr std::string_view first_word = "cairn-identity";
 constexpr std::string_view format_version = "2";
 constexpr std::string_view format_version_with_commit = "3";
 constexpr std::string_view format_version_with_groups = "4";
+constexpr std::string_view format_version_with_rejoins = "5";
 constexpr GroupId first_group = 1;
 constexpr std::string_view crc_word = "crc32c ";
 constexpr std::size_t crc_digits = 8;
@@ -84,6 +85,9 @@ void append_positions(std::string_view word, const std::map<GroupId, Position>& 
 
 // The oldest format that can hold it, so that an upgrade can be undone for as long as possible.
 std::string_view format_of(const Identity& identity) {
+    if (identity.rejoins != 0) {
+        return format_version_with_rejoins;
+    }
     if (!identity.lost.empty() ||
         identity.committed.size() > identity.committed.count(first_group)) {
         return format_version_with_groups;
@@ -104,6 +108,9 @@ bool parse_line(std::string_view line, Identity& identity) {
     }
     if (word == "replaced_disk_id") {
         return parse_number(line, identity.replaced_disk_id);
+    }
+    if (word == "rejoins") {
+        return parse_number(line, identity.rejoins);
     }
     if (word == "joined") {
         identity.joined = line == "yes";
@@ -157,6 +164,9 @@ std::string encode_identity(const Identity& identity) {
     text += "replaced_disk_id " + std::to_string(identity.replaced_disk_id) + "\n";
     text += std::string("joined ") + (identity.joined ? "yes" : "no") + "\n";
     text += std::string("has_log ") + (identity.has_log ? "yes" : "no") + "\n";
+    if (identity.rejoins != 0) {
+        text += "rejoins " + std::to_string(identity.rejoins) + "\n";
+    }
     append_positions("committed", identity.committed, text);
     append_positions("lost", identity.lost, text);
     for (const auto& [id, address] : identity.founders) {
@@ -182,7 +192,7 @@ std::optional<Identity> decode_identity(std::string_view bytes, std::string& err
         return std::nullopt;
     }
     if (first_line != format_version && first_line != format_version_with_commit &&
-        first_line != format_version_with_groups) {
+        first_line != format_version_with_groups && first_line != format_version_with_rejoins) {
         error = fmt::format("unsupported format version {}; use the version of Cairn that wrote it",
                             first_line);
         return std::nullopt;
@@ -443,6 +453,28 @@ std::string DataDirectory::start_afresh(std::uint64_t disk_id) {
     if (std::string error = write(identity); !error.empty()) {
         return error;
     }
+    return move_data_to(aside);
+}
+
+std::string DataDirectory::rejoin(const Identity& identity) {
+    if (!identity_) {
+        return write(identity);
+    }
+    const std::string aside = path_ + "/before-rejoin";
+    if (const IoResult<void> removed = files_.remove_tree(aside);
+        !removed && !is_missing(removed.error())) {
+        return aside + ": " + removed.error().message();
+    }
+    if (const IoResult<void> made = files_.create_directories(aside); !made) {
+        return aside + ": " + made.error().message();
+    }
+    // With its identity, the old data stays a data directory that the tools can read.
+    std::string error = write_identity(files_, aside, *identity_);
+    error = error.empty() ? write(identity) : error;
+    return error.empty() ? move_data_to(aside) : error;
+}
+
+std::string DataDirectory::move_data_to(const std::string& aside) {
     if (const IoResult<void> made = files_.create_directories(aside); !made) {
         return aside + ": " + made.error().message();
     }

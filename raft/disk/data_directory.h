@@ -44,6 +44,8 @@ struct Identity {
     std::vector<std::pair<NodeId, std::string>> founders;
     // Who the members were when that last changed.
     std::vector<std::pair<NodeId, std::string>> members;
+    // Configuration::rejoins when the cluster admitted this directory; 0: it did not rejoin.
+    std::uint64_t rejoins = 0;
     friend bool operator==(const Identity&, const Identity&) = default;
 };
 
@@ -100,6 +102,9 @@ class DataDirectory {
     // node, for a node whose data can't be trusted. Returns an empty string, or why not; safe to
     // be interrupted and begun again.
     std::string start_afresh(std::uint64_t disk_id);
+    // Takes the identity with which the cluster has admitted this node. Old data replaces that in
+    // DIR/before-rejoin. Returns an empty string, or why not.
+    std::string rejoin(const Identity& identity);
 
     // While the node runs: creates the directory, the lock and the identity again if they are
     // missing or corrupt. It never overwrites another node's identity.
@@ -114,6 +119,7 @@ class DataDirectory {
     DataDirectory(FileSystem& files, std::string path, std::vector<std::string> made);
     std::string create_and_lock(bool& is_in_use);
     std::string write(const Identity& identity);
+    std::string move_data_to(const std::string& aside);
     void take_away();
 
     FileSystem& files_;

@@ -63,6 +63,8 @@ std::string encode_hello(const Hello& hello) {
     wire.set_supported_version(hello.supported_version);
     wire.set_founding_id(hello.founding_id);
     wire.set_expected_disk_id(hello.expected_disk_id);
+    wire.set_rejoins(hello.rejoins);
+    wire.set_is_probe(hello.is_probe);
     return with_prefix(HandshakeKind::hello, wire.SerializeAsString());
 }
 
@@ -73,6 +75,8 @@ std::string encode_hello_reply(const HelloReply& reply) {
     wire.set_http_address(reply.http_address);
     wire.set_etcd_url(reply.etcd_url);
     wire.set_supported_version(reply.supported_version);
+    wire.set_empty_node(reply.empty_node);
+    wire.set_is_replaced(reply.is_replaced);
     return with_prefix(HandshakeKind::hello_reply, wire.SerializeAsString());
 }
 
@@ -91,6 +95,8 @@ bool decode_hello(std::string_view body, Hello& hello) {
     hello.raft_address = wire.raft_address();
     hello.disk_id = wire.disk_id();
     hello.replaced_disk_id = wire.replaced_disk_id();
+    hello.rejoins = wire.rejoins();
+    hello.is_probe = wire.is_probe();
     hello.founding_id = wire.founding_id();
     hello.expected_disk_id = wire.expected_disk_id();
     hello.supported_version = std::max(wire.supported_version(), 1U);
@@ -106,6 +112,8 @@ bool decode_hello_reply(std::string_view body, HelloReply& reply) {
         return false;
     }
     reply.reason = static_cast<HandshakeReason>(wire.reason());
+    reply.empty_node = wire.empty_node();
+    reply.is_replaced = wire.is_replaced();
     reply.text = wire.text();
     reply.http_address = wire.http_address();
     reply.etcd_url = wire.etcd_url();
@@ -129,6 +137,9 @@ HandshakeReason validate_hello(const Hello& hello, const HandshakeExpectation& e
     }
     if (hello.from == expected.node_id) {
         return HandshakeReason::other_disk;  // two nodes with one id
+    }
+    if (hello.rejoins > expected.standing.rejoins) {
+        return HandshakeReason::accepted;  // by a change that this node has yet to receive
     }
     if (std::binary_search(expected.removed.begin(), expected.removed.end(), hello.from)) {
         return HandshakeReason::removed;

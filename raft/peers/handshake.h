@@ -37,6 +37,8 @@ struct Hello {
     std::uint64_t founding_id = 0;         // committed in the speaker's cluster; 0: it knows none
     std::uint64_t expected_disk_id = 0;    // of the other side, if the speaker leads; 0: not said
     std::string etcd_url = {};             // empty: the speaker has none
+    std::uint64_t rejoins = 0;             // Identity::rejoins
+    bool is_probe = false;                 // the speaker has no data, and looks for its cluster
     friend bool operator==(const Hello&, const Hello&) = default;
 };
 
@@ -59,6 +61,8 @@ struct HelloReply {
     std::string http_address;
     ClusterVersion supported_version = 1;
     std::string etcd_url = {};
+    NodeId empty_node = 0;     // for a probe: the speaker, if it has no term and no log
+    bool is_replaced = false;  // the member at the dialer's address has a newer data directory
     friend bool operator==(const HelloReply&, const HelloReply&) = default;
 };
 

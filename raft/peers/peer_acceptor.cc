@@ -31,8 +31,6 @@ constexpr std::size_t logged_refusals_max = 256;
 // Strangers' TLS handshakes get a tenth of the thread's time, and this much in advance.
 constexpr int tls_time_share = 10;
 constexpr std::chrono::milliseconds tls_time_advance{500};
-// A running member sends something to every other one more often than this.
-constexpr std::chrono::milliseconds running_silence_max{2500};
 
 }  // namespace
 
@@ -350,20 +348,27 @@ void PeerAcceptor::note_other_data(const Hello& hello, HandshakeReason reason) {
     }
 }
 
-// A copy of a data directory has its ids, and looks like a member that has moved. But then the
-// original doesn't run any more.
-std::string PeerAcceptor::copy_fault(const Hello& hello) const {
+std::string PeerAcceptor::copy_fault(const Hello& hello) {
+    const bool remembers =
+        options_.may_rejoin && hello.raft_address != recorded_address(hello.from);
     for (const ConnectionPointer& other : connections_) {
-        if (other->is_accepted && other->hello.from == hello.from &&
-            other->hello.disk_id == hello.disk_id &&
-            other->hello.raft_address != hello.raft_address &&
-            steady_clock::now() - other->heard_at < running_silence_max) {
-            return "node " + std::to_string(hello.from) +
-                   " already runs at another address; never run two nodes on copies of one data "
-                   "directory";
+        if (other->is_accepted && other->hello.from == hello.from) {
+            return copies_.check(hello, &other->hello, other->heard_at, remembers);
         }
     }
-    return {};
+    return copies_.check(hello, nullptr, {}, remembers);
+}
+
+HelloReply PeerAcceptor::reply_to_probe(const Connection& connection) {
+    const Hello& hello = connection.hello;
+    HelloReply reply{HandshakeReason::wrong_node, {}, options_.http_address};
+    if (hello.cluster_id == options_.cluster_id && options_.is_empty()) {
+        reply.empty_node = options_.node_id;
+    } else if (hello_of(hello.from) == nullptr &&
+               hello.raft_address == recorded_address(hello.from)) {
+        transport_.on_peer_with_other_data(hello.from);
+    }
+    return reply;
 }
 
 net::awaitable<bool> PeerAcceptor::receive_hello(ConnectionPointer connection) {
@@ -403,13 +408,23 @@ net::awaitable<bool> PeerAcceptor::shake_hands(ConnectionPointer connection) {
     if (!received) {
         co_return false;
     }
+    error_code error;
+    if (connection->hello.is_probe) {
+        const std::string bytes = encode_hello_reply(reply_to_probe(*connection));
+        co_await write_peer(connection->socket, connection->tls.get(), bytes, error);
+        co_return false;
+    }
     HelloReply reply;
     reply.reason = judge(*connection, reply.text);
+    reply.is_replaced = reply.reason == HandshakeReason::other_disk && standing_.leads &&
+                        connection->hello.raft_address == recorded_address(connection->hello.from);
     if (means_other_data(reply.reason)) {
         note_other_data(connection->hello, reply.reason);
-    } else if (reply.reason == HandshakeReason::accepted) {
-        reply.text = copy_fault(connection->hello);
-        reply.reason = reply.text.empty() ? reply.reason : HandshakeReason::other_disk;
+    } else if (reply.reason == HandshakeReason::accepted ||
+               reply.reason == HandshakeReason::readmission) {
+        if (std::string fault = copy_fault(connection->hello); !fault.empty()) {
+            reply = {HandshakeReason::other_disk, std::move(fault), {}};
+        }
     }
     reply.supported_version = options_.supported_version;
     const bool welcome = reply.reason == HandshakeReason::accepted;
@@ -428,7 +443,6 @@ net::awaitable<bool> PeerAcceptor::shake_hands(ConnectionPointer connection) {
         receiver_.on_disk_replaced(connection->hello.from, connection->hello.disk_id);
     }
     const std::string bytes = encode_hello_reply(reply);
-    error_code error;
     co_await write_peer(connection->socket, connection->tls.get(), bytes, error);
     // The members may have changed meanwhile.
     co_return welcome && !error && !stopped_ && connection->is_open &&

@@ -18,6 +18,7 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "raft/base/log_once.h"
+#include "raft/peers/copy_detector.h"
 #include "raft/peers/frame_reader.h"
 #include "raft/peers/handshake.h"
 #include "raft/peers/tcp_transport.h"
@@ -68,7 +69,8 @@ class PeerAcceptor : public std::enable_shared_from_this<PeerAcceptor> {
     void note_unfinished(const Connection& connection);
     HandshakeReason judge(const Connection& connection, std::string& text) const;
     void note_other_data(const Hello& hello, HandshakeReason reason);
-    std::string copy_fault(const Hello& hello) const;
+    std::string copy_fault(const Hello& hello);
+    HelloReply reply_to_probe(const Connection& connection);
     void adopt(const ConnectionPointer& connection);
     void remove(const ConnectionPointer& connection);
     void remove_connection_of(NodeId peer);
@@ -96,6 +98,7 @@ class PeerAcceptor : public std::enable_shared_from_this<PeerAcceptor> {
     // When the time spent on TLS handshakes has become a small enough share.
     std::chrono::steady_clock::time_point tls_paid_at_{};
     LogOnce log_once_;
+    CopyDetector copies_;
 };
 
 }  // namespace cairn::raft

@@ -315,7 +315,8 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
                       .supported_version = options_.supported_version,
                       .founding_id = transport_.founding_id(),
                       .expected_disk_id = transport_.expected_disk_id(peer_.id),
-                      .etcd_url = options_.etcd_url});
+                      .etcd_url = options_.etcd_url,
+                      .rejoins = options_.rejoins});
     error_code error;  // reading shows why writing failed
     co_await write_peer(socket_, tls_.get(), bytes, error);
     reply_ = HandshakeBuffer(HandshakeKind::hello_reply);
@@ -342,7 +343,8 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
         if (reply.reason == HandshakeReason::certificate) {
             co_return DialOutcome::failed;
         }
-        if (reply.reason == HandshakeReason::removed) {
+        if (reply.reason == HandshakeReason::removed ||
+            (reply.is_replaced && options_.may_rejoin)) {
             transport_.on_link_refused_as_removed(peer_.id);
         }
         co_return DialOutcome::refused;

@@ -149,8 +149,10 @@ void TcpTransport::set_members(std::span<const Member> members, std::span<const 
     for (Peer& peer : peers_) {
         const NodeId node = peer.link->peer();
         const auto member = std::ranges::find(members, node, &Member::id);
-        const bool may_be_guest = member == members.end() && acceptor_->hello_of(node) != nullptr &&
-                                  guests < guests_max && !std::ranges::binary_search(removed, node);
+        const Hello* const hello = acceptor_->hello_of(node);
+        const bool may_be_guest =
+            member == members.end() && hello != nullptr && guests < guests_max &&
+            (hello->rejoins > standing.rejoins || !std::ranges::binary_search(removed, node));
         if (may_be_guest ||
             (member != members.end() && address_of(*member) == peer.link->peer_address())) {
             peer.is_guest = may_be_guest;

@@ -24,6 +24,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -62,6 +63,11 @@ struct TcpTransportOptions {
     std::string raft_address;  // empty: the listening address
     std::uint64_t disk_id = 0;
     std::uint64_t replaced_disk_id = 0;
+    std::uint64_t rejoins = 0;  // Identity::rejoins
+    // --rejoin: a replaced data directory counts as removed, and copies of members stay out.
+    bool may_rejoin = false;
+    // Whether this node is an initial member without a term and a log.
+    std::function<bool()> is_empty = [] { return false; };
     ClusterVersion supported_version = 1;
     std::vector<PeerAddress> peers;  // without this node, until set_members()
     // Null: no TLS. New connections use what it last loaded.

@@ -57,6 +57,7 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
             ++status.short_histories;
         }
     });
+    status.rejoins = cluster.configuration().rejoins;
     status.removed = cluster.configuration().removed;
     raft::Index last_index = status.last_index;
     if (const LinkProbe::Link* leader = links_.link(status.leader);

@@ -78,7 +78,7 @@ void Membership::submit(AskedPointer<ChangeMember> asked) {
     const ChangeMember& query = asked->query;
     Change change;
     change.remove = query.remove;
-    change.member = {query.member, query.address, 0, query.stays_learner};
+    change.member = {query.member, query.address, query.disk_id, query.stays_learner};
     change.deadline_ns = asked->deadline_ns;
     change.id = ++last_id_;
     change.asked = std::move(asked);
@@ -93,7 +93,7 @@ void Membership::on_request(raft::NodeId from, const v1::MembershipRequest& wire
                             std::int64_t now_ns) {
     Change change;
     change.remove = wire.remove();
-    change.member = {wire.member(), wire.address(), 0, wire.stays_learner()};
+    change.member = {wire.member(), wire.address(), wire.disk_id(), wire.stays_learner()};
     const std::int64_t timeout_ms =
         std::min<std::uint32_t>(wire.timeout_ms(), change_timeout_ms_max);
     change.deadline_ns = now_ns + timeout_ms * ns_per_ms;
@@ -156,6 +156,7 @@ void Membership::on_removed(raft::NodeId by) {
 
 void Membership::turn(std::int64_t now_ns, raft::NodeId leaving) {
     now_ns_ = now_ns;
+    leaving_ = leaving;
     for (Change& change : std::exchange(changes_, {})) {
         changes_.push_back(std::move(change));  // the earlier ones count in lead()
         if (advance(changes_.back())) {
@@ -201,6 +202,9 @@ bool Membership::is_settled() const {
 bool Membership::is_fulfilled(const Change& change) const {
     const raft::NodeId id = change.member.id;
     const raft::Core& core = node_.core();
+    if (change.member.disk_id != 0 && !is_settled()) {
+        return false;
+    }
     return change.remove
                ? is_settled() && !core.configuration().contains(id)
                : core.configuration().contains(id) && core.committed_configuration().contains(id);
@@ -214,15 +218,60 @@ bool Membership::another_is_under_way(const Change& change) const {
     });
 }
 
+raft::PlannedChange Membership::plan(const Change& change) const {
+    const raft::Configuration& now = node_.core().configuration();
+    if (change.remove) {
+        return raft::plan_removal(now, change.member.id);
+    }
+    if (change.member.disk_id == 0) {
+        return raft::plan_addition(now, change.member);
+    }
+    raft::PlannedChange planned = raft::plan_rejoin(now, change.member);
+    if (!counts_rejoins()) {
+        planned.next.rejoins = now.rejoins;
+    }
+    return planned;
+}
+
+// Why a change that Raft allows must not begin; empty: it may.
+std::string Membership::refusal_of(const Change& change) const {
+    const raft::Core& core = node_.core();
+    const raft::NodeId id = change.member.id;
+    if (change.remove || change.member.disk_id == 0) {
+        return change.remove && !change.tried ? removal_refusal() : "";
+    }
+    if (!core.configuration().contains(id)) {
+        return core.configuration().was_removed(id) && !counts_rejoins()
+                   ? member_text(id) + " was removed, and can return once all members are upgraded."
+                   : "";
+    }
+    if (id == leaving_) {
+        return text_of(raft::ChangeError::pending, id);
+    }
+    return id == core.id() || node_.last_heard_ns(id) > change.led_ns
+               ? member_text(id) + " is running; stop it first, or choose another id."
+               : "";
+}
+
+// A member gets time to show that it runs. Stores would remove an id that is still marked leaving.
+bool Membership::must_wait_to_rejoin(const Change& change) const {
+    if (change.remove || change.member.disk_id == 0) {
+        return false;
+    }
+    return node_.core().configuration().contains(change.member.id)
+               ? now_ns_ - change.led_ns < options_.hear_ns
+               : !ends_leaving(change.member.id);
+}
+
 bool Membership::lead(Change& change) {
     const raft::Core& core = node_.core();
     const raft::NodeId id = change.member.id;
     if (change.appended_term == core.term()) {
-        if (is_fulfilled(change)) {
+        const bool is_done = is_fulfilled(change);
+        if (is_done) {
             succeed(change, true);
-            return true;
         }
-        return false;
+        return is_done;
     }
     if (change.led_term != core.term()) {
         change.led_term = core.term();
@@ -238,22 +287,21 @@ bool Membership::lead(Change& change) {
     if (core.may_change_configuration() != raft::ChangeError::none) {
         return false;
     }
-    const raft::PlannedChange planned =
-        change.remove ? raft::plan_removal(core.configuration(), id)
-                      : raft::plan_addition(core.configuration(), change.member);
+    const raft::PlannedChange planned = plan(change);
     raft::ChangeError error = planned.error;
     if (error == raft::ChangeError::unchanged) {
         succeed(change, false);
         return true;
     }
-    if (const std::string refusal =
-            change.remove && error == raft::ChangeError::none && !change.tried ? removal_refusal()
-                                                                               : "";
+    if (const std::string refusal = error == raft::ChangeError::none ? refusal_of(change) : "";
         !refusal.empty()) {
         fail(change, Failure::conflict, refusal);
         return true;
     }
     if (error == raft::ChangeError::none) {
+        if (must_wait_to_rejoin(change)) {
+            return false;
+        }
         const bool heard = !planned.next.is_joint() || hears_quorum(change, planned.next);
         if (heard && change.remove && id == core.id()) {
             hand_over_();  // again if it fails; the next leader removes this node
@@ -303,6 +351,7 @@ void Membership::forward(Change& change) {
     wire.set_member(change.member.id);
     wire.set_address(change.member.address);
     wire.set_stays_learner(change.member.stays_learner);
+    wire.set_disk_id(change.member.disk_id);
     wire.set_sender(change.asked->query.sender);
     wire.set_timeout_ms(static_cast<std::uint32_t>(
         std::max<std::int64_t>((change.deadline_ns - now_ns_) / ns_per_ms, 1)));
@@ -448,8 +497,10 @@ void Membership::tell_members() {
     for (const raft::Member& member : members) {
         addresses.emplace_back(member.id, member.address);
     }
-    transport_.set_members(members, gone, {committed.founding_id, core.is_leader()});
-    if (!is_settled()) {
+    transport_.set_members(members, gone,
+                           {committed.founding_id, core.is_leader(), current.rejoins});
+    // A node that rejoined replays configurations from before that, maybe with its own removal.
+    if (!is_settled() || current.rejoins < options_.rejoins) {
         return;
     }
     if (current.was_removed(core.id()) && !current.contains(core.id()) && !removed_) {

@@ -33,7 +33,8 @@ struct MembershipOptions {
     // Random, so that the answer to a request from before a restart isn't taken for a new one's.
     std::uint64_t first_request_id = 0;
     std::int64_t note_interval_ns =
-        50'000'000;  // between checks for new data directories and addresses
+        50'000'000;             // between checks for new data directories and addresses
+    std::uint64_t rejoins = 0;  // raft::Identity::rejoins
 };
 
 class Membership {
@@ -62,6 +63,10 @@ class Membership {
     std::function<bool(raft::NodeId)> leaves_stores = [](raft::NodeId) { return true; };
     // Why a removal couldn't finish, so that it must not begin; empty: it may.
     std::function<std::string()> removal_refusal = [] { return std::string(); };
+    // On the leader: ends a finished removal in the catalog, and returns whether that is done.
+    std::function<bool(raft::NodeId)> ends_leaving = [](raft::NodeId) { return true; };
+    // Whether all members can read raft::Configuration::rejoins.
+    std::function<bool()> counts_rejoins = [] { return true; };
     // Answers everything that waits.
     void stop();
 
@@ -89,6 +94,9 @@ class Membership {
     };
     bool advance(Change& change);
     bool lead(Change& change);
+    raft::PlannedChange plan(const Change& change) const;
+    std::string refusal_of(const Change& change) const;
+    bool must_wait_to_rejoin(const Change& change) const;
     bool is_settled() const;
     bool is_fulfilled(const Change& change) const;
     bool hears_quorum(const Change& change, const raft::Configuration& next) const;
@@ -116,6 +124,7 @@ class Membership {
     std::int64_t noted_ns_ = 0;
     bool configuration_changed_ = true;
     bool removed_ = false;
+    raft::NodeId leaving_ = 0;
 };
 
 }  // namespace cairn::server

@@ -71,6 +71,11 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
     procedures_.turn(steady_ns_);
     state_.answer_status = std::bind_front(&NodeHost::answer_status, this);
     membership_.leaves_stores = std::bind_front(&NodeHost::leaves_stores, this);
+    membership_.ends_leaving = std::bind_front(&NodeHost::ends_leaving, this);
+    membership_.counts_rejoins = [this] {
+        return metadata_.version() >= fsm::rejoin_version ||
+               metadata_.core().configuration().rejoins != 0;
+    };
     membership_.removal_refusal = std::bind_front(&NodeHost::removal_refusal, this);
 }
 
@@ -157,7 +162,9 @@ void NodeHost::turn() {
     if (metadata_.take_configuration_change()) {
         membership_.on_change();
     }
-    membership_.turn(steady_ns_, metadata_.catalog()->leaving_member());
+    has_had_leader_ = has_had_leader_ || metadata_.core().leader_id() != 0;
+    membership_.turn(steady_ns_,
+                     has_applied_rejoins(metadata_) ? metadata_.catalog()->leaving_member() : 0);
     heartbeat_.turn(steady_ns_);
     procedures_.turn(steady_ns_);
     node_.view.all_data_bytes.store(state_.used.data_bytes, std::memory_order_relaxed);
@@ -245,6 +252,23 @@ bool NodeHost::leaves_stores(raft::NodeId member) {
     if (leaving == member || metadata_.catalog()->stores().empty()) {
         return has_left_stores(stores_, metadata_, member);
     }
+    mark_leaving(member);
+    return false;
+}
+
+bool NodeHost::ends_leaving(raft::NodeId member) {
+    const raft::NodeId leaving = metadata_.catalog()->leaving_member();
+    if (!metadata_.may_propose() ||
+        (marked_term_ == metadata_.core().term() && marked_member_ != leaving)) {
+        return false;
+    }
+    if (leaving == member) {
+        mark_leaving(0);
+    }
+    return leaving != member;
+}
+
+void NodeHost::mark_leaving(raft::NodeId member) {
     // A queued write could reach a later leader, and replace a member that is still leaving.
     v1::StoreCommand command;
     command.set_leaving_member(member);
@@ -252,7 +276,6 @@ bool NodeHost::leaves_stores(raft::NodeId member) {
         marked_member_ = member;
         marked_term_ = metadata_.core().term();
     }
-    return false;
 }
 
 std::string NodeHost::removal_refusal() const {

@@ -56,6 +56,8 @@ class NodeHost final : public raft::TransportReceiver {
     const StoreSet& stores() const { return stores_; }
     const NodeState& state() const { return state_; }
     const DiskMonitor& disk() const { return disk_; }
+    // Whether this process has ever known a leader of the cluster.
+    bool has_had_leader() const { return has_had_leader_; }
     const Membership& membership() const { return membership_; }
     // The cluster as this node sees it, with the leader and the indexes of one store.
     ClusterStatus cluster_status(const Replica& store) const;
@@ -110,6 +112,8 @@ class NodeHost final : public raft::TransportReceiver {
     void report_lineages();
     void count_receiving();
     bool leaves_stores(raft::NodeId member);
+    bool ends_leaving(raft::NodeId member);
+    void mark_leaving(raft::NodeId member);
     std::string removal_refusal() const;
 
     // cluster_status.cc
@@ -157,6 +161,7 @@ class NodeHost final : public raft::TransportReceiver {
     // The last leaving member that this node proposed, and in which term.
     raft::NodeId marked_member_ = 0;
     raft::Term marked_term_ = 0;
+    bool has_had_leader_ = false;
     bool leads_any_ = false;
     bool have_stores_caught_up_ = false;  // once, since the start
     bool has_been_ready_ = false;

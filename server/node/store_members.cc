@@ -56,6 +56,16 @@ bool can_take_over(const raft::Core& core, raft::NodeId member) {
 std::optional<raft::Configuration> next_store_configuration(
     const raft::Configuration& store, const raft::Configuration& cluster, raft::NodeId leaving,
     std::span<const raft::Progress> progress) {
+    if (cluster.rejoins < store.rejoins) {
+        return std::nullopt;
+    }
+    if (cluster.rejoins > store.rejoins) {
+        raft::Configuration next = store;
+        next.rejoins = cluster.rejoins;
+        std::erase_if(next.removed,
+                      [&](raft::NodeId id) { return id != leaving && cluster.contains(id); });
+        return next;
+    }
     // First, because the voter that a new data directory makes may be needed for a removal.
     for (const raft::Member& member : cluster.details) {
         if (member.disk_id != 0 && member.id != leaving && cluster.contains(member.id)) {
@@ -85,6 +95,8 @@ std::optional<raft::Configuration> next_store_configuration(
 raft::Configuration first_store_configuration(const raft::Configuration& cluster,
                                               raft::NodeId leaving) {
     raft::Configuration first;
+    // `leaving` may be older than `cluster`. With 0, the store's leader checks it again.
+    first.rejoins = cluster.contains(leaving) ? 0 : cluster.rejoins;
     for (const raft::NodeId id : cluster.members()) {
         if (id == leaving) {
             note_removed(id, first);
@@ -99,7 +111,17 @@ raft::Configuration first_store_configuration(const raft::Configuration& cluster
     return first;
 }
 
+bool has_applied_rejoins(const ClusterMetadata& metadata) {
+    const raft::Core& core = metadata.core();
+    const std::uint64_t rejoins = core.committed_configuration().rejoins;
+    return rejoins == 0 || (metadata.index() >= core.log().base().index &&
+                            core.configurations().at(metadata.index()).rejoins == rejoins);
+}
+
 void follow_members(StoreSet& stores, const ClusterMetadata& metadata, std::int64_t now_ns) {
+    if (!has_applied_rejoins(metadata)) {
+        return;
+    }
     const raft::Configuration& cluster = metadata.core().committed_configuration();
     const raft::NodeId leaving = metadata.catalog()->leaving_member();
     for (HostedStore* const store : following(stores)) {
@@ -125,6 +147,8 @@ bool has_left_stores(const StoreSet& stores, const ClusterMetadata& metadata, ra
     return std::ranges::all_of(metadata.catalog()->stores(), [&](const auto& entry) {
         const Replica* const replica = stores.replica_of(entry.first);
         return replica != nullptr &&
+               replica->core().committed_configuration().rejoins ==
+                   metadata.core().configuration().rejoins &&
                replica->core().committed_configuration().was_removed(member) &&
                !replica->core().committed_configuration().contains(member);
     });

@@ -34,6 +34,7 @@
 #include "server/program/node_data.h"
 #include "server/program/own_address.h"
 #include "server/program/raft_thread.h"
+#include "server/program/rejoin.h"
 #include "server/program/replication_limits.h"
 #include "server/program/security.h"
 #include "server/program/service_manager.h"
@@ -70,15 +71,19 @@ std::uint64_t raise_file_limit() {
     return limit.rlim_cur;
 }
 
+// How a node's run ended, if --rejoin keeps the process alive.
+enum class Removal : std::uint8_t { none, before_start, while_running };
+
 // The parts of a node, in the order in which they depend on each other.
 class App {
  public:
     explicit App(const ServeOptions& options) : options_(options) {}
     ~App();
 
-    std::optional<StartRefusal> open_data();
+    std::optional<StartRefusal> open_data(Removal earlier);
     std::optional<StartRefusal> start();
     void run();
+    Removal removal() const { return is_told_to_stop_ ? Removal::none : removal_; }
 
  private:
     struct GatewayThread {
@@ -116,6 +121,7 @@ class App {
     std::unique_ptr<net::signal_set> signals_;
     std::unique_ptr<net::steady_timer> watchdog_;  // of the service manager
     bool is_told_to_stop_ = false;                 // by a signal
+    Removal removal_ = Removal::none;
     std::size_t draining_gateways_ = 0;
 };
 
@@ -160,6 +166,8 @@ RaftThreadOptions App::raft_options() {
     raft.transport.peers = node_data_.peers();
     raft.transport.disk_id = identity.disk_id;
     raft.transport.replaced_disk_id = identity.replaced_disk_id;
+    raft.transport.rejoins = raft.replica.membership.rejoins = identity.rejoins;
+    raft.transport.may_rejoin = options_.rejoin;
     raft.transport.supported_version = fsm::latest_version;
     raft.transport.raft_address = node_data_.advertised_address(options_).text();
     raft.replica.membership.disk_id = identity.disk_id;
@@ -252,7 +260,7 @@ void App::build_gateways() {
     }
 }
 
-std::optional<StartRefusal> App::open_data() {
+std::optional<StartRefusal> App::open_data(Removal earlier) {
     if (std::optional<StartRefusal> refusal = security_.load(options_)) {
         return refusal;
     }
@@ -266,6 +274,20 @@ std::optional<StartRefusal> App::open_data() {
     }
     if (std::optional<StartRefusal> refusal = find_addresses(raft)) {
         return refusal;
+    }
+    if (options_.rejoin && (node_data_.is_new() || earlier != Removal::none)) {
+        const StandbyOptions standby{.node_id = options_.id,
+                                     .http = {http_ip_, options_.http.port},
+                                     .raft = {raft_ip_, raft.port},
+                                     .clients = security_.clients(),
+                                     .members = security_.members(),
+                                     .accepts_plaintext = options_.insecure};
+        if (earlier == Removal::while_running) {
+            return stay_removed(standby);
+        }
+        if (auto refusal = rejoin_cluster(options_, standby, node_data_.directory())) {
+            return refusal;
+        }
     }
     if (std::optional<StartRefusal> refusal = node_data_.open(options_)) {
         return refusal;
@@ -391,8 +413,12 @@ void App::feed_watchdog() {
 
 // After its removal this node can't serve current data.
 void App::end_as_removed() {
-    spdlog::error("node {} was removed from the cluster: shutting down; its data stays in {}",
-                  options_.id, options_.data_dir);
+    if (options_.rejoin) {
+        removal_ = raft_->node().has_had_leader() ? Removal::while_running : Removal::before_start;
+    } else {
+        spdlog::error("node {} was removed from the cluster: shutting down; its data stays in {}",
+                      options_.id, options_.data_dir);
+    }
     net::post(raft_->context(), [this] { begin_drain(); });
 }
 
@@ -400,8 +426,10 @@ void App::begin_drain() {
     if (view_.draining.exchange(true)) {
         return;
     }
-    spdlog::info("shutting down");
-    notify_service_manager("STOPPING=1");
+    if (removal() == Removal::none) {
+        spdlog::info("shutting down");
+        notify_service_manager("STOPPING=1");
+    }
     raft_->hand_over([this] { drain_gateways(); });
 }
 
@@ -449,17 +477,21 @@ int serve(const ServeOptions& options) {
     for (const std::string& warning : options.warnings) {
         spdlog::warn("{}", warning);
     }
-    App app(options);
-    std::optional<StartRefusal> refusal = app.open_data();
-    if (!refusal) {
-        refusal = app.start();
+    Removal removal = Removal::none;
+    for (bool runs = true; runs; runs = removal != Removal::none) {
+        App app(options);
+        std::optional<StartRefusal> refusal = app.open_data(removal);
+        if (!refusal) {
+            refusal = app.start();
+        }
+        if (refusal) {
+            spdlog::default_logger()->flush();
+            std::fprintf(stderr, "cairn: %s\n", refusal->reason.c_str());
+            return refusal->exit_status;
+        }
+        app.run();
+        removal = app.removal();
     }
-    if (refusal) {
-        spdlog::default_logger()->flush();
-        std::fprintf(stderr, "cairn: %s\n", refusal->reason.c_str());
-        return refusal->exit_status;
-    }
-    app.run();
     spdlog::info("stopped");
     return 0;
 }

@@ -37,7 +37,16 @@ HttpReply ask_once(HttpClient& client, const Endpoint& member, const std::string
                       {.timeout = timeout});
 }
 
-std::string detail_of(const HttpReply& attempt) {
+bool may_succeed_later(unsigned status) {
+    return status >= status_server_error || status == status_timeout || status == status_too_many;
+}
+
+}  // namespace
+
+std::string problem_detail(const HttpReply& attempt) {
+    if (!attempt.failure.empty()) {
+        return attempt.failure + ".";
+    }
     const nlohmann::json json = nlohmann::json::parse(attempt.body, nullptr, false);
     const bool has_detail =
         json.is_object() && json.contains("detail") && json["detail"].is_string();
@@ -45,11 +54,17 @@ std::string detail_of(const HttpReply& attempt) {
                       : "HTTP status " + std::to_string(attempt.status);
 }
 
-bool may_succeed_later(unsigned status) {
-    return status >= status_server_error || status == status_timeout || status == status_too_many;
+std::optional<StartRefusal> load_join_access(const ServeOptions& options, HttpAccess& access) {
+    access = {.ca = options.peer_ca, .ca_option = "--peer-ca", .trusts_system = true};
+    if (!options.admin_token_file.empty()) {
+        ParseResult<std::string> token = read_token_file(options.admin_token_file);
+        if (!token) {
+            return StartRefusal{2, "--admin-token-file: " + token.error().text};
+        }
+        access.token = *std::move(token);
+    }
+    return std::nullopt;
 }
-
-}  // namespace
 
 std::string parse_join_answer(std::string_view body, raft::Identity& identity) {
     std::string foreign = "the response is not from a Cairn node";
@@ -100,13 +115,9 @@ std::optional<StartRefusal> join_cluster(const ServeOptions& options, raft::Iden
     const std::string body = request.dump();
     const auto give_up_at = steady_clock::now() + patience.altogether;
     const std::string prefix = "can't join the cluster at " + options.join->text();
-    HttpAccess access{.ca = options.peer_ca, .ca_option = "--peer-ca", .trusts_system = true};
-    if (!options.admin_token_file.empty()) {
-        ParseResult<std::string> token = read_token_file(options.admin_token_file);
-        if (!token) {
-            return StartRefusal{2, "--admin-token-file: " + token.error().text};
-        }
-        access.token = *std::move(token);
+    HttpAccess access;
+    if (std::optional<StartRefusal> refusal = load_join_access(options, access)) {
+        return refusal;
     }
     HttpClient client(std::move(access));
     std::string last_failure;
@@ -119,7 +130,7 @@ std::optional<StartRefusal> join_cluster(const ServeOptions& options, raft::Iden
                                    : std::optional(StartRefusal{2, prefix + ": " + failure});
         }
         if (failure.empty()) {
-            failure = detail_of(attempt);
+            failure = problem_detail(attempt);
             if (attempt.status == status_unauthorized) {
                 failure += " Set --admin-token-file to the token of an administrator.";
             }

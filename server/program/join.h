@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include "raft/disk/data_directory.h"
+#include "server/client/api/http_client.h"
 #include "server/program/node_data.h"
 #include "server/settings/options.h"
 
@@ -24,6 +25,11 @@ struct JoinPatience {
 // Fills in the cluster's id and its members, including this node.
 std::optional<StartRefusal> join_cluster(const ServeOptions& options, raft::Identity& identity,
                                          const JoinPatience& patience = {});
+
+// Reads the credentials that joining needs.
+std::optional<StartRefusal> load_join_access(const ServeOptions& options, HttpAccess& access);
+// Why a request failed: printable, and of limited length.
+std::string problem_detail(const HttpReply& attempt);
 
 // Reads a member's response for the node identity.node_id. Returns what is wrong, or an empty
 // string; `identity` changes only then.

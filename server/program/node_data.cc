@@ -74,7 +74,7 @@ std::optional<StartRefusal> NodeData::check_cluster_options(const ServeOptions& 
     const std::set<raft::NodeId> known = ids_ever_known();
     const std::string has_data = options.data_dir + " has the data of the cluster " +
                                  initial_cluster_text(members_of(identity().members));
-    if (options.join && known.size() == 1) {
+    if (options.join && !options.initial_cluster && known.size() == 1) {
         return StartRefusal{2,
                             "--join: " + has_data +
                                 ", which was started on its own and can't merge with another; to "
@@ -147,9 +147,12 @@ std::optional<StartRefusal> NodeData::claim(const ServeOptions& options) {
         return std::nullopt;  // it joined
     }
     if (match_initial_cluster(stored, options.initial_cluster) == ClusterMatch::another_cluster) {
-        return StartRefusal{2, "--data-dir: " + options.data_dir + " belongs to another cluster, " +
-                                   initial_cluster_text(stored) +
-                                   "; choose another directory or correct --initial-cluster"};
+        return StartRefusal{
+            2, "--data-dir: " + options.data_dir + " belongs to another cluster, " +
+                   initial_cluster_text(stored) +
+                   "; choose another directory or correct --initial-cluster; if all nodes have "
+                   "moved, run cairn recover --raft NEW_ADDRESS on one of them, and start the "
+                   "others with --rejoin and empty data directories"};
     }
     return std::nullopt;
 }
@@ -158,7 +161,7 @@ std::optional<StartRefusal> NodeData::found_or_join(const ServeOptions& options)
     raft::Identity identity;
     identity.node_id = options.id;
     identity.disk_id = random_number();
-    if (options.join) {
+    if (options.join && !options.rejoin) {
         identity.joined = true;
         if (std::optional<StartRefusal> refusal = join_cluster(options, identity)) {
             return refusal;

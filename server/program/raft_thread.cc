@@ -83,6 +83,10 @@ class RaftThread::Runner final : public JobRunner {
 RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
                        raft::DataDirectory& directory, NodeView& view)
     : options_(options), directory_(directory), relay_(std::make_unique<Relay>()) {
+    options_.transport.is_empty = [this] {
+        const raft::Core& core = node_->metadata().core();
+        return !core.options().joined && core.term() == 0 && core.log().last_index() == 0;
+    };
     transport_ = std::make_unique<raft::TcpTransport>(context_, options_.transport, *relay_);
     disk_ = std::make_unique<raft::DiskThread>(
         std::move(data.wal), [this](const std::vector<raft::Persisted>& persisted) {

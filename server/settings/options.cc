@@ -142,7 +142,11 @@ void add_cluster_options(CLI::App& app, ServeOptions& options) {
     add(app, "join", "HOST:PORT", options.join, parse_endpoint,
         "HTTP address of any member of the cluster to join, with https://\n"
         "if it uses TLS; requires --raft. Ignored after the first start,\n"
-        "and by nodes that are in --initial-cluster");
+        "and by nodes that are in --initial-cluster, except with --rejoin");
+    add_switch(app, "rejoin", options.rejoin,
+               "If the data directory is empty or its member was removed, ask the\n"
+               "cluster to take this node back under its id. A new cluster starts\n"
+               "only when all nodes of --initial-cluster are running and empty");
 }
 
 void add_security_options(CLI::App& app, ServeOptions& options) {
@@ -313,7 +317,12 @@ void add_serve_options(CLI::App& app, ServeOptions& options) {
 }
 
 std::string complete_options(ServeOptions& options) {
-    if (options.join && options.initial_cluster) {
+    if (options.rejoin && options.initial_cluster) {
+        options.seeds = *options.initial_cluster;
+        if (!has_member(options.seeds, options.id)) {
+            options.initial_cluster.reset();
+        }
+    } else if (options.join && options.initial_cluster) {
         if (has_member(*options.initial_cluster, options.id)) {
             options.join.reset();
         } else {
@@ -346,8 +355,10 @@ std::string complete_options(ServeOptions& options) {
         return "--advertise-raft: nodes can't connect to " + options.advertise_raft->text() +
                "; use a host name or IP address of this node";
     }
-    if (options.join && (!options.raft_given || options.own_raft().is_wildcard())) {
-        return "--join: set --raft, too, to an address at which the members can reach this node" +
+    const bool only_joins = !options.initial_cluster && (options.join || !options.seeds.empty());
+    if (only_joins && (!options.raft_given || options.own_raft().is_wildcard())) {
+        return std::string(options.join ? "--join" : "--rejoin") +
+               ": set --raft, too, to an address at which the members can reach this node" +
                std::string(options.raft_given ? ", or name that with --advertise-raft" : "");
     }
     if (options.advertise_http && options.advertise_http->is_wildcard()) {

@@ -192,6 +192,7 @@ struct ClusterStatus {
     BackupAge backup_age;
     std::vector<MemberStatus> members;
     std::vector<std::uint64_t> removed;  // ids of former members, which can't be used again
+    std::uint64_t rejoins = 0;           // raft::Configuration::rejoins
 };
 
 // "Not ready" is an answer, not a failure. A linearizable one proves that the cluster works.
@@ -228,6 +229,7 @@ struct ChangeMember {
     std::string address;         // host:port of a new member's Raft
     bool stays_learner = false;  // don't make the new member a voter
     fsm::TokenId sender = 0;     // the leader checks its rights again; 0: none
+    std::uint64_t disk_id = 0;   // the empty data directory of a node that rejoins; else 0
 
     struct Answer {
         bool is_changed = false;  // false: the membership already was as requested

@@ -124,6 +124,13 @@ def check_proxy_verifies_nodes(lab):
     lab.run(PROXY, "systemctl restart nginx")
 
 
+def replace_lost_disk(lab):
+    lab.run("10.0.0.2", "systemctl stop cairn && find /var/lib/cairn -mindepth 1 -delete")
+    lab.follow("membership.md#Replace a node")
+    wait_for_output(lab, "cairn get greeting --endpoint https://10.0.0.2:8080 --ca $CA --token-file certs/admin.token", "hello")
+    wait_until(lambda: voters(lab) == [1, 2, 3], 20 * harness.slowness, "three nodes vote")
+
+
 def replace_lost_server(lab):
     lab.reader.run("cairn members lead 1")
     signal_node(lab, "10.0.0.3", "KILL")
@@ -188,6 +195,7 @@ def test_from_the_package_to_a_restore(directory):
         check_browser_through_proxy(lab)
         check_failover_of_proxy(lab, "PUT")
         schedule_backups(lab)
+        replace_lost_disk(lab)
         replace_lost_server(lab)
         renew_certificates(lab)
         restore_scheduled_backup(lab)

@@ -104,6 +104,9 @@ Json cluster_json(const ClusterStatus& status) {
         json["members"].push_back(member_json(member));
     }
     json["removed"] = status.removed;
+    if (status.rejoins != 0) {
+        json["rejoins"] = status.rejoins;
+    }
     return json;
 }
 

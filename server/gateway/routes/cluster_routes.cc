@@ -1,6 +1,7 @@
 // The routes of the cluster and the node: status, health, metrics, members, leadership, snapshots
 // and backups.
 #include <algorithm>
+#include <charconv>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -145,6 +146,14 @@ Awaitable<HttpResponse> post_leader(ApiRequest& request) {
     co_return json_response({{"leader", transfer->member}});
 }
 
+// Returns 0 if it is invalid.
+std::uint64_t parse_disk_id(const nlohmann::json& json) {
+    const std::string digits = json.is_string() ? json.get<std::string>() : "";
+    const char* const end = digits.data() + digits.size();
+    std::uint64_t id = 0;
+    return digits.size() == 16 && std::from_chars(digits.data(), end, id, 16).ptr == end ? id : 0;
+}
+
 Result<ChangeMember> parse_new_member(const ApiRequest& request) {
     std::string fault;
     const nlohmann::json json = parse_json_body(request.http.body, fault);
@@ -157,10 +166,10 @@ Result<ChangeMember> parse_new_member(const ApiRequest& request) {
             "\"learner\":true for a member that never votes.");
     }
     for (const auto& [key, value] : json.items()) {
-        if (key != "id" && key != "raft" && key != "learner") {
-            return invalid(
-                "The body has an unknown member " + shown(key) + "; supported: id, raft, learner.",
-                Reason::unknown_member);
+        if (key != "id" && key != "raft" && key != "learner" && key != "disk_id") {
+            return invalid("The body has an unknown member " + shown(key) +
+                               "; supported: id, raft, learner, disk_id.",
+                           Reason::unknown_member);
         }
     }
     const auto id = json.find("id");
@@ -186,9 +195,14 @@ Result<ChangeMember> parse_new_member(const ApiRequest& request) {
     if (learner != json.end() && !learner->is_boolean()) {
         return invalid("\"learner\" must be true or false.");
     }
+    const std::uint64_t disk_id = json.contains("disk_id") ? parse_disk_id(json["disk_id"]) : 0;
+    if (json.contains("disk_id") && disk_id == 0) {
+        return invalid("\"disk_id\" must be 16 hexadecimal digits, not all 0.");
+    }
     return ChangeMember{.member = id->get<std::uint64_t>(),
                         .address = address->text(),
-                        .stays_learner = learner != json.end() && learner->get<bool>()};
+                        .stays_learner = learner != json.end() && learner->get<bool>(),
+                        .disk_id = disk_id};
 }
 
 Awaitable<HttpResponse> post_member(ApiRequest& request) {

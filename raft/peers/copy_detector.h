@@ -1,0 +1,30 @@
+// Recognizes a node that runs on a copy of a member's data directory. A copy has the member's ids,
+// and looks like a member that has moved. But then the original no longer runs.
+#pragma once
+
+#include <chrono>
+#include <string>
+#include <vector>
+
+#include "raft/peers/handshake.h"
+
+namespace cairn::raft {
+
+class CopyDetector {
+ public:
+    using Time = std::chrono::steady_clock::time_point;
+
+    // Returns why `hello` is refused, or an empty string. `connected` is the current connection
+    // with the same id, or null; it last sent at `heard_at`. With `remembers`, a copy that has run
+    // beside the original stays out while the original is down.
+    std::string check(const Hello& hello, const Hello* connected, Time heard_at, bool remembers);
+
+ private:
+    struct Copy {
+        std::uint64_t disk_id = 0;
+        std::string address;
+    };
+    std::vector<Copy> copies_;  // the oldest first
+};
+
+}  // namespace cairn::raft
