@@ -57,15 +57,29 @@ jobs:
       - uses: actions/download-artifact@v4
         with: {name: release, path: release}
       - run: cd release && sha256sum --check SHA256SUMS
-      # The image comes first: unlike the release, it can be published again if this job is repeated.
+      # The image and the chart come first: unlike the release, they can be published again if this job is repeated.
       - name: Publish the image
         run: |
           version=${GITHUB_REF_NAME#v}
-          archive=oci-archive:release/cairn-$version-image.tar
           image=ghcr.io/${GITHUB_REPOSITORY,,}
-          skopeo login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          skopeo copy "$archive" "docker://$image:${version//+/_}"
-          [ "$PRERELEASE" = true ] || skopeo copy "$archive" "docker://$image:latest"
+          buildah login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          buildah manifest create cairn-images
+          for archive in "$PWD"/release/cairn-*-image*.tar; do
+            buildah manifest add cairn-images "oci-archive:$archive"
+          done
+          buildah manifest push --all cairn-images "docker://$image:${version//+/_}"
+          [ "$PRERELEASE" = true ] || buildah manifest push --all cairn-images "docker://$image:latest"
           echo "Container image: \`$image:${version//+/_}\`" >notes.md
+      - name: Publish the chart
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          image=ghcr.io/${GITHUB_REPOSITORY,,}
+          chart=cairn-$version/deploy/helm/cairn
+          tar -xzf "release/cairn-$version.tar.gz"
+          sed -i "s|^image: .*|image: $image:${version//+/_}|" "$chart/values.yaml"
+          helm package "$chart" --version "$version" --app-version "$version"
+          helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          helm push "cairn-$version.tgz" "oci://$image/charts"
+          echo "Helm chart: \`helm install cairn oci://$image/charts/cairn --version $version\`" >>notes.md
       - name: Publish the files
         run: gh release create "$GITHUB_REF_NAME" release/* --verify-tag --prerelease="$PRERELEASE" --notes-file notes.md --generate-notes

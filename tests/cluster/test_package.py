@@ -282,7 +282,7 @@ def test_same_archive_again(directory):
 STAND_INS = {
     "install-packages": "",
     "build": 'basename "$1" >>"$BUILDS"; mkdir -p "$1"; ln -sfn "$PROGRAM_DIRECTORY" "$1/server"',
-    "sysroot": 'mkdir -p "$2"; ln -sf /usr/bin/env "$2/run"'}
+    "sysroot": 'mkdir -p "$2/root"; ln -sf /usr/bin/env "$2/run"; ln -sf /lib /lib64 /usr "$2/root"'}
 
 
 @harness.long
