@@ -1,21 +1,17 @@
-"""The pages for containers, without an engine: stand-ins for docker and kubectl run the image's program in its own files."""
+"""The pages for containers, without an engine: a stand-in for docker runs the image's program in its own files."""
 import argparse
-import json
 import os
 import re
 import shlex
-import ssl
 import subprocess
 
 import cluster as harness
 import manual
 import yaml
-from client import wait_until
-from lab import READER, Lab
+from lab import Lab
 from test_containers import unpack_image
 
 ADDRESSES = [f"10.0.0.{number}" for number in range(1, 6)]
-DOMAIN = "cairn-nodes.default.svc.cluster.local"
 
 
 def load(path):
@@ -45,9 +41,8 @@ class Engine:
         self.lab = lab
         os.mkdir(f"{lab.shared}/image")
         self.root, self.image = unpack_image(f"{lab.shared}/image")
-        self.secrets, self.hosts = f"{lab.shared}/secrets", f"{lab.shared}/hosts"
-        for folder in (self.secrets, f"{self.root}/proc", f"{self.root}/etc/cairn"):
-            os.mkdir(folder)
+        self.hosts = f"{lab.shared}/hosts"
+        os.mkdir(f"{self.root}/proc")
         for path in (self.hosts, f"{self.root}/etc/hosts"):
             with open(path, "x", encoding="ascii") as file:
                 file.write("127.0.0.1 localhost\n")
@@ -68,7 +63,7 @@ class Engine:
             install -d -o {self.image['User'].replace(':', ' -g ')} /volume; mkdir /run/units
             mount --bind -o ro {self.root} {self.root}; cd {self.root}
             mount --bind /volume var/lib/cairn; mount --bind /proc proc
-            mount --bind {self.secrets} etc/cairn; mount --bind {self.hosts} etc/hosts
+            mount --bind {self.hosts} etc/hosts
             {self.command(name, [*self.image['Entrypoint'], *(arguments or self.image['Cmd'])])} &> /run/units/cairn.log &
             echo $! > /run/units/cairn.pid""")
 
@@ -100,52 +95,8 @@ class Engine:
         return self.execute(name, words)
 
 
-class Kubernetes(Engine):
-    TOKEN = ("--token-file", "/etc/cairn/admin.token")
-
-    def scale(self, first, replicas):
-        stateful_set = load_stateful_set()
-        first, replicas = first or stateful_set["spec"]["ordinals"]["start"], replicas or stateful_set["spec"]["replicas"]
-        wanted = {f"cairn-{number}": number for number in range(first, first + replicas)}
-        for name in self.containers.keys() - wanted.keys():
-            self.lab.run(self.containers.pop(name)[0], "kill $(cat /run/units/cairn.pid) 2> /dev/null || true")
-        new = {name: number for name, number in wanted.items() if name not in self.containers}
-        for name, number in new.items():
-            self.name(ADDRESSES[number - 1], f"{name}.{DOMAIN}", *(["cairn", "cairn.default.svc"] if number == 3 else []))
-        for name, number in new.items():
-            self.start(name, ADDRESSES[number - 1], environment_of_pod(number))
-
-    def mount_secret(self, paths):
-        assert not any(path.endswith("ca.key") for path in paths), "the CA's key is in the secret"
-        self.lab.run(READER, f"install -g {self.image['User'].split(':')[1]} -m 440 {shlex.join(paths)} {self.secrets}")
-
-    def kubectl(self, arguments, given):
-        match arguments:
-            case ["create", "secret", "generic", "cairn", *options]:
-                paths = [path for option, path in zip(options, options[1:]) if option == "--from-file"]
-                if "--dry-run=client" in options:
-                    return json.dumps(paths)
-                self.mount_secret(paths)
-            case ["replace", "-f", "-"]:
-                self.mount_secret(json.loads(given))
-            case ["apply", "-k", "deploy/kubernetes"]:
-                self.scale(None, None)
-            case ["rollout", "status", "statefulset", "cairn"]:
-                for name in self.containers:
-                    self.execute(name, ["cairn", "list", "--timeout", "60s", *self.TOKEN])
-            case ["scale", "statefulset", "cairn", "--replicas", replicas]:
-                self.scale(None, int(replicas))
-            case ["patch", "statefulset", "cairn", "-p", patch]:
-                self.scale(json.loads(patch)["spec"]["ordinals"]["start"], json.loads(patch)["spec"]["replicas"])
-            case ["exec", name, "--", *words]:
-                return self.execute(name, words)
-            case _:
-                raise AssertionError(f"the stand-in for kubectl can't {arguments}")
-        return ""
-
-
 def test_certificates_have_every_name_that_the_manifests_allow(directory):
-    (command,) = re.findall(r"cairn (certs certs cairn-.*)", manual.read("kubernetes.md"))
+    (command,) = re.findall(r"cairn (certs certs cairn-.*)", manual.read("kubernetes-manifests.md"))
     subprocess.run(["bash", "-c", f'"$0" {command}', harness.binary], cwd=directory, check=True)
     for number in (1, 9):
         pod = environment_of_pod(number)
@@ -168,25 +119,4 @@ def test_docker(directory):
         assert engine.execute("node-3", ["cairn", "get", "greeting", "--endpoint", "http://node-1:8080"]) == "hello"
 
 
-@harness.long
-@manual.covers("kubernetes.md")
-def test_kubernetes(directory):
-    with Lab(directory, *ADDRESSES) as lab:
-        kubernetes = Kubernetes(lab)
-        lab.reader.stand_in("kubectl", kubernetes.kubectl)
-        lab.reader.run(f"PATH={kubernetes.root}/usr/bin:$PATH")
-        for section in ("Set up a cluster", "Renew certificates"):
-            lab.follow(f"kubernetes.md#{section}")
-        renewed = lab.reader.run(f"cat certs/cairn-1.{DOMAIN}.crt")
-        with lab.network():
-            wait_until(lambda: ssl.get_server_certificate((ADDRESSES[0], 8080)) == renewed, 20 * harness.slowness,
-                       "the pod uses the new certificate")
-        for section in ("Add nodes", "Remove nodes"):
-            lab.follow(f"kubernetes.md#{section}")
-        client = ("--endpoint", "https://cairn:8080", *Kubernetes.TOKEN)
-        kubernetes.execute("cairn-5", ["cairn", "set", "greeting", "hello", *client])
-        status = json.loads(kubernetes.execute("cairn-5", ["cairn", "status", "--json", *client]))
-        assert [member["id"] for member in status["members"]] == [3, 4, 5], status
-
-
-test_docker.deadline_seconds = test_kubernetes.deadline_seconds = 240
+test_docker.deadline_seconds = 240

@@ -1,0 +1,68 @@
+{{- if .Values.backup.enabled }}
+{{- $name := print (include "cairn.name" .) "-backup" }}
+{{- $uploads := .Values.bucket.existingSecret -}}
+# Unlike a Deployment, a StatefulSet never runs two pods that write to the bucket.
+apiVersion: apps/v1
+kind: StatefulSet
+{{ include "cairn.metadata" (list . "-backup") }}
+spec:
+  serviceName: {{ $name }}
+  replicas: 1
+  podManagementPolicy: Parallel  # so that an upgrade also replaces a pod that fails
+  selector: {matchLabels: {app: {{ $name }}}}
+  template:
+    metadata:
+      labels:
+        app: {{ $name }}
+        {{- include "cairn.labels" . | nindent 8 }}
+    spec:
+      {{- include "cairn.podSettings" . | nindent 6 }}
+      {{- if $uploads }}
+      initContainers:
+        {{- include "cairn.copyShellAndRclone" . | nindent 8 }}
+      {{- end }}
+      containers:
+        - name: backup
+          {{- include "cairn.container" (list . .Values.image .Values.backup.resources) | nindent 10 }}
+          {{- if $uploads }}
+          command: [/bin/sh, -c, {{ .Files.Get "files/backup.sh" | quote }}, backup.sh]
+          {{- end }}
+          args:
+            - backup
+            - /var/lib/cairn/backup
+            - --all-stores
+            - --follow
+            - --keep={{ .Values.backup.keep }}
+            - --token-file=/etc/cairn/token
+            {{- if $uploads }}
+            - --after-interval={{ .Values.backup.uploadInterval }}
+            {{- end }}
+          env:
+            {{- include "cairn.clientEnv" . | nindent 12 }}
+            {{- if $uploads }}
+            {{- include "cairn.bucketEnv" . | nindent 12 }}
+            {{- end }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/cairn}
+            - {name: secrets, mountPath: /etc/cairn, readOnly: true}
+            {{- if $uploads }}
+            - {name: bucket, mountPath: /etc/rclone, readOnly: true}
+            - {name: tools, mountPath: /bin, readOnly: true}
+            {{- end }}
+      volumes:
+        - name: secrets
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret: {name: {{ include "cairn.tlsSecret" . | quote }}, items: [{key: ca.crt, path: ca.crt}]}
+              {{- with .Values.backup.tokenSecret }}
+              - secret: {name: {{ quote . }}, items: [{key: token, path: token}]}
+              {{- else }}
+              - secret: {name: {{ include "cairn.adminSecret" . | quote }}, items: [{key: admin.token, path: token}]}
+              {{- end }}
+        {{- if $uploads }}
+        {{- include "cairn.bucketVolumes" . | nindent 8 }}
+        {{- end }}
+  volumeClaimTemplates:
+    {{- include "cairn.volumeClaim" .Values.backup.storage | nindent 4 }}
+{{- end }}

@@ -1,0 +1,42 @@
+{{- $name := include "cairn.name" . -}}
+# Clients and joining nodes reach the nodes that are ready.
+apiVersion: v1
+kind: Service
+{{ include "cairn.metadata" (list . "") }}
+spec:
+  selector: {app: {{ $name }}}
+  ports: [{name: https, port: 8080}, {name: etcd, port: 2379}]
+---
+# Nodes find each other by name, also before they are ready.
+apiVersion: v1
+kind: Service
+{{ include "cairn.metadata" (list . "-nodes") }}
+    app.kubernetes.io/component: nodes
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app: {{ $name }}}
+  ports: [{name: raft, port: 7080}, {name: https, port: 8080}, {name: etcd, port: 2379}]
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+{{ include "cairn.metadata" (list . "") }}
+spec:
+  maxUnavailable: 1
+  selector: {matchLabels: {app: {{ $name }}}}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+{{ include "cairn.metadata" (list . "") }}
+  annotations:
+    cairn/bootstrap-replicas: {{ include "cairn.bootstrapReplicas" . | quote }}
+spec:
+  serviceName: {{ $name }}-nodes
+  replicas: {{ .Values.replicas }}
+  ordinals: {start: {{ .Values.firstId }}}
+  podManagementPolicy: Parallel  # nodes are ready only when a majority runs
+  selector: {matchLabels: {app: {{ $name }}}}
+  template:
+    {{- include "cairn.nodePod" . | nindent 4 }}
+  volumeClaimTemplates:
+    {{- include "cairn.volumeClaim" .Values.storage | nindent 4 }}

@@ -1,0 +1,99 @@
+# The manual is server/docs/kubernetes.md in Cairn's repository.
+
+# Required, with its tag or digest, such as registry.example.com/cairn:1.2.3.
+image: ""
+# Cairn's image has no shell. Upgrade hooks, the backup and a restore copy a statically linked /bin/busybox from this image.
+shellImage: docker.io/library/busybox:1.37.0-musl
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []  # [{name: registry}]
+
+# 1, or 3 to 9. Each pod is a member.
+replicas: 3
+# How many pods created the cluster: 1 or 3. With 0, Helm remembers it. With `helm template`, set 1 before you grow a single node.
+bootstrapReplicas: 0
+# The number of the first pod. Change it only to adopt volumes whose numbers start higher.
+firstId: 1
+clusterDomain: cluster.local
+
+# The memory limit decides how much data fits.
+resources:
+  requests: {cpu: 500m, memory: 2Gi}
+  limits: {memory: 2Gi}
+# Kubernetes can't change these after the installation.
+storage:
+  size: 10Gi
+  className: ""
+
+# More options of the nodes, such as {CAIRN_HISTORY: 1h, CAIRN_CLIENT_CA: /etc/cairn/ca.crt}.
+env: {}
+# More names by which clients reach the Service. They are added to the certificate.
+extraHosts: []
+
+# `required`: one node on each machine. `preferred` also runs on fewer machines, whose failure can then stop the cluster.
+antiAffinity: required
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+# On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  seccompProfile: {type: RuntimeDefault}
+
+# By default, the chart creates a CA for 10 years and a certificate for 825 days.
+tls:
+  # Change this number to renew that certificate.
+  generation: 1
+  # A secret with ca.crt, tls.crt and tls.key.
+  existingSecret: ""
+  # The existing secret has HOST.crt and HOST.key for each pod instead, as `cairn certs` writes them.
+  perPod: false
+  # An issuer of cert-manager that fills in ca.crt, such as {name: cairn-ca, kind: Issuer}.
+  issuerRef: {}
+
+adminToken:
+  # A secret with admin.token. By default, the chart creates one.
+  existingSecret: ""
+
+bucket:
+  # A secret with rclone.conf. Without it, the backup stays on its volume.
+  existingSecret: ""
+  # The backup deletes all other files under this path.
+  remote: "offsite:"
+  # The source of a statically linked rclone and of the CAs that it trusts.
+  image: docker.io/rclone/rclone:1.71.0
+
+backup:
+  enabled: false
+  keep: 7d
+  uploadInterval: 1m
+  # A secret whose key `token` has the output of `cairn token create NAME --backup --all-stores`.
+  # By default, the backup uses the administrator's token.
+  tokenSecret: ""
+  # It checks each full backup of a store in memory.
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 2Gi}
+  storage:
+    size: 20Gi
+    className: ""
+
+restore:
+  # Creates the cluster from the backup in the bucket. Turn it off as soon as the pods are ready.
+  enabled: false
+  # A time such as 2026-12-26T14:05:00Z. The default is the newest.
+  to: ""
+
+monitoring:
+  serviceMonitor: false
+  # Required for the ServiceMonitor: a secret whose key `token` has any access token.
+  tokenSecret: ""
+  # A PrometheusRule. It covers all Cairn clusters of a Prometheus, so turn it on for one of them.
+  alerts: false
+  # A ConfigMap for Grafana's sidecar.
+  dashboard: false
+  # The labels by which your Prometheus selects these objects.
+  labels: {}
