@@ -40,6 +40,15 @@ bool serves_client(const raft::Message& message, const ClusterMetadata& metadata
            raft::header_of(message).group != metadata.core().options().group;
 }
 
+// Knowing the leader isn't enough: it also sends to a replaced data directory.
+bool is_accepted_by_leader(const raft::Core& core, const raft::Transport& transport) {
+    const auto is_leader = [&core](const raft::PeerStatus& peer) {
+        return peer.id == core.leader_id() && peer.connected;
+    };
+    return core.is_leader() ||
+           (core.leader_id() != 0 && std::ranges::any_of(transport.peers(), is_leader));
+}
+
 }  // namespace
 
 NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions options,
@@ -162,7 +171,7 @@ void NodeHost::turn() {
     if (metadata_.take_configuration_change()) {
         membership_.on_change();
     }
-    has_had_leader_ = has_had_leader_ || metadata_.core().leader_id() != 0;
+    has_had_leader_ = has_had_leader_ || is_accepted_by_leader(metadata_.core(), node_.transport);
     membership_.turn(steady_ns_,
                      has_applied_rejoins(metadata_) ? metadata_.catalog()->leaving_member() : 0);
     heartbeat_.turn(steady_ns_);

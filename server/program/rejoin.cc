@@ -140,7 +140,13 @@ class Rejoiner {
         if (!json.is_object() || problem_detail(reply).starts_with(standby_status_prefix)) {
             return false;
         }
-        return !is_bootstrapping || (reply.status != 503 && json["term"] != 0);
+        if (!may_bootstrap_ || (reply.status != 503 && json["term"] != 0)) {
+            return true;
+        }
+        if (!is_bootstrapping) {  // it may have begun after its probe
+            obstacle_ = "--join: the node at this address is not ready.";
+        }
+        return false;
     }
 
     // Old data is only given up for the cluster that it came from.

@@ -88,12 +88,15 @@ struct StandbyLink {
     boost::system::error_code error;
 };
 
-std::string standby_response(std::string_view request, const std::string& status) {
+std::string standby_response(std::string_view request, raft::NodeId node,
+                             const std::string& status) {
     const std::string_view target = request.substr(request.find(' ') + 1);
     const bool is_live = target.starts_with("/livez ") || target.starts_with("/livez?");
-    const nlohmann::json problem{{"title", "Service Unavailable"},
+    const nlohmann::json problem{{"type", "about:blank"},
+                                 {"title", "Service Unavailable"},
                                  {"status", 503},
-                                 {"code", "unavailable"},
+                                 {"code", "UNAVAILABLE"},
+                                 {"reason", "not_ready"},
                                  {"outcome", "not_applied"},
                                  {"detail", fmt::format("{} {}", standby_status_prefix, status)}};
     const std::string body =
@@ -101,9 +104,10 @@ std::string standby_response(std::string_view request, const std::string& status
                 : problem.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
     return fmt::format(
         "HTTP/1.1 {}\r\nContent-Type: application/{}\r\nContent-Length: {}\r\n"
-        "Cache-Control: no-store\r\nConnection: close\r\n\r\n{}",
+        "Cairn-Index: 0\r\nCairn-Node: {}\r\nCairn-Leader: 0\r\nConnection: close\r\n\r\n{}",
         is_live ? "200 OK" : "503 Service Unavailable\r\nRetry-After: 1",
-        is_live ? "json" : "problem+json", body.size(), request.starts_with("HEAD ") ? "" : body);
+        is_live ? "json" : "problem+json", body.size(), node,
+        request.starts_with("HEAD ") ? "" : body);
 }
 
 }  // namespace
@@ -140,7 +144,7 @@ struct Standby::Server {
             request.append(bytes.data(), co_await raft::read_peer(link->socket, link->tls.get(),
                                                                   bytes, link->error));
         }
-        co_await link->write(standby_response(request, current_status()));
+        co_await link->write(standby_response(request, options.node_id, current_status()));
         // Closing with unread bytes would discard the response.
         while (!link->error) {
             co_await raft::read_peer(link->socket, link->tls.get(), bytes, link->error);

@@ -103,6 +103,7 @@ std::vector<Example> examples() {
             {"admin-token-file", "admin.token", "'admin.token'"},
             {"audit-log", "audit.log", "'audit.log'"},
             {"insecure", "true", "true"},
+            {"rejoin", "true", "true"},
             {"heartbeat-ms", "20", "20"},
             {"election-timeout-ms", "999", "999"},
             {"snapshot-entries", "10", "10"},
@@ -148,6 +149,8 @@ ServeOptions expected_of_examples() {
     options.admin_token_file = "admin.token";
     options.audit_log = "audit.log";
     options.insecure = true;
+    options.rejoin = true;
+    options.seeds = *options.initial_cluster;
     options.heartbeat_ms = 20;
     options.election_timeout_ms = 999;
     options.snapshot_entries = 10;
