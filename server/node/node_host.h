@@ -56,7 +56,7 @@ class NodeHost final : public raft::TransportReceiver {
     const StoreSet& stores() const { return stores_; }
     const NodeState& state() const { return state_; }
     const DiskMonitor& disk() const { return disk_; }
-    // Whether this process has ever known a leader of the cluster.
+    // Whether this process has ever led the cluster, or been accepted by its leader.
     bool has_had_leader() const { return has_had_leader_; }
     const Membership& membership() const { return membership_; }
     // The cluster as this node sees it, with the leader and the indexes of one store.

@@ -44,6 +44,7 @@ void Faults::start() {
     repeat(every.disk_full_ns, &Faults::fill_disk);
     repeat(every.tampering_ns, &Faults::tamper);
     repeat(every.store_damage_ns, &Faults::damage_stores);
+    repeat(every.disk_loss_ns, &Faults::lose_disk);
     repeat(swarm.membership_every_ns, &Faults::change_members);
     repeat(swarm.transfer_every_ns, &Faults::transfer);
     repeat(swarm.take_snapshot_every_ns, &Faults::take_snapshot);

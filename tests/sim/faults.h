@@ -83,7 +83,12 @@ class Faults {
     void cut(const std::vector<raft::NodeId>& from, const std::vector<raft::NodeId>& to,
              std::int64_t lasts_ns, bool both_ways);
     bool may_damage(raft::NodeId id);
-    bool is_impaired() const { return !damaged_.empty(); }
+    bool is_impaired() const { return !damaged_.empty() || rejoining_.id != 0; }
+    // In faults_rejoin.cc. `disk_id` is the new disk, and identifies the attempt.
+    void lose_disk();
+    void run_old_disk(std::uint64_t disk_id);
+    void request_rejoin(std::uint64_t disk_id);
+    void finish_rejoin(const server::ClusterStatus& cluster);
     // In faults_status.cc.
     const SimNode* find_witness(raft::NodeId id, std::uint64_t old_disk_id) const;
     bool votes_in(const raft::Configuration& configuration, raft::NodeId id) const;
@@ -106,6 +111,12 @@ class Faults {
     std::map<raft::NodeId, std::uint64_t> added_;
     std::set<raft::NodeId> unwanted_;  // an operator has asked for their removal
     raft::NodeId newest_node_ = 0;
+    struct Rejoining {
+        raft::NodeId id = 0;  // 0: none
+        std::uint64_t disk_id = 0;
+        bool is_admitted = false;
+    };
+    Rejoining rejoining_;
 };
 
 }  // namespace cairn::sim

@@ -14,6 +14,7 @@ sim_library = static_library(
     'disk.cc',
     'faults.cc',
     'faults_aside.cc',
+    'faults_rejoin.cc',
     'faults_status.cc',
     'forget_check.cc',
     'history_client.cc',

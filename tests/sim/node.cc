@@ -229,6 +229,7 @@ server::NodeOptions SimNode::replica_options() {
         require(false, "node ", id_, " gives up its data directory: ", why);
     };
     options.random_seed = random_.stream("replica", starts_).next();
+    options.membership.rejoins = identity_.rejoins;
     options.membership.disk_id = identity_.disk_id;
     options.lineage.founding_id = random_.stream("founding", starts_).next() | 1;
     options.save_interval_ns = 500 * ms;
@@ -378,7 +379,7 @@ void SimNode::build(server::StoredData data) {
     transport_ = std::make_unique<SimTransport>(
         world_.network, world_.trace, world_.swarm, random_.stream("transport", starts_),
         TransportOptions{id_, identity_.disk_id, identity_.replaced_disk_id, supported_version(),
-                         peers()},
+                         peers(), identity_.rejoins},
         in_process, std::bind_front(&SimNode::on_send, this));
     storage_ = std::make_unique<SimStorage>(
         std::move(data.wal), durable_, world_.trace, world_.swarm,

@@ -113,6 +113,10 @@ class SimNode final : public Host,
     void start();
     // It never starts again.
     void keep_down() { kept_down_ = true; }
+    // After keep_down(): starts once more. False for a repaired disk, which would be readmitted.
+    bool start_on_old_disk();
+    // Ends keep_down(), and a removal.
+    void start_on_empty_disk(const raft::Identity& identity);
     void crash(End end);
     // As by a signal that asks it to end: what waits is answered.
     void stop();

@@ -56,6 +56,27 @@ void SimNode::begin_history_job() {
     });
 }
 
+bool SimNode::start_on_old_disk() {
+    if (identity_.replaced_disk_id != 0) {
+        return false;
+    }
+    kept_down_ = false;
+    start();
+    kept_down_ = true;
+    return true;
+}
+
+void SimNode::start_on_empty_disk(const raft::Identity& identity) {
+    crash(End::killed);
+    for (const auto& [store, durable] : durable_.stores) {
+        world_.observers.of(store).on_disk_lost(id_, durable);
+    }
+    put_back({std::make_shared<raft::test::MemoryFileSystem>(), identity});
+    files_->set_tells_free_bytes(true);
+    kept_down_ = retired_ = false;
+    start();
+}
+
 void SimNode::stall_disk(std::int64_t ns) {
     if (is_running()) {
         world_.trace.sometimes("disk stalled");

@@ -216,6 +216,10 @@ Swarm Swarm::of(std::uint64_t seed) {
     swarm.tokens_every_ns = tokens.chance(5000) ? tokens.pick(changes) : 0;
     draw_budgets(swarm, random.stream("limits"));
     draw_stores(swarm, random.stream("stores"));
+    // The core is drawn from the disks that exist when the faults stop.
+    if (!swarm.only_core_heals && random.stream("rejoin").chance(5000)) {
+        swarm.every.disk_loss_ns = 1 * second;
+    }
     return swarm;
 }
 

@@ -21,6 +21,7 @@ struct FaultTimes {
     std::int64_t disk_stall_ns = 0;
     std::int64_t disk_error_ns = 0;
     std::int64_t disk_full_ns = 0;
+    std::int64_t disk_loss_ns = 0;     // a node rejoins with an empty disk
     std::int64_t tampering_ns = 0;     // with the files of a running node
     std::int64_t store_damage_ns = 0;  // several nodes lose a snapshot, each of another store
     std::int64_t storm_ns = 0;         // several crash at once

@@ -73,15 +73,16 @@ void SimTransport::dial(raft::NodeId peer) {
     link->state = State::dialling;
     link->reply = std::make_unique<raft::HandshakeBuffer>(raft::HandshakeKind::hello_reply);
     link->connection = network_.dial(options_.node_id, peer);
-    const raft::Hello hello{sim_cluster_id,
-                            options_.node_id,
-                            peer,
-                            http_address_of(options_.node_id),
-                            raft_address_of(options_.node_id),
-                            options_.disk_id,
-                            options_.replaced_disk_id,
-                            options_.supported_version,
-                            standing_.founding_id};
+    raft::Hello hello{sim_cluster_id,
+                      options_.node_id,
+                      peer,
+                      http_address_of(options_.node_id),
+                      raft_address_of(options_.node_id),
+                      options_.disk_id,
+                      options_.replaced_disk_id,
+                      options_.supported_version,
+                      standing_.founding_id};
+    hello.rejoins = options_.rejoins;
     network_.send(link->connection, options_.node_id, raft::encode_hello(hello));
     schedule_(dial_timeout_ns, [this, peer, attempt = ++link->attempt] {
         Link* dialling = link_to(peer);
@@ -190,7 +191,11 @@ void SimTransport::set_members(std::span<const raft::Member> members,
     // Who is no member but speaks to us is still answered.
     std::vector<raft::NodeId> ended;
     for (auto& [peer, link] : links_) {
-        const bool is_removed = std::binary_search(removed.begin(), removed.end(), peer);
+        const bool has_returned = std::ranges::any_of(incoming_, [&](const auto& each) {
+            return each.second.hello.from == peer && each.second.hello.rejoins > standing.rejoins;
+        });
+        const bool is_removed =
+            std::binary_search(removed.begin(), removed.end(), peer) && !has_returned;
         link.is_guest = !is_member(peer);
         if (link.is_guest && (!hears(peer) || is_removed)) {
             ended.push_back(peer);

@@ -32,6 +32,7 @@ struct TransportOptions {
     std::uint64_t replaced_disk_id = 0;
     raft::ClusterVersion supported_version = 1;
     std::vector<raft::NodeId> peers;
+    std::uint64_t rejoins = 0;
 };
 
 class SimTransport final : public raft::Transport {
