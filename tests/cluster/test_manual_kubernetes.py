@@ -94,6 +94,17 @@ class Release:
     def uids(self):
         return {pod["metadata"]["uid"] for pod in self.pods().values()}
 
+    @contextlib.contextmanager
+    def replacing(self, *numbers):
+        """Afterwards, waits until these pods are gone. kubectl would also wait for a new pod with the same name."""
+        old = {self.pods()[number]["metadata"]["uid"] for number in numbers}
+        yield
+        self.kubernetes.wait_for(lambda: not old & self.uids(), f"the pods {numbers} are deleted")
+
+    def delete_pods(self, *numbers):
+        with self.replacing(*numbers):
+            self.kubernetes.run("kubectl delete pod --wait=false " + " ".join(f"cairn-{number}" for number in numbers))
+
     def ready(self):
         return {number: pod["status"]["podIP"] for number, pod in self.pods().items()
                 if any((each["type"], each["status"]) == ("Ready", "True") for each in pod["status"].get("conditions", ()))}
@@ -125,8 +136,9 @@ def check_refused(kubernetes, values, reason):
     assert "refused" in output and reason in output, output
 
 
-def replace_volume(kubernetes, number):
-    kubernetes.follow("kubernetes.md#Replace a volume", edit=lambda text: text.replace("cairn-2", f"cairn-{number}"))
+def replace_volume(kubernetes, release, number):
+    with release.replacing(number):
+        kubernetes.follow("kubernetes.md#Replace a volume", edit=lambda text: text.replace("cairn-2", f"cairn-{number}"))
 
 
 def install(kubernetes, release):
@@ -161,7 +173,7 @@ def volumes(kubernetes, release):
 
     before = disks()
     for number in (1, 2, 3):
-        replace_volume(kubernetes, number)
+        replace_volume(kubernetes, release, number)
         release.check()
     assert not disks() & before
 
@@ -179,7 +191,8 @@ def scale(kubernetes, release):
 
     # Without node 2, the nodes 1 to 3 are no majority of five.
     machines = " ".join({f"machine-{n}" for n in range(MACHINES)} - {release.pods()[1]["spec"]["nodeName"]})
-    kubernetes.run(f"kubectl cordon {machines}; kubectl delete pod cairn-2")
+    kubernetes.run(f"kubectl cordon {machines}")
+    release.delete_pods(2)
     kubernetes.wait_for(lambda: release.get("/v1/cluster")["members"][1]["state"] == "unreachable", "node 2 is missed")
     check_refused(kubernetes, "replicas=3", "cairn-pre-upgrade")
     assert "only 2 of 5 voters" in kubernetes.pod_logs("pre-upgrade-*")[-1].read_text()
@@ -190,7 +203,8 @@ def scale(kubernetes, release):
 
 
 def stop(kubernetes, release):
-    kubernetes.run("kubectl cordon -l kubernetes.io/hostname; kubectl delete pods -l app=cairn")
+    kubernetes.run("kubectl cordon -l kubernetes.io/hostname")
+    release.delete_pods(1, 2, 3)
     assert not release.ready()
     kubernetes.run("kubectl uncordon -l kubernetes.io/hostname")
     release.check()
@@ -276,7 +290,8 @@ def test_rendered_chart_loses_most_volumes(directory):
         release.connect()
         release.create_stores()
         release.check()
-        kubernetes.run("kubectl delete pvc data-cairn-1 data-cairn-2 --wait=false; kubectl delete pod cairn-1 cairn-2")
+        kubernetes.run("kubectl delete pvc data-cairn-1 data-cairn-2 --wait=false")
+        release.delete_pods(1, 2)
         kubernetes.wait_for(lambda: [pod["status"]["phase"] for pod in release.pods().values()] == ["Running"] * 3,
                             "all pods run")
         assert "timed out" in kubernetes.run("kubectl wait pod/cairn-1 --for condition=Ready --timeout 10s || true")
@@ -309,10 +324,12 @@ def test_volumes_move_to_another_namespace(directory):
         release.check()
         kubernetes.run(f"{UPGRADE} --set replicas=4 --force-conflicts")
         release.check(4)
+        kubernetes.run("helm rollback cairn --wait")
+        release.check()
 
 
 @harness.long
-def test_single_pod_is_reinstalled_and_grows(directory):
+def test_single_pod_is_repaired_and_grows(directory):
     command = "helm install cairn deploy/helm/cairn --set image=$IMAGE,replicas=1,backup.enabled=true --wait"
     with kube_cluster.running(directory) as kubernetes:
         kubernetes.run(command)
@@ -322,6 +339,9 @@ def test_single_pod_is_reinstalled_and_grows(directory):
         release.check(1)
         kubernetes.run(f"helm uninstall cairn --cascade foreground --wait; {command}")
         release.service = kubernetes.list("services")["cairn"]["spec"]["clusterIP"]
+        kubernetes.run(f"{UPGRADE}=hookOnly --no-hooks --set env.CAIRN_HISTORY=invalid")
+        kubernetes.wait_for(lambda: "CAIRN_HISTORY" in kubernetes.pod_logs("cairn-1")[-1].read_text(), "the node fails")
+        kubernetes.run(f"{UPGRADE} --set env.CAIRN_HISTORY=1h")  # the hooks must allow the repair
         with release.writing():
             for values in ("replicas=3", "bootstrapReplicas=3"):
                 kubernetes.run(f"{UPGRADE} --set {values}")
@@ -351,10 +371,10 @@ def test_manifests_and_their_move_to_the_chart(directory):
             kubernetes.follow(f"{page}#Move to the chart")
             release.check(first=3)
             assert not release.uids() & old
-            replace_volume(kubernetes, 3)
+            replace_volume(kubernetes, release, 3)
             release.check(first=3)
 
 
-for each in (test_life_of_a_release, test_rendered_chart_loses_most_volumes, test_single_pod_is_reinstalled_and_grows,
+for each in (test_life_of_a_release, test_rendered_chart_loses_most_volumes, test_single_pod_is_repaired_and_grows,
              test_volumes_move_to_another_namespace, test_manifests_and_their_move_to_the_chart):
     each.deadline_seconds = 360 + conda_forge.INSTALL_TIMEOUT_S
