@@ -103,7 +103,6 @@ std::vector<Example> examples() {
             {"admin-token-file", "admin.token", "'admin.token'"},
             {"audit-log", "audit.log", "'audit.log'"},
             {"insecure", "true", "true"},
-            {"rejoin", "true", "true"},
             {"heartbeat-ms", "20", "20"},
             {"election-timeout-ms", "999", "999"},
             {"snapshot-entries", "10", "10"},
@@ -149,8 +148,6 @@ ServeOptions expected_of_examples() {
     options.admin_token_file = "admin.token";
     options.audit_log = "audit.log";
     options.insecure = true;
-    options.rejoin = true;
-    options.seeds = *options.initial_cluster;
     options.heartbeat_ms = 20;
     options.election_timeout_ms = 999;
     options.snapshot_entries = 10;
@@ -232,7 +229,7 @@ TEST_CASE("every setting as a flag, from the environment and from the file") {
     // Each of them, but for those that exclude others, is in the help.
     std::istringstream help(run({"serve", "--help"}).out);
     for (std::string word; help >> word;) {
-        if (word.starts_with("[CAIRN_") && word != "[CAIRN_CONFIG]" && word != "[CAIRN_JOIN]") {
+        if (word.starts_with("[CAIRN_") && word != "[CAIRN_CONFIG]" && !word.ends_with("JOIN]")) {
             const std::string variable = word.substr(1, word.find_first_of(",]") - 1);
             CHECK_MESSAGE(environment.erase(variable) == 1, variable);
         }
