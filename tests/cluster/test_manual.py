@@ -127,7 +127,8 @@ def check_proxy_verifies_nodes(lab):
 def replace_lost_disk(lab):
     lab.run("10.0.0.2", "systemctl stop cairn && find /var/lib/cairn -mindepth 1 -delete")
     lab.follow("membership.md#Replace a node")
-    wait_for_output(lab, "cairn get greeting --endpoint https://10.0.0.2:8080 --ca $CA --token-file certs/admin.token", "hello")
+    wait_for_output(lab, "cairn get greeting --endpoint https://10.0.0.2:8080 --ca $CA --token-file certs/admin.token",
+                    "hello")
     wait_until(lambda: voters(lab) == [1, 2, 3], 20 * harness.slowness, "three nodes vote")
 
 

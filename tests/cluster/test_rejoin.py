@@ -12,7 +12,8 @@ def eventually(condition, what):
 
 
 def cairn(node, *arguments):
-    environment = harness.clean_environment(CAIRN_ENDPOINT=f"{node.host}:{node.http_port}", CAIRN_TOKEN=node.cluster.token or "")
+    environment = harness.clean_environment(CAIRN_ENDPOINT=f"{node.host}:{node.http_port}",
+                                            CAIRN_TOKEN=node.cluster.token or "")
     done = subprocess.run([harness.binary, *arguments], env=environment, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done
     return done.stdout
@@ -27,7 +28,8 @@ def wait_for_voters(nodes):
 
 
 def wait_for_refusal(node, text):
-    eventually(lambda: text in node.client().request("GET", "/readyz?timeout=1s").json.get("detail", ""), f"the status says: {text}")
+    eventually(lambda: text in node.client().request("GET", "/readyz?timeout=1s").json.get("detail", ""),
+               f"the status says: {text}")
     assert node.client().request("GET", "/livez").status == 200
 
 
@@ -72,7 +74,8 @@ def test_a_wiped_node_votes_again_in_every_store(make_cluster):
     cluster.node(1).terminate()
     check_data(node)
     for disk_id in (1, "", "0" * 16, "x" * 16):
-        assert node.client().request("POST", "/v1/cluster/members", {"id": 1, "raft": node.raft_address, "disk_id": disk_id}).status == 400
+        body = {"id": 1, "raft": node.raft_address, "disk_id": disk_id}
+        assert node.client().request("POST", "/v1/cluster/members", body).status == 400
 
 
 @harness.long
