@@ -78,6 +78,7 @@ class Rejoiner {
     void survey() {
         members_.clear();
         obstacle_.clear();
+        is_refused_by_leader_ = false;
         bool is_bootstrapping = false;
         for (const InitialMember& seed : seeds_) {
             report_standby_alive();
@@ -181,7 +182,8 @@ class Rejoiner {
                          .headers = {{"Content-Type", "application/json"}},
                          .body = request.dump()},
                         {.timeout = 2 * timeout});
-        obstacle_ = problem_detail(reply);
+        obstacle_ = (reply.failure.empty() ? "" : member.text() + ": ") + problem_detail(reply);
+        is_refused_by_leader_ = is_refused_by_leader_ || reply.status == 409;
         if (reply.status == 401 || reply.status == 403) {
             refusal_ =
                 StartRefusal{2, "can't rejoin the cluster at " + member.text() + ": " + obstacle_ +
@@ -224,12 +226,14 @@ class Rejoiner {
             return;
         }
         standby_.set_status(fmt::format(
-            "{} {} If most nodes have lost their data, run cairn recover on a node that still has "
-            "it, or restore a backup.",
+            "{} {}{}",
             may_bootstrap_
                 ? "It creates one when all nodes of --initial-cluster are running and empty."
                 : "It waits until a majority of the voters admits it.",
-            obstacle_));
+            obstacle_,
+            is_refused_by_leader_ ? ""
+                                  : " If most nodes have lost their data, run cairn recover on a "
+                                    "node that still has it, or restore a backup."));
     }
 
     const ServeOptions& options_;
@@ -240,6 +244,7 @@ class Rejoiner {
     raft::Hello probe_;
     const std::uint64_t disk_id_ = random_number() | 1U;
     bool may_bootstrap_ = false;
+    bool is_refused_by_leader_ = false;  // in this round; a recovery would split that cluster
     std::vector<Endpoint> members_;
     std::string obstacle_;  // the last one of this round
     std::optional<StartRefusal> refusal_;

@@ -240,8 +240,9 @@ std::string Recovery::plan() const {
         identity_.node_id, identity_.cluster_id, old_.state.size(),
         old_.state.size() == 1 ? "" : "s", old_.last.index, old_.last.term, address_);
     if (!others_.empty()) {
-        text += fmt::format("Node{} {} can't return with their old data or their old ids.\n",
-                            others_.size() == 1 ? "" : "s", fmt::join(others_, ", "));
+        text += fmt::format(
+            "Node{} {} can't return with their old data, and with their ids only by --rejoin.\n",
+            others_.size() == 1 ? "" : "s", fmt::join(others_, ", "));
     }
     text +=
         "Kept: everything in this node's log, including writes at its end that may not have been\n"

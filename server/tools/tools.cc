@@ -298,7 +298,8 @@ int run_recover(const RecoverOptions& options) {
     print(
         fmt::format("Done. Start the node with its old options, or with:\n"
                     "    cairn serve --id {} --data-dir {} ...\n"
-                    "Then add nodes with new ids, using cairn serve --join.\n",
+                    "Then add nodes with new ids, using cairn serve --join, or start empty nodes "
+                    "with --rejoin.\n",
                     directory->identity() ? std::to_string(directory->identity()->node_id) : "N",
                     printable(options.data_dir)));
     return 0;
