@@ -14,8 +14,7 @@ EVERYTHING = ("backup.enabled=true,backup.tokenSecret=backup,bucket.existingSecr
               "monitoring.labels.release=prometheus,extraHosts={cairn.example.com},env.CAIRN_SNAPSHOT_ENTRIES=2000000,"
               "antiAffinity=preferred,storage.className=fast,nodeSelector.disk=ssd,monitoring.dashboard=true")
 WRONG = {
-    "image=": "image is required", "replicas=2": "replicas", "replica=5": "replica", "storage.size=10GB": "size",
-    "backup.keep=week": "keep", "restore.to=10m": "restore", "restore.enabled=true": "requires bucket",
+    "image=": "image is required", "restore.enabled=true": "requires bucket",
     "restore.enabled=true,backup.enabled=true,bucket.existingSecret=b": "must not change",
     "tls.existingSecret=a,tls.issuerRef.name=b": "either", "tls.perPod=true": "requires tls",
     "monitoring.serviceMonitor=true": "requires monitoring", "env.CAIRN_ID=1": "the chart sets CAIRN_ID",
@@ -40,7 +39,14 @@ def test_lint(directory):
         helm(directory, "lint", "--strict", CHART, "--set", f"image=cairn:1,{values}")
 
 
-def test_wrong_values_are_refused(directory):
+def test_schema_names_each_wrong_value(directory):
+    values = "image=cairn:1,replicas=2,unheardOf=5,storage.size=10GB,backup.keep=week,restore.to=10m"
+    error = helm(directory, "template", CHART, "--set", values, status=1).partition("Error:")[2]
+    for name in ("replicas", "unheardOf", "size", "keep", "restore"):
+        assert name in error, (name, error)
+
+
+def test_wrong_combinations_are_refused(directory):
     for values, reason in WRONG.items():
         error = helm(directory, "template", CHART, "--set", f"image=cairn:1,{values}", status=1)
         assert reason in error.partition("Error:")[2], (values, error)
