@@ -19,6 +19,8 @@ constexpr std::chrono::milliseconds probe_pause{100};
 constexpr std::chrono::milliseconds rejoin_pause{500};
 // Members that aren't in --initial-cluster get this time to connect before a cluster is created.
 constexpr std::chrono::milliseconds bootstrap_delay{1500};
+// They need longer if they have to find this node's new address through a DNS cache.
+constexpr std::chrono::milliseconds dns_bootstrap_delay{10'000};
 
 void report_standby_alive() {
     notify_service_manager("READY=1\nWATCHDOG=1");
@@ -54,11 +56,18 @@ class Rejoiner {
         if (const std::string error = standby_.start(); !error.empty()) {
             return StartRefusal{1, error};
         }
-        const auto bootstrap_at = std::chrono::steady_clock::now() + bootstrap_delay;
+        const bool uses_dns = std::ranges::any_of(seeds_, [](const InitialMember& seed) {
+            return !seed.raft.is_ip() && !seed.raft.is_loopback();
+        });
+        const auto delay = uses_dns ? dns_bootstrap_delay : bootstrap_delay;
+        auto bootstrap_at = std::chrono::steady_clock::time_point::max();
         while (true) {
             const bool is_due = std::chrono::steady_clock::now() >= bootstrap_at;
             survey();
             standby_.offer_bootstrap(may_bootstrap_ ? probe_.cluster_id : 0);
+            if (obstacle_.empty()) {  // the names resolve now, and soon do for other members
+                bootstrap_at = std::min(bootstrap_at, std::chrono::steady_clock::now() + delay);
+            }
             if (may_bootstrap_ && obstacle_.empty() && is_due) {
                 return std::nullopt;
             }
