@@ -55,8 +55,8 @@ void add_verify_and_dump(CLI::App& app, CommandLineResult& result) {
         "For a data directory, stop its node first.\nExit status: 0 intact, 1 corrupt, 2 not "
         "checked.");
     add_option(verify, "FILE", "", result.verify.file, parse_path,
-               "Backup file, or directory with one store or all, to check instead\n"
-               "of the data directory; - is standard input");
+               "Backup file, directory with one store or all, or snapshot of etcd,\n"
+               "to check instead of the data directory; - is standard input");
     verify.add_flag("--json", result.verify.json, "Print JSON");
     verify.callback([&result, &verify] {
         result.action = Action::verify;
@@ -126,13 +126,16 @@ void add_restore(CLI::App& app, CommandLineResult& result) {
         "The data directory must be new. For several nodes, restore the same file with the\n"
         "same --initial-cluster and --keep-tokens on each of them before you start any.\n"
         "Exit status: 0 done, 1 the backup is corrupt or has a hole, 2 not done.");
-    add_option(restore, "FILE", "", options.file, parse_path,
-               "Backup file, or directory with one store or all; - is standard\ninput")
+    add_option(
+        restore, "FILE", "", options.file, parse_path,
+        "Backup file, directory with one store or all, or snapshot of etcd;\n- is standard input")
         .required();
     add_option(restore, "--to", "MOMENT", options.to, parse_restored_moment,
                "For a directory: an index, a time such as 14:05 or\n"
                "'2026-12-26 14:05', or a duration ago such as 10m. A backup of\nall stores takes "
                "no index\n[default the newest]");
+    add_option(restore, "--prefix", "TEXT", options.prefix, parse_key_prefix,
+               "For a snapshot of etcd: only the keys that start with this, and\ntheir leases");
     add_option(restore, "--id", "ID", options.id, parse_node_id, "Id of this node\n[default 1]");
     CLI::Option& raft =
         add_option(restore, "--raft", "HOST:PORT", result.options.raft, parse_peer_address,
@@ -154,6 +157,37 @@ void add_restore(CLI::App& app, CommandLineResult& result) {
                 "--id", "node " + std::to_string(options.id) + " is not in --initial-cluster");
         }
     });
+}
+
+ParseResult<std::string> parse_converted_store(const std::string& text) {
+    if (!fsm::is_store_name(text)) {
+        return parse_error(in_quotes(text) + " is not the name of a store");
+    }
+    return text;
+}
+
+void add_convert(CLI::App& app, CommandLineResult& result) {
+    ConvertOptions& options = result.convert;
+    CLI::App& convert = *app.add_subcommand("convert", "Turn a backup into a snapshot for etcd")
+                             ->group("Offline tools");
+    convert.footer(
+        "Restore the result with etcdutl snapshot restore. Warnings say what etcd can't hold.\n"
+        "Exit status: 0 done, 1 the backup is corrupt or has a hole, 2 not done.");
+    add_option(convert, "BACKUP", "FILE", options.backup, parse_path,
+               "Backup file, or directory with one store or all; - is standard\ninput")
+        .required();
+    add_option(convert, "OUT", "FILE", options.output, parse_path, "File to write or replace")
+        .required();
+    convert.add_option("--format", "Format of OUT")
+        ->type_name("etcd")
+        ->check(CLI::IsMember({"etcd"}).description(""))
+        ->required();
+    add_option(convert, "--from", "STORE-NAME", options.store, parse_converted_store,
+               "Store to take from a backup of all stores\n[default the store default]");
+    add_option(convert, "--to", "MOMENT", options.to, parse_restored_moment,
+               "For a directory: an index, a time such as 14:05, or a duration ago\n"
+               "such as 10m\n[default the newest]");
+    convert.callback([&result] { result.action = Action::convert; });
 }
 
 // "node-1,10.0.0.1": all names of one server.
@@ -289,6 +323,7 @@ void describe_program(CLI::App& app, CommandLineResult& result, std::string& con
     add_verify_and_dump(app, result);
     add_recover(app, result);
     add_restore(app, result);
+    add_convert(app, result);
     add_certs(app, result);
 }
 

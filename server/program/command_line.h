@@ -18,7 +18,7 @@
 namespace cairn::server {
 
 struct CommandLineResult {
-    enum class Action { serve, verify, dump, recover, restore, certs, client, exit };
+    enum class Action { serve, verify, dump, recover, restore, convert, certs, client, exit };
 
     Action action = Action::exit;
     int exit_status = 0;   // for Action::exit
@@ -29,6 +29,7 @@ struct CommandLineResult {
     DumpOptions dump;
     RecoverOptions recover;
     RestoreOptions restore;
+    ConvertOptions convert;
     CertsOptions certs;
     std::shared_ptr<client::Command> client;
 };

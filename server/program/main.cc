@@ -40,6 +40,8 @@ int main(int argc, char** argv) {
             return cairn::server::run_recover(result.recover);
         case CommandLineResult::Action::restore:
             return cairn::server::run_restore(result.restore);
+        case CommandLineResult::Action::convert:
+            return cairn::server::run_convert(result.convert);
         case CommandLineResult::Action::certs:
             return cairn::server::run_certs(result.certs);
         case CommandLineResult::Action::client:

@@ -12,6 +12,7 @@
 
 #include "raft/disk/snapshot_format.h"
 #include "server/base/machine.h"
+#include "server/tools/bolt_file.h"
 #include "server/tools/read_only_files.h"
 
 namespace cairn::server {
@@ -71,7 +72,8 @@ std::string read_pieces(std::FILE* file, Pieces& pieces) {
         }
         const std::string_view head = pieces.front();
         if (piece.size() < piped_piece_bytes ||
-            !raft::snapshot_header_bytes(head.substr(0, raft::snapshot_prefix_bytes))) {
+            (!has_bolt_magic(head) &&
+             !raft::snapshot_header_bytes(head.substr(0, raft::snapshot_prefix_bytes)))) {
             return {};
         }
     }

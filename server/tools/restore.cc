@@ -13,6 +13,7 @@
 #include "server/base/progress_line.h"
 #include "server/node/stored_data.h"
 #include "server/store/snapshot/new_cluster.h"
+#include "server/tools/file_sha256.h"
 #include "server/tools/read_only_files.h"
 
 namespace cairn::server {
@@ -63,22 +64,7 @@ class BackupBeforeTrailer final : public OneFileSystem {
 
     // Returns what is wrong, or an empty string.
     std::string check_sha256() {
-        constexpr std::uint64_t step_bytes = std::uint64_t{1} << 20;
-        const std::uint64_t hashed_bytes = file_bytes_ - Sha256::digest_bytes;
-        Sha256 hash;
-        std::string bytes;
-        raft::IoResult<void> read;
-        for (std::uint64_t at = 0; read && at < hashed_bytes; at += step_bytes) {
-            read = file_->read_at(at, std::min(step_bytes, hashed_bytes - at), bytes);
-            hash.add(bytes);
-        }
-        if (read) {
-            read = file_->read_at(hashed_bytes, Sha256::digest_bytes, bytes);
-        }
-        if (!read) {
-            return "can't be read: " + read.error().message();
-        }
-        return bytes == hash.finish() ? "" : "corrupt: the SHA-256 at its end doesn't match";
+        return check_appended_sha256(*file_, file_bytes_ - Sha256::digest_bytes);
     }
 
  private:
@@ -89,7 +75,7 @@ class BackupBeforeTrailer final : public OneFileSystem {
 
 // What a file is that can't be read as a backup, if its first bytes say so; otherwise empty.
 std::string other_kind_of(raft::FileSystem& files, const std::string& path) {
-    constexpr std::uint64_t magic_bytes = 20;
+    constexpr std::uint64_t magic_bytes = 4;
     const auto file = files.open(path, raft::FileSystem::OpenMode::read);
     if (!file) {
         return {};
@@ -104,11 +90,6 @@ std::string other_kind_of(raft::FileSystem& files, const std::string& path) {
         if (head.starts_with(magic)) {
             return "the file is compressed; decompress it first";
         }
-    }
-    if (head.size() == magic_bytes && head.ends_with("\xed\xda\x0c\xed")) {  // bbolt
-        return "the file is a snapshot of etcd; make a backup of the running etcd with cairn "
-               "backup "
-               "--from-etcd";
     }
     if (head.starts_with('{')) {
         return "the file has JSON, such as an error or the output of cairn export, and is no "

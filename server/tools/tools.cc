@@ -1,5 +1,6 @@
 #include "server/tools/tools.h"
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
@@ -59,23 +60,6 @@ std::string backup_name(const std::string& file) {
     return file == "-" ? "standard input" : file;
 }
 
-ReadBackup read_file_or_pipe(const std::string& file, std::unique_ptr<raft::FileSystem>& piped) {
-    ReadBackup read{.error = file == "-" ? "" : unreadable(file)};
-    if (!read.error.empty()) {
-        return read;
-    }
-    if (is_piped(file)) {
-        piped = read_piped_file(file, read.error);
-        if (!piped) {
-            return {.error = backup_name(file) + ": " + read.error};
-        }
-    }
-    read.backup =
-        read_backup(piped ? *piped : raft::posix_file_system(), backup_name(file), read.error);
-    read.is_damaged = !read.backup;
-    return read;
-}
-
 std::string backup_line(const std::string& file, const LoadedSnapshot& backup) {
     const raft::SnapshotMeta& meta = backup.meta;
     const std::string store = BackupOrigin::of(backup).store;
@@ -86,16 +70,80 @@ std::string backup_line(const std::string& file, const LoadedSnapshot& backup) {
         meta.cluster_id, backup.state.digest(), store.empty() ? "" : ", store " + store);
 }
 
+void read_etcd_file(raft::FileSystem& files, const std::string& name, const std::string& prefix,
+                    RestoreSource& source) {
+    ReadEtcdSnapshot read = read_etcd_snapshot(files, name, prefix);
+    if (!read.error.empty()) {
+        source.error = printable(name + ": etcd snapshot: " + read.error);
+        source.is_damaged = read.is_damaged;
+        return;
+    }
+    if (!prefix.empty() && read.summary.keys == 0) {
+        source.error = "--prefix: no key in " + name + " starts with " + in_quotes(prefix);
+        return;
+    }
+    for (const std::string& warning : read.summary.warnings) {
+        print_refusal("warning: " + warning);
+    }
+    const std::uint64_t digest = read.state.digest();
+    source.text = fmt::format("{}: intact, etcd snapshot, {}, digest {:016x}\n", printable(name),
+                              read.summary.text(), digest);
+    if (!read.summary.has_checksum) {
+        source.text += "The file has no checksum, so only its structure was checked.\n";
+    }
+    raft::SnapshotMeta meta;
+    // The file has no cluster id. With this one, nodes that restored different keys refuse each
+    // other.
+    meta.cluster_id = std::max<std::uint64_t>(digest, 1);
+    meta.last_included_index = read.state.applied_index();
+    meta.last_included_term = 1;
+    meta.last_included_stamp_ns = read.state.time_ns();
+    source.backup =
+        LoadedSnapshot{std::move(meta), {}, read.summary.file_bytes, std::move(read.state)};
+    source.etcd = std::move(read.summary);
+}
+
+std::string prefix_refusal(const std::string& file) {
+    return "--prefix: needs a snapshot of etcd, but " + backup_name(file) + " is not one";
+}
+
+RestoreSource read_file_or_pipe(const std::string& file, const std::string& prefix) {
+    RestoreSource source;
+    source.error = file == "-" ? "" : unreadable(file);
+    if (!source.error.empty()) {
+        return source;
+    }
+    const std::string name = backup_name(file);
+    if (is_piped(file)) {
+        source.piped = read_piped_file(file, source.error);
+        if (!source.piped) {
+            source.error = name + ": " + source.error;
+            return source;
+        }
+    }
+    raft::FileSystem& files = source.piped ? *source.piped : raft::posix_file_system();
+    if (is_etcd_snapshot(files, name)) {
+        read_etcd_file(files, name, prefix, source);
+    } else if (!prefix.empty()) {
+        source.error = prefix_refusal(file);
+    } else {
+        source.backup = read_backup(files, name, source.error);
+        source.is_damaged = !source.backup;
+        source.text = source.backup ? backup_line(file, *source.backup) : "";
+    }
+    return source;
+}
+
 int verify_backup(const VerifyOptions& options) {
-    std::unique_ptr<raft::FileSystem> piped;
-    const auto [backup, error, is_damaged] = read_file_or_pipe(options.file, piped);
+    const RestoreSource source = read_file_or_pipe(options.file, "");
+    const auto& [backup, error, is_damaged] = static_cast<const ReadBackup&>(source);
     if (!backup && !is_damaged) {
         return print_refusal(error);
     }
     const std::vector<std::string> others =
         backup ? store_names(*backup->state.catalog()) : std::vector<std::string>();
     if (!options.json) {
-        print(backup ? backup_line(options.file, *backup) : "");
+        print(source.text);
         if (!others.empty()) {
             print(fmt::format("It has only the default store; also verify the backups of {}.\n",
                               fmt::join(others, ", ")));
@@ -105,8 +153,15 @@ int verify_backup(const VerifyOptions& options) {
     nlohmann::ordered_json report{{"file", options.file}, {"sound", backup.has_value()}};
     if (backup) {
         report["bytes"] = backup->file_bytes;
-        report["cluster_id"] = fmt::format("{:016x}", backup->meta.cluster_id);
-        report["store"] = BackupOrigin::of(*backup).store;
+        if (source.etcd) {
+            report["format"] = "etcd";
+            report["has_checksum"] = source.etcd->has_checksum;
+            report["keys"] = source.etcd->keys;
+            report["leases"] = source.etcd->leases;
+        } else {
+            report["cluster_id"] = fmt::format("{:016x}", backup->meta.cluster_id);
+            report["store"] = BackupOrigin::of(*backup).store;
+        }
         report["index"] = backup->meta.last_included_index;
         describe_usage(backup->state, report);
         if (!others.empty()) {
@@ -202,7 +257,42 @@ std::string left_stores_text(const fsm::Catalog& catalog, const RestoreOptions& 
                                   commands;
 }
 
+// Returns why the output must not be written, or an empty string.
+std::string refuse_convert_output(const ConvertOptions& options) {
+    std::error_code unknown;  // then reading or writing says why
+    const auto status = std::filesystem::symlink_status(options.output, unknown);
+    if (options.output == "-" ||
+        (std::filesystem::exists(status) && !std::filesystem::is_regular_file(status))) {
+        return "OUT: " + in_quotes(options.output, 1000) + " is not a regular file";
+    }
+    return std::filesystem::equivalent(options.backup, options.output, unknown)
+               ? "OUT: this is the backup itself; choose another file"
+               : "";
+}
+
+// After a failure, the caller removes `temporary`.
+raft::IoResult<EtcdSnapshotSummary> save_etcd_snapshot(const fsm::StateMachine& state,
+                                                       const std::string& temporary,
+                                                       const std::string& path) {
+    raft::FileSystem& files = raft::posix_file_system();
+    const auto file = files.open(temporary, raft::FileSystem::OpenMode::create_new);
+    RAFT_RETURN_IF_FAILED(file);
+    raft::IoResult<EtcdSnapshotSummary> summary = write_etcd_snapshot(state, **file);
+    RAFT_RETURN_IF_FAILED(summary);
+    RAFT_RETURN_IF_FAILED((*file)->sync());
+    RAFT_RETURN_IF_FAILED(files.rename(temporary, path));
+    RAFT_RETURN_IF_FAILED(files.sync_directory(std::filesystem::path(path).parent_path() / "."));
+    return summary;
+}
+
 }  // namespace
+
+ParseResult<std::string> parse_key_prefix(const std::string& text) {
+    if (text.empty()) {
+        return parse_error("the prefix is empty; leave out the option to restore all keys");
+    }
+    return text;
+}
 
 void warn_of_revived_tokens(const fsm::StateMachine& state) {
     for (const fsm::Token* const token : state.tokens()->tokens()) {
@@ -218,19 +308,19 @@ void warn_of_revived_tokens(const fsm::StateMachine& state) {
 }
 
 RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to,
-                                  const std::string& store) {
+                                  const std::string& store, const std::string& prefix) {
     RestoreSource source;
-    ReadBackup& read = source;
     std::error_code unknown;  // then read_file_or_pipe() says why
     source.is_continuous = file != "-" && std::filesystem::is_directory(file, unknown);
-    if (source.is_continuous) {
+    if (source.is_continuous && !prefix.empty()) {
+        source.error = prefix_refusal(file);
+    } else if (source.is_continuous) {
         read_continuous_backup(file, to, store, source);
     } else if (to) {
-        read.error = "--to: needs the directory of cairn backup --follow, but " +
-                     in_quotes(file, 1000) + " is not a directory";
+        source.error = "--to: needs the directory of cairn backup --follow, but " +
+                       in_quotes(file, 1000) + " is not a directory";
     } else {
-        read = read_file_or_pipe(file, source.piped);
-        source.text = read.backup ? backup_line(file, *read.backup) : "";
+        source = read_file_or_pipe(file, prefix);
     }
     return source;
 }
@@ -307,7 +397,7 @@ int run_recover(const RecoverOptions& options) {
 
 int run_restore(const RestoreOptions& options) {
     raft::FileSystem& files = raft::posix_file_system();
-    RestoreSource source = read_restore_source(options.file, options.to, "");
+    RestoreSource source = read_restore_source(options.file, options.to, "", options.prefix);
     source.piped.reset();
     std::optional<LoadedSnapshot>& backup = source.backup;
     if (!backup) {
@@ -369,6 +459,49 @@ int run_restore(const RestoreOptions& options) {
     }
     print(text);
     return 0;
+}
+
+int run_convert(const ConvertOptions& options) {
+    if (const std::string refusal = refuse_convert_output(options); !refusal.empty()) {
+        return print_refusal(refusal);
+    }
+    const RestoreSource source = read_restore_source(
+        options.backup, options.to,
+        options.store.empty() ? std::string(fsm::default_store_name) : options.store);
+    if (!source.backup) {
+        return print_refusal(source.error, source.is_damaged ? 1 : 2);
+    }
+    if (source.etcd) {
+        return print_refusal(backup_name(options.backup) + " is already a snapshot of etcd");
+    }
+    const BackupOrigin origin = BackupOrigin::of(*source.backup);
+    if (!options.store.empty() && !origin.store.empty() && origin.store != options.store) {
+        return print_refusal("--from: the backup has only " + origin.text());
+    }
+    const fsm::StateMachine& state = source.backup->state;
+    const std::string temporary = fmt::format("{}.{:08x}", options.output, random_number() >> 32U);
+    auto summary = save_etcd_snapshot(state, temporary, options.output);
+    if (!summary) {
+        ::unlink(temporary.c_str());
+        return print_refusal("can't write " + in_quotes(options.output, 1000) + ": " +
+                             summary.error().message());
+    }
+    if (count_access_tokens(state) > 0 || state.tokens()->is_of_store()) {
+        summary->warnings.emplace_back(
+            "etcd can't hold access tokens; protect it with client certificates or users");
+    }
+    if (const auto others = store_names(*state.catalog());
+        !others.empty() && options.store.empty()) {
+        summary->warnings.push_back(
+            fmt::format("the file has only the default store; convert the others separately: {}",
+                        fmt::join(others, ", ")));
+    }
+    for (const std::string& warning : summary->warnings) {
+        print_refusal("warning: " + warning);
+    }
+    print(fmt::format("{}Wrote {}: {}.\nIt has no history, and no times or authors of writes.\n",
+                      source.text, printable(options.output), summary->text()));
+    return finish(0);
 }
 
 int run_certs(const CertsOptions& options) {

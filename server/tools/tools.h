@@ -1,5 +1,5 @@
-// `cairn verify`, `dump`, `recover`, `restore` and `certs`: the directory's lock, random numbers
-// and output.
+// `cairn verify`, `dump`, `recover`, `restore`, `convert` and `certs`: the directory's lock, random
+// numbers and output.
 //
 // For main, on the main thread. Exit status: 0 success; 1 the data or the backup is damaged; 2 the
 // command wasn't carried out, for example because a node uses the directory, or, for `recover`,
@@ -12,10 +12,12 @@
 #include <string>
 
 #include "server/base/moment.h"
+#include "server/base/parse_result.h"
 #include "server/settings/initial_cluster.h"
 #include "server/tools/backup_reader.h"
 #include "server/tools/certs.h"
 #include "server/tools/dump.h"
+#include "server/tools/etcd_snapshot.h"
 #include "server/tools/recover.h"
 
 namespace cairn::server {
@@ -33,21 +35,34 @@ struct RestoreOptions {
     InitialCluster founders;  // contains id
     bool keep_tokens = false;
     std::optional<Moment> to = {};  // of a continuous backup; none: the newest
+    std::string prefix = {};        // selects keys of an etcd snapshot
 };
+
+struct ConvertOptions {
+    std::string backup;  // as for read_restore_source()
+    std::string output;
+    std::string store;  // empty: the backup's only store, or else the default one
+    std::optional<Moment> to;
+};
+
+// Parses --prefix. An empty one, as from an unset variable, would select the keys of all tenants.
+ParseResult<std::string> parse_key_prefix(const std::string& text);
 
 // What a restore begins with.
 struct RestoreSource : RestoredCluster {
     bool has_all_stores = false;  // the backup has; `stores` may still be empty
     bool is_continuous = false;
+    std::optional<EtcdSnapshotSummary> etcd;  // set if the file is a snapshot of etcd
     std::unique_ptr<raft::FileSystem> piped;  // has the file if it came through a pipe
     std::string text;                         // lines that say what was read
 };
 
 // Reads one store at a moment out of any backup: a file, "-" for standard input, or a directory.
 // `store` chooses it in a backup of all stores, where an empty name reads them all. Other backups
-// ignore it; see BackupOrigin. Prints warnings.
+// ignore it; see BackupOrigin. The file can be a snapshot of etcd, and must be one if there is a
+// `prefix`. Prints warnings.
 RestoreSource read_restore_source(const std::string& file, const std::optional<Moment>& to,
-                                  const std::string& store);
+                                  const std::string& store, const std::string& prefix = "");
 
 // Prints a warning for each token whose time has passed since the backup ended. Dropping them by
 // this machine's clock would give the nodes of a cluster different states.
@@ -57,6 +72,7 @@ int run_verify(const VerifyOptions& options);
 int run_dump(const DumpOptions& options);
 int run_recover(const RecoverOptions& options);
 int run_restore(const RestoreOptions& options);
+int run_convert(const ConvertOptions& options);
 int run_certs(const CertsOptions& options);
 
 }  // namespace cairn::server

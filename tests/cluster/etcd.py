@@ -221,7 +221,7 @@ def program(name):
 
 
 class Reference:
-    """One node of a real etcd on loopback, with empty data. It runs within a `with` block."""
+    """One node of a real etcd on loopback, empty unless `options` name a --data-dir. It runs within a `with` block."""
 
     def __init__(self, *options):
         self.options = options

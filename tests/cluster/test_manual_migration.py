@@ -1,19 +1,24 @@
-"""Moving from etcd: cairn backup --from-etcd, and its page."""
+"""Moving from etcd and back: cairn backup --from-etcd, Kubernetes, and the page about both."""
 import contextlib
 import json
 import os
 import subprocess
 
 import cluster as harness
+import conda_forge
 import etcd
+import etcd_snapshots
 import manual
+import stores
 from client import wait_until
 from etcd_programs import running
+from kube_cluster import SERVER
 from test_backup import restore
 from test_cli import run
-from test_package import needs
 
 EVERYTHING = etcd.prefix("")
+MAPS, EVENTS = "namespaces/default/configmaps", "namespaces/default/events"
+EVENT_TTL_S = 10
 
 
 def read_etcd(reference, file, **environment):
@@ -87,7 +92,6 @@ def test_what_cannot_move_leaves_the_file_alone(directory):
         source.call("DeleteRange", key="k" * 4097)
         source.put("kept", "")
         fails(run("backup", file, "--endpoint", reference.etcd_address), "--from-etcd")
-        fails(run("verify", os.path.join(reference.directory, "data/member/snap/db")), "--from-etcd")
         source.call("auth/user/add", name="root", password="secret")
         source.call("auth/user/grant", user="root", role="root")
         source.call("auth/enable")
@@ -99,62 +103,98 @@ def test_what_cannot_move_leaves_the_file_alone(directory):
 
 
 @contextlib.contextmanager
-def api_server(store, directory):
-    """Yields a function that sends it a request for config maps, and returns the status and the object."""
+def api_server(directory, *storage_options):
+    """Yields a function that sends it a request for a path after /api/v1/, and returns the status and the object."""
     port = harness.free_port()
-    command = ["kube-apiserver", f"--etcd-servers=http://{store.etcd_address}", "--bind-address=127.0.0.1",
+    command = [conda_forge.program("kube-apiserver", SERVER), *storage_options, "--bind-address=127.0.0.1",
                "--advertise-address=127.0.0.1", f"--secure-port={port}", "--endpoint-reconciler-type=none",
                "--token-auth-file=users.csv", "--service-cluster-ip-range=10.96.0.0/24", "--service-account-key-file=sa.key",
                "--service-account-signing-key-file=sa.key", "--service-account-issuer=https://127.0.0.1",
-               "--cert-dir=kube"]
+               "--cert-dir=kube", f"--event-ttl={int(EVENT_TTL_S * harness.slowness)}s"]
 
-    def request(method, path="", body=None):
+    def request(method, path, body=None):
         answer = subprocess.run(
             ["curl", "-s", "--noproxy", "*", "--cacert", "kube/apiserver.crt", "-X", method, "-w", "%{stderr}%{http_code}",
              "-H", "Authorization: Bearer secret", *(["--json", json.dumps(body)] if body else []),
-             f"https://127.0.0.1:{port}/api/v1/namespaces/default/configmaps{path}"],
+             f"https://127.0.0.1:{port}/api/v1/{path}"],
             cwd=directory, capture_output=True, text=True, check=False)
         return int(answer.stderr), json.loads(answer.stdout or "null")
 
     with running(command, directory) as output:
-        wait_until(lambda: output() and request("POST", "?dryRun=All", {"metadata": {"name": "ready"}})[0] == 201,
+        wait_until(lambda: output() and request("POST", f"{MAPS}?dryRun=All", {"metadata": {"name": "ready"}})[0] == 201,
                    90 * harness.slowness, "the API server works")
         yield request
 
 
+def carry_on(request, stage, before):
+    """Checks that the config maps are as `before` and that the last stage's Event expires. Writes, and returns the maps."""
+    assert request("GET", MAPS)[1]["items"] == before["items"]
+    for old in before["items"]:
+        path = f"{MAPS}/{old['metadata']['name']}"
+        status, new = request("PUT", path, {**old, "data": {"stage": stage}})
+        assert status == 200 and int(new["metadata"]["resourceVersion"]) > int(before["metadata"]["resourceVersion"]), new
+        assert request("PUT", path, old)[0] == 409
+    assert request("POST", MAPS, {"metadata": {"name": stage}})[0] == 201
+    stores.eventually(lambda: request("GET", f"{EVENTS}/moving")[0] == 404, "the Event expires", 3 * EVENT_TTL_S)
+    assert request("POST", EVENTS, {"metadata": {"name": "moving"}, "involvedObject": {"namespace": "default"}})[0] == 201
+    return request("GET", MAPS)[1]
+
+
+def stored_objects(client):
+    with client:
+        assert client.get("/registry/events/default/moving")["lease"]
+        return client.call("Range", **etcd.prefix("/registry/"))["kvs"]
+
+
 @harness.long
-def test_kubernetes_carries_on(make_cluster, directory):
-    needs("kube-apiserver")
-    file = os.path.join(directory, "etcd.backup")
+def test_kubernetes_moves_to_a_store_and_back(make_cluster, directory):
+    snapshot, backup = os.path.join(directory, "etcd.db"), os.path.join(directory, "kube.backup")
     subprocess.run("openssl genrsa -out sa.key 2048 && echo secret,admin,1,system:masters > users.csv", shell=True,
                    cwd=directory, check=True, capture_output=True)
-    with etcd.Reference() as reference:
-        with api_server(reference, directory) as request:
-            status, before = request("POST", body={"metadata": {"name": "a"}, "data": {"store": "etcd"}})
-            assert status == 201, before
-        assert read_etcd(reference, file).returncode == 0
+    with etcd.Reference() as first:
+        with api_server(directory, f"--etcd-servers=http://{first.etcd_address}") as request:
+            maps = carry_on(request, "etcd", {"items": []})
+        objects = stored_objects(etcd.Json(first.etcd_port))
+        etcd_snapshots.save(first, snapshot)
 
-    with api_server(moved_cluster(make_cluster, file, 3).nodes[0], directory) as request:
-        assert request("GET")[1]["items"][0]["metadata"] == before["metadata"]
-        status, after = request("PUT", "/a", {**before, "data": {"store": "cairn"}})
-        assert status == 200, after
-        assert int(after["metadata"]["resourceVersion"]) > int(before["metadata"]["resourceVersion"])
-        assert request("PUT", "/a", before)[0] == 409
+    secure = stores.Certified(make_cluster, directory, 3, ["kube"])
+    secure.add_tenant("kube")
+    node, (certificate, key) = secure.cluster.nodes[0], secure.files("kube")
+    as_admin = [f"--endpoint=https://127.0.0.1:{node.http_port}", "--ca", secure.ca,
+                "--token-file", f"{secure.certs}/admin.token"]
+    etcd_snapshots.cairn("store", "restore", "kube", snapshot, "--replace", *as_admin)
+    assert stored_objects(etcd.client(node, tls=secure.tls("kube"))) == objects
+    with api_server(directory, f"--etcd-servers=https://{node.etcd_address}", f"--etcd-cafile={secure.ca}",
+                    f"--etcd-certfile={certificate}", f"--etcd-keyfile={key}") as request:
+        maps = carry_on(request, "cairn", maps)
+    objects = stored_objects(etcd.client(node, tls=secure.tls("kube")))
+    etcd_snapshots.cairn("backup", backup, "--store", "kube", *as_admin)
+
+    etcd_snapshots.cairn("convert", backup, snapshot, "--format", "etcd")
+    with etcd_snapshots.restored(snapshot) as second:
+        assert stored_objects(etcd.Json(second.etcd_port)) == objects
+        with api_server(directory, f"--etcd-servers=http://{second.etcd_address}") as request:
+            assert len(carry_on(request, "back", maps)["items"]) == 3
 
 
 @manual.covers("etcd-migration.md")
-def test_page(directory):
+def test_page(make_cluster, directory):
     ports = {old: harness.free_port() for old in ("7080", "8080", "2479")}
+    cluster = make_cluster(size=1)
+    stores.create(cluster, "other")  # waits until the cluster can have stores
+    os.symlink(etcd_snapshots.restore_tool(), os.path.join(directory, "etcdutl"))
     with etcd.Reference() as reference, etcd.Json(reference.etcd_port) as source:
         source.put("greeting", "hello")
+        source.put("/red/color", "red")
 
         def with_ports(script):
             for old, new in {**ports, "2379": reference.etcd_port}.items():
                 script = script.replace(f":{old} ", f":{new} ").replace(f":{old}\n", f":{new}\n")
             return script
 
-        path = f"{os.path.dirname(harness.binary)}:{os.environ['PATH']}"
-        with manual.Shell(directory, environment=harness.clean_environment(PATH=path)) as shell:
+        environment = harness.clean_environment(PATH=f"{os.path.dirname(harness.binary)}:{directory}:{os.environ['PATH']}",
+                                                CAIRN_ENDPOINT=f"127.0.0.1:{cluster.nodes[0].http_port}")
+        with manual.Shell(directory, environment=environment) as shell:
             manual.follow(manual.runnable("etcd-migration.md"), shell, with_ports)
-    dumped = subprocess.check_output([harness.binary, "verify", os.path.join(directory, "etcd.backup")], text=True)
-    assert "1 value" in dumped, dumped
+    assert "2 values" in run("verify", os.path.join(directory, "etcd.backup")).stdout
+    assert "1 key and" in run("verify", os.path.join(directory, "red.etcd/member/snap/db")).stdout

@@ -101,8 +101,26 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
     build_by_default: false,
   )
 
+  fuzz_etcd_snapshot = static_library(
+    'fuzz_etcd_snapshot',
+    '../../server/base/backup_trailer.cc',
+    '../../server/base/printable.cc',
+    '../../server/tools/bolt_file.cc',
+    '../../server/tools/etcd_import.cc',
+    '../../server/tools/etcd_snapshot_reader.cc',
+    '../../server/tools/etcd_snapshot_writer.cc',
+    '../../server/tools/file_sha256.cc',
+    include_directories: root_include,
+    implicit_include_directories: false,
+    cpp_args: fuzz_compile_arguments,
+    dependencies: fuzz_dependencies,
+    override_options: fuzz_override,
+    build_by_default: false,
+  )
+
   fuzz_targets = {
     'etcd_fuzz': [fuzz_etcd, fuzz_server, fuzz_fsm],
+    'etcd_snapshot_fuzz': [fuzz_etcd_snapshot, fuzz_fsm],
     'http_fuzz': [fuzz_server, fuzz_fsm],
     'peer_fuzz': [fuzz_raft],
     'snapshot_fuzz': [fuzz_raft, fuzz_fsm],

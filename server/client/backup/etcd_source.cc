@@ -5,19 +5,12 @@
 #include <cstdio>
 #include <cstdlib>
 #include <string_view>
-#include <utility>
-#include <vector>
 
 #include <google/protobuf/util/json_util.h>
 #include <spdlog/fmt/fmt.h>
 
 #include "etcdserverpb/rpc.pb.h"
-#include "fsm/command.h"
-#include "fsm/etcd/leases.h"
-#include "fsm/name_range.h"
 #include "fsm/text.h"
-#include "fsm/write_engine.h"
-#include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/client/api/call.h"
 #include "server/client/api/http_client.h"
@@ -40,8 +33,6 @@ class EtcdSource {
     const std::string& error() const { return error_; }
 
  private:
-    static constexpr std::int64_t log_time_ns = 1;
-
     bool call(std::string_view path, const google::protobuf::Message& request,
               google::protobuf::Message& response);
     bool fail(const std::string& reason) {
@@ -135,9 +126,7 @@ bool EtcdSource::read_revision(etcdserverpb::ResponseHeader& header) {
         return false;
     }
     header = response.header();
-    // Indexes have to fit into a number in JSON.
-    return (header.revision() > 0 && header.revision() < std::int64_t{1} << 52U) ||
-           fail(fmt::format("Cairn can't continue from revision {}", header.revision()));
+    return true;
 }
 
 bool EtcdSource::begin(EtcdState& state) {
@@ -146,12 +135,8 @@ bool EtcdSource::begin(EtcdState& state) {
         return false;
     }
     state.cluster_id = std::max<std::uint64_t>(header.cluster_id(), 1);
-    std::string command;
-    fsm::encode_version(fsm::etcd_version, command);
-    std::vector<fsm::Event> none;
-    state.machine.apply(static_cast<fsm::Index>(header.revision()), log_time_ns, command, none);
-    state.machine.forget_history();
-    return true;
+    const std::string error = state.begin(header.revision());
+    return error.empty() || fail(error);
 }
 
 bool EtcdSource::read_all(EtcdState& state) {
@@ -176,16 +161,9 @@ bool EtcdSource::read_leases(EtcdState& state) {
         if (!call("/lease/timetolive", request, response)) {
             return false;
         }
-        const std::string name = fsm::lease_name(lease.id());
-        if (response.grantedttl() <= 0 || state.machine.values().find(name) != nullptr) {
-            continue;
+        if (response.grantedttl() > 0) {
+            state.add_lease(lease.id(), response.grantedttl());
         }
-        const std::int64_t ttl_s =
-            std::min(response.grantedttl(), fsm::ttl_ns_max / server::ns_per_s);
-        state.machine.inherit(
-            name, {fsm::Bytes(std::to_string(response.grantedttl())), state.machine.applied_index(),
-                   log_time_ns + ttl_s * server::ns_per_s});
-        ++state.leases;
     }
     return true;
 }
@@ -221,39 +199,11 @@ bool EtcdSource::read_keys(EtcdState& state) {
 }
 
 bool EtcdSource::add_key(const mvccpb::KeyValue& found, EtcdState& state) {
-    constexpr std::size_t shown_bytes_max = 100;
-    const auto refuse = [&](std::string_view why) {
-        return fail(fmt::format("the key \"{}\" {}", found.key().substr(0, shown_bytes_max), why));
-    };
-    if (!fsm::is_storable_name(found.key()) || fsm::is_reserved(found.key())) {
-        return refuse("has more than 4096 bytes, or starts with .etcd-leases/; delete it first");
+    if (found.lease() != 0 && !state.has_lease(found.lease())) {
+        return true;  // it has just ended with its lease
     }
-    if (found.value().size() > fsm::value_bytes_max) {
-        return refuse("has a value of more than 64 MiB; delete it first");
-    }
-    const bool is_replaced = found.create_revision() < found.mod_revision();
-    if (found.create_revision() <= 0 || found.create_revision() > found.mod_revision() ||
-        std::cmp_greater(found.mod_revision(), state.machine.applied_index()) ||
-        found.version() < (is_replaced ? 2 : 1)) {
-        return refuse("has impossible revisions");
-    }
-    fsm::Value value{fsm::Bytes(found.value()), static_cast<fsm::Index>(found.mod_revision())};
-    if (is_replaced) {
-        value.first_index = static_cast<fsm::Index>(found.create_revision());
-        value.overwrites = static_cast<std::uint64_t>(found.version() - 1);
-    }
-    if (found.lease() != 0) {
-        value.lease = fsm::Bytes(fsm::lease_name(found.lease()));
-        if (state.machine.values().find(*value.lease) == nullptr) {
-            return true;  // it has just ended with its lease
-        }
-        if (state.machine.tied_count(*value.lease) == fsm::tied_values_max_of(*value.lease)) {
-            return refuse("has a lease with more than 1000000 keys, which is the limit in Cairn");
-        }
-    }
-    state.machine.inherit(found.key(), std::move(value));
-    ++state.keys;
-    return true;
+    const std::string error = state.add_key(found);
+    return error.empty() || fail(error);
 }
 
 }  // namespace

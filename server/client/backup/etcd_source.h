@@ -7,20 +7,15 @@
 #include <cstdint>
 #include <string>
 
-#include "fsm/state_machine.h"
 #include "server/base/endpoint.h"
 #include "server/base/parse_result.h"
 #include "server/client/session/connection.h"
+#include "server/tools/etcd_import.h"
 
 namespace cairn::client {
 
-struct EtcdState {
-    // Its applied index is etcd's revision, and each value keeps its revisions and version. Leases
-    // have their whole TTL again.
-    fsm::StateMachine machine;
+struct EtcdState : server::EtcdImport {
     std::uint64_t cluster_id = 0;
-    std::uint64_t keys = 0;
-    std::uint64_t leases = 0;
     fsm::Index later_revision = 0;  // etcd's, after everything was read
 };
 

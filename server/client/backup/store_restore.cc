@@ -50,9 +50,16 @@ server::ParseResult<std::unique_ptr<raft::File>> open_backup(const StoreRestoreO
     }
     server::RestoreSource source = server::read_restore_source(
         options.backup_file, server::parse_moment(options.at, 0),
-        options.from_store.empty() ? options.request.name : options.from_store);
+        options.from_store.empty() ? options.request.name : options.from_store, options.prefix);
     if (!source.backup) {
         return server::parse_error(source.error);
+    }
+    if (source.etcd) {
+        if (!options.from_store.empty()) {
+            return server::parse_error("--from: a snapshot of etcd has no stores; use --prefix");
+        }
+        std::fputs(source.text.c_str(), stderr);
+        return make_backup(source.backup->state, source.backup->meta.cluster_id, "");
     }
     server::BackupOrigin& origin = backup.origin.emplace(server::BackupOrigin::of(*source.backup));
     if (!options.from_store.empty() && !origin.store.empty() &&

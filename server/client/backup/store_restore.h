@@ -14,6 +14,7 @@ struct StoreRestoreOptions {
     std::string backup_file;  // or a directory; "-" is standard input
     std::string at;           // the moment to take from a directory; empty: the newest
     std::string from_store;   // empty: the name in the request
+    std::string prefix;       // selects keys of an etcd snapshot
     std::optional<server::Endpoint> from_etcd;
 };
 

@@ -12,6 +12,7 @@
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/settings/options.h"
+#include "server/tools/tools.h"
 
 namespace cairn::client {
 namespace {
@@ -128,9 +129,13 @@ class RestoreStoreCommand final : public StoreCommand {
     void add_flags(CLI::App& app) override {
         add_store_name(app, options_.request.name);
         add_store_quota(app, options_.request);
-        CLI::Option& file = add_option(app, "FILE", "", options_.backup_file, server::parse_path,
-                                       "Backup file of any store or cluster, or directory of cairn "
-                                       "backup\n--follow or --all-stores; - is standard input");
+        CLI::Option& file = add_option(
+            app, "FILE", "", options_.backup_file, server::parse_path,
+            "Backup file of any store or cluster, or directory of cairn "
+            "backup\n--follow or --all-stores, or snapshot of etcd; - is standard input");
+        add_option(app, "--prefix", "TEXT", options_.prefix, server::parse_key_prefix,
+                   "For a snapshot of etcd: only the keys that start with this, and\ntheir leases")
+            .needs(&file);
         add_option(
             app, "--from", "STORE-NAME", options_.from_store, parse_store_name,
             "Store to take from the backup, also a deleted one\n[default the one to restore]")

@@ -1,0 +1,55 @@
+// Reads and writes etcd's snapshots. A snapshot is a bbolt file followed by its SHA-256; a copy of
+// member/snap/db has no hash. These buckets matter:
+//
+//     key     revision -> mvccpb.KeyValue, for each change that hasn't been compacted
+//     lease   id -> a protobuf message with the id (field 1) and the granted TTL in seconds (2)
+//     meta    "finishedCompactRev", "scheduledCompactRev" -> revision
+//
+// A revision is its number, '_', the position in its transaction, and 't' for a deletion. Numbers
+// and ids have 8 bytes, big-endian.
+//
+// Any thread; blocks.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "raft/disk/file_system.h"
+#include "server/tools/etcd_import.h"
+
+namespace cairn::server {
+
+struct EtcdSnapshotSummary {
+    std::uint64_t file_bytes = 0;
+    std::uint64_t keys = 0;
+    std::uint64_t leases = 0;
+    fsm::Index revision = 0;
+    bool has_checksum = true;
+    std::vector<std::string> warnings;  // about what couldn't be carried over
+
+    // "4128 bytes, 2 keys and 1 lease at revision 7"
+    std::string text() const;
+};
+
+struct ReadEtcdSnapshot {
+    fsm::StateMachine state;
+    EtcdSnapshotSummary summary;
+    std::string error;       // if not empty, the above are incomplete; can contain any bytes
+    bool is_damaged = true;  // the error is the file's fault, and not one of Cairn's limits
+};
+
+// Looks only at the first bytes. Returns false if they can't be read.
+bool is_etcd_snapshot(raft::FileSystem& files, const std::string& path);
+
+// With a prefix, reads only the keys that start with it, and their leases. Opens the file twice, to
+// hash it on a second thread. Needs memory for the state and the names of deleted keys.
+ReadEtcdSnapshot read_etcd_snapshot(raft::FileSystem& files, const std::string& path,
+                                    std::string_view prefix);
+
+// Writes to an empty file, and doesn't sync it. The bytes depend only on the state.
+raft::IoResult<EtcdSnapshotSummary> write_etcd_snapshot(const fsm::StateMachine& state,
+                                                        raft::File& file);
+
+}  // namespace cairn::server

@@ -1,0 +1,222 @@
+#include <algorithm>
+#include <functional>
+#include <future>
+#include <map>
+#include <optional>
+#include <unordered_set>
+#include <utility>
+
+#include <boost/endian/conversion.hpp>
+#include <google/protobuf/unknown_field_set.h>
+#include <spdlog/fmt/fmt.h>
+
+#include "mvccpb/kv.pb.h"
+#include "server/base/backup_trailer.h"
+#include "server/tools/bolt_file.h"
+#include "server/tools/etcd_snapshot.h"
+#include "server/tools/file_sha256.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr std::size_t etcd_revision_bytes = 17;
+
+std::int64_t decode_etcd_number(std::string_view bytes) {
+    return boost::endian::load_big_s64(reinterpret_cast<const unsigned char*>(bytes.data()));
+}
+
+std::optional<std::int64_t> decode_etcd_revision(std::string_view bytes) {
+    if (bytes.size() != etcd_revision_bytes || bytes[8] != '_') {
+        return std::nullopt;
+    }
+    return decode_etcd_number(bytes);
+}
+
+// Reads the changes from the newest to the oldest, so that it never stores a replaced value.
+// Functions return an error, or an empty string.
+class EtcdSnapshotReader {
+ public:
+    EtcdSnapshotReader(std::string_view prefix, ReadEtcdSnapshot& result)
+        : prefix_(prefix), result_(result) {}
+
+    std::string read(BoltReader& database);
+
+ private:
+    std::string read_meta(std::string_view name, std::string_view value);
+    std::string read_lease(std::string_view id, std::string_view message);
+    std::string read_change(std::string_view revision_bytes, std::string_view message);
+    std::string begin_once(std::int64_t last_revision);
+    std::string add_key();
+
+    std::string_view prefix_;
+    ReadEtcdSnapshot& result_;
+    EtcdImport import_;
+    std::int64_t compacted_revision_ = 0;
+    std::map<fsm::LeaseId, std::int64_t> lease_ttls_s_;
+    std::unordered_set<std::string> deleted_keys_;
+    std::uint64_t keys_with_missing_lease_ = 0;
+    mvccpb::KeyValue change_;  // a member, to reuse its buffers
+};
+
+std::string EtcdSnapshotReader::read(BoltReader& database) {
+    for (const auto& [bucket, visit] : {std::pair{"meta", &EtcdSnapshotReader::read_meta},
+                                        std::pair{"lease", &EtcdSnapshotReader::read_lease},
+                                        std::pair{"key", &EtcdSnapshotReader::read_change}}) {
+        std::string error = database.read_backward(bucket, std::bind_front(visit, this));
+        if (!error.empty()) {
+            return error;
+        }
+    }
+    if (std::string error = begin_once(1); !error.empty()) {
+        return error;
+    }
+    if (prefix_.empty()) {
+        for (const auto& [id, ttl_s] : lease_ttls_s_) {
+            import_.add_lease(id, ttl_s);
+        }
+    }
+    if (keys_with_missing_lease_ > 0) {
+        result_.summary.warnings.push_back(
+            fmt::format("keys whose lease is missing from the file never expire, as in etcd: {}",
+                        keys_with_missing_lease_));
+    }
+    result_.summary.keys = import_.keys;
+    result_.summary.leases = import_.leases;
+    result_.summary.revision = import_.machine.applied_index();
+    result_.state = std::move(import_.machine);
+    return {};
+}
+
+std::string EtcdSnapshotReader::read_meta(std::string_view name, std::string_view value) {
+    if (name != "finishedCompactRev" && name != "scheduledCompactRev") {
+        return {};
+    }
+    const std::optional<std::int64_t> revision = decode_etcd_revision(value);
+    if (!revision) {
+        return fmt::format("corrupt: {} is not a revision", name);
+    }
+    compacted_revision_ = std::max(compacted_revision_, *revision);
+    return {};
+}
+
+std::string EtcdSnapshotReader::read_lease(std::string_view id, std::string_view message) {
+    using google::protobuf::UnknownField;
+    google::protobuf::UnknownFieldSet fields;
+    const auto number = [&fields](int field_number) -> std::int64_t {
+        for (int i = 0; i < fields.field_count(); ++i) {
+            const UnknownField& field = fields.field(i);
+            if (field.number() == field_number && field.type() == UnknownField::TYPE_VARINT) {
+                return static_cast<std::int64_t>(field.varint());
+            }
+        }
+        return 0;
+    };
+    if (id.size() != sizeof(fsm::LeaseId) || !std::in_range<int>(message.size()) ||
+        !fields.ParseFromArray(message.data(), static_cast<int>(message.size())) ||
+        number(1) == 0 || number(1) != decode_etcd_number(id)) {
+        return "corrupt: a lease can't be decoded";
+    }
+    lease_ttls_s_[number(1)] = std::max<std::int64_t>(number(2), 1);
+    return {};
+}
+
+// A compaction can remove the last change, if that was a deletion.
+std::string EtcdSnapshotReader::begin_once(std::int64_t last_revision) {
+    return import_.machine.applied_index() == 0
+               ? import_.begin(std::max(last_revision, compacted_revision_))
+               : "";
+}
+
+std::string EtcdSnapshotReader::read_change(std::string_view revision_bytes,
+                                            std::string_view message) {
+    const bool is_deletion =
+        revision_bytes.size() > etcd_revision_bytes && revision_bytes.ends_with('t');
+    revision_bytes.remove_suffix(is_deletion ? 1 : 0);
+    const std::optional<std::int64_t> revision = decode_etcd_revision(revision_bytes);
+    if (!revision || *revision <= 0) {
+        return "corrupt: a change has an invalid revision";
+    }
+    if (!std::in_range<int>(message.size()) ||
+        !change_.ParseFromArray(message.data(), static_cast<int>(message.size())) ||
+        change_.key().empty() ||
+        (!is_deletion && (change_.mod_revision() != *revision ||
+                          !has_possible_revisions(change_, static_cast<fsm::Index>(*revision))))) {
+        return fmt::format("corrupt: the change at revision {} is invalid", *revision);
+    }
+    if (std::string error = begin_once(*revision); !error.empty()) {
+        return error;
+    }
+    const std::string& key = change_.key();
+    // The state also has the leases, whose names must not hide a key.
+    if (!key.starts_with(prefix_) || deleted_keys_.contains(key) ||
+        (import_.machine.values().find(key) != nullptr && fsm::lease_id_of(key) == 0)) {
+        return {};
+    }
+    if (is_deletion) {
+        deleted_keys_.insert(key);
+        return {};
+    }
+    return add_key();
+}
+
+std::string EtcdSnapshotReader::add_key() {
+    if (const auto lease = lease_ttls_s_.find(change_.lease()); lease != lease_ttls_s_.end()) {
+        import_.add_lease(lease->first, lease->second);
+    } else if (change_.lease() != 0) {
+        change_.clear_lease();
+        ++keys_with_missing_lease_;
+    }
+    std::string error = import_.add_key(change_);
+    if (!error.empty()) {
+        result_.is_damaged = false;
+    }
+    return error;
+}
+
+}  // namespace
+
+std::string EtcdSnapshotSummary::text() const {
+    return fmt::format("{} bytes, {} key{} and {} lease{} at revision {}", file_bytes, keys,
+                       keys == 1 ? "" : "s", leases, leases == 1 ? "" : "s", revision);
+}
+
+bool is_etcd_snapshot(raft::FileSystem& files, const std::string& path) {
+    const auto file = files.open(path, raft::FileSystem::OpenMode::read);
+    std::string head;
+    return file && (*file)->read_at(0, bolt_magic_end, head) && has_bolt_magic(head);
+}
+
+ReadEtcdSnapshot read_etcd_snapshot(raft::FileSystem& files, const std::string& path,
+                                    std::string_view prefix) {
+    ReadEtcdSnapshot result;
+    const auto file = files.open(path, raft::FileSystem::OpenMode::read);
+    const auto hashed = files.open(path, raft::FileSystem::OpenMode::read);
+    const raft::IoResult<std::uint64_t> size = file ? (*file)->size() : file.error();
+    if (!size || !hashed) {
+        result.error = "can't be read: " + (size ? hashed.error() : size.error()).message();
+        result.is_damaged = false;
+        return result;
+    }
+    constexpr std::uint64_t sector_bytes = 512;  // etcdutl recognizes the hash in the same way
+    const bool has_checksum = *size % sector_bytes == Sha256::digest_bytes;
+    const std::uint64_t database_bytes = *size - (has_checksum ? Sha256::digest_bytes : 0);
+    result.summary.file_bytes = *size;
+    result.summary.has_checksum = has_checksum;
+    BoltReader database(**file);
+    result.error = database.open(database_bytes);
+    if (!result.error.empty()) {
+        return result;
+    }
+    std::future<std::string> hash_error;
+    if (has_checksum) {
+        hash_error = std::async([&] { return check_appended_sha256(**hashed, database_bytes); });
+    }
+    result.error = EtcdSnapshotReader(prefix, result).read(database);
+    if (std::string error = has_checksum ? hash_error.get() : ""; !error.empty()) {
+        result.error = std::move(error);
+        result.is_damaged = true;
+    }
+    return result;
+}
+
+}  // namespace cairn::server
