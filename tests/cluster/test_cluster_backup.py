@@ -198,6 +198,8 @@ def check_rollback(make_cluster, directory, lost, written, *options, has_changes
     node.kill()
     shutil.rmtree(node.data_dir)
     shutil.move(disk, node.data_dir)
+    # Times are exact to half a second, so after a shorter outage both pasts can show the time `then`.
+    eventually(lambda: time.time() > datetime.datetime.fromisoformat(then).timestamp() + 0.6, "that time is over")
     cluster.start()
     for number in range(written):
         store.write(f"new/{number}", "1")
