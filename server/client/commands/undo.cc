@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <utility>
 
-#include "fsm/types.h"
+#include "fsm/transaction.h"
 #include "server/base/clock.h"
 #include "server/base/parse_result.h"
 #include "server/base/printable.h"
