@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "fsm/transaction.h"
-#include "server/base/clock.h"
+#include "server/base/duration.h"
 #include "server/base/parse_result.h"
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
