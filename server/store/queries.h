@@ -191,7 +191,7 @@ struct ClusterStatus {
     std::uint64_t short_histories = 0;
     BackupAge backup_age;
     std::vector<MemberStatus> members;
-    std::vector<std::uint64_t> removed;  // ids of former members, which can't be used again
+    std::vector<std::uint64_t> removed;  // ids of former members, which return only by rejoining
     std::uint64_t rejoins = 0;           // raft::Configuration::rejoins
 };
 

@@ -4,7 +4,7 @@
 // Offline, on one thread; the caller holds the directory's lock. The survivor keeps everything in
 // its log, committed or not, because no other node can tell. Acknowledged writes that aren't in
 // this log are lost. The new cluster has another id, so that the old members and this node refuse
-// each other, and the old ids can't be used again. All stores are recovered, except those of which
+// each other, and old ids return only by --rejoin. All stores are recovered, except those of which
 // this node has no intact data.
 //
 // Nothing is deleted: the old data goes to DIR/before-recovery-N, a complete data directory. The
