@@ -158,23 +158,23 @@ service_sources = files(
 
 # the methods of the etcd API
 etcd_method_sources = files(
-  'etcd/cluster_methods.cc',
-  'etcd/contender.cc',
-  'etcd/health_methods.cc',
-  'etcd/keep_alive_stream.cc',
-  'etcd/key_methods.cc',
-  'etcd/key_value.cc',
-  'etcd/lease_methods.cc',
-  'etcd/lock_methods.cc',
-  'etcd/lock_support.cc',
-  'etcd/methods.cc',
-  'etcd/observe_stream.cc',
-  'etcd/range_methods.cc',
-  'etcd/range_reader.cc',
-  'etcd/snapshot_stream.cc',
-  'etcd/status.cc',
-  'etcd/watch.cc',
-  'etcd/watch_stream.cc',
+  'etcd/methods/cluster_methods.cc',
+  'etcd/methods/contender.cc',
+  'etcd/methods/health_methods.cc',
+  'etcd/methods/keep_alive_stream.cc',
+  'etcd/methods/key_methods.cc',
+  'etcd/methods/key_value.cc',
+  'etcd/methods/lease_methods.cc',
+  'etcd/methods/lock_methods.cc',
+  'etcd/methods/lock_support.cc',
+  'etcd/methods/methods.cc',
+  'etcd/methods/observe_stream.cc',
+  'etcd/methods/range_methods.cc',
+  'etcd/methods/range_reader.cc',
+  'etcd/methods/snapshot_stream.cc',
+  'etcd/methods/status.cc',
+  'etcd/methods/watch.cc',
+  'etcd/methods/watch_stream.cc',
 )
 
 # what both front ends need: listeners, TLS, reading HTTP requests, WebSockets
@@ -244,18 +244,18 @@ openapi_source = custom_target(
 
 # the etcd API's port: gRPC and JSON
 etcd_transport_sources = files(
-  'etcd/front_end.cc',
-  'etcd/grpc_call.cc',
-  'etcd/grpc_format.cc',
-  'etcd/grpc_session.cc',
-  'etcd/http2_memory.cc',
-  'etcd/http2_stream.cc',
-  'etcd/json_format.cc',
-  'etcd/json_routes.cc',
-  'etcd/json_session.cc',
-  'etcd/json_stream.cc',
-  'etcd/json_websocket.cc',
-  'etcd/transport.cc',
+  'etcd/transport/front_end.cc',
+  'etcd/transport/grpc_call.cc',
+  'etcd/transport/grpc_format.cc',
+  'etcd/transport/grpc_session.cc',
+  'etcd/transport/http2_memory.cc',
+  'etcd/transport/http2_stream.cc',
+  'etcd/transport/json_format.cc',
+  'etcd/transport/json_routes.cc',
+  'etcd/transport/json_session.cc',
+  'etcd/transport/json_stream.cc',
+  'etcd/transport/json_websocket.cc',
+  'etcd/transport/transport.cc',
 )
 
 # what works on the data directory of a node that does not run

@@ -23,7 +23,7 @@
 #include "server/base/machine.h"
 #include "server/base/random_number.h"
 #include "server/connections/gateway.h"
-#include "server/etcd/front_end.h"
+#include "server/etcd/transport/front_end.h"
 #include "server/gateway/http_session.h"
 #include "server/observe/access_log.h"
 #include "server/observe/logging.h"

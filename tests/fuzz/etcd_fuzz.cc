@@ -10,10 +10,10 @@
 
 #include <nlohmann/json.hpp>
 
-#include "server/etcd/grpc_format.h"
-#include "server/etcd/json_format.h"
-#include "server/etcd/json_session.h"
-#include "server/etcd/transport.h"
+#include "server/etcd/transport/grpc_format.h"
+#include "server/etcd/transport/json_format.h"
+#include "server/etcd/transport/json_session.h"
+#include "server/etcd/transport/transport.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/quiet_log.h"
 #include "tests/support/local_connection.h"

@@ -17,7 +17,7 @@
 #include "etcdserverpb/rpc.pb.h"
 #include "fsm/command.h"
 #include "fsm/name_range.h"
-#include "server/etcd/methods.h"
+#include "server/etcd/methods/methods.h"
 #include "server/store/read/stream_part.h"
 #include "tests/support/etcd_requests.h"
 #include "tests/unit/server/event_loop.h"

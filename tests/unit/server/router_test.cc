@@ -9,7 +9,7 @@
 #include <doctest/doctest.h>
 
 #include "server/base/version.h"
-#include "server/etcd/methods.h"
+#include "server/etcd/methods/methods.h"
 #include "tests/unit/server/api_harness.h"
 
 namespace {

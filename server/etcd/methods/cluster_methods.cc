@@ -1,0 +1,142 @@
+// What Cairn has of the services Cluster, Maintenance and Auth.
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "server/etcd/methods/method_support.h"
+
+namespace cairn::server::etcd {
+
+// Clients look for the members before they sign in. Only those with a token see the Raft addresses.
+Awaitable<Reply> member_list(Call& call, std::string_view bytes) {
+    etcdserverpb::MemberListRequest request;
+    Status status = co_await parse(call, bytes, request);
+    if (status.code != GrpcCode::ok) {
+        co_return Reply{std::move(status)};
+    }
+    CheckHealth check;
+    check.read.consistency =
+        request.linearizable() ? Consistency::linearizable : Consistency::local;
+    const Result<ClusterStatus> cluster = co_await call.service.call(call.context, check);
+    if (!cluster) {
+        co_return failure(call, cluster.error());
+    }
+    if (request.linearizable() && cluster->leader == 0) {
+        co_return failure(call, problem_of(Failure::no_leader, {}, 0, false));
+    }
+    etcdserverpb::MemberListResponse response;
+    for (const MemberStatus& member : cluster->members) {
+        etcdserverpb::Member& added = *response.add_members();
+        added.set_id(member.id);
+        added.set_name("node-" + std::to_string(member.id));
+        added.set_islearner(!member.voter);
+        if (!member.etcd_url.empty()) {
+            added.add_clienturls(member.etcd_url);
+        }
+        if (call.context.caller.is_admitted()) {
+            added.add_peerurls("cairn://" + member.raft_address);
+        }
+    }
+    co_return success(call, call.context.receipt.served->revision, response);
+}
+
+Awaitable<Reply> node_status(Call& call, std::string_view bytes) {
+    etcdserverpb::StatusRequest request;
+    Status status = co_await parse(call, bytes, request);
+    if (status.code != GrpcCode::ok) {
+        co_return Reply{std::move(status)};
+    }
+    const Result<ClusterStatus> cluster =
+        co_await ask(call.service, call.context, GetStatus{{Consistency::local}});
+    if (!cluster) {
+        co_return failure(call, cluster.error());
+    }
+    etcdserverpb::StatusResponse response;
+    response.set_version(std::string(server_version));
+    response.set_dbsize(static_cast<std::int64_t>(cluster->data.usage.bytes));
+    response.set_dbsizeinuse(response.dbsize());
+    response.set_leader(cluster->leader);
+    response.set_raftindex(cluster->commit_index);
+    response.set_raftterm(cluster->term);
+    response.set_raftappliedindex(cluster->applied_index);
+    response.set_islearner(std::ranges::any_of(cluster->members, [&](const MemberStatus& member) {
+        return member.id == cluster->node && !member.voter;
+    }));
+    if (!cluster->ready) {
+        response.add_errors(cluster->leader == 0 ? "etcdserver: no leader"
+                                                 : "cairn: " + cluster->not_ready_reason);
+    }
+    co_return success(call, call.context.receipt.served->revision, response);
+}
+
+Awaitable<Reply> alarm(Call& call, std::string_view bytes) {
+    etcdserverpb::AlarmRequest request;
+    Status status = co_await parse(call, bytes, request);
+    if (status.code != GrpcCode::ok) {
+        co_return Reply{std::move(status)};
+    }
+    if (request.action() == etcdserverpb::AlarmRequest::ACTIVATE) {
+        co_return Reply{unimplemented("alarm")};
+    }
+    co_return success(call, call.service.view(call.context).revision,
+                      etcdserverpb::AlarmResponse());
+}
+
+// Cairn has nothing to defragment. It succeeds so that the maintenance jobs of etcd go on.
+Awaitable<Reply> defragment(Call& call, std::string_view bytes) {
+    etcdserverpb::DefragmentRequest request;
+    Status status = co_await parse(call, bytes, request);
+    if (status.code != GrpcCode::ok) {
+        co_return Reply{std::move(status)};
+    }
+    const Result<ClusterStatus> cluster =
+        co_await ask(call.service, call.context, GetStatus{{Consistency::local}});
+    if (!cluster) {
+        co_return failure(call, cluster.error());
+    }
+    co_return success(call, call.context.receipt.served->revision,
+                      etcdserverpb::DefragmentResponse());
+}
+
+// The password is a token, which the client then sends with each call.
+Awaitable<Reply> authenticate(Call& call, std::string_view bytes) {
+    etcdserverpb::AuthenticateRequest request;
+    Status status = co_await parse(call, bytes, request);
+    if (status.code != GrpcCode::ok) {
+        co_return Reply{std::move(status)};
+    }
+    Caller& caller = call.context.caller;
+    caller.identify(request.password(), call.service.view().tokens);
+    const Result<ClusterStatus> cluster =
+        co_await ask(call.service, call.context, GetStatus{{Consistency::local}});
+    if (!cluster && cluster.error().cause == Cause::unauthorized) {
+        co_return Reply{{GrpcCode::invalid_argument,
+                         "etcdserver: authentication failed, invalid user ID or password"}};
+    }
+    if (!cluster) {
+        co_return failure(call, cluster.error());
+    }
+    if (caller.state() == Caller::State::anyone) {
+        co_return Reply{
+            {GrpcCode::failed_precondition, "etcdserver: authentication is not enabled"}};
+    }
+    etcdserverpb::AuthenticateResponse response;
+    response.set_token(request.password());
+    co_return success(call, call.context.receipt.served->revision, response);
+}
+
+Awaitable<std::string> check_health(Call& call, bool is_serializable) {
+    CheckHealth check;
+    check.read.consistency = is_serializable ? Consistency::local : Consistency::linearizable;
+    const Result<ClusterStatus> cluster = co_await call.service.call(call.context, check);
+    if (!cluster || is_serializable) {
+        co_return cluster ? "" : cluster.error().detail;
+    }
+    if (!cluster->ready) {
+        co_return cluster->not_ready_reason.empty() ? "This node is not ready."
+                                                    : cluster->not_ready_reason;
+    }
+    co_return std::string(call.context.receipt.served->revision == 0 ? no_etcd_yet : "");
+}
+
+}  // namespace cairn::server::etcd

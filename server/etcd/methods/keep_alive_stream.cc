@@ -1,0 +1,126 @@
+// LeaseKeepAlive. A client renews all its leases on one stream, so several renewals are in the log
+// at once. They are answered in order.
+#include <deque>
+#include <memory>
+#include <utility>
+
+#include "server/etcd/methods/method_support.h"
+
+namespace cairn::server::etcd {
+namespace {
+
+class KeepAliveStream final : public Stream,
+                              public NeedsLeader,
+                              public std::enable_shared_from_this<KeepAliveStream> {
+ public:
+    KeepAliveStream(const Call& call, std::shared_ptr<Service> service)
+        : service_(std::move(service)), context_(stream_context(call)) {
+        if (call.needs_leader) {
+            service_->require_leader(context_, *this);
+        }
+    }
+
+    bool wants_request() const override { return !failure_ && renewals_.size() < renewals_max; }
+    void take_request(std::string_view bytes) override;
+    void end_requests() override {
+        has_all_requests_ = true;
+        announce();
+    }
+    bool next(std::string& out) override;
+    std::optional<Status> end() const override;
+    void close() override { on_ready = nullptr; }
+    void end_without_leader(const Problem& problem) override {
+        failure_ = status_for(problem);
+        announce();
+    }
+
+ private:
+    static constexpr std::size_t renewals_max = 64;
+    static constexpr std::size_t request_bytes_max = 1024;
+
+    using Renewal = std::optional<Reply>;  // none until it is done
+
+    static Task renew(std::shared_ptr<KeepAliveStream> self, fsm::LeaseId id, Renewal& renewal,
+                      Charge charge);
+    void announce() const {
+        if (on_ready) {
+            on_ready();
+        }
+    }
+
+    const std::shared_ptr<Service> service_;
+    Context context_;
+    std::deque<Renewal> renewals_;  // their addresses stay the same
+    bool has_all_requests_ = false;
+    std::optional<Status> failure_;  // ends it without waiting for renewals
+};
+
+void KeepAliveStream::take_request(std::string_view bytes) {
+    Renewal& renewal = renewals_.emplace_back();
+    etcdserverpb::LeaseKeepAliveRequest request;
+    Status status = parse(bytes, request_bytes_max, request);
+    Charge charge(Use::call, service_->open_account(context_));
+    if (!charge.try_set(call_charge_bytes)) {
+        status = status_for({.cause = Cause::overloaded});
+    }
+    if (status.code != GrpcCode::ok) {
+        renewal = Reply{std::move(status)};
+        announce();
+        return;
+    }
+    spawn(service_->executor(), renew(shared_from_this(), request.id(), renewal, std::move(charge)),
+          "renewal of a lease");
+}
+
+Task KeepAliveStream::renew(std::shared_ptr<KeepAliveStream> self, fsm::LeaseId id,
+                            Renewal& renewal, Charge /*charge*/) {
+    Context context = self->context_;
+    const Call call{*self->service_, context};
+    WriteEtcd write;
+    write.command.mutable_etcd()->set_renew_lease(id);
+    const Result<EtcdWritten> written = co_await ask(call.service, context, std::move(write));
+    etcdserverpb::LeaseKeepAliveResponse response;
+    response.set_id(id);
+    if (written) {
+        response.set_ttl(written->output.ttl_s());
+        renewal = success(call, written->revision, response);
+    } else if (written.error().refusal == fsm::Refusal::lease_not_found) {
+        renewal =
+            success(call, call.service.view(call.context).revision, response);  // TTL 0 says so
+    } else {
+        renewal = failure(call, written.error());
+    }
+    self->announce();
+}
+
+bool KeepAliveStream::next(std::string& out) {
+    if (renewals_.empty() || !renewals_.front() || renewals_.front()->status.code != GrpcCode::ok) {
+        return false;
+    }
+    out += renewals_.front()->message;
+    renewals_.pop_front();
+    if (renewals_.size() + 1 == renewals_max) {
+        announce();
+    }
+    return true;
+}
+
+std::optional<Status> KeepAliveStream::end() const {
+    if (failure_) {
+        return failure_;
+    }
+    if (renewals_.empty()) {
+        return has_all_requests_ ? std::optional(Status()) : std::nullopt;
+    }
+    const Renewal& first = renewals_.front();
+    return first && first->status.code != GrpcCode::ok ? std::optional(first->status)
+                                                       : std::nullopt;
+}
+
+}  // namespace
+
+std::shared_ptr<Stream> open_keep_alive(const Call& call, std::shared_ptr<Service> service) {
+    return std::make_shared<KeepAliveStream>(call, std::move(service));
+}
+
+}  // namespace cairn::server::etcd

@@ -1,0 +1,185 @@
+#include "server/etcd/methods/lock_methods.h"
+
+#include <utility>
+
+#include "fsm/etcd/range_scan.h"
+#include "server/etcd/methods/contender.h"
+#include "server/etcd/methods/lock_support.h"
+#include "v3electionpb/election.pb.h"
+#include "v3lockpb/lock.pb.h"
+
+namespace cairn::server::etcd {
+namespace {
+
+Status not_leader_status() {
+    return {GrpcCode::unknown, "election: not leader"};
+}
+
+Reply lock_failure(const Call& call, const Problem& problem) {
+    return {lock_status_for(problem, call.context.caller)};
+}
+
+// For Proclaim and Resign.
+template <class Request>
+Awaitable<Status> parse_with_leader(Call& call, std::string_view bytes, Request& request) {
+    Status status = co_await parse(call, bytes, request);
+    co_return status.code != GrpcCode::ok || request.has_leader()
+        ? std::move(status)
+        : Status{GrpcCode::unknown, R"("leader" field must be provided)"};
+}
+
+Awaitable<Reply> take_lock(Call& call, std::string_view bytes) {
+    v3lockpb::LockRequest request;
+    Status status = co_await parse(call, bytes, request);
+    if (status.code != GrpcCode::ok) {
+        co_return Reply{std::move(status)};
+    }
+    Candidacy candidacy{std::move(*request.mutable_name()),
+                        request.lease(),
+                        std::nullopt,
+                        {GrpcCode::unknown, "mutex: session is expired"}};
+    Acquired acquired = co_await acquire(call, std::move(candidacy));
+    if (acquired.status.code != GrpcCode::ok) {
+        co_return Reply{std::move(acquired.status)};
+    }
+    v3lockpb::LockResponse response;
+    response.set_key(std::move(acquired.key));
+    co_return success(call, acquired.revision, response);
+}
+
+Awaitable<Reply> release_lock(Call& call, std::string_view bytes) {
+    v3lockpb::UnlockRequest request;
+    Status status = co_await parse(call, bytes, request);
+    if (status.code != GrpcCode::ok) {
+        co_return Reply{std::move(status)};
+    }
+    etcdserverpb::TxnRequest transaction;
+    add_delete(request.key(), *transaction.mutable_success());
+    const Result<EtcdWritten> written =
+        co_await ask(call.service, call.context, write_of(std::move(transaction)));
+    co_return written ? success(call, written->revision, v3lockpb::UnlockResponse())
+                      : lock_failure(call, written.error());
+}
+
+Awaitable<Reply> campaign(Call& call, std::string_view bytes) {
+    v3electionpb::CampaignRequest request;
+    Status status = co_await parse(call, bytes, request);
+    if (status.code != GrpcCode::ok) {
+        co_return Reply{std::move(status)};
+    }
+    Candidacy candidacy{request.name(), request.lease(), std::move(*request.mutable_value()),
+                        not_leader_status()};
+    Acquired acquired = co_await acquire(call, std::move(candidacy));
+    if (acquired.status.code != GrpcCode::ok) {
+        co_return Reply{std::move(acquired.status)};
+    }
+    v3electionpb::CampaignResponse response;
+    v3electionpb::LeaderKey& leader = *response.mutable_leader();
+    leader.set_name(request.name());
+    leader.set_key(std::move(acquired.key));
+    leader.set_rev(acquired.create_revision);
+    leader.set_lease(acquired.lease);
+    co_return success(call, acquired.queued_revision, response);
+}
+
+Awaitable<Reply> proclaim(Call& call, std::string_view bytes) {
+    v3electionpb::ProclaimRequest request;
+    Status status = co_await parse_with_leader(call, bytes, request);
+    if (status.code != GrpcCode::ok) {
+        co_return Reply{std::move(status)};
+    }
+    const v3electionpb::LeaderKey& leader = request.leader();
+    Result<fsm::LeaseId> lease = leader.lease();
+    if (leader.lease() == 0) {
+        lease = co_await grant_session(call.service, call.context);
+    }
+    if (!lease) {
+        co_return lock_failure(call, lease.error());
+    }
+    etcdserverpb::TxnRequest transaction = if_created_at(leader.key(), leader.rev());
+    etcdserverpb::PutRequest& change = add_put(leader.key(), *transaction.mutable_success());
+    change.set_value(std::move(*request.mutable_value()));
+    change.set_lease(*lease);
+    const Result<EtcdWritten> written =
+        co_await ask(call.service, call.context, write_of(std::move(transaction)));
+    if (!written) {
+        co_return lock_failure(call, written.error());
+    }
+    co_return written->output.txn().succeeded()
+        ? success(call, written->revision, v3electionpb::ProclaimResponse())
+        : Reply{not_leader_status()};
+}
+
+// As in etcd, it is no error if the key is gone.
+Awaitable<Reply> resign(Call& call, std::string_view bytes) {
+    v3electionpb::ResignRequest request;
+    Status status = co_await parse_with_leader(call, bytes, request);
+    if (status.code != GrpcCode::ok) {
+        co_return Reply{std::move(status)};
+    }
+    const v3electionpb::LeaderKey& leader = request.leader();
+    etcdserverpb::TxnRequest transaction = if_created_at(leader.key(), leader.rev());
+    add_delete(leader.key(), *transaction.mutable_success());
+    const Result<EtcdWritten> written =
+        co_await ask(call.service, call.context, write_of(std::move(transaction)));
+    co_return written ? success(call, written->revision, v3electionpb::ResignResponse())
+                      : lock_failure(call, written.error());
+}
+
+Awaitable<Reply> election_leader(Call& call, std::string_view bytes) {
+    v3electionpb::LeaderRequest request;
+    Status status = co_await parse(call, bytes, request);
+    if (status.code != GrpcCode::ok) {
+        co_return Reply{std::move(status)};
+    }
+    const auto ranges = std::make_shared<etcdserverpb::TxnRequest>();
+    const etcdserverpb::RangeRequest& first =
+        add_first_of_queue(queue_prefix(request.name()), *ranges->mutable_success());
+    Result<fsm::TxnReading> reading = co_await ask(call.service, call.context, ReadEtcd{ranges});
+    if (!reading) {
+        co_return lock_failure(call, reading.error());
+    }
+    std::vector<fsm::RangeItem>& items = reading->ranges.front().items;
+    fsm::arrange(first, items);
+    if (items.empty()) {
+        co_return Reply{{GrpcCode::unknown, "election: no leader"}};
+    }
+    v3electionpb::LeaderResponse response;
+    fsm::encode_key_value(items.front().name, items.front().value, *response.mutable_kv());
+    co_return success(call, reading->revision, response);
+}
+
+}  // namespace
+
+std::vector<Method> lock_methods() {
+    // NOLINTBEGIN(google-build-using-namespace): every type is from there
+    using namespace v3lockpb;
+    using namespace v3electionpb;
+    // NOLINTEND(google-build-using-namespace)
+    return {
+        {.grpc_path = "/v3lockpb.Lock/Lock",
+         .json_path = "/lock/lock",
+         .request = LockRequest::default_instance(),
+         .response = LockResponse::default_instance(),
+         .call = take_lock,
+         .waits = true},
+        {"/v3lockpb.Lock/Unlock", "/lock/unlock", UnlockRequest::default_instance(),
+         UnlockResponse::default_instance(), release_lock},
+        {.grpc_path = "/v3electionpb.Election/Campaign",
+         .json_path = "/election/campaign",
+         .request = CampaignRequest::default_instance(),
+         .response = CampaignResponse::default_instance(),
+         .call = campaign,
+         .waits = true},
+        {"/v3electionpb.Election/Proclaim", "/election/proclaim",
+         ProclaimRequest::default_instance(), ProclaimResponse::default_instance(), proclaim},
+        {"/v3electionpb.Election/Resign", "/election/resign", ResignRequest::default_instance(),
+         ResignResponse::default_instance(), resign},
+        {"/v3electionpb.Election/Leader", "/election/leader", LeaderRequest::default_instance(),
+         LeaderResponse::default_instance(), election_leader},
+        {"/v3electionpb.Election/Observe", "/election/observe", LeaderRequest::default_instance(),
+         LeaderResponse::default_instance(), nullptr, open_observe},
+    };
+}
+
+}  // namespace cairn::server::etcd

@@ -1,0 +1,98 @@
+// What the methods of the etcd API have in common: reading a request, calling the service, and the
+// parts of a response. Internal to them, on the gateway thread.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "etcdserverpb/rpc.pb.h"
+#include "server/etcd/methods/methods.h"
+#include "server/service/cluster_calls.h"
+#include "server/service/etcd_calls.h"
+
+namespace cairn::server::etcd {
+
+// Like the other status_for(), which can't know that a caller has sent no token at all.
+Status status_for(const Problem& problem, const Caller& caller);
+
+// For any thread. Unknown fields are kept.
+Status parse(std::string_view bytes, std::size_t bytes_max, google::protobuf::MessageLite& request);
+void set_header(const StoreView& view, fsm::Index revision, etcdserverpb::ResponseHeader& header);
+
+// parse(), on the worker if the request is large.
+inline Awaitable<Status> parse(Call& call, std::string_view bytes,
+                               google::protobuf::MessageLite& request) {
+    const std::size_t bytes_max = request_bytes_max(call.service.options());
+    return call.service.worker().run(
+        bytes.size() > Worker::small_request_bytes_max,
+        [bytes, bytes_max, &request] { return parse(bytes, bytes_max, request); });
+}
+
+// Of a transaction that only reads, or of its only range.
+Consistency consistency_of(const Call& call, const etcdserverpb::TxnRequest& request);
+
+// For a caller whose token this node doesn't know, which may be new. None: the call can go on.
+Awaitable<std::optional<Problem>> confirm_caller(Service& service, Context& context);
+
+template <class ServiceCall>
+Awaitable<ResultOf<ServiceCall>> confirm_and_call(Service& service, Context& context,
+                                                  ServiceCall call) {
+    std::optional<Problem> problem = co_await confirm_caller(service, context);
+    if (problem) {
+        co_return std::move(*problem);
+    }
+    co_return co_await service.call(context, std::move(call));
+}
+
+// Service::call(), for a caller in any state.
+template <class ServiceCall>
+Awaitable<ResultOf<ServiceCall>> ask(Service& service, Context& context, ServiceCall call) {
+    return context.caller.needs_confirmation() ? confirm_and_call(service, context, std::move(call))
+                                               : service.call(context, std::move(call));
+}
+
+inline Reply failure(const Call& call, const Problem& problem) {
+    return {status_for(problem, call.context.caller)};
+}
+
+template <class Response>
+Reply success(const Call& call, fsm::Index revision, Response&& response) {
+    set_header(call.service.view(call.context), revision, *response.mutable_header());
+    return {.message = response.SerializeAsString()};
+}
+
+// The methods, by their files.
+
+Awaitable<Reply> range(Call& call, std::string_view bytes);
+Awaitable<Reply> put(Call& call, std::string_view bytes);
+Awaitable<Reply> delete_range(Call& call, std::string_view bytes);
+Awaitable<Reply> txn(Call& call, std::string_view bytes);
+Awaitable<Reply> compact(Call& call, std::string_view bytes);
+
+Awaitable<Reply> grant_lease(Call& call, std::string_view bytes);
+Awaitable<Reply> revoke_lease(Call& call, std::string_view bytes);
+Awaitable<Reply> lease_time_to_live(Call& call, std::string_view bytes);
+Awaitable<Reply> list_leases(Call& call, std::string_view bytes);
+
+Awaitable<Reply> member_list(Call& call, std::string_view bytes);
+Awaitable<Reply> node_status(Call& call, std::string_view bytes);
+Awaitable<Reply> alarm(Call& call, std::string_view bytes);
+Awaitable<Reply> defragment(Call& call, std::string_view bytes);
+Awaitable<Reply> authenticate(Call& call, std::string_view bytes);
+
+std::shared_ptr<Stream> open_snapshot(const Call& call, std::shared_ptr<Service> service);
+
+Awaitable<Reply> check_serving(Call& call, std::string_view bytes);
+std::shared_ptr<Stream> open_serving_watch(const Call& call, std::shared_ptr<Service> service);
+
+std::shared_ptr<Stream> open_keep_alive(const Call& call, std::shared_ptr<Service> service);
+std::shared_ptr<Stream> open_range_stream(const Call& call, std::shared_ptr<Service> service);
+std::shared_ptr<Stream> open_watch(const Call& call, std::shared_ptr<Service> service);
+
+// What a stream keeps of its call, for its own calls to the service.
+Context stream_context(const Call& call);
+
+}  // namespace cairn::server::etcd

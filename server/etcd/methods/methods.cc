@@ -1,0 +1,122 @@
+#include "server/etcd/methods/methods.h"
+
+#include <algorithm>
+#include <array>
+#include <iterator>
+#include <vector>
+
+#include "server/etcd/methods/lock_methods.h"
+#include "server/etcd/methods/method_support.h"
+
+namespace cairn::server::etcd {
+namespace {
+
+template <class Request, class Response>
+Method method(std::string_view grpc_path, std::string_view json_path, decltype(Method::call) call,
+              decltype(Method::open) open = nullptr) {
+    return {grpc_path, json_path, Request::default_instance(), Response::default_instance(),
+            call,      open};
+}
+
+std::vector<Method> list_methods() {
+    using namespace etcdserverpb;  // NOLINT(google-build-using-namespace): every type is from there
+    std::vector<Method> all = {
+        method<RangeRequest, RangeResponse>("/etcdserverpb.KV/Range", "/kv/range", range),
+        method<RangeRequest, RangeStreamResponse>("/etcdserverpb.KV/RangeStream", "", nullptr,
+                                                  open_range_stream),
+        method<PutRequest, PutResponse>("/etcdserverpb.KV/Put", "/kv/put", put),
+        method<TxnRequest, TxnResponse>("/etcdserverpb.KV/Txn", "/kv/txn", txn),
+        method<DeleteRangeRequest, DeleteRangeResponse>("/etcdserverpb.KV/DeleteRange",
+                                                        "/kv/deleterange", delete_range),
+        method<CompactionRequest, CompactionResponse>("/etcdserverpb.KV/Compact", "/kv/compaction",
+                                                      compact),
+        method<WatchRequest, WatchResponse>("/etcdserverpb.Watch/Watch", "/watch", nullptr,
+                                            open_watch),
+        method<LeaseGrantRequest, LeaseGrantResponse>("/etcdserverpb.Lease/LeaseGrant",
+                                                      "/lease/grant", grant_lease),
+        method<LeaseKeepAliveRequest, LeaseKeepAliveResponse>(
+            "/etcdserverpb.Lease/LeaseKeepAlive", "/lease/keepalive", nullptr, open_keep_alive),
+        method<MemberListRequest, MemberListResponse>("/etcdserverpb.Cluster/MemberList",
+                                                      "/cluster/member/list", member_list),
+        method<StatusRequest, StatusResponse>("/etcdserverpb.Maintenance/Status",
+                                              "/maintenance/status", node_status),
+        method<AlarmRequest, AlarmResponse>("/etcdserverpb.Maintenance/Alarm", "/maintenance/alarm",
+                                            alarm),
+        method<AuthenticateRequest, AuthenticateResponse>("/etcdserverpb.Auth/Authenticate",
+                                                          "/auth/authenticate", authenticate)};
+    all.push_back(method<DefragmentRequest, DefragmentResponse>(
+        "/etcdserverpb.Maintenance/Defragment", "/maintenance/defragment", defragment));
+    all.push_back(method<SnapshotRequest, SnapshotResponse>(
+        "/etcdserverpb.Maintenance/Snapshot", "/maintenance/snapshot", nullptr, open_snapshot));
+    all.push_back(method<HealthCheckRequest, HealthCheckResponse>("/grpc.health.v1.Health/Check",
+                                                                  "", check_serving));
+    all.push_back(method<HealthCheckRequest, HealthCheckResponse>("/grpc.health.v1.Health/Watch",
+                                                                  "", nullptr, open_serving_watch));
+    all.back().is_open_to_all = true;
+    for (const std::string_view path : {"/lease/revoke", "/kv/lease/revoke"}) {
+        all.push_back(method<LeaseRevokeRequest, LeaseRevokeResponse>(
+            "/etcdserverpb.Lease/LeaseRevoke", path, revoke_lease));
+    }
+    for (const std::string_view path : {"/lease/timetolive", "/kv/lease/timetolive"}) {
+        all.push_back(method<LeaseTimeToLiveRequest, LeaseTimeToLiveResponse>(
+            "/etcdserverpb.Lease/LeaseTimeToLive", path, lease_time_to_live));
+    }
+    for (const std::string_view path : {"/lease/leases", "/kv/lease/leases"}) {
+        all.push_back(method<LeaseLeasesRequest, LeaseLeasesResponse>(
+            "/etcdserverpb.Lease/LeaseLeases", path, list_leases));
+    }
+    std::ranges::copy(lock_methods(), std::back_inserter(all));
+    return all;
+}
+
+}  // namespace
+
+std::span<const Method> methods() {
+    static const std::vector<Method> all = list_methods();
+    return all;
+}
+
+std::size_t request_bytes_max(const ServiceOptions& options) {
+    constexpr std::size_t etcd_default_bytes = 1536 * 1024;
+    return std::max(etcd_default_bytes, options.max_value_bytes) + 2 * fsm::any_name_bytes_max;
+}
+
+Status parse(std::string_view bytes, std::size_t bytes_max,
+             google::protobuf::MessageLite& request) {
+    if (bytes.size() > bytes_max) {
+        return status_for({.cause = Cause::too_large});
+    }
+    if (!request.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+        return {GrpcCode::internal,
+                "grpc: error unmarshalling request: it is no " + request.GetTypeName()};
+    }
+    return {};
+}
+
+void set_header(const StoreView& view, fsm::Index revision, etcdserverpb::ResponseHeader& header) {
+    header.set_cluster_id(view.cluster_id);
+    header.set_member_id(view.node);
+    // Kubernetes takes 0 for an error.
+    header.set_revision(static_cast<std::int64_t>(std::max<fsm::Index>(revision, 1)));
+    header.set_raft_term(view.term.load(std::memory_order_relaxed));
+}
+
+Awaitable<std::optional<Problem>> confirm_caller(Service& service, Context& context) {
+    context.receipt = {};
+    std::optional<Problem> problem = co_await service.confirm(context);
+    if (problem) {
+        std::optional<Problem> unaudited =
+            co_await service.settle(context, {}, status_of(problem->cause), false);
+        problem = unaudited ? std::move(unaudited) : std::move(problem);
+    }
+    co_return problem;
+}
+
+Context stream_context(const Call& call) {
+    Context context = call.context;
+    context.timeout_ms = 0;  // the call's is for the whole stream
+    context.room = {};
+    return context;
+}
+
+}  // namespace cairn::server::etcd
