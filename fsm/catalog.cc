@@ -13,6 +13,7 @@ namespace {
 // With this many, every name counts as used.
 constexpr std::size_t former_names_max = 10'000;
 constexpr std::size_t reservations_max = 256;
+constexpr std::size_t client_addresses_bytes_max = catalog_bytes_max / 4;
 
 std::uint64_t hash_of_store_name(std::string_view name) {
     Digest digest;
@@ -39,7 +40,20 @@ bool is_store_name(std::string_view name) {
                std::string_view::npos;
 }
 
+void encode_client_addresses(const ClientAddresses& addresses,
+                             server::v1::ClientAddresses& message) {
+    for (const auto& [id, address] : addresses) {
+        server::v1::ClientAddresses::Member& added = *message.add_members();
+        added.set_id(id);
+        added.set_http_address(address.http_address);
+        added.set_etcd_url(address.etcd_url);
+    }
+}
+
 Version version_of(const server::v1::StoreCommand& command) {
+    if (command.has_client_addresses()) {
+        return client_addresses_version;
+    }
     if (command.has_saved_backups() || command.has_own_name()) {
         return cluster_backup_version;
     }
@@ -89,10 +103,25 @@ Catalog Catalog::without_labels() const {
     Catalog copy = *this;
     copy.backup_times_ns_.clear();
     copy.own_name_.clear();
+    copy.client_addresses_.clear();
     return copy;
 }
 
+Output Catalog::set_client_addresses(const server::v1::ClientAddresses& message) {
+    if (message.ByteSizeLong() > client_addresses_bytes_max) {
+        return {.status = Status::invalid};
+    }
+    client_addresses_.clear();
+    for (const server::v1::ClientAddresses::Member& member : message.members()) {
+        client_addresses_[member.id()] = {member.http_address(), member.etcd_url()};
+    }
+    return {};
+}
+
 Output Catalog::run(const server::v1::StoreCommand& command, Index index) {
+    if (command.has_client_addresses()) {
+        return set_client_addresses(command.client_addresses());
+    }
     if (command.has_own_name()) {
         own_name_ = command.own_name();
         return {.status = is_store_name(own_name_) ? Status::ok : Status::invalid};
@@ -216,6 +245,7 @@ void Catalog::end_changes() {
     std::erase_if(stores_, [](const auto& each) { return !each.second.is_published(); });
     leaving_member_ = 0;
     reservations_.clear();
+    client_addresses_.clear();
     backup_times_ns_.clear();
 }
 
@@ -240,6 +270,9 @@ std::string Catalog::encode() const {
         server::v1::Catalog::BackupTime& added = *message.add_backup_times();
         added.set_store(store);
         added.set_utc_ns(utc_ns);
+    }
+    if (!client_addresses_.empty()) {
+        encode_client_addresses(client_addresses_, *message.mutable_client_addresses());
     }
     message.set_own_name(own_name_);
     message.set_leaving_member(leaving_member_);
@@ -270,6 +303,9 @@ std::optional<Catalog> Catalog::decode(std::string_view bytes) {
     }
     for (const server::v1::Catalog::BackupTime& each : message.backup_times()) {
         catalog.backup_times_ns_[each.store()] = std::max<std::int64_t>(each.utc_ns(), 0);
+    }
+    if (catalog.set_client_addresses(message.client_addresses()).status != Status::ok) {
+        return std::nullopt;
     }
     catalog.own_name_ = is_store_name(message.own_name()) ? message.own_name() : "";
     catalog.leaving_member_ = message.leaving_member();

@@ -18,6 +18,7 @@
 #include "fsm/types.h"
 
 namespace cairn::server::v1 {
+class ClientAddresses;
 class SavedBackups;
 class StoreCommand;
 }  // namespace cairn::server::v1
@@ -53,6 +54,16 @@ struct Reservation {
     std::string certificate;  // a common name; empty: all certificates and tokens, for a restore
 };
 
+// Where clients reach a member.
+struct ClientAddress {
+    std::string http_address;  // empty: unknown
+    std::string etcd_url;      // empty: unknown, or the member doesn't serve the etcd API
+    friend bool operator==(const ClientAddress&, const ClientAddress&) = default;
+};
+using ClientAddresses = std::map<std::uint64_t, ClientAddress>;  // by member id
+void encode_client_addresses(const ClientAddresses& addresses,
+                             server::v1::ClientAddresses& message);
+
 // The first cluster version that has all of the command.
 Version version_of(const server::v1::StoreCommand& command);
 
@@ -78,7 +89,10 @@ class Catalog {
     // Lets a backup name its store. Empty in the default store, and before cluster version 18.
     const std::string& own_name() const { return own_name_; }
     void set_own_name(std::string name) { own_name_ = std::move(name); }
-    // For digests, which a restore must reproduce: a copy without backup times and own name.
+    // What the members last advertised to a leader. Empty before cluster version 20.
+    const ClientAddresses& client_addresses() const { return client_addresses_; }
+    // Returns a copy without backup times, own name and client addresses. Digests use it, because a
+    // restore must reproduce them.
     Catalog without_labels() const;
 
     // Carries out the command of the entry `index`, on a copy that isn't published yet. For
@@ -98,6 +112,7 @@ class Catalog {
     Output create(StoreEntry store, std::size_t count_max);
     Output publish(StoreEntry& store, bool keeps_max_bytes);
     Output reserve(Index index, Reservation reservation);
+    Output set_client_addresses(const server::v1::ClientAddresses& message);
     void release_all_of(StoreId store);
 
     std::map<StoreId, StoreEntry> stores_;
@@ -106,6 +121,7 @@ class Catalog {
     std::uint64_t leaving_member_ = 0;
     std::map<StoreId, std::int64_t> backup_times_ns_;
     std::string own_name_;
+    ClientAddresses client_addresses_;
 };
 
 using SharedCatalog = std::shared_ptr<const Catalog>;

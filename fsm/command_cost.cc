@@ -150,7 +150,16 @@ struct WorkCounter {
         }
     }
 
+    // Adds the work for the parts of a transaction that needs a raised --max-txn-ops.
+    void add_parts() {
+        constexpr std::size_t work_per_part = 4;
+        work += parts > txn_size_max(txn_ops_default) ? work_per_part * parts : 0;
+        work += parts > txn_path_size_max(txn_ops_default) ? reread_puts : 0;
+    }
+
     void add_compares(const etcdserverpb::TxnRequest& txn) {
+        parts +=
+            static_cast<std::size_t>(txn.compare_size() + txn.success_size() + txn.failure_size());
         for (const etcdserverpb::Compare& compare : txn.compare()) {
             add_range(range_of(compare), false);
         }
@@ -168,18 +177,24 @@ struct WorkCounter {
         using etcdserverpb::RequestOp;
         const auto add_request = [this](const Field& request) {
             constexpr int end = etcdserverpb::DeleteRangeRequest::kRangeEndFieldNumber;
-            if (request.number != RequestOp::kRequestPutFieldNumber) {
-                add_range({name_in(request.bytes), find_field(request.bytes, end).bytes},
-                          request.number == RequestOp::kRequestDeleteRangeFieldNumber);
+            ++parts;
+            if (request.number == RequestOp::kRequestPutFieldNumber) {
+                ++puts;
+                return;
             }
+            const NameRange names{name_in(request.bytes), find_field(request.bytes, end).bytes};
+            reread_puts += names.is_one() ? 0 : puts;
+            add_range(names, request.number == RequestOp::kRequestDeleteRangeFieldNumber);
         };
         const auto add_compare = [this](std::string_view compare) {
+            ++parts;
             add_range({find_field(compare, Compare::kKeyFieldNumber).bytes,
                        find_field(compare, Compare::kRangeEndFieldNumber).bytes},
                       false);
         };
         if (command.number == server::v1::EtcdCommand::kTxnFieldNumber) {
             for_each_part(command.bytes, add_request, add_compare);
+            add_parts();
         } else if (command.number == server::v1::EtcdCommand::kRevokeLeaseFieldNumber) {
             work += machine.tied_count(lease_name(static_cast<LeaseId>(command.varint)));
         }
@@ -221,6 +236,10 @@ struct WorkCounter {
     const std::size_t limit;
     const bool has_overdue = false;
     std::size_t work = 0;
+    // These count within an etcd transaction.
+    std::size_t parts = 0;
+    std::size_t puts = 0;
+    std::size_t reread_puts = 0;  // each range may look at all puts before it
 };
 
 }  // namespace
@@ -262,6 +281,7 @@ std::size_t work_of_compares(const StateMachine& machine, const etcdserverpb::Tx
                              std::size_t limit) {
     WorkCounter counter{machine, limit};
     counter.add_compares(txn);
+    counter.add_parts();
     return counter.work;
 }
 

@@ -117,12 +117,25 @@ void History::drop_oldest() {
 void History::drop_oldest_large_values() {
     Event& event = *(events_.begin() + (first_after(large_.front()) - events_.cbegin()));
     large_.pop_front();
+    stripped_index_ = event.at_index;
     large_bytes_ -= event.value_bytes();
     bytes_ -= event.value_bytes();
     event.value.bytes = nullptr;
     if (event.prev_value) {
         event.prev_value->bytes = nullptr;
     }
+}
+
+Index History::lasting_index() const {
+    Index index = std::max(oldest_.index, stripped_index_);
+    const bool has_dropped_events = oldest_.position != Cursor::whole_entry;
+    if (has_dropped_events && !events_.empty()) {
+        index = std::max(index, events_[events_.size() / 2].at_index - 1);
+    }
+    if (stripped_index_ > oldest_.index && !large_.empty()) {
+        index = std::max(index, large_[large_.size() / 2].index - 1);
+    }
+    return index;
 }
 
 const Event* History::from_newest(std::size_t age) const {

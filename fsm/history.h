@@ -72,6 +72,9 @@ class History {
 
     // The earliest place from which all events are there, with or without their values.
     Cursor oldest() const { return oldest_; }
+    // An entry whose later events stay for a while, with their values. Once the history is full,
+    // each write moves oldest(), so this is its middle.
+    Index lasting_index() const;
     // From here on they also have their times and authors.
     const TimedCursor& oldest_timed() const { return oldest_timed_; }
 
@@ -139,6 +142,7 @@ class History {
     std::size_t bytes_ = 0;
     std::deque<Cursor> large_;     // the places before the large events that have their values
     std::size_t large_bytes_ = 0;  // of these values
+    Index stripped_index_ = 0;     // the last entry with an event that has lost its values
 };
 
 }  // namespace cairn::fsm

@@ -250,7 +250,9 @@ Output StateMachine::Interpreter::run(const server::v1::StoreCommand& command) {
     }
     Output output = next->run(command, machine_.applied_index_);
     if (output.status == Status::ok) {
-        machine_.side_effects_ = SideEffects::command;
+        if (!command.has_client_addresses()) {  // a restored cluster has other members
+            machine_.side_effects_ = SideEffects::command;
+        }
         machine_.catalog_ = std::move(next);
     }
     return output;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <iterator>
 
 namespace cairn::fsm {
 
@@ -30,6 +31,31 @@ std::string_view NameRange::prefix() const {
         ++length;
     }
     return first.substr(0, first.find_first_not_of('\xff', length));  // no byte is after that one
+}
+
+void NameSet::add(NameRange range) {
+    if (range.is_one() && range.contains(range.first)) {
+        names_.insert(range.first);
+    }
+    if (range.is_one() || !range.ends_after(range.first)) {
+        return;
+    }
+    auto next = ranges_.upper_bound(range.first);
+    if (next != ranges_.begin() && std::prev(next)->second.ends_after(range.first)) {
+        range.first = (--next)->first;
+    }
+    for (; next != ranges_.end() && range.ends_after(next->first); next = ranges_.erase(next)) {
+        if (!range.is_open() && next->second.ends_after(range.end)) {
+            range.end = next->second.end;
+        }
+    }
+    ranges_.emplace(range.first, NameRange{range.first, range.end});
+}
+
+bool NameSet::contains(std::string_view name) const {
+    const auto next = ranges_.upper_bound(name);
+    return names_.contains(name) ||
+           (next != ranges_.begin() && std::prev(next)->second.contains(name));
 }
 
 std::string end_of_prefix(std::string_view prefix) {

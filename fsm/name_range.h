@@ -3,7 +3,9 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -34,6 +36,18 @@ struct NameRange {
     }
     // The longest that all names in it start with. A part of `first`.
     std::string_view prefix() const;
+};
+
+// A union of ranges, with lookups in logarithmic time. It keeps their views.
+class NameSet {
+ public:
+    // NameRange::has_reserved counts only for a single name.
+    void add(NameRange range);
+    bool contains(std::string_view name) const;
+
+ private:
+    std::set<std::string_view> names_;
+    std::map<std::string_view, NameRange> ranges_;  // by their first names; they don't overlap
 };
 
 // The `end` of the range of all names that start with `prefix`.

@@ -41,15 +41,11 @@ std::uint64_t StateMachine::Quota::bytes_after(const Write::Operation& put) cons
     return value_overhead_bytes + put.name.size() + put.value.size() + lease_after(put).size();
 }
 
-// The deletion comes later in the write, or the put would have failed.
-bool StateMachine::Quota::ends_with_its_lease(const Write::Operation& put) const {
-    const std::string_view lease = lease_after(put);
-    return !lease.empty() && std::ranges::any_of(write_.operations, [lease](const auto& other) {
-        return other.removes(lease);
-    });
-}
-
 std::uint64_t StateMachine::Quota::freed_bytes(std::string_view prefix) const {
+    NameSet removed;
+    for (const Write::Operation& operation : write_.operations) {
+        operation.add_removed(removed);
+    }
     std::uint64_t bytes = 0;
     std::set<const Stored*> counted;
     const auto count = [&](const Stored* stored) {
@@ -67,7 +63,9 @@ std::uint64_t StateMachine::Quota::freed_bytes(std::string_view prefix) const {
     for (const Write::Operation& operation : write_.operations) {
         if (operation.action == Write::Action::put) {
             count(machine_.values_.find(operation.name));
-            if (operation.name.starts_with(prefix) && ends_with_its_lease(operation)) {
+            // A deletion of its lease comes later in the write, or the put would have failed.
+            const std::string_view lease = lease_after(operation);
+            if (operation.name.starts_with(prefix) && !lease.empty() && removed.contains(lease)) {
                 bytes += bytes_after(operation);
             }
         } else if (operation.action == Write::Action::remove) {

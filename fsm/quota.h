@@ -25,7 +25,6 @@ class StateMachine::Quota {
     bool fits(std::string_view prefix, std::uint64_t bytes_max) const;
     std::string_view lease_after(const Write::Operation& put) const;
     std::uint64_t bytes_after(const Write::Operation& put) const;
-    bool ends_with_its_lease(const Write::Operation& put) const;
     // Of the values with this prefix that the write replaces, deletes, or ends with their lease.
     std::uint64_t freed_bytes(std::string_view prefix) const;
 

@@ -46,8 +46,9 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //      an event (Event::only_adds_ttl)
 //  18  grants for backups of all stores; the times of backups, and a store's own name (catalog.h)
 //  19  configurations count the nodes that rejoined, and removed ids can return
+//  20  the catalog has the members' client addresses; larger etcd transactions (etcd/txn.h)
 using Version = std::uint32_t;
-constexpr Version latest_version = 19;
+constexpr Version latest_version = 20;
 constexpr Version tokens_version = 4;
 constexpr Version transactions_version = 5;
 constexpr Version short_turns_version = 6;
@@ -66,6 +67,8 @@ constexpr Version erased_results_version = 17;
 constexpr Version ttl_events_version = 17;
 constexpr Version cluster_backup_version = 18;
 constexpr Version rejoin_version = 19;
+constexpr Version client_addresses_version = 20;
+constexpr Version large_txn_version = 20;
 
 using Index = std::uint64_t;
 

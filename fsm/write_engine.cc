@@ -66,8 +66,15 @@ Write::Outcome StateMachine::WriteEngine::run(const Token* sender, const OnResul
     if (machine_.has_overdue()) {
         machine_.find_for_command(write_.expires_first, events_);
     }
+    count_new_ties();
     for (const Operation& operation : write_.operations) {
         check(operation);
+        if (write_.kind == Output::Kind::etcd && !outcome_.failures.empty()) {
+            break;  // that API reports only the first
+        }
+        if (&operation != &write_.operations.back()) {
+            operation.add_removed(removed_);
+        }
     }
     if (outcome_.failures.empty()) {
         outcome_.refusal = Quota(machine_, write_).check(sender);
@@ -116,9 +123,11 @@ bool StateMachine::WriteEngine::returns_too_much(const StateMachine& machine, co
         const Stored* const stored =
             is_get || operation.copies_previous ? machine.find_readable(operation.name) : nullptr;
         std::size_t bytes = stored == nullptr ? 0 : stored->bytes().size();
-        for (const Operation& earlier : std::span(write.operations.data(), &operation)) {
-            if (is_get && !is_estimate && earlier.writes() && earlier.name == operation.name) {
-                bytes = earlier.value.size();
+        if (is_get && !is_estimate) {
+            for (const Operation& earlier : std::span(write.operations.data(), &operation)) {
+                if (earlier.writes() && earlier.name == operation.name) {
+                    bytes = earlier.value.size();
+                }
             }
         }
         total += bytes + (is_estimate ? operation.value.size() : 0);
@@ -145,27 +154,32 @@ void StateMachine::WriteEngine::check(const Operation& operation) {
     }
 }
 
-// The lease can be created by an operation before.
+void StateMachine::WriteEngine::count_new_ties() {
+    for (const Operation& operation : write_.operations) {
+        if (!operation.lease.empty()) {
+            const Stored* const value = find(operation.name);
+            const bool is_tied = value != nullptr && value->lease().or_empty() == operation.lease;
+            new_ties_[operation.lease] += is_tied ? 0 : 1;
+        }
+    }
+}
+
+// An earlier operation can create the lease. That isn't so in etcd's transactions, which are too
+// long to search for each put.
 void StateMachine::WriteEngine::check_lease(const Operation& put) {
     const Stored* const lease = find(put.lease);
     bool exists = lease != nullptr;
     bool is_tied = exists && lease->lease() != nullptr;
-    for (const Operation& earlier : before(put)) {
-        if (earlier.writes_to(put.lease)) {
-            exists = earlier.action == Action::put;
-            is_tied = earlier.keeps_expiry ? is_tied : !earlier.lease.empty();
+    if (write_.kind != Output::Kind::etcd) {
+        for (const Operation& earlier : before(put)) {
+            if (earlier.writes_to(put.lease)) {
+                exists = earlier.action == Action::put;
+                is_tied = earlier.keeps_expiry ? is_tied : !earlier.lease.empty();
+            }
         }
     }
-    const auto tied = machine_.tied_.find(put.lease);
-    std::size_t count = tied == machine_.tied_.end() ? 0 : tied->second.size();
-    bool is_lease = machine_.tied_.contains(put.name);
-    for (const Operation& other : write_.operations) {
-        if (other.lease == put.lease) {
-            const Stored* const value = find(other.name);
-            count += value != nullptr && value->lease().or_empty() == put.lease ? 0 : 1;
-        }
-        is_lease = is_lease || other.lease == put.name;
-    }
+    const std::size_t count = machine_.tied_count(put.lease) + new_ties_.at(put.lease);
+    const bool is_lease = machine_.tied_.contains(put.name) || new_ties_.contains(put.name);
     if (!exists) {
         fail(put, put.lease, Reason::no_lease);
     } else if (is_tied || is_lease) {
@@ -178,8 +192,11 @@ void StateMachine::WriteEngine::check_lease(const Operation& put) {
 // If an operation before deletes the lease, the value is gone and has no expiry to keep.
 void StateMachine::WriteEngine::check_kept_lease(const Operation& put) {
     const Stored* const value = find(put.name);
+    if (value == nullptr || !value->lease() || !removed_.contains(*value->lease())) {
+        return;
+    }
     for (const Operation& earlier : before(put)) {
-        if (value != nullptr && value->lease() && earlier.removes(*value->lease())) {
+        if (earlier.removes(*value->lease())) {
             fail(put, earlier.name, Reason::no_lease);
         }
     }

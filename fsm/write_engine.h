@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <limits>
+#include <map>
 #include <optional>
 #include <span>
 #include <string_view>
@@ -70,6 +71,12 @@ struct Write {
         }
         bool removes(std::string_view other) const {
             return (action == Action::remove || action == Action::remove_range) && writes_to(other);
+        }
+        // Adds the names for which removes() is true.
+        void add_removed(NameSet& names) const {
+            if (action == Action::remove || action == Action::remove_range) {
+                names.add({name, range_end, action == Action::remove});
+            }
         }
     };
 
@@ -150,6 +157,7 @@ class StateMachine::WriteEngine {
     std::vector<std::string_view> names_with(std::string_view prefix) const;
 
     void check(const Operation& operation);
+    void count_new_ties();
     void check_lease(const Operation& put);
     void check_kept_lease(const Operation& put);
     bool deletes_too_many(const Operation& operation, bool exists);
@@ -165,6 +173,9 @@ class StateMachine::WriteEngine {
     const Write& write_;
     std::vector<Event>& events_;
     Write::Outcome outcome_;
+    // For each lease that the write names, the number of values that it adds to that lease.
+    std::map<std::string_view, std::size_t> new_ties_;
+    NameSet removed_;  // by the checked operations
     // Values that are tied to the names that the checked operations delete, and those of them whose
     // lease is a named one.
     std::size_t ending_values_ = 0;

@@ -79,6 +79,7 @@ store_sources = files(
 
 # what a process has once: the stores, the members and the disk
 node_sources = history_sources + store_sources + files(
+  'node/address_book.cc',
   'node/catalog_client.cc',
   'node/catalog_follower.cc',
   'node/cluster_access.cc',

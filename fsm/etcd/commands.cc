@@ -70,7 +70,8 @@ Status StateMachine::EtcdCommands::carry_out(const Write::Operation& operation) 
 }
 
 Status StateMachine::EtcdCommands::run_txn(const etcdserverpb::TxnRequest& txn) {
-    if (const Refusal fault = txn_fault(txn); fault != Refusal::none) {
+    if (const Refusal fault = txn_fault(txn, txn_ops_max(machine_.version_));
+        fault != Refusal::none) {
         return refuse(fault);
     }
     const auto is_allowed = [this](NameUse use) { return sender_->allows(use.access, use.name); };

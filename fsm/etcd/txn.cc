@@ -38,13 +38,15 @@ Refusal range_fault(const RangeRequest& range) {
                                : Refusal::invalid_sort;
 }
 
-// The first fault of a single part, in etcd's order. Adds the parts to `size`.
-Refusal part_fault(const TxnRequest& txn, int list_size_max, std::size_t& size) {
+// The first fault of a single part, in etcd's order. Subtracts the parts from `size_left`.
+Refusal part_fault(const TxnRequest& txn, int list_size_max, std::size_t& size_left) {
     const int longest = std::max({txn.compare_size(), txn.success_size(), txn.failure_size()});
-    size += static_cast<std::size_t>(txn.compare_size() + txn.success_size() + txn.failure_size());
-    if (longest > list_size_max || size > txn_size_max) {
+    const auto size =
+        static_cast<std::size_t>(txn.compare_size() + txn.success_size() + txn.failure_size());
+    if (longest > list_size_max || size > size_left) {
         return Refusal::too_many_operations;
     }
+    size_left -= size;
     if (std::ranges::any_of(txn.compare(), [](const auto& each) { return each.key().empty(); })) {
         return Refusal::no_key;
     }
@@ -59,7 +61,7 @@ Refusal part_fault(const TxnRequest& txn, int list_size_max, std::size_t& size) 
                 const bool has_key = !operation.request_delete_range().key().empty();
                 fault = has_key ? Refusal::none : Refusal::no_key;
             } else if (operation.has_request_txn()) {
-                fault = part_fault(operation.request_txn(), list_size_max - longest, size);
+                fault = part_fault(operation.request_txn(), list_size_max - longest, size_left);
             }
             if (fault != Refusal::none) {
                 return fault;
@@ -81,24 +83,30 @@ std::size_t longest_path(const TxnRequest& txn) {
     return longest;
 }
 
+Refusal size_or_part_fault(const TxnRequest& txn, int ops_max) {
+    std::size_t size_left = txn_size_max(ops_max);
+    const Refusal fault = part_fault(txn, ops_max, size_left);
+    return fault == Refusal::none && longest_path(txn) > txn_path_size_max(ops_max)
+               ? Refusal::too_many_operations
+               : fault;
+}
+
 // What some operations can write.
 struct Written {
     std::set<std::string_view> puts;
-    std::vector<NameRange> deletes;
+    NameSet deletes;
 
     void add(const RequestOp& operation) {
         if (operation.has_request_put()) {
             puts.insert(operation.request_put().key());
         } else if (operation.has_request_delete_range()) {
-            deletes.push_back(range_of(operation.request_delete_range()));
+            deletes.add(range_of(operation.request_delete_range()));
         }
     }
     bool collides_with(const RequestOp& operation) const {
         if (operation.has_request_put()) {
             const std::string_view key = operation.request_put().key();
-            return puts.contains(key) || std::ranges::any_of(deletes, [key](const auto& range) {
-                       return range.contains(key);
-                   });
+            return puts.contains(key) || deletes.contains(key);
         }
         const NameRange range = range_of(operation.request_delete_range());
         const auto next = puts.lower_bound(range.first);
@@ -220,13 +228,14 @@ void add_places(const TxnRequest& txn, std::vector<bool>::const_iterator& succes
 
 }  // namespace
 
-Refusal txn_fault(const TxnRequest& txn) {
-    std::size_t size = 0;
-    const Refusal fault = part_fault(txn, txn_list_size_max, size);
-    return fault != Refusal::none                  ? fault
-           : longest_path(txn) > txn_path_size_max ? Refusal::too_many_operations
-           : has_duplicate(txn)                    ? Refusal::duplicate_key
-                                                   : Refusal::none;
+Refusal txn_fault(const TxnRequest& txn, int ops_max) {
+    const Refusal fault = size_or_part_fault(txn, ops_max);
+    return fault == Refusal::none && has_duplicate(txn) ? Refusal::duplicate_key : fault;
+}
+
+Version version_of(const TxnRequest& txn) {
+    return size_or_part_fault(txn, txn_ops_default) == Refusal::none ? etcd_version
+                                                                     : large_txn_version;
 }
 
 bool only_reads(const TxnRequest& txn) {

@@ -2,6 +2,7 @@
 // operations that they carry out. Plain functions, for any thread that may use their arguments.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <vector>
 
@@ -11,12 +12,21 @@
 
 namespace cairn::fsm {
 
-// As in etcd: of the longest list, together with those of the transactions around it.
-constexpr int txn_list_size_max = 128;
-// Of one transaction with all nested ones: operations that it can carry out together, and all its
-// operations and comparisons.
-constexpr std::size_t txn_path_size_max = 256;
-constexpr std::size_t txn_size_max = 1024;
+// The default and the highest value of --max-txn-ops. As in etcd, it limits the longest list of a
+// transaction plus those of the transactions around it. Only the node that takes a request applies
+// its own setting. The state machine goes by the cluster version, so that all members agree.
+constexpr int txn_ops_default = 128;
+constexpr int txn_ops_max(Version version) {
+    return version >= large_txn_version ? 10'000 : txn_ops_default;
+}
+// These two limit a transaction with all nested ones: the operations that it can carry out
+// together, and all its operations and comparisons.
+constexpr std::size_t txn_path_size_max(int ops_max) {
+    return 2 * static_cast<std::size_t>(std::max(ops_max, txn_ops_default));
+}
+constexpr std::size_t txn_size_max(int ops_max) {
+    return 4 * txn_path_size_max(ops_max);
+}
 // Values that its comparisons look at, and if it writes also its ranges. Comparing 4 KiB of a value
 // counts as one more.
 constexpr std::size_t txn_looked_at_max(Version version) {
@@ -39,7 +49,9 @@ void for_each_request_op(const etcdserverpb::TxnRequest& txn, const Use& use) {
 }
 
 // Why no state allows it. The other functions are only for transactions without a fault.
-Refusal txn_fault(const etcdserverpb::TxnRequest& txn);
+Refusal txn_fault(const etcdserverpb::TxnRequest& txn, int ops_max = txn_ops_default);
+// The first cluster version that can apply it.
+Version version_of(const etcdserverpb::TxnRequest& txn);
 
 bool only_reads(const etcdserverpb::TxnRequest& txn);
 bool has_put(const etcdserverpb::TxnRequest& txn);

@@ -90,11 +90,21 @@ void TxnPlan::add_delete(const etcdserverpb::DeleteRangeRequest& remove) {
     }
 }
 
+void TxnPlan::index_writes() {
+    for (; indexed_ < write_.operations.size(); ++indexed_) {
+        const Write::Operation& operation = write_.operations[indexed_];
+        has_written_ = has_written_ || operation.writes();
+        if (operation.action == Write::Action::put) {
+            put_bytes_.emplace(operation.name, operation.value.size());
+        }
+    }
+}
+
 void TxnPlan::add_range(const etcdserverpb::RangeRequest& range) {
     refuse(revision_fault(range, machine_));
-    const bool has_written = std::ranges::any_of(write_.operations, &Write::Operation::writes);
+    index_writes();
     if (range.revision() > 0 &&
-        (has_written || std::cmp_less(range.revision(), machine_.revision()))) {
+        (has_written_ || std::cmp_less(range.revision(), machine_.revision()))) {
         refuse(Refusal::writes_and_reads_past);
     }
     write_.operations.push_back({.action = Write::Action::check});
@@ -116,11 +126,10 @@ void TxnPlan::add_range(const etcdserverpb::RangeRequest& range) {
          cursor.next()) {
         add(cursor.get()->name(), cursor.get()->bytes().size());
     }
-    for (const Write::Operation& earlier : write_.operations) {
-        if (earlier.action == Write::Action::put && names.contains(earlier.name)) {
-            sizes.resize(names.is_one() ? 0 : sizes.size());  // then it replaces the stored one
-            add(earlier.name, earlier.value.size());
-        }
+    for (auto put = put_bytes_.lower_bound(names.first);
+         put != put_bytes_.end() && names.ends_after(put->first); ++put) {
+        sizes.resize(names.is_one() ? 0 : sizes.size());  // then it replaces the stored one
+        add(put->first, put->second);
     }
     refuse(path_.looked_at > txn_looked_at_max(machine_.version()) ? Refusal::too_many_keys
                                                                    : Refusal::none);

@@ -35,6 +35,11 @@ TxnReader::TxnReader(const etcdserverpb::TxnRequest& txn, const StateMachine& ma
                                    oldest_on_disk.value_or(UINT64_MAX)});
     reading_.revision = machine.revision();
     reading_.first_watchable = std::max(machine.compact_index(), oldest + 1);
+    // Compact and the disk move that revision only now and then, but memory does with each write.
+    const bool is_steady = machine.compact_index() > oldest || oldest_on_disk == oldest;
+    reading_.restart_revision =
+        is_steady ? reading_.first_watchable
+                  : std::min(machine.history().lasting_index(), machine.revision()) + 1;
     reading_.successes = std::move(path_.successes);
     if (path_.looked_at > txn_looked_at_max(machine.version())) {
         refuse(Refusal::too_many_keys);

@@ -17,6 +17,7 @@ struct TxnReading {
     Refusal refusal = Refusal::none;
     Index revision = 0;
     Index first_watchable = 0;        // a watch can start at this revision or later
+    Index restart_revision = 0;       // a watch can still start here after a client's retry delay
     std::vector<bool> successes;      // see TxnPath
     std::vector<RangeResult> ranges;  // for each operation on the way
     std::size_t bytes = 0;            // of the names and values in them
@@ -33,6 +34,7 @@ class TxnReader {
     bool step(const StateMachine& machine, std::size_t& work_left);
     // What the disk has to go on with before the next step (past_scan.h); mostly null.
     EndedValues* for_disk() { return needs_disk_ ? &scan_->ended() : nullptr; }
+    std::size_t range_count() const { return path_.operations.size(); }
     TxnReading& reading() { return reading_; }
     // See RangeScan::held_bytes().
     std::size_t held_bytes() const { return held_bytes_ + (scan_ ? scan_->held_bytes() : 0); }

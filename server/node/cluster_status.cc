@@ -78,13 +78,14 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
     const raft::Core& cluster = metadata_.core();
     MemberStatus member;
     member.id = id;
+    fsm::ClientAddress address = addresses_.find(id, peers);
+    member.http_address = std::move(address.http_address);
+    member.etcd_url = std::move(address.etcd_url);
     std::uint64_t disk_id = 0;  // that it runs with, which may be newer than the recorded one
     member.state = "unknown";
     std::int64_t heard_ns = store.node().last_heard_ns(id);
     if (id == core.id()) {
         member.raft_address = options_.raft_address;
-        member.http_address = options_.http_address;
-        member.etcd_url = options_.etcd_url;
         member.state = role_text(core.role());
         member.match_index = core.log().stable_index();
         heard_ns = steady_ns_;
@@ -94,8 +95,6 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
     if (const auto peer = std::ranges::find(peers, id, &raft::PeerStatus::id);
         peer != peers.end()) {
         member.raft_address = peer->raft_address;
-        member.http_address = peer->http_address;
-        member.etcd_url = peer->etcd_url;
         disk_id = peer->heard ? peer->disk_id : 0;
         member.is_catching_up =
             heartbeat_.reports().contains(id) && heartbeat_.reports().at(id).is_catching_up;
@@ -205,11 +204,11 @@ std::string NodeHost::why_node_not_ready(bool is_confirmed) {
 
 // The gateways accept browser requests from pages that other members serve.
 void NodeHost::note_addresses() {
-    const std::vector<raft::NodeId> members = metadata_.core().configuration().members();
+    addresses_.on_change();
     std::vector<std::string> addresses = {options_.http_address};
-    for (raft::PeerStatus& peer : node_.transport.peers()) {
-        if (std::ranges::binary_search(members, peer.id)) {
-            addresses.push_back(std::move(peer.http_address));
+    for (auto& [member, address] : addresses_.all()) {
+        if (member != metadata_.self()) {
+            addresses.push_back(std::move(address.http_address));
         }
     }
     node_.view.http_addresses.set(std::move(addresses));

@@ -6,7 +6,9 @@ namespace cairn::server {
 
 void CommitSaver::tick(std::int64_t steady_ns) {
     bool has_news = has_failed_;
-    bool is_urgent = false;  // a restart would miss a leader, or couldn't authenticate anybody
+    const fsm::ClientAddresses& addresses = metadata_.catalog()->client_addresses();
+    // A restart would miss a member's address or a leader, or couldn't authenticate anybody.
+    bool is_urgent = addresses != saved_addresses_;
     std::uint64_t index_sum = 0;
     stores_.for_each([&](const Replica& replica) {
         const raft::CommittedEntry now = committed_of(replica);
@@ -37,6 +39,7 @@ void CommitSaver::tick(std::int64_t steady_ns) {
         });
     if (is_saving_) {
         saved_ = std::move(positions);
+        saved_addresses_ = addresses;
         saved_ns_ = steady_ns;
     }
 }

@@ -37,6 +37,7 @@ class CommitSaver {
     const NodeOptions& options_;
     JobRunner& runner_;
     Positions saved_;
+    fsm::ClientAddresses saved_addresses_;  // as they are at these positions
     std::int64_t saved_ns_ = 0;
     std::uint64_t index_sum_ = 0;  // at the last tick
     bool is_saving_ = false;

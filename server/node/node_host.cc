@@ -170,7 +170,9 @@ void NodeHost::turn() {
     disk_.turn();
     if (metadata_.take_configuration_change()) {
         membership_.on_change();
+        addresses_.on_change();
     }
+    addresses_.turn(steady_ns_);
     has_had_leader_ = has_had_leader_ || is_accepted_by_leader(metadata_.core(), node_.transport);
     membership_.turn(steady_ns_,
                      has_applied_rejoins(metadata_) ? metadata_.catalog()->leaving_member() : 0);

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "server/node/address_book.h"
 #include "server/node/catalog_follower.h"
 #include "server/node/cluster_access.h"
 #include "server/node/commit_saver.h"
@@ -138,6 +139,7 @@ class NodeHost final : public raft::TransportReceiver {
     StoreMemory memory_{stores_, metadata_, options_, node_.storage, state_};
     HistorySpace history_space_{stores_, options_, node_.storage, state_};
     Membership membership_;
+    AddressBook addresses_{metadata_, node_.transport, options_};
     MemberLimits limits_;
     DiskMonitor disk_;
     MemberDisks disks_;

@@ -74,7 +74,7 @@ Result<Write> query_of(WriteEtcd& call, const Terms& terms) {
     fsm::for_each_request_op(txn, [&](const etcdserverpb::RequestOp& operation) {
         largest_bytes = std::max(largest_bytes, operation.request_put().value().size());
     });
-    if (const fsm::Refusal fault = fsm::txn_fault(txn); fault != fsm::Refusal::none) {
+    if (const fsm::Refusal fault = fsm::txn_fault(txn, call.ops_max); fault != fsm::Refusal::none) {
         call.command.clear_etcd();  // it can have any size, too much for a claim
         return refused(fault);
     }
@@ -84,7 +84,8 @@ Result<Write> query_of(WriteEtcd& call, const Terms& terms) {
     if (std::optional<Problem> problem = check_value_size(largest_bytes, terms)) {
         return std::move(*problem);
     }
-    return Write{.command = call.command.SerializeAsString(), .needed_version = fsm::etcd_version};
+    return Write{.command = call.command.SerializeAsString(),
+                 .needed_version = fsm::version_of(txn)};
 }
 
 Claim claim_of(const WriteEtcd& call) {
@@ -144,7 +145,8 @@ std::size_t bytes_of(const ReadEtcd& call) {
 }
 
 Result<ReadRanges> query_of(ReadEtcd& call, const Terms& /*terms*/) {
-    if (const fsm::Refusal fault = fsm::txn_fault(*call.txn); fault != fsm::Refusal::none) {
+    if (const fsm::Refusal fault = fsm::txn_fault(*call.txn, call.ops_max);
+        fault != fsm::Refusal::none) {
         call.txn = nullptr;
         return refused(fault);
     }

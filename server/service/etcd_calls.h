@@ -7,6 +7,7 @@
 #include <memory>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/etcd/txn.h"
 #include "server/service/call.h"
 
 namespace cairn::server {
@@ -15,6 +16,7 @@ namespace cairn::server {
 struct WriteEtcd {
     v1::Command command;    // has an EtcdCommand
     std::size_t bytes = 0;  // about its size
+    int ops_max = fsm::txn_ops_default;
 };
 
 struct EtcdWritten {
@@ -36,6 +38,7 @@ struct ReadEtcd {
     std::size_t bytes = 0;  // about its size
     bool is_later_page = false;
     bool is_page = false;  // see fsm::RangeScan
+    int ops_max = fsm::txn_ops_default;
 };
 
 std::size_t bytes_of(const ReadEtcd& call);

@@ -39,6 +39,7 @@ struct ServiceOptions {
     int default_timeout_ms = 5000;
     bool lease_reads = false;              // otherwise Consistency::lease is linearizable
     int etcd_progress_interval_ms = 9000;  // of quiet watches with progress_notify
+    int max_txn_ops = fsm::txn_ops_default;
     StreamLimits streams;
     std::shared_ptr<AuditLog> audit_log;  // null: none
     // Of all services that have copies of these options. Valid tokens always work, so that a broken

@@ -267,6 +267,8 @@ void add_client_options(CLI::App& app, ServeOptions& options) {
         whole_number(100, 86'400'000),
         "Interval of progress messages to quiet etcd watches that set\n"
         "progress_notify, 100 to 86400000");
+    add(app, "max-txn-ops", "N", options.max_txn_ops, whole_number(1, 10'000),
+        "Most operations in a transaction of the etcd API, 1 to 10000");
     add(app, "max-buffered-bytes", "BYTES", options.max_buffered_bytes,
         whole_number<std::uint64_t>(1U << 20U, std::uint64_t{1} << 40U),
         "Memory for large requests in progress and unread responses,\n"

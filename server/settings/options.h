@@ -76,6 +76,7 @@ struct ServeOptions {
     int default_timeout_ms = 5000;
     int client_timeout_ms = 10000;
     int etcd_progress_interval_ms = 9000;
+    int max_txn_ops = 128;
     std::optional<std::uint64_t> max_buffered_bytes;  // none: what fits into the memory
 
     // Those that were given, by name. See server/program/deprecated_options.h.

@@ -149,6 +149,9 @@ void describe_store_command(const v1::StoreCommand& command, Json& json) {
     if (command.has_saved_backups()) {
         describe("confirm_backups", "stores",
                  static_cast<std::uint64_t>(command.saved_backups().backups_size()));
+    } else if (command.has_client_addresses()) {
+        describe("record_addresses", "members",
+                 static_cast<std::uint64_t>(command.client_addresses().members_size()));
     } else if (command.has_own_name()) {
         json["does"] = "name_store";
         describe_text("name", command.own_name(), json);

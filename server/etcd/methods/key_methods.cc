@@ -85,8 +85,12 @@ Awaitable<Reply> read_txn(Call& call, std::shared_ptr<const TxnRequest> request,
                           std::size_t bytes) {
     const std::size_t bytes_max = call.service.pool().limits().bytes_max;
     call.context.room.formatted_bytes_max = bytes_max;
-    Result<fsm::TxnReading> reading = co_await ask(
-        call.service, call.context, ReadEtcd{request, consistency_of(call, *request), bytes});
+    Result<fsm::TxnReading> reading =
+        co_await ask(call.service, call.context,
+                     ReadEtcd{.txn = request,
+                              .consistency = consistency_of(call, *request),
+                              .bytes = bytes,
+                              .ops_max = call.service.options().max_txn_ops});
     if (!reading) {
         co_return failure(call, reading.error());
     }
@@ -180,7 +184,7 @@ Awaitable<Reply> delete_range(Call& call, std::string_view bytes) {
 }
 
 Awaitable<Reply> txn(Call& call, std::string_view bytes) {
-    WriteEtcd command{.bytes = bytes.size()};
+    WriteEtcd command{.bytes = bytes.size(), .ops_max = call.service.options().max_txn_ops};
     TxnRequest& request = *command.command.mutable_etcd()->mutable_txn();
     const auto read = [&, bytes_max = request_bytes_max(call.service.options())] {
         Status parsed = parse(bytes, bytes_max, request);

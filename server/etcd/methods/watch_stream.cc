@@ -167,7 +167,8 @@ Task WatchStream::create(const etcdserverpb::WatchCreateRequest& request) {
         std::cmp_less(request.start_revision(), revisions->first_watchable)) {
         replies_.push_back(response_for(id, revisions->revision));
         replies_.back().set_canceled(true);
-        replies_.back().set_compact_revision(static_cast<std::int64_t>(revisions->first_watchable));
+        replies_.back().set_compact_revision(
+            static_cast<std::int64_t>(revisions->restart_revision));
     } else if (!end_) {
         watch->start(std::move(*subscription), [this, id] { mark_ready(id); });
         watches_[id].watch = std::move(watch);

@@ -17,6 +17,19 @@ constexpr std::size_t ranges_reading_max = 4;
 constexpr std::size_t ranges_waiting_max = 10'000;
 constexpr std::size_t leases_per_page = 2'500;
 
+// Each range that is read in a later turn has to pass over all writes since the first turn. So a
+// job reads a transaction of many small ranges at once, until it holds `bytes_max`.
+void read_ahead(fsm::TxnReader& reader, const fsm::StateMachine& state, std::size_t bytes_max) {
+    constexpr std::size_t ranges_per_step = 50;
+    for (std::size_t steps = reader.range_count() / ranges_per_step; steps > 0; --steps) {
+        std::size_t work_left = later_step_work;
+        if (reader.step(state, work_left) || reader.for_disk() != nullptr ||
+            reader.held_bytes() > bytes_max) {
+            return;
+        }
+    }
+}
+
 void add_tied_names(const fsm::StateMachine& state, const GetLease& query,
                     GetLease::Answer& found) {
     const fsm::Token* const sender = state.tokens()->find(query.sender);
@@ -95,9 +108,10 @@ bool EtcdReads::has_long_compares(const ReadRanges& query) const {
 
 void EtcdReads::compare_in_job(Unfinished range) {
     const auto reader = std::make_shared<std::shared_ptr<fsm::TxnReader>>();
-    const auto compare = [reader, query = range.asked->query,
+    const auto compare = [reader, query = range.asked->query, bytes_max = bytes_max_ / 16,
                           oldest = oldest_on_disk()](const fsm::StateMachine& state) {
         *reader = std::make_shared<fsm::TxnReader>(*query.txn, state, oldest, query.is_page);
+        read_ahead(**reader, state, bytes_max);
     };
     comparing_ = std::move(range);
     // If the state was discarded, turn() starts the range over.

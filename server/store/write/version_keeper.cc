@@ -46,16 +46,21 @@ constexpr std::string_view no_cluster_backup_yet =
     "Tokens for all stores and the age of backups are not available yet: every member must run a "
     "version of Cairn that supports them, and must have connected to the leader once.";
 
+constexpr std::string_view no_large_txn_yet =
+    "Transactions of more than 128 operations are not available yet: every member must run a "
+    "version of Cairn that supports them, and must have connected to the leader once.";
+
 std::string_view not_available_before(fsm::Version needed) {
-    return needed >= fsm::cluster_backup_version  ? no_cluster_backup_yet
-           : needed >= fsm::stores_version        ? no_stores_yet
-           : needed >= fsm::history_version       ? no_forgetting_yet
-           : needed >= fsm::etcd_version          ? no_etcd_yet
-           : needed == fsm::backup_access_version ? no_backup_access_yet
-           : needed == fsm::limits_version        ? no_max_bytes_yet
-           : needed == fsm::attributes_version    ? no_keep_expiry_yet
-           : needed == fsm::tokens_version        ? no_tokens_yet
-                                                  : no_transactions_yet;
+    return needed >= fsm::large_txn_version        ? no_large_txn_yet
+           : needed >= fsm::cluster_backup_version ? no_cluster_backup_yet
+           : needed >= fsm::stores_version         ? no_stores_yet
+           : needed >= fsm::history_version        ? no_forgetting_yet
+           : needed >= fsm::etcd_version           ? no_etcd_yet
+           : needed == fsm::backup_access_version  ? no_backup_access_yet
+           : needed == fsm::limits_version         ? no_max_bytes_yet
+           : needed == fsm::attributes_version     ? no_keep_expiry_yet
+           : needed == fsm::tokens_version         ? no_tokens_yet
+                                                   : no_transactions_yet;
 }
 
 }  // namespace

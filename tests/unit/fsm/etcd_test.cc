@@ -127,7 +127,7 @@ TEST_CASE("etcd: a fault in any branch refuses the whole transaction") {
 }
 
 TEST_CASE("etcd: the numbers of operations in a list, on a way and in all are limited") {
-    EtcdTeams teams;
+    EtcdTeams teams({}, large_txn_version - 1);
     CHECK(teams.refusal(ranges(128)) == Refusal::none);
     CHECK(teams.refusal(ranges(129)) == Refusal::too_many_operations);
     CHECK(teams.refusal(txn_of({nested_op(ranges(127))})) == Refusal::none);
@@ -150,6 +150,16 @@ TEST_CASE("etcd: the numbers of operations in a list, on a way and in all are li
     CHECK(teams.refusal(all) == Refusal::none);
     *all.add_success() = range_op("a");
     CHECK(teams.refusal(all) == Refusal::too_many_operations);
+}
+
+TEST_CASE("etcd: from version 20 on, a list can have 10,000 operations") {
+    EtcdTeams teams;
+    CHECK(teams.refusal(ranges(10'000)) == Refusal::none);
+    CHECK(teams.refusal(ranges(10'001)) == Refusal::too_many_operations);
+    CHECK(version_of(ranges(128)) == etcd_version);
+    CHECK(version_of(ranges(129)) == large_txn_version);
+    const RequestOp hundred = nested_op(ranges(100));
+    CHECK(version_of(txn_of({hundred, hundred, hundred})) == large_txn_version);
 }
 
 TEST_CASE("etcd: before version 11, a write deletes, ties or looks at no more than 10,000 keys") {

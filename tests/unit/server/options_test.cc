@@ -115,6 +115,7 @@ std::vector<Example> examples() {
             {"max-connections-per-address", "6", "6"},
             {"client-timeout-ms", "101", "101"},
             {"etcd-progress-interval-ms", "102", "102"},
+            {"max-txn-ops", "1000", "1000"},
             {"max-buffered-bytes", "1048578", "1048578"},
             {"default-timeout-ms", "60000", "60000"},
             {"allowed-host", "a.example,[::2]", "[\"a.example\", \"[::2]\"]"},
@@ -162,6 +163,7 @@ ServeOptions expected_of_examples() {
     options.max_connections_per_address = 6;
     options.client_timeout_ms = 101;
     options.etcd_progress_interval_ms = 102;
+    options.max_txn_ops = 1000;
     options.max_buffered_bytes = 1048578;
     options.default_timeout_ms = 60000;
     options.allowed_hosts = {"a.example", "[::2]"};
