@@ -153,12 +153,11 @@ ServeOptions expected_of_examples() {
     options.election_timeout_ms = 999;
     options.snapshot_entries = 10;
     options.max_value_bytes = 2048;
-    options.max_value_bytes_given = true;
     options.max_data_bytes = 50'000'000;
     options.history_ns = 7'200'000'000'000;
     options.history_bytes = 60'000'000;
     options.gateway_threads = 5;
-    options.gateway_threads_given = true;
+    options.max_value_bytes_given = options.gateway_threads_given = true;
     options.max_connections = 7;
     options.max_connections_per_address = 6;
     options.client_timeout_ms = 101;
