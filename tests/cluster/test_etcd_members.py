@@ -11,8 +11,9 @@ def wait_for_addresses(node, members):
             return False
         with etcd.client(node) as client:
             urls = [member.get("clientURLs") for member in client.call("MemberList")["members"]]
+        addresses = [member.get("http") for member in status["members"]]
         return (urls == [each.etcd_port and [f"http://{each.etcd_address}"] for each in members] and
-                [member.get("http") for member in status["members"]] == [f"{each.host}:{each.http_port}" for each in members])
+                addresses == [f"{each.host}:{each.http_port}" for each in members])
 
     wait_until(has_all, 5 * harness.slowness, f"node {node.id} lists all addresses")
 
