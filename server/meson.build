@@ -319,9 +319,10 @@ library_options = {
 optimization = get_option('optimization') == '3' ? ['optimization=2'] : []
 if is_release
   # What reads options, waits for a cluster or talks to people is optimized for size, which compiles much faster.
-  # Only these files of it are busy: they run a node, or parse text for the client.
+  # Only these files of it are busy: they run a node, parse text for the client, or import etcd's keys.
   busy_names = ['allocator.cc', 'app.cc', 'heap_compactor.cc', 'node_data.cc', 'raft_thread.cc']
   busy_names += ['decoding.cc', 'json_reader.cc', 'text.cc']
+  busy_names += ['etcd_import.cc', 'etcd_key_batch.cc', 'etcd_snapshot_reader.cc']
   busy_sources = []
   command_sources = []
   foreach source : settings_sources + tools_sources + client_sources + program_sources

@@ -14,10 +14,19 @@
 
 namespace cairn::server {
 
-bool has_possible_revisions(const mvccpb::KeyValue& key, fsm::Index revision) {
-    return key.create_revision() > 0 && key.create_revision() <= key.mod_revision() &&
-           std::cmp_less_equal(key.mod_revision(), revision) &&
-           key.version() >= (key.create_revision() < key.mod_revision() ? 2 : 1);
+EtcdKey EtcdKey::of(const mvccpb::KeyValue& message) {
+    return {.name = message.key(),
+            .value = message.value(),
+            .create_revision = message.create_revision(),
+            .mod_revision = message.mod_revision(),
+            .version = message.version(),
+            .lease = message.lease()};
+}
+
+bool EtcdKey::has_possible_revisions(fsm::Index revision) const {
+    return create_revision > 0 && create_revision <= mod_revision &&
+           std::cmp_less_equal(mod_revision, revision) &&
+           version >= (create_revision < mod_revision ? 2 : 1);
 }
 
 std::string EtcdImport::begin(std::int64_t revision) {
@@ -47,32 +56,32 @@ void EtcdImport::add_lease(fsm::LeaseId id, std::int64_t granted_ttl_s) {
     }
 }
 
-std::string EtcdImport::add_key(const mvccpb::KeyValue& found) {
+std::string EtcdImport::add_key(const EtcdKey& found) {
     constexpr std::size_t shown_bytes_max = 100;
     const auto refuse = [&](std::string_view why) {
-        return fmt::format("the key \"{}\" {}", found.key().substr(0, shown_bytes_max), why);
+        return fmt::format("the key \"{}\" {}", found.name.substr(0, shown_bytes_max), why);
     };
-    if (!fsm::is_storable_name(found.key()) || fsm::is_reserved(found.key())) {
+    if (!fsm::is_storable_name(found.name) || fsm::is_reserved(found.name)) {
         return refuse("has more than 4096 bytes, or starts with .etcd-leases/; delete it first");
     }
-    if (found.value().size() > fsm::value_bytes_max) {
+    if (found.value.size() > fsm::value_bytes_max) {
         return refuse("has a value of more than 64 MiB; delete it first");
     }
-    if (!has_possible_revisions(found, machine.applied_index())) {
+    if (!found.has_possible_revisions(machine.applied_index())) {
         return refuse("has impossible revisions");
     }
-    fsm::Value value{fsm::Bytes(found.value()), static_cast<fsm::Index>(found.mod_revision())};
-    if (found.create_revision() < found.mod_revision()) {
-        value.first_index = static_cast<fsm::Index>(found.create_revision());
-        value.overwrites = static_cast<std::uint64_t>(found.version() - 1);
+    fsm::Value value{fsm::Bytes(found.value), static_cast<fsm::Index>(found.mod_revision)};
+    if (found.create_revision < found.mod_revision) {
+        value.first_index = static_cast<fsm::Index>(found.create_revision);
+        value.overwrites = static_cast<std::uint64_t>(found.version - 1);
     }
-    if (found.lease() != 0) {
-        value.lease = fsm::Bytes(fsm::lease_name(found.lease()));
+    if (found.lease != 0) {
+        value.lease = fsm::Bytes(fsm::lease_name(found.lease));
         if (machine.tied_count(*value.lease) == fsm::tied_values_max_of(*value.lease)) {
             return refuse("has a lease with more than 1000000 keys, which is the limit in Cairn");
         }
     }
-    machine.inherit(found.key(), std::move(value));
+    machine.inherit(found.name, std::move(value));
     ++keys;
     return {};
 }

@@ -44,7 +44,8 @@ struct ReadEtcdSnapshot {
 bool is_etcd_snapshot(raft::FileSystem& files, const std::string& path);
 
 // With a prefix, reads only the keys that start with it, and their leases. Opens the file twice, to
-// hash it on a second thread. Needs memory for the state and the names of deleted keys.
+// hash it on a second thread. Needs memory for the state, the names of deleted keys, and
+// about 50 MiB for sorting.
 ReadEtcdSnapshot read_etcd_snapshot(raft::FileSystem& files, const std::string& path,
                                     std::string_view prefix);
 

@@ -10,9 +10,11 @@
 #include <google/protobuf/unknown_field_set.h>
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/name_hash.h"
 #include "mvccpb/kv.pb.h"
 #include "server/base/backup_trailer.h"
 #include "server/tools/bolt_file.h"
+#include "server/tools/etcd_key_batch.h"
 #include "server/tools/etcd_snapshot.h"
 #include "server/tools/file_sha256.h"
 
@@ -20,6 +22,7 @@ namespace cairn::server {
 namespace {
 
 constexpr std::size_t etcd_revision_bytes = 17;
+constexpr std::uint64_t etcd_batch_bytes_max = std::uint64_t{48} << 20;
 
 std::int64_t decode_etcd_number(std::string_view bytes) {
     return boost::endian::load_big_s64(reinterpret_cast<const unsigned char*>(bytes.data()));
@@ -32,12 +35,14 @@ std::optional<std::int64_t> decode_etcd_revision(std::string_view bytes) {
     return decode_etcd_number(bytes);
 }
 
-// Reads the changes from the newest to the oldest, so that it never stores a replaced value.
+// Reads the changes from the newest to the oldest, so that the state never gets a replaced value.
 // Functions return an error, or an empty string.
 class EtcdSnapshotReader {
  public:
     EtcdSnapshotReader(std::string_view prefix, ReadEtcdSnapshot& result)
-        : prefix_(prefix), result_(result) {}
+        : prefix_(prefix),
+          result_(result),
+          batch_(std::min(etcd_batch_bytes_max, result.summary.file_bytes)) {}
 
     std::string read(BoltReader& database);
 
@@ -46,14 +51,16 @@ class EtcdSnapshotReader {
     std::string read_lease(std::string_view id, std::string_view message);
     std::string read_change(std::string_view revision_bytes, std::string_view message);
     std::string begin_once(std::int64_t last_revision);
-    std::string add_key();
+    std::string import_batch();
+    std::string import_if_newest(EtcdKey key);
 
     std::string_view prefix_;
     ReadEtcdSnapshot& result_;
+    EtcdKeyBatch batch_;
     EtcdImport import_;
     std::int64_t compacted_revision_ = 0;
     std::map<fsm::LeaseId, std::int64_t> lease_ttls_s_;
-    std::unordered_set<std::string> deleted_keys_;
+    std::unordered_set<std::string, fsm::NameHash, std::equal_to<>> deleted_keys_;
     std::uint64_t keys_with_missing_lease_ = 0;
     mvccpb::KeyValue change_;  // a member, to reuse its buffers
 };
@@ -68,6 +75,9 @@ std::string EtcdSnapshotReader::read(BoltReader& database) {
         }
     }
     if (std::string error = begin_once(1); !error.empty()) {
+        return error;
+    }
+    if (std::string error = import_batch(); !error.empty()) {
         return error;
     }
     if (prefix_.empty()) {
@@ -136,37 +146,52 @@ std::string EtcdSnapshotReader::read_change(std::string_view revision_bytes,
     if (!revision || *revision <= 0) {
         return "corrupt: a change has an invalid revision";
     }
+    // `etcdutl snapshot restore --bump-revision` leaves an empty change, marked as compacted.
+    if (message.empty() && !is_deletion && *revision <= compacted_revision_) {
+        return begin_once(*revision);
+    }
     if (!std::in_range<int>(message.size()) ||
         !change_.ParseFromArray(message.data(), static_cast<int>(message.size())) ||
         change_.key().empty() ||
-        (!is_deletion && (change_.mod_revision() != *revision ||
-                          !has_possible_revisions(change_, static_cast<fsm::Index>(*revision))))) {
+        (!is_deletion &&
+         (change_.mod_revision() != *revision ||
+          !EtcdKey::of(change_).has_possible_revisions(static_cast<fsm::Index>(*revision))))) {
         return fmt::format("corrupt: the change at revision {} is invalid", *revision);
     }
     if (std::string error = begin_once(*revision); !error.empty()) {
         return error;
     }
-    const std::string& key = change_.key();
-    // The state also has the leases, whose names must not hide a key.
-    if (!key.starts_with(prefix_) || deleted_keys_.contains(key) ||
-        (import_.machine.values().find(key) != nullptr && fsm::lease_id_of(key) == 0)) {
+    const EtcdKey key = is_deletion ? EtcdKey{.name = change_.key()} : EtcdKey::of(change_);
+    if (!key.name.starts_with(prefix_)) {
         return {};
     }
-    if (is_deletion) {
-        deleted_keys_.insert(key);
-        return {};
-    }
-    return add_key();
+    std::string error = batch_.has_capacity_for(key) ? std::string() : import_batch();
+    batch_.add(key);
+    return error;
 }
 
-std::string EtcdSnapshotReader::add_key() {
-    if (const auto lease = lease_ttls_s_.find(change_.lease()); lease != lease_ttls_s_.end()) {
+std::string EtcdSnapshotReader::import_batch() {
+    return batch_.drain(import_.machine.values(),
+                        [this](const EtcdKey& key) { return import_if_newest(key); });
+}
+
+std::string EtcdSnapshotReader::import_if_newest(EtcdKey key) {
+    // The state also has the leases, whose names must not hide a key.
+    if ((import_.machine.values().find(key.name) != nullptr && fsm::lease_id_of(key.name) == 0) ||
+        deleted_keys_.contains(key.name)) {
+        return {};
+    }
+    if (key.version == 0) {
+        deleted_keys_.emplace(key.name);
+        return {};
+    }
+    if (const auto lease = lease_ttls_s_.find(key.lease); lease != lease_ttls_s_.end()) {
         import_.add_lease(lease->first, lease->second);
-    } else if (change_.lease() != 0) {
-        change_.clear_lease();
+    } else if (key.lease != 0) {
+        key.lease = 0;
         ++keys_with_missing_lease_;
     }
-    std::string error = import_.add_key(change_);
+    std::string error = import_.add_key(key);
     if (!error.empty()) {
         result_.is_damaged = false;
     }

@@ -1,14 +1,19 @@
 """etcd's snapshots in `cairn verify`, `restore`, `store restore` and `convert`, against a real etcd."""
 import contextlib
+import datetime
 import json
 import os
 import pathlib
 import random
+import re
 import shutil
 import struct
+import time
 
+import cluster as harness
 import etcd
 import stores
+from etcd_programs import running
 from etcd_snapshots import cairn, restored, save
 
 EVERYTHING = etcd.prefix("")
@@ -18,6 +23,7 @@ def write_randomly(client, seed):
     """Writes enough for a tree of three levels, with values that span pages."""
     chance = random.Random(seed)
     keys = [b"\0", b"k" * 4096, *(random.Random(number).randbytes(3 + number % 40) for number in range(400))]
+    keys += [b"/common" + b"\0" * count for count in range(20)]
     leases = [client.grant(chance.randrange(600, 9000)) for _ in range(4)]
 
     def change(key):
@@ -56,7 +62,7 @@ def test_random_data_moves_to_three_nodes_and_back(make_cluster, directory):
         assert report["has_checksum"] == (file == snapshot)
 
     cluster = make_cluster(size=3, start=False, etcd=True)
-    for node, file in zip(cluster.nodes, (snapshot, snapshot, "-")):
+    for node, file in zip(cluster.nodes, (snapshot, copy, "-")):
         with open(snapshot, "rb") as piped:
             cairn("restore", file, "--data-dir", node.data_dir, "--id", str(node.id), "--initial-cluster",
                   cluster.initial_cluster, stdin=piped)
@@ -102,6 +108,10 @@ def test_a_prefix_becomes_a_store_and_goes_back(make_cluster, directory):
     red = stores.Store(cluster, "red")
     with red.nodes[0].etcd_client() as client:
         assert contents(client) == (keys, {1: 600})
+    cut = pathlib.Path(directory, "cut")
+    cut.write_bytes(pathlib.Path(snapshot).read_bytes()[:-1])
+    assert "truncated" in cairn("store", "restore", "red", cut, "--replace", endpoint(cluster), status=1).stderr
+    cut.unlink()
     with contextlib.closing(red.client()) as client:
         stores.expect(client.put("session", "", ttl="900s"), 201)
         stores.expect(client.put("tied", "", lease="session"), 201)
@@ -122,6 +132,79 @@ def test_a_prefix_becomes_a_store_and_goes_back(make_cluster, directory):
     with restored(snapshot) as second, etcd.Json(second.etcd_port) as client:
         (moved, session, tied), leases = contents(client)
     assert [moved] == keys and session["lease"] == tied["lease"] and 0 < leases[tied["lease"]] <= 900
+
+
+def test_convert_takes_an_index_or_a_time(make_cluster, directory):
+    snapshot, backups = os.path.join(directory, "snapshot"), pathlib.Path(directory, "backups")
+    cluster = make_cluster(size=1, etcd=True)
+    with etcd.client(cluster.nodes[0]) as client:
+        client.put("a", "first")
+        with running([harness.binary, "backup", "--follow", str(backups), endpoint(cluster)], directory):
+            stores.eventually(lambda: list(backups.glob("*.backup")), "the first backup")
+            lease = client.grant(600)
+            client.put("a", "second", lease=lease)
+            expected, index = contents(client), client.revision()
+            moment = re.search(rf"index {index}  (\S+ \S+ \S+)", cairn("changes", endpoint(cluster)).stdout)[1]
+            start_s = datetime.datetime.strptime(moment, "%Y-%m-%d %H:%M:%S %z").timestamp()
+            stores.eventually(lambda: time.time() > start_s + 1.2, "the printed second is over")
+            client.call("LeaseRevoke", ID=lease)
+            last = client.revision()
+            stores.eventually(lambda: any(float(file.stem.split("-")[-2]) >= last for file in backups.glob("*.changes")),
+                              "the backup has the last change")
+    cluster.nodes[0].kill()
+    assert "0 keys and 0 leases" in cairn("convert", backups, snapshot, "--format", "etcd").stdout
+    for to in str(index), moment:
+        cairn("convert", backups, snapshot, "--format", "etcd", "--to", to)
+        with restored(snapshot) as reference, etcd.Json(reference.etcd_port) as client:
+            assert contents(client) == expected and client.revision() > last
+
+
+@harness.long
+def test_the_newest_change_wins_across_sorted_batches(make_cluster, directory):
+    snapshot = os.path.join(directory, "snapshot")
+    with etcd.Reference() as reference, etcd.Json(reference.etcd_port) as client:
+        write_randomly(client, 1)
+        for number in range(40):  # more than the 48 MiB that Cairn sorts at once
+            client.put("large", bytes([number]) * 1_400_000)
+        write_randomly(client, 2)
+        expected = contents(client)
+        save(reference, snapshot)
+    cluster = make_cluster(size=1, start=False, etcd=True)
+    cairn("restore", snapshot, "--data-dir", cluster.nodes[0].data_dir, "--id", "1",
+          "--initial-cluster", cluster.initial_cluster)
+    with etcd.client(cluster.start().nodes[0]) as client:
+        assert contents(client) == expected
+
+
+def test_the_empty_change_of_a_bumped_revision_is_no_damage(directory):
+    """Imitates `etcdutl snapshot restore --bump-revision`, which Debian 12's etcd lacks."""
+    file = pathlib.Path(directory, "snapshot")
+    with etcd.Reference() as reference, etcd.Json(reference.etcd_port) as client:
+        client.put("kept", "v" * 2000)  # gives the bucket a page of its own
+        client.put("emptied", "")
+        client.call("Compact", revision=3, physical=True)
+        save(reference, file)
+    database = bytearray(file.read_bytes()[:-32])
+    page_bytes, = struct.unpack_from("<I", database, 24)
+    for found in re.finditer(b"emptied", bytes(database)):
+        struct.pack_into("<I", database, found.start() // page_bytes * page_bytes + 44, 0)  # the second value's size
+    file.write_bytes(database)
+    assert "1 key and 0 leases at revision 3," in cairn("verify", file).stdout
+
+
+def test_a_refused_conversion_keeps_the_earlier_file(make_cluster, directory):
+    snapshot, backup = os.path.join(directory, "snapshot"), pathlib.Path(directory, "backup")
+    cluster = make_cluster(size=1, etcd=True)
+    with etcd.client(cluster.nodes[0]) as client:
+        client.put("a", "", lease=client.grant(600, ID=-5))
+    cairn("backup", backup, endpoint(cluster))
+    assert "negative ids" in cairn("convert", backup, snapshot, "--format", "etcd").stderr
+    for arguments, cause in [((backup, backup), "the backup itself"), ((snapshot, backup), "already a snapshot"),
+                             ((backup, snapshot, "--to", "5"), "--to"), ((backup, snapshot, "--from", "red"), "--from")]:
+        assert cause in cairn("convert", *arguments, "--format", "etcd", status=2).stderr
+    backup.write_bytes(backup.read_bytes()[:-1])
+    cairn("convert", backup, snapshot, "--format", "etcd", status=1)
+    assert "1 key and 1 lease" in cairn("verify", snapshot).stdout
 
 
 def test_cut_and_damaged_files_are_refused(directory):

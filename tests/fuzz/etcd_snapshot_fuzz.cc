@@ -8,6 +8,7 @@
 #include "server/base/backup_trailer.h"
 #include "server/tools/bolt_file.h"
 #include "server/tools/etcd_snapshot.h"
+#include "server/tools/file_sha256.h"
 #include "server/tools/read_only_files.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -68,21 +69,45 @@ std::string database_of(const fsm::StateMachine& state) {
     return bytes;
 }
 
+std::string big_endian(int small_number) {
+    return std::string(7, '\0') + static_cast<char>(small_number);
+}
+
+// etcd keeps small buckets inside the root's page, which BoltWriter never does. The file ends with
+// the leaf of "meta", the root and the free list; "meta" is the root's third and last element.
+void inline_meta_bucket(std::string& bytes) {
+    constexpr std::size_t value_size_offset = 60;
+    const std::size_t root = bytes.size() - 2 * page_bytes;
+    const std::string bucket = std::string(16, '\0') + bytes.substr(root - page_bytes, 80);
+    bytes.replace(bytes.find("meta", root) + 4, bucket.size(), bucket);
+    bytes[root + value_size_offset] = static_cast<char>(bucket.size());
+}
+
+// Has a branch, a value that spans pages, a replaced and a deleted key, and a missing lease.
 std::string sample_database() {
-    server::EtcdImport sample;
-    require(sample.begin(100).empty(), "the sample has a valid revision");
-    sample.add_lease(1, 60);
-    for (int i = 0; i < 9; ++i) {
+    std::string bytes;
+    StringFile file(bytes);
+    server::BoltWriter database(file);
+    for (int i = 0; i < 8; ++i) {
         mvccpb::KeyValue key;
-        key.set_key(std::to_string(i));
-        key.set_value(std::string(i == 4 ? page_bytes : 1, 'v'));
+        key.set_key("/sample/" + std::to_string(i % 6));
+        key.set_value(std::string(i == 3 ? page_bytes : 1, 'v'));
         key.set_create_revision(2);
         key.set_mod_revision(2 + i / 2);
         key.set_version(1 + i / 2);
-        key.set_lease(i % 2);
-        require(sample.add_key(key).empty(), "the sample has valid keys");
+        key.set_lease(i % 3);
+        database.add(big_endian(2 + i / 2) + '_' + big_endian(i % 2) + (i == 7 ? "t" : ""),
+                     key.SerializeAsString());
     }
-    return database_of(sample.machine);
+    database.end_bucket("key");
+    database.add(big_endian(1), "\x08\x01\x10\x3c");  // id 1, 60 seconds
+    database.end_bucket("lease");
+    database.add("finishedCompactRev", big_endian(2) + '_' + big_endian(0));
+    database.end_bucket("meta");
+    require(database.finish().has_value(), "the sample can be written");
+    inline_meta_bucket(bytes);
+    require(read_database(bytes).summary.keys == 5, "the sample is valid");
+    return bytes;
 }
 
 // Changes only the beginnings of pages, because the rest is padding.
@@ -114,7 +139,11 @@ void run_input(std::string_view input) {
 }
 
 std::vector<std::string> seed_inputs() {
-    return {sample_database(), "\x07\x0a\x20\x01", "\x0b\x18\x20\x0b"};
+    std::string hashed = sample_database();
+    StringFile file(hashed);
+    require(server::append_sha256(file, hashed.size()).has_value(), "the sample can be hashed");
+    // The last two change a leaf's number of elements, and a branch's first child.
+    return {sample_database(), hashed, "\x02\x0a\x20\x01", "\x06\x18\x20\x06"};
 }
 
 }  // namespace cairn::fuzz

@@ -107,6 +107,7 @@ if compiler.get_id() == 'clang' and get_option('b_sanitize') == 'none'
     '../../server/base/printable.cc',
     '../../server/tools/bolt_file.cc',
     '../../server/tools/etcd_import.cc',
+    '../../server/tools/etcd_key_batch.cc',
     '../../server/tools/etcd_snapshot_reader.cc',
     '../../server/tools/etcd_snapshot_writer.cc',
     '../../server/tools/file_sha256.cc',

@@ -202,7 +202,7 @@ bool EtcdSource::add_key(const mvccpb::KeyValue& found, EtcdState& state) {
     if (found.lease() != 0 && !state.has_lease(found.lease())) {
         return true;  // it has just ended with its lease
     }
-    const std::string error = state.add_key(found);
+    const std::string error = state.add_key(server::EtcdKey::of(found));
     return error.empty() || fail(error);
 }
 
