@@ -1,10 +1,10 @@
 // The gRPC calls of tests/bench/etcd_api that are too small for a client in Python: it would need
 // as much CPU time as the nodes. It has as much of HTTP/2, HPACK and protobuf as they need.
 //
-//   small_calls put|get KEYS
-//   small_calls update KEYS PREFIXES      100 watchers are spread over the prefixes
+//   small_calls put|get IN_FLIGHT KEYS
+//   small_calls update IN_FLIGHT KEYS PREFIXES        100 watchers are spread over the prefixes
 //
-// For each line "PORT SECONDS" on standard input, it keeps 16 calls in flight on each of 4
+// For each line "PORT SECONDS" on standard input, it keeps IN_FLIGHT calls in flight over 4
 // connections, waits for all events, and prints the number of calls. With 0 seconds, it makes one
 // call for each key. Any failed call ends it.
 #include <algorithm>
@@ -30,7 +30,7 @@
 namespace {
 
 constexpr std::size_t connection_count = 4;
-constexpr std::size_t calls_per_connection = 16;
+
 constexpr std::size_t watcher_count = 100;
 constexpr int timeout_ms = 20'000;
 
@@ -248,8 +248,8 @@ class Connection {
 
 class Load {
  public:
-    Load(std::string kind, std::size_t key_count, std::size_t prefix_count)
-        : kind_(std::move(kind)), prefix_count_(prefix_count) {
+    Load(std::string kind, std::size_t in_flight, std::size_t key_count, std::size_t prefix_count)
+        : kind_(std::move(kind)), in_flight_(in_flight), prefix_count_(prefix_count) {
         std::mt19937 random(1);
         std::string value(kind_ == "update" ? 2048 : 64, '\0');
         std::ranges::generate(value, [&] { return static_cast<char>(random()); });
@@ -331,7 +331,8 @@ class Load {
             connection.receive(
                 [this](std::size_t key, std::string_view response) { finish(key, response); });
         }
-        while (!has_watches && started_ < goal && connection.open_calls() < calls_per_connection &&
+        while (!has_watches && started_ < goal && started_ - answered_ < in_flight_ &&
+               connection.open_calls() * connection_count < in_flight_ &&
                connection.has_room(4096)) {
             start(connection);
         }
@@ -365,6 +366,8 @@ class Load {
     }
 
     const std::string kind_;
+    const std::size_t in_flight_;
+
     const std::size_t prefix_count_;
     std::vector<Key> keys_;
     std::deque<std::size_t> idle_keys_;  // a key has at most one update in flight
@@ -376,8 +379,10 @@ class Load {
 }  // namespace
 
 int main(int count, char** arguments) {
-    require(count == 3 || count == 4, "usage: small_calls put|get|update KEYS [PREFIXES]");
-    Load load(arguments[1], std::stoul(arguments[2]), count == 4 ? std::stoul(arguments[3]) : 1);
+    require(count == 4 || count == 5,
+            "usage: small_calls put|get|update IN_FLIGHT KEYS [PREFIXES]");
+    Load load(arguments[1], std::stoul(arguments[2]), std::stoul(arguments[3]),
+              count == 5 ? std::stoul(arguments[4]) : 1);
     std::uint16_t port = 0;
     for (double seconds = 0; std::cin >> port >> seconds;) {
         std::cout << load.run(port, seconds) << '\n' << std::flush;
