@@ -40,17 +40,20 @@ using Task = Awaitable<void>;
 
 inline constexpr auto as_value = net::as_tuple(net::deferred);
 
+inline void log_exception(const std::exception_ptr& error, const char* what) {
+    try {
+        std::rethrow_exception(error);
+    } catch (const std::exception& exception) {
+        spdlog::error("{} failed: {}", what, exception.what());
+    }
+}
+
 // Starts a coroutine. An exception that leaves it is a bug or lack of memory; it's logged and ends
 // this coroutine only.
 inline void spawn(const Executor& executor, Task task, const char* what) {
     net::co_spawn(executor, std::move(task), [what](const std::exception_ptr& error) {
-        if (!error) {
-            return;
-        }
-        try {
-            std::rethrow_exception(error);
-        } catch (const std::exception& exception) {
-            spdlog::error("{} failed: {}", what, exception.what());
+        if (error) {
+            log_exception(error, what);
         }
     });
 }

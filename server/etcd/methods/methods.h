@@ -69,8 +69,8 @@ struct Waiting {
     bool is_client_gone = false;
     // Set by the method. Called when the client is gone or the service drains, and at other times.
     std::function<void()> on_change = nullptr;
-    // Set by a transport that doesn't notice a disconnect unless it is asked to. A method without
-    // Method::waits calls it once, and only if it then responds with a stream or an error.
+    // Set by a transport that doesn't notice a disconnect unless it is asked to. It has been
+    // asked already for a method with Method::waits.
     std::function<void()> watch_client = nullptr;
 };
 

@@ -4,7 +4,6 @@
 #include <charconv>
 #include <chrono>
 #include <exception>
-#include <tuple>
 #include <utility>
 
 #include "server/base/clock.h"
@@ -13,7 +12,6 @@
 #include "server/connections/http/gzip.h"
 #include "server/etcd/transport/grpc_session.h"
 #include "server/etcd/transport/json_routes.h"
-#include "server/etcd/transport/json_stream.h"
 #include "server/etcd/transport/transport.h"
 
 namespace cairn::server::etcd {
@@ -66,8 +64,8 @@ void GrpcCall::begin() {
     input_.charge.set_account(gateway_.service->open_account(context_));
     output_.charge.set_account(context_.account);
     deadline_ = deadline_after(head_.timeout);
+    input_.deadline = TimePoint::max();  // until the body is examined
     if (is_stream()) {
-        input_.deadline = TimePoint::max();
         session_.check_at(deadline_);
     }
     session_.touch(*this);
@@ -92,7 +90,7 @@ void GrpcCall::take_data(std::string_view bytes) {
     }
     input_.bytes += bytes;
     input_.waiting_since = gateway_.now;
-    // What prepare_large() has got stays.
+    // What make_room() has got stays.
     if (!count(input_, std::max(input_.bytes.size(), input_.charge.bytes()))) {
         finish(overloaded_status());
         return;
@@ -131,36 +129,36 @@ void GrpcCall::proceed() {
         waiting_.notify();
         changed_.resume();
     } else if (charge_ && !is_over() && !std::exchange(has_begun_, true)) {
-        is_running_ = true;
-        spawn(gateway_.executor, run(session_.shared_from_this(), *this), "gRPC call");
+        start();
     }
 }
 
-Task GrpcCall::run(std::shared_ptr<GrpcSession> /*owner*/, GrpcCall& call) {
-    try {
-        std::optional<GrpcCode> code;
-        if (call.json_) {
-            call.input_.deadline = TimePoint::max();
-            code = co_await answer_without_method(call.gateway_, call.json_->request,
-                                                  call.head_.method, call.context_,
-                                                  call.json_->response);
-        }
-        if (code) {
-            call.respond_with_json(*code);
-        } else if (call.is_stream()) {
-            co_await call.serve_stream();
-        } else {
-            co_await call.call_method();
-        }
-    } catch (const std::exception& exception) {
-        spdlog::error("gRPC call failed: {}", exception.what());
-        call.finish({GrpcCode::internal, "The call failed; see the log of this node."});
+void GrpcCall::start() {
+    is_running_ = true;
+    const IncomingCall incoming{
+        .transport = *this,
+        .gateway = gateway_,
+        .call = {*gateway_.service, context_, head_.needs_leader, &waiting_},
+        .method = head_.method,
+        .deadline = deadline_,
+        .json_request = json_ ? &json_->request : nullptr,
+        .json_response = json_ ? &json_->response : nullptr};
+    net::co_spawn(gateway_.executor, serve_call(incoming),
+                  [this, owner = session_.shared_from_this()](const std::exception_ptr& error) {
+                      end(error);
+                  });
+}
+
+void GrpcCall::end(const std::exception_ptr& error) {
+    if (error) {
+        log_exception(error, "gRPC call");
+        finish({GrpcCode::internal, "The call failed; see the log of this node."});
     }
-    call.close_stream();
-    call.clear(call.input_);
-    call.is_running_ = false;
-    if (!call.has_client_) {
-        call.lose_client();
+    close_stream();
+    clear(input_);
+    is_running_ = false;
+    if (!has_client_) {
+        lose_client();
     }
 }
 
@@ -173,17 +171,60 @@ std::optional<std::size_t> GrpcCall::framed_bytes() const {
                : std::optional(grpc_prefix_bytes + grpc_message_bytes(rest));
 }
 
-GrpcCall::Input GrpcCall::examine_input() {
+std::string_view GrpcCall::first_message() const {
+    return input_.rest().substr(grpc_prefix_bytes, grpc_message_bytes(input_.rest()));
+}
+
+GrpcCall::Input GrpcCall::examine_body() {
+    if (is_over()) {
+        return Input::incomplete;
+    }
+    if (is_stream()) {
+        return json_ ? examine_json() : Input::complete;
+    }
+    const Input input = json_ ? examine_json() : examine_first_message();
+    if (input != Input::complete) {
+        return input;
+    }
+    received_ns_ = system_clock().steady_ns();
+    return json_ || !is_grpc_message_compressed(input_.rest()) ? input : Input::incomplete;
+}
+
+Task GrpcCall::receive_body() {
+    if (is_over()) {
+        co_return;
+    }
+    if (wanted_bytes_ > 0) {
+        co_await make_room();
+    } else if (!has_all_input_) {
+        co_await changed_.wait();
+    } else {  // only its compression keeps the body from being complete
+        WaitingCharge charge(gateway_.service->charges(), Use::request, context_.account);
+        const std::string request = co_await decompress_request(charge);
+        input_.bytes.assign(grpc_prefix_for(request.size()).data(), grpc_prefix_bytes) += request;
+        count(input_, input_.bytes.size());
+    }
+}
+
+std::string_view GrpcCall::body() const {
+    return json_ ? input_.rest() : is_stream() ? std::string_view() : first_message();
+}
+
+void GrpcCall::release_body() {
+    json_ ? clear(input_) : input_.charge.set(0);
+}
+
+GrpcCall::Input GrpcCall::examine_first_message() {
     const std::string_view rest = input_.rest();
     const std::optional<std::size_t> framed = framed_bytes();
     if (framed) {
         Status status = head_.check_prefix(rest, request_bytes_max(gateway_.service->options()));
         if (status.code != GrpcCode::ok) {
             finish(std::move(status));
-            return Input::refused;
+            return Input::incomplete;
         }
         if (*framed > strangers_request_bytes_max && !context_.caller.is_admitted()) {
-            return Input::of_stranger;
+            return Input::needs_token;
         }
     }
     const bool is_whole = framed && rest.size() >= *framed;
@@ -191,7 +232,11 @@ GrpcCall::Input GrpcCall::examine_input() {
                     : (has_all_input_ && !is_whole) || (is_whole && rest.size() > *framed)) {
         finish({GrpcCode::invalid_argument,
                 is_whole ? "This method takes only one request." : "The request is incomplete."});
-        return Input::refused;
+        return Input::incomplete;
+    }
+    if (is_whole && is_grpc_message_compressed(rest) && !context_.caller.is_admitted() &&
+        decompressed_bytes(first_message()) > strangers_request_bytes_max) {
+        return Input::needs_token;
     }
     if (is_stream() ? is_whole || rest.empty() : is_whole && has_all_input_) {
         input_.deadline = TimePoint::max();
@@ -200,7 +245,7 @@ GrpcCall::Input GrpcCall::examine_input() {
     // Announcing a large request costs nothing until a good part of the window is used.
     if (!is_whole && !has_room_ && rest.size() >= windowed_bytes_max / 4 &&
         *framed > windowed_bytes_max) {
-        return Input::needs_room;
+        wanted_bytes_ = *framed;
     }
     expect_more_input();
     return Input::incomplete;
@@ -212,15 +257,8 @@ void GrpcCall::expect_more_input() {
                                       options.time_for(input_.rest().size()));
 }
 
-Task GrpcCall::prepare_large(Input input) {
-    if (input == Input::of_stranger) {
-        finish_unless_ok(co_await require_token(*gateway_.service, context_));
-    } else {
-        co_await make_room(*framed_bytes());
-    }
-}
-
-Task GrpcCall::make_room(std::size_t bytes) {
+Task GrpcCall::make_room() {
+    const std::size_t bytes = std::exchange(wanted_bytes_, 0);
     const TimePoint began = std::chrono::steady_clock::now();
     input_.deadline = TimePoint::max();
     has_room_ = co_await input_.charge.take(bytes);
@@ -230,7 +268,7 @@ Task GrpcCall::make_room(std::size_t bytes) {
     }
     input_.waiting_since = input_began_ = gateway_.now;  // the client couldn't send meanwhile
     if (!is_stream()) {
-        add_waited(began);
+        add_waited(began, context_);
     }
     input_.bytes.reserve(input_.used + bytes);
     // Twice the size, because up to half of a window can be used and not yet renewed.
@@ -245,16 +283,11 @@ Task GrpcCall::make_room(std::size_t bytes) {
 
 Awaitable<std::string> GrpcCall::decompress_request(WaitingCharge& charge) {
     Service& service = *gateway_.service;
-    const auto compressed = [this] {
-        return input_.rest().substr(0, *framed_bytes()).substr(grpc_prefix_bytes);
-    };
-    const std::size_t bytes = decompressed_bytes(compressed());
+    const std::size_t bytes = decompressed_bytes(first_message());
     if (bytes > request_bytes_max(service.options())) {
         finish(request_too_large_status());
-    } else if (bytes > strangers_request_bytes_max && !context_.caller.is_admitted()) {
-        finish_unless_ok(co_await require_token(service, context_));
     }
-    const std::size_t work_bytes = bytes + compressed().size();
+    const std::size_t work_bytes = bytes + first_message().size();
     if (!is_over() && work_bytes > strangers_request_bytes_max) {
         const bool has_room = co_await charge.take(work_bytes);
         finish_unless_ok(has_room ? Status() : overloaded_status());
@@ -262,7 +295,7 @@ Awaitable<std::string> GrpcCall::decompress_request(WaitingCharge& charge) {
     if (is_over()) {
         co_return std::string();
     }
-    const std::string copy(compressed());  // more input can arrive meanwhile
+    const std::string copy(first_message());  // more input can arrive meanwhile
     std::optional<std::string> content = co_await service.worker().run(
         work_bytes > Worker::small_request_bytes_max, [&copy] { return decompress(copy); });
     if (!content) {
@@ -272,137 +305,47 @@ Awaitable<std::string> GrpcCall::decompress_request(WaitingCharge& charge) {
     co_return std::move(*content);
 }
 
-Task GrpcCall::read_json_body() {
-    Service& service = *gateway_.service;
-    const std::size_t bytes_max = json_body_bytes_max(service.options());
+GrpcCall::Input GrpcCall::examine_json() {
+    const std::size_t bytes_max = json_body_bytes_max(gateway_.service->options());
     const std::string_view length = json_->request.header("content-length");
     std::size_t announced_bytes = bytes_max;  // unless the header has a number
     std::from_chars(length.data(), length.data() + length.size(), announced_bytes);
-    while (!is_over()) {
-        const std::size_t bytes = input_.bytes.size();
-        if (bytes > strangers_request_bytes_max && !context_.caller.is_admitted()) {
-            co_await prepare_large(Input::of_stranger);
-        } else if (std::max(bytes, announced_bytes) > bytes_max) {
-            finish(request_too_large_status());
-        } else if (has_all_input_) {
-            input_.deadline = TimePoint::max();
-            break;
-        } else if (!has_room_ && bytes >= windowed_bytes_max) {
-            co_await make_room(std::max(bytes, announced_bytes));
-        } else {
-            expect_more_input();
-            co_await changed_.wait();
-        }
+    const std::size_t bytes = input_.bytes.size();
+    if (bytes > strangers_request_bytes_max && !context_.caller.is_admitted()) {
+        return Input::needs_token;
     }
+    if (std::max(bytes, announced_bytes) > bytes_max) {
+        finish(request_too_large_status());
+        return Input::incomplete;
+    }
+    if (has_all_input_) {
+        input_.deadline = TimePoint::max();
+        return Input::complete;
+    }
+    if (!has_room_ && bytes >= windowed_bytes_max) {
+        wanted_bytes_ = std::max(bytes, announced_bytes);
+    }
+    expect_more_input();
+    return Input::incomplete;
 }
 
-Task GrpcCall::convert_json_body() {
-    co_await read_json_body();
-    if (is_over()) {
-        co_return;
-    }
-    JsonRequests requests =
-        co_await convert_requests(*gateway_.service, *head_.method, input_.bytes);
-    finish_unless_ok(std::move(requests.status));
-    std::string framed;
-    for (const std::string& message : requests.messages) {
-        framed.append(grpc_prefix_for(message.size()).data(), grpc_prefix_bytes) += message;
-    }
-    input_.bytes.swap(framed);
-    count(input_, input_.bytes.size());
-}
+// ---- streams
 
-void GrpcCall::add_waited(TimePoint began) {
-    context_.waited_ms += static_cast<int>(
-        std::chrono::duration_cast<milliseconds>(std::chrono::steady_clock::now() - began).count());
-}
-
-Task GrpcCall::call_method() {
-    Service& service = *gateway_.service;
-    const Method& method = *head_.method;
+Task GrpcCall::serve_stream(std::shared_ptr<Stream> stream, std::vector<std::string> requests) {
     if (json_) {
-        co_await convert_json_body();
-    }
-    while (!is_over()) {
-        const Input input = examine_input();
-        if (input == Input::complete) {
-            break;
+        std::string framed;
+        for (const std::string& request : requests) {
+            framed.append(grpc_prefix_for(request.size()).data(), grpc_prefix_bytes) += request;
         }
-        if (input == Input::incomplete) {
-            co_await changed_.wait();
-        } else if (input != Input::refused) {
-            co_await prepare_large(input);
-        }
-    }
-    received_ns_ = system_clock().steady_ns();
-    if (!is_over() && is_grpc_message_compressed(input_.rest())) {
-        WaitingCharge charge(gateway_.service->charges(), Use::request, context_.account);
-        const std::string request = co_await decompress_request(charge);
-        input_.bytes.assign(grpc_prefix_for(request.size()).data(), grpc_prefix_bytes) += request;
+        input_.bytes.swap(framed);
         count(input_, input_.bytes.size());
     }
-    const std::size_t bytes = input_.bytes.size();
-    // The leader accepts only so many large writes at a time.
-    WaitingCharge work(service.charges(), Use::write, context_.account);
-    if (!is_over() && bytes > small_buffer_bytes_max) {
-        const TimePoint began = std::chrono::steady_clock::now();
-        // For the value in it, and the command for the log.
-        const bool has_room = co_await work.take(2 * bytes);
-        finish_unless_ok(has_room ? Status() : overloaded_status());
-        add_waited(began);
-    }
-    if (!is_over() && !apply_deadline(deadline_, service, context_)) {
-        finish(deadline_status());
-    }
-    if (is_over()) {
-        if (status_) {  // the refusal stands, with or without its line
-            std::ignore = co_await settle_failure(service, context_, method, *status_);
-        }
-        co_return;
-    }
-    if (method.waits) {
-        // Other large writes would wait as long as this call.
-        if (!charge_->try_set(charge_->bytes() + work.bytes() + input_.charge.bytes())) {
-            co_return finish(overloaded_status());
-        }
-        work.set(0);
-        input_.charge.set(0);
-        waiting_ = {gateway_.service, deadline_};
-    }
-    Call call{service, context_, head_.needs_leader, &waiting_};
-    Reply reply = co_await method.call(call, input_.rest().substr(grpc_prefix_bytes));
-    co_await respond_to(std::move(reply));
-}
-
-Task GrpcCall::respond_to(Reply reply) {
-    Service& service = *gateway_.service;
-    const Method& method = *head_.method;
-    if (reply.stream) {
-        co_return co_await respond_in_pieces(std::move(reply.stream));
-    }
-    if (json_ && reply.status.code == GrpcCode::ok) {
-        if (count(output_, json_factor * reply.message.size()) || is_result_of_write(context_)) {
-            reply = co_await convert_response(service, method, reply.message);
-        } else {
-            reply = {overloaded_status()};
-        }
-    }
-    if (reply.status.code == GrpcCode::ok) {
-        respond(std::move(reply.message));
-        co_return;
-    }
-    Status status = co_await settle_failure(service, context_, method, std::move(reply.status));
-    if (status.code == GrpcCode::unavailable && std::chrono::steady_clock::now() >= deadline_) {
-        status = deadline_status();
-    }
-    finish(std::move(status));
-}
-
-Task GrpcCall::respond_in_pieces(std::shared_ptr<Stream> stream) {
     clear(output_);
-    attach_stream(
-        json_ ? as_json_stream(std::move(stream), *head_.method, {*gateway_.service, context_})
-              : std::move(stream));
+    attach_stream(std::move(stream));
+    return is_stream() ? exchange_messages() : send_pieces();
+}
+
+Task GrpcCall::send_pieces() {
     log(GrpcCode::ok, 0);
     if (!is_over()) {
         submit_headers();
@@ -413,28 +356,11 @@ Task GrpcCall::respond_in_pieces(std::shared_ptr<Stream> stream) {
     }
 }
 
-Task GrpcCall::open_stream() {
-    const Method& method = *head_.method;
-    if (!method.is_open_to_all) {
-        finish_unless_ok(co_await require_token(*gateway_.service, context_));
-    }
-    if (json_) {
-        co_await convert_json_body();
-    }
-    if (is_over() || gateway_.draining) {
-        co_return;
-    }
-    const Call call{*gateway_.service, context_, head_.needs_leader};
-    std::shared_ptr<Stream> stream = method.open(call, gateway_.service);
-    attach_stream(json_ ? as_json_stream(std::move(stream), method, call) : std::move(stream));
+Task GrpcCall::exchange_messages() {
     if (!json_) {
         submit_headers();
         log(GrpcCode::ok, 0);
     }
-}
-
-Task GrpcCall::serve_stream() {
-    co_await open_stream();
     bool has_ended_requests = false;
     while (!is_over()) {
         if (gateway_.draining) {
@@ -445,10 +371,14 @@ Task GrpcCall::serve_stream() {
             finish(deadline_status());
             break;
         }
-        const Input input = examine_input();
+        const Input input = examine_first_message();
         if (input == Input::complete && stream_->wants_request()) {
             co_await pass_request();
-        } else if (input == Input::complete || input == Input::incomplete) {
+        } else if (input == Input::needs_token) {
+            finish_unless_ok(co_await require_token(*gateway_.service, context_));
+        } else if (wanted_bytes_ > 0) {
+            co_await make_room();
+        } else if (!is_over()) {
             if (has_all_input_ && input_.rest().empty() &&
                 !std::exchange(has_ended_requests, true)) {
                 stream_->end_requests();
@@ -464,8 +394,6 @@ Task GrpcCall::serve_stream() {
                 log(GrpcCode::ok, 0);
             }
             co_await changed_.wait();
-        } else if (input != Input::refused) {
-            co_await prepare_large(input);
         }
     }
 }
@@ -483,7 +411,7 @@ Task GrpcCall::pass_request() {
         }
         stream_->take_request(request);
     } else {
-        stream_->take_request(input_.rest().substr(0, framed).substr(grpc_prefix_bytes));
+        stream_->take_request(first_message());
     }
     drop_request(framed);
 }

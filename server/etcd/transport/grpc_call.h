@@ -1,5 +1,4 @@
-// One call over HTTP/2: its requests, and the coroutine that runs its method. The body of a JSON
-// request is converted first, and then served like gRPC.
+// One call over HTTP/2: receives its requests, as gRPC or JSON, for serve_call().
 //
 // Used on the gateway thread. Its session owns it until the stream is closed and the coroutine has
 // ended, so a method runs to its end even if the client is gone.
@@ -7,11 +6,13 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <exception>
 #include <list>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "server/etcd/transport/http2_stream.h"
 
@@ -42,43 +43,43 @@ class GrpcCall final : public Http2Stream {
     std::list<GrpcCall>::iterator place;  // in its session
 
  private:
-    // The state of the first request in the input.
-    enum class Input : std::uint8_t { incomplete, complete, needs_room, of_stranger, refused };
+    void start();
+    // Follows serve_call(). May destroy the call.
+    void end(const std::exception_ptr& error);
 
-    static Task run(std::shared_ptr<GrpcSession> owner, GrpcCall& call);
+    Input examine_body() override;
+    Task receive_body() override;
+    std::string_view body() const override;
+    void release_body() override;
+    Task serve_stream(std::shared_ptr<Stream> stream, std::vector<std::string> requests) override;
 
     // The size of the first request in the input with its prefix, once that has come.
     std::optional<std::size_t> framed_bytes() const;
-    // Also sets the deadline of the input, and finishes the call if it is `refused`.
-    Input examine_input();
-    // For `of_stranger`: confirms the token. For `needs_room`: makes room.
-    Task prepare_large(Input input);
-    // Gets memory for this much input, and lets the client send it. Finishes the call if that
-    // fails.
-    Task make_room(std::size_t bytes);
+    std::string_view first_message() const;
+    // These two also set wanted_bytes_ and the deadline of the input. If the input is invalid, they
+    // finish the call and return `incomplete`.
+    Input examine_first_message();
+    Input examine_json();
+    // Gets memory for wanted_bytes_ of input, and lets the client send it. Finishes the call if
+    // that fails.
+    Task make_room();
     void expect_more_input();
     // The content of the first request, which is compressed, counted in `charge`. Finishes the call
     // if that fails.
     Awaitable<std::string> decompress_request(WaitingCharge& charge);
     void begin_json();
-    Task read_json_body();
-    // Replaces the body by the requests in it, or finishes the call.
-    Task convert_json_body();
-    void add_waited(TimePoint began);
     void drop_request(std::size_t framed);
-    Task call_method();
-    Task respond_to(Reply reply);
-    Task respond_in_pieces(std::shared_ptr<Stream> stream);
-    Task open_stream();
-    Task serve_stream();
+    Task send_pieces();
+    Task exchange_messages();
     Task pass_request();
 
     std::optional<Charge> charge_;  // none: it wasn't admitted
     Waiting waiting_;
     Event changed_;
 
-    TimePoint input_began_;  // of the first request in the input
-    bool has_room_ = false;  // for all of the first request
+    TimePoint input_began_;         // when the first request in the input began to arrive
+    std::size_t wanted_bytes_ = 0;  // 0: the request can go on without more memory
+    bool has_room_ = false;         // for all of the first request
     bool has_all_input_ = false;
 
     bool has_begun_ = false;  // the coroutine

@@ -513,11 +513,11 @@ Status GrpcSession::admit(const GrpcHead& head, Context& context, std::optional<
         has_user_ = context.caller.is_admitted();
     }
     // Streams count like watches, so that they leave room for other calls.
-    const bool lasts =
-        head.method != nullptr && (head.method->open != nullptr || head.method->waits);
+    const bool is_stream = head.method != nullptr && head.method->open != nullptr;
+    const bool lasts = is_stream || (head.method != nullptr && head.method->waits);
     Charge taken(lasts ? Use::watch : Use::call, context.account);
     if ((!lasts && call_count_ == calls_max) ||
-        !taken.try_set(lasts ? 2 * call_charge_bytes : call_charge_bytes)) {
+        !taken.try_set(is_stream ? 2 * call_charge_bytes : call_charge_bytes)) {
         return overloaded_status();
     }
     call_count_ += lasts ? 0 : 1;

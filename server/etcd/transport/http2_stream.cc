@@ -44,6 +44,10 @@ bool Http2Stream::is_over() const {
     return status_ || !has_client_ || is_reset_ || session_.is_closed();
 }
 
+Status Http2Stream::early_end() const {
+    return is_over() ? status_.value_or(Status{GrpcCode::cancelled}) : Status();
+}
+
 // ---- responses
 
 void Http2Stream::respond(std::string message) {
@@ -51,10 +55,7 @@ void Http2Stream::respond(std::string message) {
         log(GrpcCode::ok, 0);
         return;
     }
-    if (!count(output_, message.capacity()) && !is_result_of_write(context_)) {
-        finish(overloaded_status());
-        return;
-    }
+    count(output_, message.capacity());
     log(GrpcCode::ok, message.size());
     output_.bytes = std::move(message);
     prefix_bytes_left_ = json_ ? 0 : grpc_prefix_bytes;

@@ -1,5 +1,5 @@
 // One HTTP/2 stream: its buffers, their memory and deadlines, and the sending of its response as
-// gRPC or JSON. GrpcCall adds the requests and the method.
+// gRPC or JSON. GrpcCall adds the requests.
 //
 // Used on the gateway thread.
 #pragma once
@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include <nghttp2/nghttp2.h>
 
@@ -18,12 +19,13 @@
 #include "server/connections/http/http_response.h"
 #include "server/etcd/methods/methods.h"
 #include "server/etcd/transport/grpc_format.h"
+#include "server/etcd/transport/serve_call.h"
 
 namespace cairn::server::etcd {
 
 class GrpcSession;
 
-class Http2Stream : public AutoUnlinkHook {
+class Http2Stream : public AutoUnlinkHook, protected CallTransport {
  public:
     virtual ~Http2Stream();
     Http2Stream(const Http2Stream&) = delete;
@@ -60,10 +62,12 @@ class Http2Stream : public AutoUnlinkHook {
 
     Http2Stream(GrpcSession& session, std::int32_t stream_id);
 
-    // Sends the only response. For JSON, it is converted already.
-    void respond(std::string message);
-    // Sends json_->response.
-    void respond_with_json(GrpcCode code);
+    Status early_end() const override;
+    bool count_response(std::size_t bytes) override { return count(output_, bytes); }
+    void respond(std::string message) override;
+    void respond_with_json(GrpcCode code) override;
+    void fail(Status status) override { finish(std::move(status)); }
+
     // Sends the status after what is buffered. Does nothing if it has one already.
     void finish(Status status);
     void finish_unless_ok(Status status);

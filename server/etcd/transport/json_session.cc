@@ -8,7 +8,6 @@
 #include "server/base/clock.h"
 #include "server/etcd/transport/grpc_session.h"
 #include "server/etcd/transport/json_routes.h"
-#include "server/etcd/transport/json_stream.h"
 #include "server/etcd/transport/json_websocket.h"
 
 namespace cairn::server::etcd {
@@ -68,7 +67,7 @@ Task JsonSession::run(std::shared_ptr<JsonSession> self) {
         }
         session.begin();
         if (has_head) {
-            co_await session.respond();
+            co_await session.answer();
         } else {
             session.fail(status_of_refusal(*reader.refusal()));
             session.exchange_.response.close = true;
@@ -93,11 +92,9 @@ void JsonSession::begin() {
     const HttpRequest& http = head.request;
     exchange_ = {.target = std::string(http.target),
                  .method = route_json(http, context_),
-                 .needs_leader = json_needs_leader(http),
                  .wants_body = http.method != "HEAD",
                  .understands_chunks = head.minor_version > 0,
-                 .received_ns = system_clock().steady_ns(),
-                 .deadline = deadline_after(json_timeout_of(http))};
+                 .received_ns = system_clock().steady_ns()};
     // Until the body is read.
     exchange_.response.close = !head.keep_alive || head.has_body();
     add_cors_headers(http, gateway_->options.api.origins, exchange_.response);
@@ -107,10 +104,10 @@ void JsonSession::begin() {
     context_.room = {&response_charge_, json_factor};
     context_.timeout_ms = context_.waited_ms = 0;
     context_.receipt = {};
-    waiting_ = {gateway_->service, exchange_.deadline};
+    waiting_ = {.watch_client = [this] { start_watching(); }};
 }
 
-Task JsonSession::respond() {
+Task JsonSession::answer() {
     const std::optional<Problem> surplus = take_slot(context_, [this] {
         return context_.route == health_path ? ExcessConnections::Purpose::monitoring
                                              : ExcessConnections::Purpose::refused;
@@ -120,137 +117,82 @@ Task JsonSession::respond() {
         co_return;
     }
     const HttpRequest& http = reader_.head().request;
-    const std::optional<GrpcCode> code = co_await answer_without_method(
-        *gateway_, http, exchange_.method, context_, exchange_.response);
-    if (code) {
-        exchange_.code = *code;
-    } else if (http.upgrade_websocket) {
-        co_await upgrade();
-    } else {
-        JsonRequests requests = co_await read_requests();
-        if (requests.status.code == GrpcCode::ok &&
-            !apply_deadline(exchange_.deadline, *gateway_->service, context_)) {
-            requests.status = deadline_status();
-        }
-        if (requests.status.code != GrpcCode::ok) {
-            fail(co_await settle_failure(*gateway_->service, context_, *exchange_.method,
-                                         std::move(requests.status)));
-        } else if (exchange_.method->open != nullptr) {
-            const Call call{*gateway_->service, context_, exchange_.needs_leader};
-            co_await serve_stream(exchange_.method->open(call, gateway_->service),
-                                  std::move(requests.messages));
-        } else {
-            co_await call_method(requests.messages.front());
-        }
-    }
+    const bool wants_upgrade = http.upgrade_websocket;
+    const IncomingCall incoming{
+        .transport = *this,
+        .gateway = *gateway_,
+        .call = {*gateway_->service, context_, json_needs_leader(http), &waiting_},
+        .method = exchange_.method,
+        .deadline = deadline_after(json_timeout_of(http)),
+        .json_request = &http,
+        .json_response = &exchange_.response};
+    co_await serve_call(incoming);
+    stop_watching();
+    exchange_.response.close |= wants_upgrade;  // the client may have sent frames
 }
 
-Task JsonSession::upgrade() {
-    Status status = co_await require_token(*gateway_->service, context_);
-    if (status.code == GrpcCode::ok && reader_.has_more()) {
-        status = {GrpcCode::invalid_argument,
-                  "A WebSocket client must wait for the response before it sends messages."};
+bool JsonSession::upgrade() {
+    const HttpRequest& http = reader_.head().request;
+    if (!http.upgrade_websocket) {
+        return false;
     }
-    if (status.code != GrpcCode::ok || is_closed()) {
-        fail(status);
-        exchange_.response.close = true;
-        co_return;
+    if (reader_.has_more() || is_closed()) {
+        fail({GrpcCode::invalid_argument,
+              "A WebSocket client must wait for the response before it sends messages."});
+        return true;
     }
     exchange_.response.status = 101;
     exchange_.is_upgraded = true;
     log(0);
-    start_json_websocket(*gateway_, hand_over(), reader_.head().request, *exchange_.method,
-                         context_, exchange_.response);
+    start_json_websocket(*gateway_, hand_over(), http, *exchange_.method, context_,
+                         exchange_.response);
+    return true;
 }
 
-Awaitable<JsonRequests> JsonSession::read_requests() {
-    Service& service = *gateway_->service;
-    const Method& method = *exchange_.method;
+JsonSession::Input JsonSession::examine_body() {
     const RequestHead& head = reader_.head();
-    const bool may_be_large = head.content_length.value_or(0) > strangers_request_bytes_max ||
-                              (head.chunked && context_.caller.state() == Caller::State::unknown);
-    if (method.open != nullptr || may_be_large) {
-        Status status = co_await require_token(service, context_);
-        if (status.code != GrpcCode::ok) {
-            co_return JsonRequests{std::move(status)};
+    if (!exchange_.has_body) {
+        const Caller& caller = context_.caller;
+        const bool may_be_large = head.content_length.value_or(0) > strangers_request_bytes_max ||
+                                  (head.chunked && caller.state() == Caller::State::unknown);
+        if (may_be_large && !caller.is_admitted()) {
+            return Input::needs_token;
+        }
+        reader_.set_body_bytes_max(caller.is_admitted()
+                                       ? json_body_bytes_max(gateway_->service->options())
+                                       : strangers_request_bytes_max);
+        if (!reader_.take_arrived_body()) {
+            return Input::incomplete;
         }
     }
-    reader_.set_body_bytes_max(context_.caller.is_admitted()
-                                   ? json_body_bytes_max(service.options())
-                                   : strangers_request_bytes_max);
-    bool is_ready = true;
-    if (!reader_.take_arrived_body()) {
-        is_ready = co_await reader_.read_body();
-    }
-    exchange_.response.close = !is_ready || !head.keep_alive;
+    exchange_.response.close = !head.keep_alive;
     exchange_.received_ns = system_clock().steady_ns();
-    const std::string_view body = head.request.body;
-    if (is_ready && body.size() > small_buffer_bytes_max) {
-        is_ready = co_await reader_.wait_for_node();
-    }
-    if (!is_ready) {
-        co_return JsonRequests{reader_.refusal()
-                                   ? status_of_refusal(*reader_.refusal())
-                                   : Status{GrpcCode::cancelled, "The body is incomplete."}};
-    }
     context_.waited_ms = static_cast<int>(reader_.waited().count());
-    co_return co_await convert_requests(service, method, body);
+    return Input::complete;
 }
 
-Task JsonSession::call_method(std::string_view request) {
-    Service& service = *gateway_->service;
-    const Method& method = *exchange_.method;
-    Call call{service, context_, exchange_.needs_leader, &waiting_};
-    const std::uint64_t unwatched_number = stream_number_;
-    waiting_.watch_client = [this] {
-        spawn(gateway_->executor, watch_client(shared_from_this(), ++stream_number_), "etcd call");
-    };
-    Reply reply =
-        co_await (method.waits ? call_waiting_method(call, request) : method.call(call, request));
-    if (stream_number_ != unwatched_number) {
-        ++stream_number_;
-        socket_.cancel();
+Task JsonSession::receive_body() {
+    exchange_.has_body = co_await reader_.read_body();
+    if (!exchange_.has_body) {
+        exchange_.body_failure = reader_.refusal()
+                                     ? status_of_refusal(*reader_.refusal())
+                                     : Status{GrpcCode::cancelled, "The body is incomplete."};
     }
-    if (reply.status.code != GrpcCode::ok) {
-        fail(co_await settle_failure(service, context_, method, std::move(reply.status)));
-        co_return;
-    }
-    if (reply.stream) {
-        response_charge_.set(0);
-        co_return co_await serve_stream(std::move(reply.stream), {});
-    }
-    if (!charge_response(json_factor * reply.message.size()) && !is_result_of_write(context_)) {
-        fail(overloaded_status());
-        co_return;
-    }
-    reply = co_await convert_response(service, method, reply.message);
-    if (reply.status.code != GrpcCode::ok) {
-        fail(reply.status);
-        co_return;
-    }
-    exchange_.response.body = std::move(reply.message);
 }
 
-Awaitable<Reply> JsonSession::call_waiting_method(Call& call, std::string_view request) {
+void JsonSession::release_body() {
     exchange_.response.close |= reader_.has_more();
-    reader_.end_request();  // other large writes would wait as long as this call
-    Charge charge(Use::watch, account());
-    if (!charge.try_set(call_charge_bytes + 2 * request.size())) {
-        co_return Reply{overloaded_status()};
-    }
-    waiting_.watch_client();
-    co_return co_await exchange_.method->call(call, request);
+    reader_.end_request();
 }
 
 // The head waits for the first message, so that a stream that fails at once gets an error status.
-Task JsonSession::serve_stream(std::shared_ptr<Stream> inner, std::vector<std::string> requests) {
-    const std::shared_ptr<Stream> stream =
-        as_json_stream(std::move(inner), *exchange_.method, {*gateway_->service, context_});
+Task JsonSession::serve_stream(std::shared_ptr<Stream> stream, std::vector<std::string> requests) {
+    response_charge_.set(0);
     const auto close_stream = [](Stream* open) { open->close(); };
     const std::unique_ptr<Stream, decltype(close_stream)> closer(stream.get(), close_stream);
     stream->on_ready = [this] { stream_ready_.notify(); };
     exchange_.response.close |= reader_.has_more() || !exchange_.understands_chunks;
-    spawn(gateway_->executor, watch_client(shared_from_this(), ++stream_number_), "etcd stream");
+    start_watching();
 
     std::string chunks;
     std::optional<Status> status;
@@ -270,8 +212,7 @@ Task JsonSession::serve_stream(std::shared_ptr<Stream> inner, std::vector<std::s
             co_await stream_ready_.wait();
         }
     }
-    ++stream_number_;
-    socket_.cancel();
+    stop_watching();
     if (!status || stream->rest_bytes() > 0) {
         close();  // the client sees that the body is incomplete
         co_return;
@@ -314,14 +255,27 @@ void JsonSession::append_chunk(std::string_view json, std::string& chunks) const
     }
 }
 
+void JsonSession::start_watching() {
+    if (watch_number_ % 2 == 0) {
+        spawn(gateway_->executor, watch_client(shared_from_this(), ++watch_number_), "etcd call");
+    }
+}
+
+void JsonSession::stop_watching() {
+    if (watch_number_ % 2 == 1) {
+        ++watch_number_;
+        socket_.cancel();
+    }
+}
+
 // Notices when the client of a stream disconnects. A request that it sends before the stream has
 // ended is dropped, and the connection ends with the stream.
-Task JsonSession::watch_client(std::shared_ptr<JsonSession> self, std::uint64_t stream_number) {
+Task JsonSession::watch_client(std::shared_ptr<JsonSession> self, std::uint64_t watch_number) {
     constexpr std::size_t ignored_bytes_max = 64 * 1024;
     std::array<char, 256> ignored;
-    for (std::size_t total = 0; self->stream_number_ == stream_number;) {
+    for (std::size_t total = 0; self->watch_number_ == watch_number;) {
         auto [error] = co_await self->socket_.async_wait(Socket::wait_read, as_value);
-        if (self->stream_number_ != stream_number) {
+        if (self->watch_number_ != watch_number) {
             co_return;
         }
         while (!error && total <= ignored_bytes_max) {
@@ -335,7 +289,7 @@ Task JsonSession::watch_client(std::shared_ptr<JsonSession> self, std::uint64_t 
     }
 }
 
-void JsonSession::fail(const Status& status) {
+void JsonSession::fail(Status status) {
     exchange_.code = status.code;
     set_json_error(status, exchange_.response);
 }

@@ -11,17 +11,21 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/connections/http/http_response.h"
 #include "server/connections/http_connection.h"
 #include "server/etcd/methods/methods.h"
 #include "server/etcd/transport/json_format.h"
+#include "server/etcd/transport/serve_call.h"
 #include "server/etcd/transport/transport.h"
 
 namespace cairn::server::etcd {
 
-class JsonSession : public HttpConnection, public std::enable_shared_from_this<JsonSession> {
+class JsonSession final : public HttpConnection,
+                          private CallTransport,
+                          public std::enable_shared_from_this<JsonSession> {
  public:
     static void start(std::shared_ptr<GatewayState> gateway, ClientSocket socket);
 
@@ -36,32 +40,40 @@ class JsonSession : public HttpConnection, public std::enable_shared_from_this<J
     struct Exchange {
         std::string target;
         const Method* method = nullptr;
-        bool needs_leader = false;
         bool wants_body = true;
         bool understands_chunks = true;
         bool has_sent_head = false;
         bool is_upgraded = false;  // the socket belongs to a WebSocket
         std::int64_t received_ns = 0;
-        TimePoint deadline = TimePoint::max();
+        bool has_body = false;  // all of it has come
+        Status body_failure = {};
         GrpcCode code = GrpcCode::ok;
         HttpResponse response;
     };
 
     static Task run(std::shared_ptr<JsonSession> self);
-    static Task watch_client(std::shared_ptr<JsonSession> self, std::uint64_t stream_number);
+    static Task watch_client(std::shared_ptr<JsonSession> self, std::uint64_t watch_number);
 
     // Prepares the exchange and the context for a request whose head has come.
     void begin();
-    // These set the response. Only a stream sends it.
-    Task respond();
-    Task upgrade();
-    Task call_method(std::string_view request);
-    Awaitable<Reply> call_waiting_method(Call& call, std::string_view request);
-    Task serve_stream(std::shared_ptr<Stream> inner, std::vector<std::string> requests);
-    void fail(const Status& status);
+    // Sets the response. Only a stream sends it.
+    Task answer();
 
-    // Reads the body and converts it.
-    Awaitable<JsonRequests> read_requests();
+    Input examine_body() override;
+    Task receive_body() override;
+    std::string_view body() const override { return reader_.head().request.body; }
+    void release_body() override;
+    Status early_end() const override { return exchange_.body_failure; }
+    bool count_response(std::size_t bytes) override { return charge_response(bytes); }
+    void respond(std::string message) override { exchange_.response.body = std::move(message); }
+    void respond_with_json(GrpcCode code) override { exchange_.code = code; }
+    void fail(Status status) override;
+    Task serve_stream(std::shared_ptr<Stream> stream, std::vector<std::string> requests) override;
+    bool upgrade() override;
+
+    // Between these two, a client that disconnects closes the connection. Both can be repeated.
+    void start_watching();
+    void stop_watching();
     // Appends a few messages as chunks. Returns the status if the stream is over.
     std::optional<Status> gather(Stream& stream, std::string& chunks);
     void append_chunk(std::string_view json, std::string& chunks) const;
@@ -74,7 +86,7 @@ class JsonSession : public HttpConnection, public std::enable_shared_from_this<J
     Exchange exchange_;
     Waiting waiting_;
     Event stream_ready_;
-    std::uint64_t stream_number_ = 0;  // changes when a stream begins or ends
+    std::uint64_t watch_number_ = 0;  // odd while the client is watched
 };
 
 }  // namespace cairn::server::etcd

@@ -18,15 +18,6 @@ const Method* find_method_by(std::string_view Method::* member, std::string_view
     return found == all.end() || path.empty() ? nullptr : &*found;
 }
 
-// Its failures get a line in the audit log.
-bool is_changing_method(const Method& method) {
-    constexpr auto names = std::to_array<std::string_view>(
-        {"/Put", "/DeleteRange", "/Txn", "/Compact", "/LeaseGrant", "/LeaseRevoke", "/Lock",
-         "/Unlock", "/Campaign", "/Proclaim", "/Resign"});
-    return std::ranges::any_of(
-        names, [&](std::string_view name) { return method.grpc_path.ends_with(name); });
-}
-
 // After the routes of the HTTP API.
 std::size_t route_number_of(std::string_view route) {
     const std::size_t first = first_etcd_route;
@@ -126,6 +117,11 @@ bool apply_deadline(TimePoint deadline, const Service& service, Context& context
     return left_ms > 0;
 }
 
+void add_waited(TimePoint began, Context& context) {
+    const auto waited = std::chrono::steady_clock::now() - began;
+    context.waited_ms += static_cast<int>(waited / std::chrono::milliseconds(1));
+}
+
 Awaitable<Status> require_token(Service& service, Context& context) {
     std::optional<Problem> problem;
     if (context.caller.needs_confirmation()) {
@@ -144,16 +140,6 @@ Status review_token(const Service& service, Caller& caller) {
     caller.refresh(service.view().tokens);
     const std::optional<Problem> refusal = caller.refusal();
     return refusal ? status_for(*refusal, caller) : Status();
-}
-
-Awaitable<Status> settle_failure(Service& service, Context& context, const Method& method,
-                                 Status status) {
-    // In the audit log, 429 means too many wrong tokens.
-    const int audited =
-        status.code == GrpcCode::resource_exhausted ? 503 : http_status_of(status.code);
-    const std::optional<Problem> unaudited =
-        co_await service.settle(context, {}, audited, is_changing_method(method));
-    co_return unaudited ? status_for(*unaudited) : std::move(status);
 }
 
 int http_status_of(GrpcCode code) {

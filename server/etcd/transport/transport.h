@@ -1,4 +1,4 @@
-// What gRPC and JSON do alike with a call, before and after its method.
+// What the transports of the etcd API share: paths, headers, statuses, token checks and logs.
 //
 // For the gateway thread.
 #pragma once
@@ -47,20 +47,14 @@ TimePoint deadline_after(std::optional<std::chrono::nanoseconds> timeout);
 // Right before a method is called. False if the deadline has passed. A client's deadline only
 // shortens the node's timeout, so that the client has time to try another node.
 bool apply_deadline(TimePoint deadline, const Service& service, Context& context);
+// Counts the time since `began` against the timeout of a write.
+void add_waited(TimePoint began, Context& context);
 
 // Before a stream or a large request: not ok, with a line in the audit log, unless the caller is
 // admitted. Asks the cluster about a token that this node doesn't know, which may be new.
 Awaitable<Status> require_token(Service& service, Context& context);
 // Not ok if the caller of an open stream isn't admitted any more.
 Status review_token(const Service& service, Caller& caller);
-// For a call that failed: writes its line in the audit log if the service hasn't.
-Awaitable<Status> settle_failure(Service& service, Context& context, const Method& method,
-                                 Status status);
-
-// Whether a response that found no room in memory must be sent nevertheless.
-inline bool is_result_of_write(const Context& context) {
-    return context.receipt.timing.has_value();
-}
 
 // As etcd's JSON gateway has it; also for metrics and logs.
 int http_status_of(GrpcCode code);
