@@ -13,6 +13,7 @@
 #include "fsm/etcd/txn.h"
 #include "fsm/name_range.h"
 #include "fsm/transaction.h"
+#include "fsm/wire_format.h"
 
 namespace cairn::fsm {
 
@@ -23,63 +24,6 @@ using Operation = server::v1::TransactionOperation;
 using server::v1::Command;
 using server::v1::TransactionCommand;
 using server::v1::ValueCommand;
-
-// Of a serialized message; see protobuf.dev/programming-guides/encoding.
-struct Field {
-    int number = 0;          // 0: there is none, or it is malformed
-    std::string_view bytes;  // empty for a varint
-    std::uint64_t varint = 0;
-};
-
-std::optional<std::uint64_t> take_varint(std::string_view& rest) {
-    std::uint64_t number = 0;
-    for (unsigned shift = 0; shift < 64 && !rest.empty(); shift += 7) {
-        const auto part = static_cast<unsigned char>(rest.front());
-        rest.remove_prefix(1);
-        number |= std::uint64_t{part & 0x7fU} << shift;
-        if (part < 0x80) {
-            return number;
-        }
-    }
-    return std::nullopt;
-}
-
-Field take_field(std::string_view& rest) {
-    enum WireType : std::uint8_t { varint = 0, fixed64 = 1, with_length = 2 };
-    const std::optional<std::uint64_t> tag = take_varint(rest);
-    if (!tag) {
-        return {};
-    }
-    const std::uint64_t type = *tag & 7U;
-    std::optional<std::uint64_t> size;
-    std::optional<std::uint64_t> value;
-    if (type == with_length) {
-        size = take_varint(rest);
-    } else if (type == fixed64) {
-        size = sizeof(std::uint64_t);
-    } else if (type == varint) {
-        value = take_varint(rest);
-        size = value ? std::optional<std::uint64_t>(0) : std::nullopt;
-    }
-    if (!size || *size > rest.size()) {
-        return {};
-    }
-    const Field field{static_cast<int>(*tag >> 3U), rest.substr(0, *size), value.value_or(0)};
-    rest.remove_prefix(*size);
-    return field;
-}
-
-Field first_field(std::string_view message) {
-    return take_field(message);
-}
-
-Field find_field(std::string_view message, int number) {
-    Field field = take_field(message);
-    while (field.number != 0 && field.number != number) {
-        field = take_field(message);
-    }
-    return field;
-}
 
 // A get, and a ValueCommand, begins with its name.
 std::string_view name_in(std::string_view message) {

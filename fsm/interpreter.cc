@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "fsm/arena_message.h"
 #include "fsm/etcd/commands.h"
 #include "fsm/text.h"
 #include "fsm/token_command.h"
@@ -92,7 +93,7 @@ bool is_refused_by(const Freeze& freeze, const server::v1::Command& command) {
 
 }  // namespace
 
-Output StateMachine::Interpreter::run(std::string_view bytes) {
+Output StateMachine::Interpreter::run(std::string_view bytes, bool is_awaited) {
     // Protobuf's parser would add two thirds to the time of this most common command.
     const std::optional<PlainSet> set = read_plain_set(bytes);
     if (set && !machine_.freeze_.is_frozen() && is_storable_name(set->name, machine_.version_) &&
@@ -103,7 +104,8 @@ Output StateMachine::Interpreter::run(std::string_view bytes) {
                          {.action = Write::Action::put, .name = set->name, .value = set->value}));
     }
     Output invalid{.status = Status::invalid};
-    server::v1::Command command;
+    ArenaMessage<server::v1::Command, 2048> parsed;
+    server::v1::Command& command = parsed.get();
     if (bytes.size() > static_cast<std::size_t>(std::numeric_limits<int>::max()) ||
         !command.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
         return invalid;
@@ -134,7 +136,7 @@ Output StateMachine::Interpreter::run(std::string_view bytes) {
             return write ? run(*write) : invalid;
         }
         case server::v1::Command::kEtcd:
-            return run(command.etcd());
+            return run(command.etcd(), is_awaited);
         case server::v1::Command::kStore:
             return run(command.store());
         case server::v1::Command::kFreeze:
@@ -222,14 +224,14 @@ Output StateMachine::Interpreter::run(const server::v1::TokenCommand& command) {
     return output;
 }
 
-Output StateMachine::Interpreter::run(const server::v1::EtcdCommand& command) {
+Output StateMachine::Interpreter::run(const server::v1::EtcdCommand& command, bool is_awaited) {
     if (machine_.version_ < etcd_version) {
         return {.status = Status::invalid, .kind = Output::Kind::etcd};
     }
     if (sender_token_ == nullptr && !machine_.tokens_->trusts(sender_)) {
         return {.status = Status::unauthorized, .kind = Output::Kind::etcd};
     }
-    return EtcdCommands(machine_, sender_token_, stamp_ns_, events_).run(command);
+    return EtcdCommands(machine_, sender_token_, stamp_ns_, events_).run(command, is_awaited);
 }
 
 Output StateMachine::Interpreter::run(const server::v1::StoreCommand& command) {

@@ -11,7 +11,8 @@ class StateMachine::Interpreter {
     Interpreter(StateMachine& machine, std::int64_t stamp_ns, std::vector<Event>& events)
         : machine_(machine), stamp_ns_(stamp_ns), events_(events) {}
 
-    Output run(std::string_view bytes);
+    // See StateMachine::apply().
+    Output run(std::string_view bytes, bool is_awaited = true);
 
  private:
     void set_sender(TokenId id, std::string_view administrator);
@@ -19,7 +20,7 @@ class StateMachine::Interpreter {
     void set_clock(const server::v1::ClockCommand& command);
     void raise_version(const server::v1::VersionCommand& command);
     Output run(const server::v1::TokenCommand& command);
-    Output run(const server::v1::EtcdCommand& command);
+    Output run(const server::v1::EtcdCommand& command, bool is_awaited);
     Output run(const server::v1::StoreCommand& command);
     Output run(const server::v1::FreezeCommand& command);
     Status forget(Index index);

@@ -39,7 +39,7 @@ StateMachine::StateMachine(StateMachine&&) noexcept = default;
 StateMachine& StateMachine::operator=(StateMachine&&) noexcept = default;
 
 Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view command,
-                           std::vector<Event>& events) {
+                           std::vector<Event>& events, bool is_awaited) {
     FSM_INVARIANT(index > applied_index_ && !is_dropped());
     const std::size_t expiring = expiring_per_entry();
     applied_index_ = index;
@@ -59,7 +59,7 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
     kept_.expire(time_ns_, pinned_outcomes(), expiry_limits(version_).outcomes);
     Output output;
     if (!command.empty()) {
-        output = Interpreter(*this, stamp_ns, events).run(command);
+        output = Interpreter(*this, stamp_ns, events).run(command, is_awaited);
     } else {
         write_times_.note_empty_entry(index, time_ns_);
     }

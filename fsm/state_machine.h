@@ -93,9 +93,9 @@ class StateMachine {
 
     // Applies the entry at `index`. `command` is a serialized cairn.server.v1.Command; empty, it
     // only moves time. Indexes must grow. Time never goes back, even if a timestamp does. Appends
-    // to `events`.
+    // to `events`. Unless the output `is_awaited`, it may have only its status and kind.
     Output apply(Index index, std::int64_t stamp_ns, std::string_view command,
-                 std::vector<Event>& events);
+                 std::vector<Event>& events, bool is_awaited = true);
 
     // Call it right before apply() of a leader's first entry, with its timestamp. From version 11
     // on, it gives the holders of etcd's leases time to reach the new leader (etcd/leases.h).

@@ -35,6 +35,8 @@ proto_library = static_library(
   'cairn_proto',
   proto_sources,
   include_directories: is_release ? include_directories('.', '..') : include_directories('.'),
+  # Protobuf's debug checks run for every field, and keep its parser from being inlined.
+  cpp_args: is_release ? ['-DNDEBUG'] : [],
   dependencies: protobuf,
   override_options: ['warning_level=0', 'werror=false', 'unity=off'],
 )

@@ -31,10 +31,10 @@ Refusal refusal_for(Write::Failure::Reason reason) {
 
 }  // namespace
 
-Output StateMachine::EtcdCommands::run(const server::v1::EtcdCommand& command) {
+Output StateMachine::EtcdCommands::run(const server::v1::EtcdCommand& command, bool is_awaited) {
     Status status = Status::invalid;
     if (command.has_txn()) {
-        status = run_txn(command.txn());
+        status = run_txn(command.txn(), is_awaited);
     } else if (command.has_grant_lease() && command.grant_lease().id() != 0) {
         status = grant_lease(command.grant_lease().id(), command.grant_lease().ttl_s());
     } else if (command.has_renew_lease()) {
@@ -44,7 +44,7 @@ Output StateMachine::EtcdCommands::run(const server::v1::EtcdCommand& command) {
     } else if (command.has_compact()) {
         status = compact(command.compact());
     }
-    if (status != Status::ok) {
+    if (status != Status::ok || !is_awaited) {
         return {.status = status, .kind = Output::Kind::etcd};
     }
     return {.kind = Output::Kind::etcd,
@@ -69,7 +69,7 @@ Status StateMachine::EtcdCommands::carry_out(const Write::Operation& operation) 
     return carry_out({.kind = Output::Kind::etcd, .operations = {operation}, .sees_overdue = true});
 }
 
-Status StateMachine::EtcdCommands::run_txn(const etcdserverpb::TxnRequest& txn) {
+Status StateMachine::EtcdCommands::run_txn(const etcdserverpb::TxnRequest& txn, bool is_awaited) {
     if (const Refusal fault = txn_fault(txn, txn_ops_max(machine_.version_));
         fault != Refusal::none) {
         return refuse(fault);
@@ -84,6 +84,9 @@ Status StateMachine::EtcdCommands::run_txn(const etcdserverpb::TxnRequest& txn) 
     }
     if (plan.refusal() != Refusal::none) {
         return refuse(plan.refusal());
+    }
+    if (!is_awaited) {
+        return carry_out(plan.write(), [](const Write::Result& /*result*/) {});
     }
     const std::vector<etcdserverpb::ResponseOp*> places =
         lay_out(txn, plan.path().successes, *output_.mutable_txn());

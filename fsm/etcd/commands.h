@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "cairn/server/v1/command.pb.h"
+#include "fsm/arena_message.h"
 #include "fsm/etcd/leases.h"
 #include "fsm/write_engine.h"
 
@@ -23,12 +24,12 @@ class StateMachine::EtcdCommands {
                  std::vector<Event>& events)
         : machine_(machine), sender_(sender), stamp_ns_(stamp_ns), events_(events) {}
 
-    // Call it once.
-    Output run(const server::v1::EtcdCommand& command);
+    // Call it once. Unless the output `is_awaited`, it gets no EtcdOutput.
+    Output run(const server::v1::EtcdCommand& command, bool is_awaited);
 
  private:
     // These fill in output_, unless they return another status than ok.
-    Status run_txn(const etcdserverpb::TxnRequest& txn);
+    Status run_txn(const etcdserverpb::TxnRequest& txn, bool is_awaited);
     Status grant_lease(LeaseId id, std::int64_t ttl_s);
     Status renew_lease(LeaseId id);
     Status revoke_lease(LeaseId id);
@@ -46,7 +47,8 @@ class StateMachine::EtcdCommands {
     const Token* sender_;
     std::int64_t stamp_ns_;
     std::vector<Event>& events_;
-    server::v1::EtcdOutput output_;
+    ArenaMessage<server::v1::EtcdOutput, 1024> arena_;
+    server::v1::EtcdOutput& output_ = arena_.get();
 };
 
 }  // namespace cairn::fsm

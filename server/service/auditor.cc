@@ -58,7 +58,7 @@ Awaitable<std::optional<Problem>> Auditor::write(const Context& context, const C
                    .method = context.method,
                    .route = context.route,
                    .name = claim.name,
-                   .operations = claim.operations,
+                   .operations = {claim.operations.data(), claim.operations.size()},
                    .branch = claim.branch,
                    .index = served && claim.is_change ? served->index : 0,
                    .status = status};

@@ -103,7 +103,7 @@ struct Claim {
     boost::container::small_vector<Use, 1> uses = {};
     // For the audit log.
     std::string name = {};
-    std::vector<AuditedOperation> operations = {};
+    boost::container::small_vector<AuditedOperation, 1> operations = {};
     std::string_view branch = {};  // of an etcd transaction with comparisons, once it has run
     bool is_continuation = false;  // of a call that has its line
     std::optional<fsm::StoreId> store = {};  // none: the caller's

@@ -5,7 +5,9 @@
 #include <string>
 #include <utility>
 
+#include "fsm/arena_message.h"
 #include "fsm/etcd/txn.h"
+#include "fsm/wire_format.h"
 #include "server/service/write_command.h"
 
 namespace cairn::server {
@@ -48,48 +50,69 @@ void add_operation(const etcdserverpb::RequestOp& operation, Claim& claim) {
     }
 }
 
-// The response has one part for each operation of the branch that ran.
-void add_operations_that_ran(const etcdserverpb::TxnRequest& txn,
-                             const etcdserverpb::TxnResponse& response, Claim& claim) {
-    const auto& branch = response.succeeded() ? txn.success() : txn.failure();
-    for (int i = 0; i < std::min(branch.size(), response.responses_size()); ++i) {
-        if (branch[i].has_request_txn()) {
-            add_operations_that_ran(branch[i].request_txn(), response.responses(i).response_txn(),
+bool has_txn_succeeded(std::string_view response) {
+    return fsm::find_field(response, etcdserverpb::TxnResponse::kSucceededFieldNumber).varint != 0;
+}
+
+// The serialized response has one part for each operation of the branch that ran.
+void add_operations_that_ran(const etcdserverpb::TxnRequest& txn, std::string_view response,
+                             Claim& claim) {
+    const auto& branch = has_txn_succeeded(response) ? txn.success() : txn.failure();
+    for (auto operation = branch.begin(); operation != branch.end();) {
+        const fsm::Field part = fsm::take_field(response);
+        if (part.number == 0) {
+            return;
+        }
+        if (part.number != etcdserverpb::TxnResponse::kResponsesFieldNumber) {
+            continue;
+        }
+        if (operation->has_request_txn()) {
+            add_operations_that_ran(operation->request_txn(), fsm::first_field(part.bytes).bytes,
                                     claim);
         } else {
-            add_operation(branch[i], claim);
+            add_operation(*operation, claim);
         }
+        ++operation;
     }
 }
 
 }  // namespace
+
+std::shared_ptr<v1::Command> make_command() {
+    const auto owner = std::make_shared<fsm::ArenaMessage<v1::Command, 576>>();
+    return {owner, &owner->get()};
+}
+
+bool EtcdWritten::has_succeeded() const {
+    return has_txn_succeeded(txn);
+}
 
 std::size_t bytes_of(const WriteEtcd& call) {
     return call.bytes;
 }
 
 Result<Write> query_of(WriteEtcd& call, const Terms& terms) {
-    const etcdserverpb::TxnRequest& txn = call.command.etcd().txn();
+    const etcdserverpb::TxnRequest& txn = call.command->etcd().txn();
     std::size_t largest_bytes = 0;
     fsm::for_each_request_op(txn, [&](const etcdserverpb::RequestOp& operation) {
         largest_bytes = std::max(largest_bytes, operation.request_put().value().size());
     });
     if (const fsm::Refusal fault = fsm::txn_fault(txn, call.ops_max); fault != fsm::Refusal::none) {
-        call.command.clear_etcd();  // it can have any size, too much for a claim
+        call.command->clear_etcd();  // it can have any size, too much for a claim
         return refused(fault);
     }
-    if (call.command.etcd().grant_lease().ttl_s() > fsm::lease_ttl_s_max) {
+    if (call.command->etcd().grant_lease().ttl_s() > fsm::lease_ttl_s_max) {
         return refused(fsm::Refusal::ttl_too_large);
     }
     if (std::optional<Problem> problem = check_value_size(largest_bytes, terms)) {
         return std::move(*problem);
     }
-    return Write{.command = call.command.SerializeAsString(),
+    return Write{.command = call.command->SerializeAsString(),
                  .needed_version = fsm::version_of(txn)};
 }
 
 Claim claim_of(const WriteEtcd& call) {
-    const v1::EtcdCommand& command = call.command.etcd();
+    const v1::EtcdCommand& command = call.command->etcd();
     Claim claim{.is_change = true};
     if (command.has_txn()) {
         add_txn(command.txn(), claim);
@@ -108,11 +131,11 @@ Claim claim_of(const WriteEtcd& call) {
 }
 
 void amend_claim(const WriteEtcd& call, const EtcdWritten& written, Claim& claim) {
-    const etcdserverpb::TxnRequest& txn = call.command.etcd().txn();
+    const etcdserverpb::TxnRequest& txn = call.command->etcd().txn();
     claim.operations.clear();
-    add_operations_that_ran(txn, written.output.txn(), claim);
+    add_operations_that_ran(txn, written.txn, claim);
     if (txn.compare_size() > 0) {
-        claim.branch = written.output.txn().succeeded() ? "success" : "failure";
+        claim.branch = written.has_succeeded() ? "success" : "failure";
     }
     const auto write = std::ranges::find_if(
         claim.operations, [](const AuditedOperation& each) { return each.type != "get"; });
@@ -127,17 +150,21 @@ void amend_claim(const WriteEtcd& call, const EtcdWritten& written, Claim& claim
 Result<EtcdWritten> result_of(const WriteEtcd& /*call*/, Write::Answer& answer,
                               const Context& /*context*/) {
     const fsm::Output& output = answer.output;
-    EtcdWritten written{.revision = output.index};
-    if (output.kind != fsm::Output::Kind::etcd || !output.value ||
-        !written.output.ParseFromArray(output.value->bytes.data(),
-                                       static_cast<int>(output.value->bytes.size())) ||
-        written.output.refusal() > static_cast<std::uint32_t>(fsm::Refusal::result_too_large)) {
+    if (output.kind != fsm::Output::Kind::etcd || !output.value) {
         return problem_of(output, {});
     }
-    if (written.output.refusal() != 0) {
-        return refused(static_cast<fsm::Refusal>(written.output.refusal()));
+    const std::string_view bytes = output.value->bytes.or_empty();
+    const std::uint64_t refusal =
+        fsm::find_field(bytes, v1::EtcdOutput::kRefusalFieldNumber).varint;
+    if (refusal != 0) {
+        const bool is_known = refusal <= static_cast<std::uint64_t>(fsm::Refusal::result_too_large);
+        return is_known ? refused(static_cast<fsm::Refusal>(refusal)) : problem_of(output, {});
     }
-    return written;
+    const std::uint64_t ttl_s = fsm::find_field(bytes, v1::EtcdOutput::kTtlSFieldNumber).varint;
+    return EtcdWritten{.revision = output.index,
+                       .ttl_s = static_cast<std::int64_t>(ttl_s),
+                       .txn = fsm::find_field(bytes, v1::EtcdOutput::kTxnFieldNumber).bytes,
+                       .output = output.value->bytes};
 }
 
 std::size_t bytes_of(const ReadEtcd& call) {

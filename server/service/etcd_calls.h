@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <string_view>
 
 #include "cairn/server/v1/command.pb.h"
 #include "fsm/etcd/txn.h"
@@ -12,16 +13,24 @@
 
 namespace cairn::server {
 
+// Returns an empty command. It takes one allocation, together with the messages of a put.
+std::shared_ptr<v1::Command> make_command();
+
 // Its message can be anything, but has no unknown fields: they would get into the log.
 struct WriteEtcd {
-    v1::Command command;    // has an EtcdCommand
-    std::size_t bytes = 0;  // about its size
+    std::shared_ptr<v1::Command> command = make_command();  // has an EtcdCommand
+    std::size_t bytes = 0;                                  // about its size
     int ops_max = fsm::txn_ops_default;
 };
 
+// The response stays serialized, because most callers only pass it on.
 struct EtcdWritten {
+    bool has_succeeded() const;  // the comparisons held
+
     fsm::Index revision = 0;
-    v1::EtcdOutput output;
+    std::int64_t ttl_s = 0;     // for a lease that was granted or renewed
+    std::string_view txn = {};  // a TxnResponse without a header, in `output`
+    fsm::Bytes output = {};
 };
 
 std::size_t bytes_of(const WriteEtcd& call);

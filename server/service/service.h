@@ -233,17 +233,8 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
         }
     }
 
-    const auto make_result = [&] {
-        return problem ? ResultOf<Call>(std::move(*problem))
-                       : result_of(call, asked->answer, context);
-    };
-    // The output of an etcd write has to be parsed, and can have hundreds of thousands of keys.
-    const bool is_long = requires { call.command.etcd(); } &&
-                         context.receipt.answer_bytes > Worker::small_result_bytes_max;
-    ResultOf<Call> result = is_long ? ResultOf<Call>(Problem()) : make_result();
-    if (is_long) {
-        result = co_await worker_.run(true, make_result);
-    }
+    ResultOf<Call> result =
+        problem ? ResultOf<Call>(std::move(*problem)) : result_of(call, asked->answer, context);
     const int status = result ? success_status(*result) : status_of(result.error().cause);
     count(context, claim, status);
     if (auditor_.is_due(claim, status)) {

@@ -13,13 +13,13 @@ namespace cairn::server {
 namespace {
 
 // Appends to `events`, and adds their size to `event_bytes`.
-fsm::Output apply_and_count(const raft::Entry& entry, fsm::StateMachine& state,
+fsm::Output apply_and_count(const raft::Entry& entry, bool is_awaited, fsm::StateMachine& state,
                             std::vector<fsm::Event>& events, std::size_t& event_bytes) {
     if (entry.index > state.applied_index() + 1) {
         state.leap_to(entry.index);
     }
     const std::size_t first_event = events.size();
-    fsm::Output output = apply_entry(entry, state, events);
+    fsm::Output output = apply_entry(entry, state, events, is_awaited);
     for (const fsm::Event& event : std::span(events).subspan(first_event)) {
         event_bytes += event.memory_bytes();
     }
@@ -47,13 +47,14 @@ bool Applier::prepare(const raft::Entry& entry) {
     result->began_ns = clock_.steady_ns();
     lender_.submit(
         [entry, result](fsm::StateMachine& state) {
-            result->output = apply_and_count(entry, state, result->events, result->event_bytes);
+            result->output =
+                apply_and_count(entry, true, state, result->events, result->event_bytes);
         },
         [this, result](bool is_valid) { long_result_ = is_valid ? result : nullptr; });
     return false;
 }
 
-fsm::Output Applier::apply(const raft::Entry& entry) {
+fsm::Output Applier::apply(const raft::Entry& entry, bool is_awaited) {
     began_ns_ = work_ == 0 ? clock_.steady_ns() : began_ns_;
     if (entry.index > prefetched_index_) {
         prefetch_from(entry.index);
@@ -63,8 +64,9 @@ fsm::Output Applier::apply(const raft::Entry& entry) {
         history_.skip_to(entry.index - 1, 0);
     }
     first_event_ = events_.size();
-    fsm::Output output = result ? std::move(result->output)
-                                : apply_and_count(entry, state_machine_, events_, event_bytes_);
+    fsm::Output output =
+        result ? std::move(result->output)
+               : apply_and_count(entry, is_awaited, state_machine_, events_, event_bytes_);
     if (result) {
         events_ = std::move(result->events);
         event_bytes_ = result->event_bytes;

@@ -40,7 +40,8 @@ class Applier {
     bool prepare(const raft::Entry& entry);
     // The state includes such an entry now. It must be the next for apply(), in this turn.
     bool has_long_result() const { return long_result_ != nullptr; }
-    fsm::Output apply(const raft::Entry& entry);
+    // See StateMachine::apply().
+    fsm::Output apply(const raft::Entry& entry, bool is_awaited);
     // The events of the last entry.
     std::span<const fsm::Event> last_events() const {
         return std::span(events_).subspan(first_event_);

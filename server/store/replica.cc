@@ -392,7 +392,8 @@ void Replica::note_version() {
 }
 
 bool Replica::on_committed(const raft::Entry& entry) {
-    const fsm::Output output = applier_.apply(entry);
+    const fsm::Output output =
+        applier_.apply(entry, writes_.awaits_outputs() || options_.on_applied);
     note_version();
     tokens_.on_applied(entry.payload.view());
     if (options_.on_applied) {

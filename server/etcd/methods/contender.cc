@@ -3,6 +3,7 @@
 #include <chrono>
 #include <cstdlib>
 #include <memory>
+#include <stdexcept>
 #include <utility>
 
 #include <spdlog/fmt/fmt.h>
@@ -12,6 +13,15 @@
 
 namespace cairn::server::etcd {
 namespace {
+
+// The operation at that position is a range that has found a key.
+mvccpb::KeyValue first_key_read(const EtcdWritten& written, int position) {
+    etcdserverpb::TxnResponse response;
+    if (!response.ParseFromArray(written.txn.data(), static_cast<int>(written.txn.size()))) {
+        throw std::logic_error("the output of a transaction is malformed");
+    }
+    return response.responses().at(position).response_range().kvs().at(0);
+}
 
 // Its coroutine keeps it alive, and is the only one that calls the service.
 class Contender {
@@ -192,8 +202,7 @@ Contender::Step Contender::enqueue() {
         }
         co_return written.error();
     }
-    const etcdserverpb::TxnResponse& response = written->output.txn();
-    if (response.succeeded()) {
+    if (written->has_succeeded()) {
         result_.create_revision = static_cast<std::int64_t>(written->revision);
         note_write(*written);
         co_return std::nullopt;
@@ -201,7 +210,7 @@ Contender::Step Contender::enqueue() {
     if (is_given_up_) {
         co_return std::nullopt;
     }
-    const mvccpb::KeyValue& found = response.responses().at(0).response_range().kvs().at(0);
+    const mvccpb::KeyValue found = first_key_read(*written, 0);
     const bool is_from_doubt = doubt_ && found.version() == 1 &&
                                std::cmp_greater(found.create_revision(), doubt_->revision_before);
     co_return co_await take_over(found.create_revision(), is_from_doubt);
@@ -220,7 +229,7 @@ Contender::Step Contender::take_over(std::int64_t create_revision, bool is_from_
     if (!written) {
         co_return written.error();
     }
-    if (!written->output.txn().succeeded()) {
+    if (!written->has_succeeded()) {
         is_lost_ = result_.create_revision != 0;
         co_return std::nullopt;
     }
@@ -233,7 +242,7 @@ Contender::Step Contender::take_over(std::int64_t create_revision, bool is_from_
 }
 
 void Contender::note_write(const EtcdWritten& written) {
-    const auto& first = written.output.txn().responses().at(1).response_range().kvs().at(0);
+    const mvccpb::KeyValue first = first_key_read(written, 1);
     is_first_ = first.create_revision() == result_.create_revision;
     result_.queued_revision = result_.revision = removable_revision_ = written.revision;
     doubt_.reset();
@@ -327,7 +336,7 @@ Contender::Step Contender::remove_key() {
     }
     WriteEtcd write;
     if (has_own_lease_) {
-        write.command.mutable_etcd()->set_revoke_lease(result_.lease);
+        write.command->mutable_etcd()->set_revoke_lease(result_.lease);
     } else if (removable_revision_ != 0 && !is_lost_) {
         etcdserverpb::TxnRequest transaction;
         etcdserverpb::Compare& compare = *transaction.add_compare();

@@ -77,12 +77,12 @@ Task KeepAliveStream::renew(std::shared_ptr<KeepAliveStream> self, fsm::LeaseId 
     Context context = self->context_;
     const Call call{*self->service_, context};
     WriteEtcd write;
-    write.command.mutable_etcd()->set_renew_lease(id);
+    write.command->mutable_etcd()->set_renew_lease(id);
     const Result<EtcdWritten> written = co_await ask(call.service, context, std::move(write));
     etcdserverpb::LeaseKeepAliveResponse response;
     response.set_id(id);
     if (written) {
-        response.set_ttl(written->output.ttl_s());
+        response.set_ttl(written->ttl_s);
         renewal = success(call, written->revision, response);
     } else if (written.error().refusal == fsm::Refusal::lease_not_found) {
         renewal =

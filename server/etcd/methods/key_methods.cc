@@ -2,11 +2,13 @@
 #include <algorithm>
 #include <memory>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
 #include "fsm/etcd/range_scan.h"
 #include "fsm/etcd/txn.h"
+#include "fsm/wire_format.h"
 #include "server/etcd/methods/key_value.h"
 #include "server/etcd/methods/method_support.h"
 
@@ -116,27 +118,66 @@ Awaitable<Reply> read_txn(Call& call, std::shared_ptr<const TxnRequest> request,
         call.context.receipt.answer_bytes > Worker::small_result_bytes_max, render);
 }
 
-// `select` finds the response in the output.
-template <class Select>
-Awaitable<Reply> write(Call& call, WriteEtcd write, Select select) {
-    Result<EtcdWritten> written = co_await ask(call.service, call.context, std::move(write));
+// Returns the response to a Request, which is the transaction's or that of its only operation.
+template <class Request>
+Reply reply_to_write(const Call& call, const Result<EtcdWritten>& written) {
     if (!written) {
-        co_return failure(call, written.error());
+        return failure(call, written.error());
     }
-    const auto render = [&] {
-        v1::EtcdOutput output = std::move(written->output);  // freeing many keys takes long, too
-        return success(call, written->revision, select(*output.mutable_txn()));
-    };
-    if (call.context.receipt.answer_bytes <= Worker::small_result_bytes_max) {
-        co_return render();  // saves a coroutine for each put
+    std::string_view fields = written->txn;
+    if constexpr (!std::is_same_v<Request, TxnRequest>) {
+        const fsm::Field only =
+            fsm::find_field(fields, etcdserverpb::TxnResponse::kResponsesFieldNumber);
+        fields = fsm::first_field(only.bytes).bytes;
+        fsm::take_field(fields);  // the state machine's header, which has only the revision
     }
-    co_return co_await call.service.worker().run(true, render);
+    etcdserverpb::ResponseHeader header;
+    set_header(call.service.view(call.context), written->revision, header);
+    constexpr int header_number = 1;  // in every response
+    const std::size_t header_bytes = header.ByteSizeLong();
+    Reply reply;
+    reply.message.reserve(append_field_head(header_number, header_bytes, nullptr) + fields.size());
+    append_field_head(header_number, header_bytes, &reply.message);
+    header.AppendToString(&reply.message);
+    reply.message += fields;
+    return reply;
 }
 
-// An empty one if the leader's output lacks it.
-etcdserverpb::ResponseOp& only_response(etcdserverpb::TxnResponse& response) {
-    return response.responses_size() == 0 ? *response.add_responses()
-                                          : *response.mutable_responses(0);
+// For any thread.
+template <class Request>
+Status parse_write(std::string_view bytes, std::size_t bytes_max, Request& request) {
+    Status status = parse(bytes, bytes_max, request);
+    // Asking is much faster than discarding, but doesn't look into nested messages.
+    if (std::is_same_v<Request, TxnRequest> ||
+        !Request::GetReflection()->GetUnknownFields(request).empty()) {
+        request.DiscardUnknownFields();
+    }
+    return status;
+}
+
+// Parses the bytes into `request`, which is a part of the command, and runs that.
+template <class Request>
+Awaitable<Reply> run_txn(Call& call, std::string_view bytes, std::shared_ptr<v1::Command> command,
+                         Request& request) {
+    const auto read = [&, bytes_max = request_bytes_max(call.service.options())] {
+        return parse_write(bytes, bytes_max, request);
+    };
+    const bool is_large = bytes.size() > Worker::small_request_bytes_max;
+    Status status = is_large ? Status() : read();
+    if (is_large) {
+        status = co_await call.service.worker().run(true, read);
+    }
+    if (status.code != GrpcCode::ok) {
+        co_return Reply{std::move(status)};
+    }
+    if constexpr (std::is_same_v<Request, TxnRequest>) {
+        if (fsm::only_reads(request)) {
+            co_return co_await read_txn(call, {command, &request}, bytes.size());
+        }
+    }
+    WriteEtcd write{std::move(command), bytes.size(), call.service.options().max_txn_ops};
+    co_return reply_to_write<Request>(call,
+                                      co_await ask(call.service, call.context, std::move(write)));
 }
 
 }  // namespace
@@ -154,54 +195,23 @@ Consistency consistency_of(const Call& call, const TxnRequest& request) {
 }
 
 Awaitable<Reply> put(Call& call, std::string_view bytes) {
-    WriteEtcd command{.bytes = bytes.size()};
-    etcdserverpb::PutRequest& request =
-        *command.command.mutable_etcd()->mutable_txn()->add_success()->mutable_request_put();
-    Status status = co_await parse(call, bytes, request);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
-    if (!request.GetReflection()->GetUnknownFields(request).empty()) {  // the faster question
-        request.DiscardUnknownFields();
-    }
-    co_return co_await write(call, std::move(command), [](auto& response) -> auto& {
-        return *only_response(response).mutable_response_put();
-    });
+    std::shared_ptr<v1::Command> command = make_command();
+    TxnRequest& transaction = *command->mutable_etcd()->mutable_txn();
+    return run_txn(call, bytes, std::move(command),
+                   *transaction.add_success()->mutable_request_put());
 }
 
 Awaitable<Reply> delete_range(Call& call, std::string_view bytes) {
-    WriteEtcd command{.bytes = bytes.size()};
-    TxnRequest& transaction = *command.command.mutable_etcd()->mutable_txn();
-    Status status =
-        co_await parse(call, bytes, *transaction.add_success()->mutable_request_delete_range());
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
-    transaction.DiscardUnknownFields();
-    co_return co_await write(call, std::move(command), [](auto& response) -> auto& {
-        return *only_response(response).mutable_response_delete_range();
-    });
+    std::shared_ptr<v1::Command> command = make_command();
+    TxnRequest& transaction = *command->mutable_etcd()->mutable_txn();
+    return run_txn(call, bytes, std::move(command),
+                   *transaction.add_success()->mutable_request_delete_range());
 }
 
 Awaitable<Reply> txn(Call& call, std::string_view bytes) {
-    WriteEtcd command{.bytes = bytes.size(), .ops_max = call.service.options().max_txn_ops};
-    TxnRequest& request = *command.command.mutable_etcd()->mutable_txn();
-    const auto read = [&, bytes_max = request_bytes_max(call.service.options())] {
-        Status parsed = parse(bytes, bytes_max, request);
-        request.DiscardUnknownFields();
-        return parsed;
-    };
-    Status status =
-        co_await call.service.worker().run(bytes.size() > Worker::small_request_bytes_max, read);
-    if (status.code != GrpcCode::ok) {
-        co_return Reply{std::move(status)};
-    }
-    if (fsm::only_reads(request)) {
-        co_return co_await read_txn(call, std::make_shared<TxnRequest>(std::move(request)),
-                                    bytes.size());
-    }
-    co_return co_await write(call, std::move(command),
-                             [](auto& response) -> auto& { return response; });
+    std::shared_ptr<v1::Command> command = make_command();
+    TxnRequest& transaction = *command->mutable_etcd()->mutable_txn();
+    return run_txn(call, bytes, std::move(command), transaction);
 }
 
 Awaitable<Reply> compact(Call& call, std::string_view bytes) {
@@ -210,10 +220,11 @@ Awaitable<Reply> compact(Call& call, std::string_view bytes) {
     if (status.code != GrpcCode::ok) {
         co_return Reply{std::move(status)};
     }
-    WriteEtcd command;
-    command.command.mutable_etcd()->set_compact(request.revision());
-    co_return co_await write(call, std::move(command),
-                             [](auto& /*response*/) { return etcdserverpb::CompactionResponse(); });
+    WriteEtcd write;
+    write.command->mutable_etcd()->set_compact(request.revision());
+    const Result<EtcdWritten> written = co_await ask(call.service, call.context, std::move(write));
+    co_return written ? success(call, written->revision, etcdserverpb::CompactionResponse())
+                      : failure(call, written.error());
 }
 
 }  // namespace cairn::server::etcd

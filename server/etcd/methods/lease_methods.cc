@@ -19,13 +19,13 @@ Awaitable<Reply> grant_lease(Call& call, std::string_view bytes) {
     const auto chosen = static_cast<fsm::LeaseId>(random_number() >> 1U | std::uint64_t{1} << 62U);
     response.set_id(request.id() != 0 ? request.id() : chosen);
     WriteEtcd write;
-    write.command.mutable_etcd()->mutable_grant_lease()->set_id(response.id());
-    write.command.mutable_etcd()->mutable_grant_lease()->set_ttl_s(request.ttl());
+    write.command->mutable_etcd()->mutable_grant_lease()->set_id(response.id());
+    write.command->mutable_etcd()->mutable_grant_lease()->set_ttl_s(request.ttl());
     const Result<EtcdWritten> written = co_await ask(call.service, call.context, std::move(write));
     if (!written) {
         co_return failure(call, written.error());
     }
-    response.set_ttl(written->output.ttl_s());
+    response.set_ttl(written->ttl_s);
     co_return success(call, written->revision, response);
 }
 
@@ -36,7 +36,7 @@ Awaitable<Reply> revoke_lease(Call& call, std::string_view bytes) {
         co_return Reply{std::move(status)};
     }
     WriteEtcd write;
-    write.command.mutable_etcd()->set_revoke_lease(request.id());
+    write.command->mutable_etcd()->set_revoke_lease(request.id());
     const Result<EtcdWritten> written = co_await ask(call.service, call.context, std::move(write));
     co_return written ? success(call, written->revision, etcdserverpb::LeaseRevokeResponse())
                       : failure(call, written.error());

@@ -105,7 +105,7 @@ Awaitable<Reply> proclaim(Call& call, std::string_view bytes) {
     if (!written) {
         co_return lock_failure(call, written.error());
     }
-    co_return written->output.txn().succeeded()
+    co_return written->has_succeeded()
         ? success(call, written->revision, v3electionpb::ProclaimResponse())
         : Reply{not_leader_status()};
 }

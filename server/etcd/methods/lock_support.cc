@@ -40,7 +40,7 @@ etcdserverpb::TxnRequest if_created_at(const std::string& key, std::int64_t crea
 
 WriteEtcd write_of(etcdserverpb::TxnRequest transaction) {
     WriteEtcd write{.bytes = transaction.ByteSizeLong()};
-    *write.command.mutable_etcd()->mutable_txn() = std::move(transaction);
+    *write.command->mutable_etcd()->mutable_txn() = std::move(transaction);
     return write;
 }
 
@@ -48,8 +48,8 @@ Awaitable<Result<fsm::LeaseId>> grant_session(Service& service, Context& context
     constexpr std::int64_t session_ttl_s = 60;
     const auto id = static_cast<fsm::LeaseId>(random_number() >> 1U | std::uint64_t{1} << 62U);
     WriteEtcd write;
-    write.command.mutable_etcd()->mutable_grant_lease()->set_id(id);
-    write.command.mutable_etcd()->mutable_grant_lease()->set_ttl_s(session_ttl_s);
+    write.command->mutable_etcd()->mutable_grant_lease()->set_id(id);
+    write.command->mutable_etcd()->mutable_grant_lease()->set_ttl_s(session_ttl_s);
     const Result<EtcdWritten> written = co_await ask(service, context, std::move(write));
     co_return written ? Result<fsm::LeaseId>(id) : written.error();
 }

@@ -63,6 +63,8 @@ class WriteQueue {
                     std::uint64_t data_room_bytes = UINT64_MAX);
     // At the end of each turn.
     void send_held_replies() { replies_.send(now_ns_); }
+    // False if on_committed() would ignore any output, as on a follower.
+    bool awaits_outputs() const { return !committing_.empty(); }
     // An entry was applied with this output.
     void on_committed(const raft::Entry& entry, const fsm::Output& output);
     // A snapshot replaced the state. The outcome of writes up to `index` is unknown.

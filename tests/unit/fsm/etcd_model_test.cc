@@ -132,10 +132,14 @@ class EtcdRun {
         const Output output = machine_.apply(index, stamp_ns_, command, events);
         for (StateMachine* const replica : {&forgetful_, &restarted_}) {
             std::vector<Event> replica_events;
-            const Output other = replica->apply(index, stamp_ns_, command, replica_events);
+            const bool is_awaited = replica == &restarted_ || index % 2 == 0;
+            const Output other =
+                replica->apply(index, stamp_ns_, command, replica_events, is_awaited);
             REQUIRE(other.status == output.status);
-            REQUIRE(other.value.value_or(Value()).bytes.or_empty() ==
-                    output.value.value_or(Value()).bytes.or_empty());
+            if (is_awaited) {
+                REQUIRE(other.value.value_or(Value()).bytes.or_empty() ==
+                        output.value.value_or(Value()).bytes.or_empty());
+            }
             REQUIRE(change_texts(replica_events) == change_texts(events));
         }
         return output;
