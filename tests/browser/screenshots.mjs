@@ -48,6 +48,7 @@ export async function takeScreenshots(directory) {
   await fill(write);
   const browser = await openBrowser();
   const shoot = async (name, hash, act, options = {}) => {
+    if (!name.includes(process.env.FILTER)) return;
     const { page, context } = await openPage(browser, `${cluster.base}/${hash}`, [], { viewport: wide, ...options });
     await page.getByLabel("Access token").fill(tokens.ops);
     await page.keyboard.press("Enter");
@@ -74,6 +75,11 @@ export async function takeScreenshots(directory) {
   await shoot("events", "#/events?prefix=config/&since=10m", async (page) => {
     await page.getByText("3 changes at once").click();
     await page.getByRole("button", { name: "Undo…" }).waitFor();
+  });
+  await shoot("undo", "#/events?prefix=config/&since=10m", async (page) => {
+    await page.getByText("3 changes at once").click();
+    await page.getByRole("button", { name: "Undo…" }).click();
+    await page.getByRole("button", { name: "Undo 3 changes" }).waitFor();
   });
 
   const { leader } = await send(cluster.base, tokens.ops, "GET", "/v1/cluster");
