@@ -22,12 +22,12 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 TOP = os.path.dirname(os.path.dirname(HERE))
 CLIENT = os.path.join(TOP, "server", "client", "javascript")
 DASHBOARD = os.path.join(TOP, "server", "dashboard")
-sys.path[:0] = [os.path.dirname(HERE), os.path.join(os.path.dirname(HERE), "cluster")]
+sys.path[:0] = [os.path.dirname(HERE), os.path.join(os.path.dirname(HERE), "cluster", "harness")]
 import cluster as clusters  # noqa: E402
 import npm_packages  # noqa: E402
 from relay import Relay  # noqa: E402
 from results import Results  # noqa: E402
-from test_secure_cluster import Secure  # noqa: E402
+from secure_cluster import Secure  # noqa: E402
 from watchdog import Watchdog, end_with_parent, limited  # noqa: E402
 
 LIMIT_SECONDS = 180  # for a scenario or a type check; harness.mjs gives up earlier if it can

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs the cluster tests: every function test_… in the files test_*.py beside this one.
+"""Runs the cluster tests: every function test_… in the files TOPIC/test_*.py. What they share is in harness/.
 
 A test asks for what it needs by the names of its parameters:
   cluster       three running nodes, shared by the tests of one file (made anew after a failure)
@@ -16,6 +16,7 @@ A test that hangs or ends its process fails, and the rest of its file runs in a 
 Several files run at the same time. Ends with a line "N passed, N failed".
 """
 import argparse
+import functools
 import glob
 import importlib
 import inspect
@@ -32,7 +33,7 @@ import unittest
 
 sys.dont_write_bytecode = True
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [HERE, os.path.dirname(HERE)]
+sys.path[:0] = [os.path.join(HERE, "harness"), HERE, os.path.dirname(HERE)]
 # pylint: disable=wrong-import-position
 import cluster as harness  # noqa: E402
 import contract  # noqa: E402
@@ -193,8 +194,15 @@ def try_test(test, transport, label, fixtures, watch, limit):
     return None if stood_still else Results.of(verdict)
 
 
+@functools.cache
+def topics():
+    """The folder of each test file, by the file's name."""
+    paths = [os.path.split(path) for path in glob.glob("*/test_*.py", root_dir=HERE)]
+    return {name.removesuffix(".py"): folder for folder, name in paths}
+
+
 def test_files():
-    return [os.path.basename(path)[:-3] for path in sorted(glob.glob(os.path.join(HERE, "test_*.py")))]
+    return sorted(topics())
 
 
 def is_wanted(test, transport, store, label, pattern):
@@ -206,7 +214,7 @@ def is_wanted(test, transport, store, label, pattern):
 
 
 def wanted_tests(file_name, pattern):
-    module = importlib.import_module(file_name)
+    module = importlib.import_module(f"{topics()[file_name]}.{file_name}")
     return [(label, test, transport, store) for store in (None, OTHER_STORE) for name, test in vars(module).items()
             if name.startswith("test_") and inspect.isfunction(test)
             for label, transport in variants(test, f"{file_name}::{name}", store)
@@ -276,6 +284,7 @@ def main():
     parser.add_argument("--binary", required=True)
     parser.add_argument("--long", action="store_true", help="also the long tests, and limits for wall-clock time")
     parser.add_argument("--filter", default="", help="only tests whose file::name contains this")
+    parser.add_argument("--topic", choices=sorted(set(topics().values())), help="only the tests in this folder")
     parser.add_argument("--slowness", type=float, default=1.0, help="factor for all time limits")
     arguments = parser.parse_args()
     harness.binary = os.path.abspath(arguments.binary)
@@ -287,7 +296,8 @@ def main():
     signal.signal(signal.SIGTERM, on_terminate)
     contract.use(harness.openapi_document())
 
-    files = [name for name in test_files() if wanted_tests(name, arguments.filter)]
+    files = [name for name in test_files()
+             if arguments.topic in (None, topics()[name]) and wanted_tests(name, arguments.filter)]
     files.sort(key=lambda name: LONGEST.index(name) if name in LONGEST else len(LONGEST))
     with standstill.Watch() as watch:
         results = run_files([name for name in files if name not in ALONE], LANES, arguments.filter, watch)

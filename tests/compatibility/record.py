@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Records what this version writes, so that later versions are tested with it (tests/cluster/test_compatibility.py).
+"""Records what this version writes, so that later versions are tested with it (tests/cluster/storage/test_compatibility.py).
 
   record.py --binary CAIRN DIRECTORY
 
@@ -23,7 +23,7 @@ import threading
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster"))
+sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster", "harness"))
 import cluster as harness  # noqa: E402  pylint: disable=wrong-import-position
 import etcd  # noqa: E402  pylint: disable=wrong-import-position
 import stores  # noqa: E402  pylint: disable=wrong-import-position

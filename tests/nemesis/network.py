@@ -3,7 +3,7 @@
 NamespaceNetwork: each node in a network namespace of its own, with one cable to a bridge in this process's namespace,
 which is another than the machine's. Namespaces have no names and hang on file descriptors of this process only: several
 runs don't meet, and nothing is left, however a run ends. Who may not make namespaces gets a RelayNetwork: all nodes
-in one place, with a relay between them (tests/cluster/relay.py).
+in one place, with a relay between them (tests/cluster/harness/relay.py).
 
 A link that is cut one way is silent: the sender's frames go to a hardware address that nobody has.
 """

@@ -22,7 +22,7 @@ import traceback
 
 sys.dont_write_bytecode = True
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [HERE, os.path.dirname(HERE), os.path.join(os.path.dirname(HERE), "cluster")]
+sys.path[:0] = [HERE, os.path.dirname(HERE), os.path.join(os.path.dirname(HERE), "cluster", "harness")]
 # pylint: disable=wrong-import-position
 import checker  # noqa: E402
 import cluster as harness  # noqa: E402

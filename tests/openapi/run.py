@@ -14,7 +14,7 @@ import sys
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(HERE))
-sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster"))
+sys.path.insert(0, os.path.join(os.path.dirname(HERE), "cluster", "harness"))
 import cluster as harness  # noqa: E402  pylint: disable=wrong-import-position
 import npm_packages  # noqa: E402  pylint: disable=wrong-import-position
 from watchdog import limited  # noqa: E402  pylint: disable=wrong-import-position

@@ -1,0 +1,88 @@
+"""Every error has a reason, and the command line decides by it. test_service_rules.py checks the other transports."""
+import json
+import re
+from pathlib import Path
+
+from commands import cairn, done, edit
+from stand_in import StandIn
+
+SERVER = Path(__file__).resolve().parents[3] / "server"
+
+
+def test_the_lists_of_reasons_are_equal():
+    header = (SERVER / "base/problem_reason.h").read_text()
+    names = re.findall(r'"(\w+)",', header)
+    assert names == re.findall(r"^    (\w+),$", header, re.MULTILINE) and "value_too_large" in names
+    document = json.loads((SERVER / "gateway/routes/openapi.json").read_text())
+    members = document["components"]["schemas"]["Problem"]["properties"]
+    assert members["reason"]["enum"] == names
+    cells = re.findall(r"^\| \d.*?\|.*?\|(.*)\|$", (SERVER / "docs/errors.md").read_text(), re.MULTILINE)
+    assert set(re.findall(r"`([a-z_]+)`", "".join(cells))) - {"at_index", *members} == set(names)
+
+
+def test_errors_with_one_code_have_different_reasons(cluster, name):
+    cluster.wait_for_transactions()
+    client = cluster.nodes[0].client()
+    assert client.put(name, "x").status == 201 and client.put(f"{name}/tied", "x", lease=name).status == 201
+
+    def transact(**operation):
+        return client.request("POST", "/v1/txn", {"operations": [operation]})
+
+    for reason, response in (
+            ("invalid_request", client.get(name, "?timeout=never")),
+            ("unknown_parameter", client.get(name, "?color=red")),
+            ("unknown_member", client.put(name, "x", color="red")),
+            ("unknown_member", transact(put={"name": name, "value": "x", "color": "red"})),
+            ("unknown_member", transact(get={"name": name, "color": "red"})),
+            ("unknown_member", client.request("POST", "/v1/tokens", {"name": "a", "grants": [], "color": "red"})),
+            ("lease_has_lease", client.put(f"{name}/b", "x", lease=f"{name}/tied")),
+            ("no_such_value", client.get(f"{name}/none")),
+            ("no_such_value", client.delete(f"{name}/none", {"If-Match": '"1"'})),
+            ("no_such_path", client.request("GET", "/v1/nothing")),
+            ("no_such_member", client.request("DELETE", "/v1/cluster/members/99")),
+            ("no_such_lease", client.put(name, "x", lease=f"{name}/none")),
+            ("condition_failed", client.put(name, "x", prev_index=1)),
+            ("value_exists", client.put(name, "x", create=True)),
+            ("method_not_allowed", client.request("DELETE", "/v1/txn")),
+            ("unsupported_media_type", client.request("POST", "/v1/txn", "x", {"Content-Type": "text/plain"})),
+            ("origin_not_allowed", client.put(name, "x", headers={"Origin": "http://other.example"})),
+            ("host_not_allowed", client.get(name, headers={"Host": "other.example"})),
+            ("uri_too_long", client.get("n" * 40_000))):
+        assert response.json["reason"] == reason, response
+    for reason, size in (("value_too_large", (1 << 20) + 1), ("body_too_large", 9 << 20)):
+        problem = client.put(name, "x" * size).json
+        assert (problem["reason"], problem["max_value_bytes"]) == (reason, 1 << 20), problem
+
+
+def test_edit_decides_by_the_reason_and_without_one_by_the_text(cluster, name, directory):
+    cluster.wait_for_transactions()
+    client = cluster.nodes[0].client()
+    old_text = "keep_expiry is not available yet: every member must run a version of Cairn that supports it."
+    problem = {}
+
+    def respond(request):
+        if "keep_expiry" in request.path:
+            return request.answer(503, {"outcome": "not_applied", **problem})
+        headers = {key: request.headers[key] for key in ("Content-Type", "If-Match") if key in request.headers}
+        answer = cluster.nodes[0].client().request(request.command, request.path, request.body or None, headers)
+        return request.answer(answer.status, answer.body)
+
+    with StandIn(respond) as node:
+        for problem, expected in (({"reason": "cluster_too_old", "detail": "Other words."}, "new"),
+                                  ({"detail": old_text}, "new"),
+                                  ({"reason": "of_a_newer_version", "detail": old_text}, "old")):
+            client.put(name, "old", ttl="1h")
+            result = edit([node.port], name, directory, "new", *(("--timeout", "1s") if expected == "old" else ()))
+            stored = client.get(name).json
+            assert stored["value"] == expected and "expire" in stored, (problem, result)
+
+
+def test_only_a_node_without_reasons_is_too_old_for_an_option():
+    rule = 'Each grant must be {"prefix":"app/","access":"read"}.'
+    problem = {}
+    with StandIn(lambda request: request.answer(400, problem)) as node:
+        for options, detail in ((("--write", "a/", "--max-bytes", "1MB"), rule), (("--backup",), rule),
+                                (("--read", "a/", "--certificate", "ci"), 'The body has an unknown member "certificate".')):
+            for problem in ({"detail": detail}, {"detail": detail, "reason": "invalid_request"}):
+                result = cairn([node.port], "token", "create", "ci", *options)
+                assert done(result, 1) == b"" and (b"is too old for" in result.stderr) == ("reason" not in problem), result

@@ -1,0 +1,334 @@
+"""What sync, export and backup do to permissions, links and excluded files, and whether a dry run tells the truth."""
+import os
+import pathlib
+import random
+import resource
+import shutil
+import struct
+import subprocess
+import tempfile
+
+import cluster as harness
+import manual
+from commands import cairn, done, endpoints, ports_of
+from folders import files_in, fill, prepare, refused, stored
+from greedy import skip_with_sanitizer
+from manual_pages import install_client
+
+ACL, DEFAULT_ACL = "system.posix_acl_access", "system.posix_acl_default"
+NOBODY = 65534
+
+
+def acl_for(user, bits=4):
+    """The owner may do everything, one user has `bits`, and the group and others have nothing."""
+    entries = ((1, 6 | bits, -1), (2, bits, user), (4, 0, -1), (16, bits, -1), (32, 0, -1))
+    return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+
+
+def access_of(path):
+    status = os.lstat(path)
+    return status.st_mode, status.st_uid, status.st_gid, {name: os.getxattr(path, name) for name in os.listxattr(path)}
+
+
+def put_all(client, name, values):
+    for rest, value in values.items():
+        assert client.put(f"{name}/{rest}", value).status in (200, 201)
+
+
+def git(directory, *words, stdin=b""):
+    environment = {**os.environ, "GIT_CONFIG_GLOBAL": "/dev/null", "XDG_CONFIG_HOME": "/dev/null"}
+    result = subprocess.run(["git", "-C", directory, *words], input=stdin, capture_output=True, check=False, env=environment)
+    assert result.returncode in (0, 1), result
+    return result.stdout
+
+
+def test_replaced_files_keep_their_access(cluster, name, directory):
+    client, ports = prepare(cluster)
+    old = dict.fromkeys(("acl", "plain", "private/old", "was-file", "was-folder/a"), b"old")
+    out = pathlib.Path(fill(f"{directory}/out", old))
+    fill(directory, {"got": b"a longer text", "backup": b"old", "public": b"old"})
+    others = [pathlib.Path(directory, rest) for rest in ("got", "backup")]
+    for path in (out / "acl", out / "was-file", *others):
+        os.setxattr(path, ACL, acl_for(1234))
+        os.setxattr(path, "user.origin", b"test")
+        if os.geteuid() == 0:
+            os.chown(path, 4321, 4322)
+    (out / "plain").chmod(0o640)
+    (out / "private").chmod(0o700)
+    (out / "was-folder").chmod(0o750)
+    (out / "was-folder/empty").mkdir()
+    os.setxattr(out, DEFAULT_ACL, acl_for(999))
+    before = {path: access_of(path) for path in (out / "acl", out / "plain", out / "private", *others)}
+    values = dict.fromkeys(("acl", "plain", "private/new", "was-file/a", "was-folder"), b"new")
+    put_all(client, name, values)
+    done(cairn(ports, "export", name, "--dir", out, "--prune"))
+    done(cairn(ports, "get", f"{name}/acl", "-o", others[0]))
+    for rest in ("backup", "public"):
+        done(cairn(ports, "backup", f"{directory}/{rest}"))
+    assert files_in(out) == values and others[0].read_bytes() == b"new"
+    assert {path: access_of(path) for path in before} == before
+    assert access_of(out / "was-file")[1:] == (*before[out / "acl"][1:3], {ACL: acl_for(1234, 5)})
+    assert access_of(out / "was-folder")[::3] == (0o100640, {})
+    assert access_of(f"{directory}/public")[0] == 0o100600
+
+
+def test_names_that_reach_one_file(cluster, name, directory):
+    client, ports = prepare(cluster)
+    out = pathlib.Path(fill(f"{directory}/out", {"a": b"1", "v1/conf": b"1", "v1/stale": b"1"}))
+    os.link(out / "a", out / "hard")
+    os.link(out / "a", f"{directory}/snapshot")
+    for link, target in (("soft", "a"), ("current", "v1"), ("conf", "current/conf")):
+        (out / link).symlink_to(target)
+    export = ("export", name, "--dir", out, "--prune")
+    put_all(client, name, {"a": "2", "hard": "1", "soft": "1", "conf": "1"})
+    for more in ((), ("--dry-run",)):
+        refused(cairn(ports, *export, *more), 'soft" is a symbolic link', "no file was changed")
+    put_all(client, name, {"soft": "2"})
+    done(cairn(ports, *export))
+    assert b"".join((out / rest).read_bytes() for rest in ("a", "soft", "hard", "conf", "../snapshot")) == b"22111"
+    assert not (out / "v1/stale").exists()
+
+
+def test_a_dry_export_fails_like_the_real_one(cluster, name):
+    client, ports = prepare(cluster)
+    put_all(client, name, {"a": "new", "sub/b": "new"})
+    is_root = os.geteuid() == 0
+    with tempfile.TemporaryDirectory() as top:
+        os.chmod(top, 0o755)
+        program = shutil.copy(harness.binary, top) if is_root else harness.binary  # for a user without rights
+
+        def export(out, *more):
+            account = {"user": NOBODY, "group": NOBODY, "extra_groups": ()} if is_root else {}
+            return subprocess.run([program, "export", name, "--dir", out, "--endpoint", endpoints(*ports), *more],
+                                  capture_output=True, check=False, env=harness.clean_environment(), cwd="/", **account)
+
+        def folder(rest, files, locked=None):
+            out = pathlib.Path(fill(f"{top}/{rest}", files))
+            for path in (out, *out.rglob("*")) if is_root else ():
+                os.chown(path, NOBODY, NOBODY)
+            if locked is not None:
+                (out / locked).chmod(0o555)
+            return out
+
+        dangling = folder("dangling", {"x": b""}) / "link"
+        dangling.symlink_to("none")
+        cases = [(folder("create", {"sub/x": b""}, "sub"), "Permission denied"),
+                 (folder("prune", {"old/x": b""}, "old"), "Permission denied"),
+                 (folder("parent", {"x": b""}, "") / "new/out", "Permission denied"),
+                 (folder("long", {"x": b""}) / "new" / ("n" * 256), "too long"),
+                 (folder("file", {"x": b""}) / "x/out", "Not a directory"),
+                 (folder("git", {"a/x": b"", "a/.git": b""}), "is a folder"), (dangling, "not a folder")]
+        if is_root:
+            cases.append((foreign := folder("foreign", {"a": b"old"}), "can't keep its owner"))
+            os.chown(foreign / "a", 0, 0)
+        for out, cause in cases:
+            before = sorted(pathlib.Path(top).rglob("*"))
+            for more in (("--dry-run",), ()):
+                refused(export(out, "--prune", *more), cause)
+            assert sorted(pathlib.Path(top).rglob("*")) == before, out
+        shared = folder("shared", {"a": b"longer", "sub/b": b"new"}, None if is_root else "")
+        if is_root:
+            os.chown(shared / "a", 0, NOBODY)
+        (shared / "a").chmod(0o660)
+        access = access_of(shared / "a")
+        assert export(shared, "--dry-run").returncode == 4
+        done(export(shared))
+        assert (shared / "a").read_bytes() == b"new" and access_of(shared / "a") == access
+
+
+def test_a_dry_sync_fails_like_the_real_one(make_cluster, directory):
+    cluster = make_cluster(1, options=("--max-value-bytes", "4096", "--max-data-bytes", "1MiB"))
+    _, ports = prepare(cluster)
+    cluster.require_tokens()
+    writer, partial, reader = ({"CAIRN_TOKEN": cluster.create_token(*grants)[0]} for grants in (
+        ["write app/"], ["read app/", "write app/a"], ["read app/"]))
+    limited = {"CAIRN_TOKEN": done(cairn(ports, "token", "create", "small", "--write", "app/", "--max-bytes", "1000",
+                                         environment={"CAIRN_TOKEN": cluster.token})).decode().strip()}
+    full = b"x" * 4096
+    for number, (token, files, more, cause) in enumerate((
+            (writer, {"a": full + b"x"}, (), "too large"), (partial, {"a": b"x", "z": b"x"}, (), "token"),
+            (writer, {f"a{i}": full for i in range(40)}, ("--atomic",), "--atomic"),
+            (limited, {"a": b"x" * 796}, (), ""), (limited, {"a": b"x" * 795}, (), None),
+            (limited, {"b": b"x" * 795}, ("--prune",), None), (writer, {f"a{i}": full for i in range(250)}, (), ""))):
+        sync = ("sync", fill(f"{directory}/{number}", files), "app", "--keys-only", *more)
+        before = done(cairn(ports, "export", "app/", environment=reader))
+        dry = cairn(ports, *sync, "--dry-run", environment=token)
+        assert done(cairn(ports, "export", "app/", environment=reader)) == before
+        real = cairn(ports, *sync, environment=token)
+        assert (dry.returncode, real.returncode) == ((4, 0) if cause is None else (1, 1)), (number, dry, real)
+        assert cause is None or (cause or "quota").encode() in dry.stderr, (number, dry)
+    refused(cairn(ports, "sync", f"{directory}/1", "app", "--dry-run", environment=reader), "may not write", status=4)
+
+
+def test_a_watch_keeps_the_files_of_a_cluster_without_its_data(cluster, name, directory):
+    client, ports = prepare(cluster)
+    fill(directory, {"site.conf": b"x"})
+    command = f"{harness.binary} export {name} --dir {directory} --prune --allow-empty && echo reloaded"
+    watch = ("watch", f"{name}/", "--prefix", "--per-transaction", "--count", "1", "--exec", command)
+    result = cairn(ports, *watch)
+    assert b"may have lost" in result.stderr and b"reloaded" not in result.stdout and files_in(directory), result
+    put_all(client, name, {"site.conf": "x"})
+    done(cairn(ports, "delete", "--prefix", f"{name}/"))
+    assert b"reloaded" in done(cairn(ports, *watch)) and not files_in(directory)
+    assert not any("--allow-empty" in block.text for page in manual.PAGES for block in manual.blocks(page))
+
+
+def test_patterns_mean_what_they_mean_to_git(cluster, name, directory):
+    _, ports = prepare(cluster)
+    leaves = ("a.log", "b", "c ", "#d", "!e", "[f]", "*", "ü", ".h")
+    paths = [folder + leaf for folder in ("", "x/", "x/y/", "x/y/x/", "z/b.d/") for leaf in leaves]
+    patterns = ["*.log", "b", "/b", "b/", "x", "x/", "/x/y", "y/", "x/*", "x/**", "**/y", "**/y/b", "x/**/b", "x/***/b",
+                "*/b", "**", "*", "*/", "**/", "c ", "c\\ ", "b  ", "#d", "\\#d", "\\!e", "[f]", "\\[f]", "[[]f]", "[f",
+                "\\*", "?", "??", "[a-c]*", "[!a-c]", "[^b]", "[[:alpha:]]", "[[:punct:]]?", "[]b]", "[b/]", "b\\",
+                "x\\/b", "x//b", "b.d", ".*", "/", "", " b", "**.log", "x/**/", "z/**/b.d/**", "B"]
+    choose = random.Random(1)
+    rounds = [[[pattern], []] for pattern in patterns] + [
+        [[choose.choice(("", "!")) + pattern for pattern in choose.sample(patterns, size)] for size in (6, 3)]
+        for _ in range(25)]
+    for number, lines in enumerate(rounds):
+        end = choose.choice(("\n", "\r\n"))
+        for folder, own in zip(("", "x/"), lines):
+            text = (choose.choice(("", "\ufeff")) + end.join(own) + end).encode()
+            fill(f"{directory}/{number}", {f"{folder}.gitignore": text, f"{folder}.cairnignore": text})
+    paths = {f"{number}/{path}" for number in range(len(rounds)) for path in paths}
+    fill(directory, dict.fromkeys(paths, b""))
+    git(directory, "init", "-q")
+    ignored = git(directory, "check-ignore", "-z", "--stdin", stdin="".join(f"{path}\0" for path in paths).encode())
+    result = cairn(ports, "sync", directory, name, "--dry-run", "--keys-only", "--exclude", ".gitignore")
+    listed = {line.removeprefix(f"create {name}/") for line in result.stdout.decode().splitlines()[:-1]}
+    wrong = listed ^ (paths - set(ignored.decode().split("\0")))
+    assert result.returncode == 4, result.stderr
+    assert not wrong, [(path, rounds[int(path.split("/")[0])]) for path in sorted(wrong)[:9]]
+
+
+def test_excluded_names_are_left_alone(cluster, name, directory):
+    client, ports = prepare(cluster)
+    files = {".cairnignore": b"*.local\ncache/\n", "a": b"1", "env.local": b"mine", "cache/x": b"mine"}
+    fill(directory, {**files, "b.tmp": b"x"})
+    os.mkfifo(f"{directory}/cache/pipe")
+    put_all(client, name, {"env.local": "theirs", "cache/y": "theirs", "old.tmp": "theirs", "gone": "x"})
+    done(cairn(ports, "sync", directory, name, "--prune", "--exclude", "*.tmp"))
+    assert {rest: value["value"] for rest, value in stored(ports, name).items()} == {
+        "a": "1", "env.local": "theirs", "cache/y": "theirs", "old.tmp": "theirs"}
+    assert b"2 excluded" in done(cairn(ports, "export", name, "--dir", directory, "--prune"))
+    assert files_in(directory) == {**files, "old.tmp": b"theirs"}
+
+
+def test_what_git_ignores_is_not_printed(cluster, name, directory):
+    client, ports = prepare(cluster)
+    fill(directory, {".gitignore": b"*.local\n", "conf/.env.local": b"hunter2", "conf/tracked.local": b"shown"})
+    os.symlink(".env.local", f"{directory}/conf/link")
+    git(directory, "init", "-q")
+    git(directory, "add", "-f", "conf/tracked.local")
+    put_all(client, name, {"old.local": "hunter2"})
+    sync = ("sync", f"{directory}/conf", name, "--prune")
+    without_git = cairn(ports, *sync, "--dry-run", environment={"PATH": "/none"})
+    result = cairn(ports, *sync)
+    for each in (without_git, result):
+        assert b'git ignores ".env.local", "link"' in each.stderr and b"hunter2" not in each.stdout + each.stderr, each
+    assert result.returncode == 0 and b"+ shown" in result.stdout and b"tracked" not in result.stderr, result
+
+
+def test_export_names_the_files_that_git_cannot_restore(cluster, name, directory):
+    client, ports = prepare(cluster)
+    files = {".env": b"hunter2", "db.env": b"hunter2", "same.env": b"x", "plain": b"x"}
+    out = fill(f"{directory}/conf", files)
+    fill(directory, {".gitignore": b"*.env\n"})
+    git(directory, "init", "-q")
+    put_all(client, name, {"db.env": "new", "same.env": "x", "new.env": "x"})
+    export = ("export", name, "--dir", out, "--prune")
+    done(cairn(ports, *export, "--exclude", "*.env", "--exclude", "plain"))
+    assert files_in(out) == files
+    for more, status in ((("--dry-run",), 4), ((), 0)):
+        result = cairn(ports, *export, *more)
+        refused(result, 'ignores ".env", which export deletes', 'ignores "db.env", which export overwrites', status=status)
+        assert b"hunter2" not in result.stdout + result.stderr, result
+    refused(cairn(ports, "export", name, "--exclude", "a"), "--dir", status=2)
+
+
+def test_exclusions_that_miss_their_files(cluster, name, directory):
+    _, ports = prepare(cluster)
+    files = dict.fromkeys(("s.key", "a[1]", "sub/t.pem"), b"secret")
+    fill(directory, files)
+    sync = ("sync", directory, name)
+    both = "--exclude '*.key' --exclude '*.log'"
+    for pattern, advice in (
+            ("./s.key", "leave out ./"), (f"{directory}/s.key", "--exclude /s.key"),
+            (f"{directory}/sub/", "--exclude /sub/"),
+            (f"{os.path.relpath(directory)}/s.key", "--exclude /s.key"), ("*.key,*.log", both), ("*.{key,log}", both),
+            ("*.key *.log", both), ("#a#", r"\#"), ("[a", r"\["), ("", "empty"), ("a[1]", r"a\[1]"),
+            (r"sub\t.pem", "--exclude sub/t.pem")):
+        for command in (sync, ("export", name, "--dir", directory, "--prune", "--allow-empty")):
+            refused(cairn(ports, *command, "--exclude", pattern), advice, status=2)
+    inside = subprocess.run([os.path.abspath(harness.binary), "sync", "sub", name, "--exclude", "sub/t.pem", "--endpoint",
+                             endpoints(*ports)], cwd=directory, env=harness.clean_environment(),
+                            capture_output=True, check=False)
+    refused(inside, "--exclude /t.pem", status=2)
+    refused(cairn(ports, *sync, "--dry-run", "--exclude", f"{directory}/later"), "warning", "--exclude /later", status=4)
+    for encoding in ("utf-16", "utf-16-be"):
+        fill(directory, {".cairnignore": "s.key\n".encode(encoding)})
+        refused(cairn(ports, *sync), "save it as UTF-8")
+    fill(directory, {".cairnignore": b"./s.key\n"})
+    refused(cairn(ports, *sync, "--dry-run"), "warning", "leave out ./", status=4)
+    assert not stored(ports, name)
+    fill(directory, {".cairnignore": b"# comment\n\n"})
+    done(cairn(ports, *sync, *(f"--exclude={each}" for each in ("/s.key", r"a\[1]", "none", "x,y", "/no/ne", "!other"))))
+    assert list(stored(ports, name)) == ["sub/t.pem"]
+
+
+def test_the_diff_shows_every_change(cluster, name, directory):
+    client, ports = prepare(cluster)
+    long = ",".join(str(i) for i in range(3000))
+    edited = long.replace(",700,", ",first,").replace(",1500,", ",1500,second,").replace(",2999", ",third")
+    cases = [(long, "new line\n" + edited, (",700,", "first", "second", "third")),
+             ("é" * 900, "é" * 500 + "è" + "é" * 399, ("éèé",)), ("x" * 900, "x" * 900 + " ", ("(1 trailing space)",)),
+             (long + "\n", long + "\r\n", ("2999\\r",)), ("a", "a\nb", ("- a (no line end)",)),
+             ("a b", "a\u00a0b", ("a\\u00a0b",)), ("a\tb", "a\\tb", ("- a\\tb", "+ a\\\\tb")), ("\0ab", "\0ac", ("byte 3",))]
+    for before, after, shown in cases:
+        put_all(client, name, {"a": before})
+        diff = cairn(ports, "sync", fill(directory, {"a": after.encode()}), name, "--dry-run").stdout.decode()
+        assert all(part in diff for part in shown) and len(diff) < 2000, diff
+
+
+def with_little_memory(cluster, directory, *words):
+    def limit():
+        resource.setrlimit(resource.RLIMIT_AS, (512 << 20, 512 << 20))
+
+    skip_with_sanitizer()
+    environment = harness.clean_environment(CAIRN_ENDPOINT=endpoints(*ports_of(cluster)), TMPDIR=directory,
+                                            VISUAL="truncate -s 300M")
+    with open("/dev/zero", "rb") as endless:
+        return subprocess.run([harness.binary, *words], stdin=endless, capture_output=True, check=False, preexec_fn=limit,
+                              env=environment)
+
+
+def test_what_exceeds_the_memory_is_refused(cluster, name, directory):
+    sizes = {"one/huge": 300 << 20, **{f"many/{i}": 1 << 20 for i in range(2500)}}
+    fill(directory, dict.fromkeys(sizes, b""))
+    for rest, size in sizes.items():
+        os.truncate(f"{directory}/{rest}", size)
+    for words in (("sync", f"{directory}/one", name), ("sync", f"{directory}/many", name), ("edit", name),
+                  ("set", name, "--file", f"{directory}/one/huge"), ("set", name, "--file", "-"), ("txn",)):
+        refused(with_little_memory(cluster, directory, *words), "too large")
+
+
+@harness.long
+def test_a_file_that_grows_in_json_is_refused(cluster, name, directory):
+    fill(directory, {"escapes": b"\x1b" * (27 << 20)})
+    refused(with_little_memory(cluster, directory, "sync", directory, name), "too large")
+
+
+def test_the_guides_read_what_sync_writes(make_cluster, directory):
+    cluster = make_cluster(1)
+    client, ports = prepare(cluster)
+    install_client(directory, client.request("GET", "/cairn.js").body.decode())
+    for prefix, files in (("flags", {"new-checkout": b"on\n", "dark-mode": b"off\n"}),
+                          ("config", {"web": b'{"log":"debug"}\n'}), ("db", {"host": b"db2\n", "port": b"5433\r\n"}),
+                          ("services/web", {"1": b"10.0.0.9:80\n"})):
+        done(cairn(ports, "sync", fill(f"{directory}/{prefix}", files), prefix))
+    environment = harness.clean_environment(CAIRN_ENDPOINT=f"http://{endpoints(*ports)}")
+    for page in ("feature-flags", "configuration", "several-settings", "service-discovery"):
+        with manual.Shell(directory, environment=environment) as shell:
+            # The example's own transaction would replace what sync has written.
+            manual.follow(manual.runnable(f"guides/{page}.md#JavaScript"), shell,
+                          lambda script: script.replace("await cairn.txn(", "void ("))

@@ -1,0 +1,54 @@
+"""The release's program for the other architecture, arm64 on an amd64 machine, emulated by qemu-user."""
+import glob
+import os
+import platform
+import shlex
+import subprocess
+
+import cluster as harness
+from deployment import DEPLOY, skip_with_shared_libraries
+
+OTHER = "amd64" if platform.machine() == "aarch64" else "arm64"
+
+
+def emulated_program(directory):
+    """Builds and unpacks the .tar.gz. Returns a script that runs its program."""
+    command = [os.path.join(DEPLOY, "package"), "--format", "tar", "--architecture", OTHER, "--output", directory]
+    archive = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
+    subprocess.run(["tar", "-xzf", archive, "-C", directory], check=True)
+    [program] = glob.glob(os.path.join(directory, f"cairn-*-linux-{OTHER}", "bin", "cairn"))
+    emulator = os.path.join(DEPLOY, "..", f"build-{OTHER}-sysroot", "run")
+    script = os.path.join(directory, "cairn")
+    with open(script, "w", encoding="utf-8") as file:
+        file.write(f'#!/bin/sh\nexec {shlex.join([emulator, program])} "$@"\n')
+    os.chmod(script, 0o755)
+    return script
+
+
+@harness.long
+def test_mixed_cluster(make_cluster, directory):
+    """Both architectures form one cluster and read each other's data directories, so their checksums agree."""
+    skip_with_shared_libraries()
+    emulated = emulated_program(directory)
+    cluster = make_cluster(3, options=["--election-timeout-ms", "2000"], start=False)
+    values = {}
+    for programs in ((emulated, emulated, None), (None, None, emulated)):
+        for node, program in zip(cluster.nodes, programs):
+            node.program = program
+        cluster.start()
+        for node in cluster.nodes:
+            for size in (1, 767, 768, 5000, 100_000):
+                name = f"value-{len(values)}"
+                values[name] = "".join(chr(0x20 + (i * i + len(values)) % 0x200) for i in range(size))
+                assert node.client().put(name, values[name]).status == 201
+        harness.check_same_everywhere(cluster, values)
+        for node in cluster.nodes:
+            assert {name: node.client().get(name).json["value"] for name in values} == values
+        for node in cluster.nodes:
+            node.terminate()
+    for node in cluster.nodes:
+        for program in (emulated, harness.binary):
+            subprocess.run([program, "verify", "--data-dir", node.data_dir], stdout=subprocess.DEVNULL, check=True)
+
+
+test_mixed_cluster.deadline_seconds = 3600  # it builds the program

@@ -1,0 +1,48 @@
+"""deploy/up and deploy/down, with the program that is tested instead of a new build."""
+import os
+import socket
+import subprocess
+
+from client import Client
+from deployment import Scripts, two_free_ports
+
+
+def test_up_and_down(directory, name):
+    scripts, http, raft = Scripts(directory), two_free_ports(), two_free_ports()
+    try:
+        ports = ("--http-port", http, "--raft-port", raft)
+        assert "Started 2 nodes" in scripts.run("up", "--nodes", 2, *ports)
+        assert Client(http).put(name, "kept").status == 201
+        assert Client(http).request("GET", "/v1/cluster").json["started_by"] == "deploy/up"
+        # What can't be is refused, and changes nothing.
+        assert "--raft-port" in scripts.run("up", "--raft-port", raft + 10, status=1)
+        with socket.create_server(("127.0.0.1", 0)) as taken:
+            port = taken.getsockname()[1]
+            assert f"port {port} is in use" in scripts.run("up", "--http-port", port, status=1)
+        assert Client(http + 1).get(name).json["value"] == "kept"
+        assert "Stopped 2 running nodes" in scripts.run("up")
+        assert Client(http + 1).get(name).json["value"] == "kept"
+        assert "Stopped 2 nodes" in scripts.run("down")
+        assert os.path.isdir(os.path.join(scripts.state, "node-2", "data"))
+        assert "Deleted" in scripts.run("down", "--wipe")
+        assert os.listdir(scripts.state) == ["lock"]
+    finally:
+        scripts.run("down")
+
+
+def test_up_secure(directory):
+    scripts, http, raft = Scripts(directory), two_free_ports(), two_free_ports()
+    try:
+        text = scripts.run("up", "--nodes", 2, "--secure", "--http-port", http, "--raft-port", raft)
+        lines = [line for line in text.splitlines() if line.startswith("  curl ")]
+        assert len(lines) == 3, text
+        for line in lines:
+            answer = subprocess.run(["bash", "-c", f"{line} --fail"], capture_output=True, text=True, check=True).stdout
+            assert '"index"' in answer or '"members"' in answer, answer
+        assert "cairn_" not in text, "a secret was printed"
+        # It stays secure.
+        assert "https://" in scripts.run("up")
+        scripts.run("down", "--wipe")
+        assert os.listdir(scripts.state) == ["lock"]
+    finally:
+        scripts.run("down")

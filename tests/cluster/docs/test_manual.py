@@ -1,0 +1,305 @@
+"""The pages for operators, followed literally on the machines of lab.py, with the Debian package of the tested program."""
+import http.client
+import json
+import socket
+import ssl
+
+import websocket
+
+import cluster as harness
+import manual
+from client import wait_until
+from deployment import make_package
+from lab import BACKUPS, PROXY, READER, SERVERS, TOOLS, Lab, installed
+from manual_pages import GUIDES, REFERENCE, install_client, signal_node, wait_for_output
+from program import needs
+
+NAME = "cairn.example.com"
+
+
+class Proxy:
+    """A client of nginx, with one connection."""
+
+    def __init__(self, lab):
+        self.lab = lab
+        self.token = lab.run(READER, "cat certs/admin.token").strip()
+        self.connection = http.client.HTTPConnection(NAME)
+        self.connection.auto_open = False
+        with lab.network():
+            plain = socket.create_connection((PROXY, 443), 20 * harness.slowness)
+        trust = ssl.create_default_context(cadata=lab.run(READER, "cat certs/ca.crt"))
+        self.connection.sock = trust.wrap_socket(plain, server_hostname=NAME)
+
+    def send(self, method, target, body=None, **headers):
+        headers = {"Authorization": f"Bearer {self.token}", **{key.replace("_", "-"): text for key, text in headers.items()}}
+        self.connection.request(method, target, body, {key: text for key, text in headers.items() if text})
+
+    def receive(self):
+        answer = self.connection.getresponse()
+        answer.body = answer.read()
+        return answer
+
+    def ask(self, *request, status=200, **headers):
+        self.send(*request, **headers)
+        answer = self.receive()
+        assert answer.status == status, (request[:2], answer.status, answer.body[:300])
+        return answer
+
+
+def check_streams_through_proxy(lab):
+    writer, events, poll = Proxy(lab), Proxy(lab), Proxy(lab)
+    index = json.loads(writer.ask("PUT", "/v1/raw/proxied", "old", status=201).body)["index"]
+    poll.send("GET", f"/v1/values/proxied?after={index}&wait=60s")
+    events.send("GET", "/v1/watch/proxied", Accept="text/event-stream")
+    lines = events.connection.getresponse()
+    assert any(b'"old"' in line for line in lines)
+    stream = websocket.create_connection(f"ws://{NAME}/v1/watch/proxied", socket=Proxy(lab).connection.sock, host=NAME,
+                                         origin=f"https://{NAME}", timeout=20 * harness.slowness,
+                                         subprotocols=["cairn.v1.json", f"cairn.bearer.{writer.token}"])
+    assert json.loads(stream.recv())["value"] == "old"
+    writer.ask("PUT", "/v1/raw/proxied", "new")
+    assert json.loads(stream.recv())["value"] == json.loads(poll.receive().body)["value"] == "new"
+    assert any(b'"new"' in line for line in lines)
+    stream.shutdown()
+    lines.close()
+
+
+def check_browser_through_proxy(lab):
+    browser = Proxy(lab)
+    page = {"Origin": f"https://{NAME}", "Sec_Fetch_Site": "same-origin", "Accept_Encoding": "gzip"}
+    assert b"<html" in browser.ask("GET", "/", Authorization="").body
+    cookie = browser.ask("POST", "/v1/session", status=201, **page).headers["Set-Cookie"]
+    assert "Secure" in cookie, cookie
+    renewed = browser.ask("POST", "/v1/session", status=201, Authorization="", Cookie=cookie.split(";")[0], **page)
+    browser.token = json.loads(renewed.body)["token"]
+    browser.ask("PUT", "/v1/raw/typed%20in%3F", "text " * 100, status=201, **page)
+    answers = [browser.ask("GET", "/v1/raw/typed%20in%3F", **page) for _ in range(3)]
+    assert len({answer.headers["Cairn-Node"] for answer in answers}) == 1, "a browser stays with its node"
+    browser.ask("PUT", "/v1/raw/typed%20in%3F", "more", If_Match=answers[0].headers["ETag"], **page)
+    browser.ask("PUT", "/v1/raw/typed%20in%3F", "x", status=403, Origin="https://other.example.com")
+    assert len({browser.ask("GET", "/v1/raw/typed%20in%3F").headers["Cairn-Node"] for _ in range(6)}) == 3
+
+
+def lose_node_during(lab, method):
+    """A node fails while it has a request from nginx. Returns its address and the status of the response."""
+    client = Proxy(lab)
+    # As a browser, so that the next request takes the same connection from nginx to the same node.
+    address = "10.0.0." + client.ask("GET", "/v1/raw/greeting", Sec_Fetch_Site="none").headers["Cairn-Node"]
+    signal_node(lab, address, "STOP")
+    client.send(method, "/v1/raw/greeting", "repeated" if method == "PUT" else None, Sec_Fetch_Site="none")
+    wait_until(lambda: any(line.split()[0] != "0" for line in lab.run(
+        address, f"ss -Htn state established sport = 8080 dst {PROXY}").splitlines()), 10 * harness.slowness, "it arrived")
+    signal_node(lab, address, "KILL")
+    return address, client.receive().status
+
+
+def check_failover_of_proxy(lab, *methods):
+    for method in methods:
+        lab.run(PROXY, "systemctl restart nginx")  # it forgets which nodes have failed
+        address, status = lose_node_during(lab, method)
+        assert status == (200 if method == "GET" else 502), (method, status)
+        lab.run(address, "systemctl restart cairn")
+        assert lab.reader.run("cairn get greeting") == "hello", f"nginx has repeated {method}"
+        wait_for_output(lab, f"curl -s --cacert $CA https://{address}:8080/readyz", '"ok"')
+
+
+def check_large_body_through_proxy(lab):
+    largest = json.dumps({"value": "\1" * 2**20})
+    Proxy(lab).ask("PUT", "/v1/values/largest?timeout=60s", largest, status=201, Content_Type="application/json")
+    assert len(Proxy(lab).ask("DELETE", "/v1/raw/largest").body) >= 2**20
+
+
+def check_proxy_verifies_nodes(lab):
+    lab.reader.run(f"cairn certs other-ca localhost; scp other-ca/ca.crt root@{PROXY}:/etc/nginx/cairn/")
+    lab.run(PROXY, "systemctl restart nginx")
+    Proxy(lab).ask("GET", "/livez", status=502)
+    lab.reader.run(f"scp certs/ca.crt root@{PROXY}:/etc/nginx/cairn/")
+    lab.run(PROXY, "systemctl restart nginx")
+
+
+def replace_lost_disk(lab):
+    lab.run("10.0.0.2", "systemctl stop cairn && find /var/lib/cairn -mindepth 1 -delete")
+    lab.follow("membership.md#Replace a node")
+    wait_for_output(lab, "cairn get greeting --endpoint https://10.0.0.2:8080 --ca $CA --token-file certs/admin.token",
+                    "hello")
+    wait_until(lambda: voters(lab) == [1, 2, 3], 20 * harness.slowness, "three nodes vote")
+
+
+def replace_lost_server(lab):
+    lab.reader.run("cairn members lead 1")
+    signal_node(lab, "10.0.0.3", "KILL")
+    lab.run(PROXY, "systemctl restart nginx")  # so that it tries the lost node
+    client = Proxy(lab)
+    for number in range(3):
+        client.ask("PUT", f"/v1/raw/unsent/{number}", "once", status=201)
+    assert "10.0.0.3:8080" in lab.run(PROXY, "cat /var/log/nginx/error.log")
+    for section in ("Remove a node", "Add a node", "Update the addresses"):
+        lab.follow(f"membership.md#{section}")
+    assert voters(lab) == [1, 2, 4]
+    wait_until(lambda: Proxy(lab).ask("GET", "/v1/raw/greeting").headers["Cairn-Node"] == "4", 20 * harness.slowness,
+               "nginx uses the new node")
+
+
+def voters(lab):
+    status = json.loads(lab.reader.run("cairn status --json"))
+    return [member["id"] for member in status["members"] if member["role"] == "voter"]
+
+
+def renew_certificates(lab):
+    before = lab.run(READER, "cat certs/10.0.0.1.crt")
+    lab.follow("certificates.md#Renew certificates")
+    lab.follow("certificates.md#Renew the proxy's certificate")
+    assert lab.run(READER, "cat certs/10.0.0.1.crt") != before
+    servers = lab.reader.run("echo $SERVERS").split()
+    for name, address in [(NAME, (PROXY, 443)), *((server, (server, 8080)) for server in servers)]:
+        wanted = lab.run(READER, f"cat certs/{name}.crt")
+        with lab.network():
+            wait_until(lambda: ssl.get_server_certificate(address) == wanted, 20 * harness.slowness, f"{name} is renewed")
+
+
+def schedule_backups(lab):
+    """Leaves out the bucket, so that rclone isn't needed. test_manual_backup.py has both."""
+    for machine in (READER, TOOLS):
+        lab.run(machine, "ln -sf /bin/true /usr/local/bin/rclone")
+    lab.run(READER, "touch rclone.conf")
+    lab.follow("backup.md#Schedule backups", slice(-1))
+
+
+def write_and_wait_for_backup(lab, value):
+    lab.reader.run(f"cairn set last '{value}'")
+    wait_until(lambda: lab.run(TOOLS, f"grep -rls --exclude '*.tmp' '{value}' {BACKUPS} || true"), 20 * harness.slowness,
+               f"the backup has the write {value}")
+
+
+def restore_scheduled_backup(lab):
+    write_and_wait_for_backup(lab, "just before the restore")
+    before = voters(lab)
+    lab.follow("backup.md#Restore a backup")
+    assert voters(lab) == before and lab.reader.run("cairn get last") == "just before the restore"
+    write_and_wait_for_backup(lab, "after the restore")
+
+
+def test_from_the_package_to_a_restore(directory):
+    """The way of a new operator. The long tests check more on the way, and wait for Prometheus."""
+    needs("nginx", "prometheus", "systemd-analyze")
+    with installed(directory, PROXY, TOOLS) as lab:
+        lab.follow("monitoring.md#Set up Prometheus", slice(-1))
+        lab.follow("proxy.md#Set up nginx")
+        check_streams_through_proxy(lab)
+        check_browser_through_proxy(lab)
+        check_failover_of_proxy(lab, "PUT")
+        schedule_backups(lab)
+        replace_lost_server(lab)
+        renew_certificates(lab)
+        restore_scheduled_backup(lab)
+
+
+def replace_ca(lab):
+    steps = "certificates.md#Replace the CA"
+    old = lab.run(READER, "cat certs/ca.crt")
+    lab.follow(steps, slice(2))
+    renew_certificates(lab)
+    lab.follow(steps, slice(2, 3))
+    lab.follow(steps, slice(1, 2))
+    assert old not in lab.run("10.0.0.1", "cat /etc/cairn/ca.crt")
+    lab.follow("configuration.md#Restart the nodes")  # all connections are new
+    lab.run(PROXY, "systemctl restart nginx")
+    Proxy(lab).ask("GET", "/v1/raw/greeting")
+
+
+@harness.long
+@manual.covers("install.md#Download the package", "install.md#Set up a cluster", "monitoring.md", "proxy.md",
+               "membership.md", "certificates.md", "configuration.md", "backup.md#Restore a backup")
+def test_production_cluster(directory):
+    needs("nginx", "prometheus", "promtool", "systemd-analyze")
+    with installed(directory, PROXY, TOOLS) as lab:
+        lab.follow("monitoring.md")
+        lab.follow("proxy.md")
+        lab.follow("configuration.md")
+        allowed = lab.reader.run(f"curl -sI --cacert $CA -H 'Origin: https://{NAME}' https://10.0.0.2:8080/livez")
+        assert f"Access-Control-Allow-Origin: https://{NAME}" in allowed, allowed
+        check_large_body_through_proxy(lab)
+        check_proxy_verifies_nodes(lab)
+        check_failover_of_proxy(lab, "GET", "DELETE")
+        schedule_backups(lab)
+        replace_lost_disk(lab)
+        replace_lost_server(lab)
+        lab.follow("membership.md#Move leadership")
+        replace_ca(lab)
+        restore_scheduled_backup(lab)
+        # Prometheus has kept up with the new node, the new CA and the restore.
+        restored_at_s = int(lab.run("10.0.0.1", "stat -c %Y /etc/cairn/cairn.toml"))
+        query = f"count(cairn_started_timestamp_seconds >= {restored_at_s})"
+        wait_for_output(lab, f"promtool query instant http://{TOOLS}:9090 '{query}'", "=> 3 ")
+        rules = json.loads(lab.run(TOOLS, "curl -s http://localhost:9090/api/v1/rules"))["data"]["groups"]
+        assert "CairnNodeDown" in [rule["name"] for group in rules for rule in group["rules"]]
+
+
+@harness.long
+@manual.covers("tokens.md", "logs.md", "upgrade.md", "troubleshooting.md", "recovery.md", "security.md",
+               "backup.md#Take a backup", "backup.md#Back up without a majority")
+def test_maintenance_and_recovery(directory):
+    with installed(directory) as lab:
+        for place in ("tokens.md#Create a token", "tokens.md#Revoke or replace a token", "troubleshooting.md", "logs.md",
+                      "backup.md#Take a backup"):
+            lab.follow(place)
+        assert "standard input: intact" in lab.reader.run("cairn backup - | cairn verify -")
+        lab.reader.run("if cairn get sessions/1 --token-file web.token; then false; fi")
+        lab.follow("upgrade.md", slice(1))
+        lab.follow("configuration.md#Restart the nodes")
+        lab.follow("upgrade.md", slice(1, None))
+        lab.reader.run("cairn set before rotation")
+        lab.run("10.0.0.1", "cd /var/log/cairn && mv audit.log rotated && grep before rotated && "
+                            "sed '1,/postrotate/d; /endscript/,$d' /etc/logrotate.d/cairn | sh -e")
+        wait_for_output(lab, "cairn set after rotation; ssh root@10.0.0.1 cat /var/log/cairn/audit.log", '"name":"after"')
+        lab.follow("tokens.md#Replace a lost administrator's token")
+        wait_for_output(lab, "cairn token list", "admin")
+        lab.follow("recovery.md#Check a data directory")
+
+        lab.reader.run("cairn get greeting --endpoint https://10.0.0.1:8080 --ca $CA --token-file certs/admin.token")
+        for lost in SERVERS[1:3]:
+            signal_node(lab, lost, "KILL")
+        lab.follow("backup.md#Back up without a majority")
+        lab.reader.run("cairn verify local.backup")
+        lab.follow("recovery.md#Recover when most nodes are lost")
+        lab.follow("membership.md#Add a node")
+        # A server is reused as the page says.
+        lab.run("10.0.0.2", "apt purge cairn")
+        lab.follow("membership.md#Add a node", edit=lambda text: text.replace("id=4 host=10.0.0.4", "id=5 host=10.0.0.2"))
+        wait_until(lambda: voters(lab) == [1, 4, 5], 20 * harness.slowness, "three nodes vote")
+        assert lab.reader.run("cairn get greeting") == "hello"
+
+        lab.run("10.0.0.1", "systemctl stop cairn")
+        lab.follow("security.md")
+
+
+@harness.long
+@manual.covers("examples.md#On a secure cluster", "cluster-api.md", *REFERENCE, *GUIDES)
+def test_examples_on_the_secure_cluster(directory):
+    needs("node", "uuidgen")
+    with installed(directory) as lab:
+        install_client(lab.shared, lab.reader.run("curl -sf --cacert $CA https://10.0.0.1:8080/cairn.js"))
+        lab.run(READER, f"mv '{lab.shared}/node_modules' .")
+        for page in ("cluster-api.md", *REFERENCE, *GUIDES):
+            with lab.shell(READER) as shell:
+                manual.follow(manual.runnable("examples.md#On a secure cluster") + manual.runnable(page), shell)
+        lab.reader.run("cairn verify cairn-*.backup")
+
+
+@harness.long
+@manual.covers("install.md#Install without the package")
+def test_archive_instead_of_the_package(directory):
+    with Lab(directory, *SERVERS[:3]) as lab:
+        machines = (READER, *SERVERS[:3])
+        archive = make_package(f"{lab.shared}/release", "--format", "tar")
+        for machine in machines:
+            lab.run(machine, f"ln -s '{archive}' .")
+            with lab.shell(machine) as shell:
+                manual.follow(manual.runnable("install.md#Install without the package"), shell)
+        lab.follow("install.md#Set up a cluster",
+                   edit=lambda script: "".join(line for line in script.splitlines(True) if ".deb" not in line))
+
+
+for slow in (test_from_the_package_to_a_restore, test_production_cluster, test_maintenance_and_recovery,
+             test_examples_on_the_secure_cluster, test_archive_instead_of_the_package):
+    slow.deadline_seconds = 240

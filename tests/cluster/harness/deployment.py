@@ -1,0 +1,92 @@
+"""The scripts in deploy, and the package and the image that they make."""
+import ctypes
+import filecmp
+import hashlib
+import io
+import json
+import os
+import shutil
+import socket
+import subprocess
+import tarfile
+import unittest
+
+import cluster as harness
+import greedy
+from program import needs
+
+DEPLOY = os.path.join(harness.ROOT, "deploy")
+CLONE_NEWNS, CLONE_NEWNET = 0x00020000, 0x40000000
+libc = ctypes.CDLL(None, use_errno=True)
+
+
+def two_free_ports():
+    """The first of two in a row."""
+    while True:
+        first = harness.free_port()
+        with socket.socket() as probe:
+            if probe.connect_ex(("127.0.0.1", first + 1)) != 0:
+                return first
+
+
+class Scripts:
+    """The scripts in a tree whose build is done."""
+
+    def __init__(self, directory):
+        self.directory = directory
+        self.state = os.path.join(directory, "state")
+        os.makedirs(os.path.join(directory, "deploy"))
+        for name in ("up", "down", "local-cluster.sh", "image", "licenses.py"):
+            shutil.copy(os.path.join(DEPLOY, name), os.path.join(directory, "deploy"))
+        for name in ("build", "install-packages"):
+            os.symlink("/bin/true", os.path.join(directory, "deploy", name))
+        os.makedirs(os.path.join(directory, "build", "server"))
+        os.symlink(harness.binary, os.path.join(directory, "build", "server", "cairn"))
+
+    def run(self, name, *arguments, status=0):
+        ended = subprocess.run([os.path.join(self.directory, "deploy", name), *map(str, arguments)], capture_output=True,
+                               text=True, timeout=150 * harness.slowness, check=False,
+                               env=harness.clean_environment(CAIRN_STATE_DIR=self.state))
+        assert ended.returncode == status, ended
+        return ended.stdout + ended.stderr
+
+
+def skip_with_shared_libraries():
+    if greedy.has_sanitizer():
+        raise unittest.SkipTest("a build with a sanitizer uses shared libraries")
+
+
+def make_package(directory, *options, compressor="none"):
+    skip_with_shared_libraries()
+    needs("dpkg-deb", "llvm-strip-19")
+    made = subprocess.run([os.path.join(DEPLOY, "package"), "--program", harness.binary, "--output", directory, *options],
+                          stdout=subprocess.PIPE, text=True, check=True,
+                          env=harness.clean_environment(DPKG_DEB_COMPRESSOR_TYPE=compressor)).stdout
+    return made.strip()
+
+
+def check(result):
+    if result != 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+def unpack_image(directory):
+    """Returns the path of the root file system and the configuration of the image."""
+    scripts = Scripts(os.path.join(directory, "tree"))
+    shutil.copy(os.path.join(DEPLOY, "..", "LICENSE"), scripts.directory)
+    archive, again = (os.path.join(directory, name) for name in ("image.tar", "again.tar"))
+    scripts.run("image", archive)
+    if harness.is_long_run:
+        scripts.run("image", again)
+        assert filecmp.cmp(archive, again, shallow=False), "the image isn't reproducible"
+    with tarfile.open(archive) as image:
+        def blob(part):
+            content = image.extractfile("blobs/" + part["digest"].replace(":", "/")).read()
+            assert part["digest"] == "sha256:" + hashlib.sha256(content).hexdigest()
+            return content
+
+        manifest = json.loads(blob(json.load(image.extractfile("index.json"))["manifests"][0]))
+        root = os.path.join(directory, "root")
+        with tarfile.open(fileobj=io.BytesIO(blob(manifest["layers"][0]))) as layer:
+            layer.extractall(root, numeric_owner=True)
+        return root, json.loads(blob(manifest["config"]))["config"]

@@ -1,0 +1,45 @@
+"""Runs the program with arguments, and checks its refusals."""
+import hashlib
+import os
+import shutil
+import subprocess
+import unittest
+
+import cluster as harness
+
+
+def run(*arguments, environment=None, timeout=10.0):
+    return subprocess.run([harness.binary, *arguments], capture_output=True, text=True, check=False,
+                          stdin=subprocess.DEVNULL, env=harness.clean_environment(**(environment or {})),
+                          timeout=timeout * harness.slowness)
+
+
+def refused(result, *mentioned):
+    """One clear line on stderr, exit status 2."""
+    assert result.returncode == 2, result
+    assert result.stdout == "", result
+    lines = result.stderr.splitlines()
+    assert len(lines) == 1 and lines[0], result
+    for word in mentioned:
+        assert str(word) in lines[0], result
+
+
+def content(directory):
+    """Every file below the directory with a digest of its bytes."""
+    found = {}
+    for folder, _, files in os.walk(directory):
+        for file in files:
+            path = os.path.join(folder, file)
+            with open(path, "rb") as opened:
+                found[path] = hashlib.sha256(opened.read()).hexdigest()
+    return found
+
+
+def at(*nodes):
+    return ("--endpoint", ",".join(f"{node.host}:{node.http_port}" for node in nodes))
+
+
+def needs(*programs):
+    missing = [program for program in programs if shutil.which(program) is None]
+    if missing:
+        raise unittest.SkipTest(f"{missing[0]} is not installed")

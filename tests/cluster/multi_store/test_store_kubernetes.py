@@ -1,0 +1,128 @@
+"""A control plane for each tenant: real API servers with the same key prefix, each with the certificate of its store."""
+import contextlib
+import json
+import os
+import pathlib
+import re
+import subprocess
+
+import cluster as harness
+import etcd
+import stores
+from etcd_programs import running
+from program import needs
+from stores import StoreClient, eventually, expect, flooding
+
+TENANTS = ("a", "b", "c")
+CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
+COMPLAINTS = re.compile("PrevKv=nil|consistency check failed|^panic|RequestWatchProgress feature is not supported", re.M)
+
+
+class ApiServer:
+    def __init__(self, secure, directory, name):
+        self.secure, self.directory, self.name = secure, directory, name
+        self.port, self.token = harness.free_port(), os.urandom(16).hex()
+        pathlib.Path(directory, f"{name}.csv").write_text(f"{self.token},admin,1,system:masters\n", encoding="ascii")
+
+    @contextlib.contextmanager
+    def serving(self):
+        cert, key = self.secure.files(self.name)
+        servers = ",".join(f"https://{node.etcd_address}" for node in self.secure.cluster.nodes)
+        command = [
+            "kube-apiserver", f"--etcd-servers={servers}", f"--etcd-cafile={self.secure.ca}", f"--etcd-certfile={cert}",
+            f"--etcd-keyfile={key}", "--etcd-compaction-interval=5s", "--bind-address=127.0.0.1",
+            "--advertise-address=127.0.0.1", f"--secure-port={self.port}", "--endpoint-reconciler-type=none",
+            "--tls-cert-file=certs/127.0.0.1.crt", "--tls-private-key-file=certs/127.0.0.1.key",
+            f"--token-auth-file={self.name}.csv", "--authorization-mode=RBAC", "--service-cluster-ip-range=10.96.0.0/16",
+            "--service-account-key-file=accounts.key", "--service-account-signing-key-file=accounts.key",
+            f"--service-account-issuer=https://127.0.0.1:{self.port}"]
+        with running(command, self.directory, KUBE_WATCHCACHE_CONSISTENCY_CHECKER="true") as output:
+            eventually(lambda: output() is not None and self.request("GET", "/readyz")[0] == 200
+                       and self.request("GET", "/api/v1/namespaces/default")[0] == 200, f"{self.name} is ready", 90)
+            yield
+            assert not COMPLAINTS.findall(output())
+
+    def connect(self):
+        client = etcd.Json(self.port, tls=self.secure.tls(), token=f"Bearer {self.token}")
+        client.headers["Content-Type"] = "application/json"
+        return client
+
+    def request(self, method, path, body=None):
+        with self.connect() as client:
+            return client.request(method, path, body and json.dumps(body))
+
+    def create(self, name):
+        status, body = self.request("POST", CONFIG_MAPS, {"metadata": {"name": name}, "data": {"of": self.name}})
+        assert status == 201, body
+
+    def listing(self):
+        status, body = self.request("GET", CONFIG_MAPS)
+        assert status == 200, body
+        return json.loads(body)
+
+    def config_maps(self):
+        return {item["metadata"]["name"]: item["data"]["of"] for item in self.listing()["items"]}
+
+    @contextlib.contextmanager
+    def watching(self):
+        """Yields the response, which has a line for each later change."""
+        version = self.listing()["metadata"]["resourceVersion"]
+        with self.connect() as client:
+            client.connection.request("GET", f"{CONFIG_MAPS}?watch=true&resourceVersion={version}", headers=client.headers)
+            yield client.connection.getresponse()
+
+    def is_compacted(self, revision):
+        with etcd.Json(self.secure.cluster.nodes[0].etcd_port, tls=self.secure.tls(self.name)) as client:
+            request = json.dumps(etcd.to_json({"key": "a", "revision": revision}))
+            return b"compacted" in client.request("POST", "/v3/kv/range", request)[1]
+
+
+@harness.long
+def test_three_api_servers(make_cluster, directory):
+    needs("kube-apiserver")
+    subprocess.run(["openssl", "genrsa", "-out", "accounts.key", "2048"], cwd=directory, check=True, capture_output=True)
+    secure = stores.Certified(make_cluster, directory, 3, TENANTS)
+    for name in TENANTS:
+        secure.add_tenant(name)
+    noisy, *quiet = (ApiServer(secure, directory, name) for name in TENANTS)
+    names = ["same"]
+
+    def others_work():
+        names.append(f"map-{len(names)}")
+        for server, watch in zip(quiet, watches):
+            server.create(names[-1])
+            event = json.loads(watch.readline())
+            assert (event["type"], event["object"]["metadata"]["name"], event["object"]["data"]["of"]) == \
+                ("ADDED", names[-1], server.name), event
+
+    with contextlib.ExitStack() as stack:
+        for server in quiet:
+            stack.enter_context(server.serving())
+            server.create("same")
+        early = int(quiet[0].listing()["metadata"]["resourceVersion"])
+        with noisy.serving():
+            watches = [stack.enter_context(server.watching()) for server in quiet]
+            noisy.create("same")
+            backup = expect(secure.admin(noisy.name).request("GET", "/v1/cluster/backup"), 200).body
+            noisy.create("lost")
+            clients = [StoreClient(node, None, tls=secure.tls(noisy.name)) for node in secure.cluster.nodes * 3]
+            with flooding(clients) as sent:
+                while len(sent) < 3000:
+                    others_work()
+            assert sent.count(200) > 1000, set(sent)
+            restored = harness.in_background(lambda: stores.restore(secure.admin(), noisy.name, backup, replace=True))
+            for _ in range(20):
+                others_work()
+            expect(restored(), 200)
+            eventually(lambda: noisy.config_maps() == {"same": noisy.name}, "the API server has read the store again", 60)
+            noisy.create("after")
+        with noisy.serving():
+            assert noisy.config_maps() == dict.fromkeys(("same", "after"), noisy.name)
+        others_work()
+        for server in quiet:
+            assert server.config_maps() == dict.fromkeys(names, server.name)
+        eventually(lambda: quiet[0].is_compacted(early), "an API server compacts its store")
+    assert secure.admin().request("GET", "/v1/usage").json["values"] == 0
+
+
+test_three_api_servers.deadline_seconds = 400
