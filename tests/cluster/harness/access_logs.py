@@ -29,7 +29,7 @@ def logging_cluster(make_cluster, directory):
 def wait_for_line(node, request_id, **fields):
     def found():
         lines = [line for line in lines_of(node.access_log) if line["request_id"] == request_id
-                 and all(l[k] == v for k, v in fields.items())]
+                 and all(line[k] == v for k, v in fields.items())]
         return lines and lines[0]
 
     return wait_until(found, 10, f"the line of {request_id} on node {node.id}")
