@@ -180,7 +180,7 @@ def test_kubernetes_moves_to_a_store_and_back(make_cluster, directory):
 @manual.covers("etcd-migration.md")
 def test_page(make_cluster, directory):
     ports = {old: harness.free_port() for old in ("7080", "8080", "2479")}
-    cluster = make_cluster(size=1)
+    cluster = make_cluster(size=1, etcd=True)
     stores.create(cluster, "other")  # waits until the cluster can have stores
     os.symlink(etcd_snapshots.restore_tool(), os.path.join(directory, "etcdutl"))
     with etcd.Reference() as reference, etcd.Json(reference.etcd_port) as source:
@@ -188,6 +188,8 @@ def test_page(make_cluster, directory):
         source.put("/red/color", "red")
 
         def with_ports(script):
+            # The store is restored in `cluster`, because the node that the page starts has ended by then.
+            script = script.replace("http://127.0.0.1:2479", f"http://{cluster.nodes[0].etcd_address}")
             for old, new in {**ports, "2379": reference.etcd_port}.items():
                 script = script.replace(f":{old} ", f":{new} ").replace(f":{old}\n", f":{new}\n")
             return script
