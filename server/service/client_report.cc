@@ -47,7 +47,9 @@ void count_request(Context& context, const Claim& claim, int status, BusyNames& 
     }
     const auto is_read = [](const Claim::Use& use) { return use.access == fsm::Access::read; };
     const bool only_reads = !claim.uses.empty() && std::ranges::all_of(claim.uses, is_read);
-    (claim.is_change && !only_reads ? activity.writes : activity.reads).add(1, now);
+    // Without a token, a client can only renew or end its own sign-in.
+    const bool may_write = context.account->user != unauthenticated_user;
+    (claim.is_change && !only_reads && may_write ? activity.writes : activity.reads).add(1, now);
     count_names(claim, names, now, context.caller.store_id());
 }
 

@@ -50,20 +50,46 @@ std::optional<std::string> store_of(const HttpRequest& request) {
     return store;
 }
 
+std::vector<LoginCookie> login_cookies_of(const HttpRequest& request) {
+    std::vector<LoginCookie> cookies;
+    for (std::string_view cookie : request.elements("Cookie", ';')) {
+        const std::string_view name = take_part(cookie, '=');
+        if (name.starts_with(login_cookie) &&
+            name.find_first_not_of("_0123456789", login_cookie.size()) == std::string_view::npos) {
+            cookies.push_back({name, cookie});
+        }
+    }
+    return cookies;
+}
+
 std::string_view login_of(const HttpRequest& request, const Caller& caller) {
     std::string_view undecided;
-    for (std::string_view cookie : request.elements("Cookie", ';')) {
-        if (take_part(cookie, '=') != login_cookie) {
-            continue;
+    for (const LoginCookie& cookie : login_cookies_of(request)) {
+        if (caller.find_login(cookie.secret) != nullptr) {
+            return cookie.secret;
         }
-        if (caller.find_login(cookie) != nullptr) {
-            return cookie;
-        }
-        if (undecided.empty() && caller.may_be_in_unknown_store(cookie)) {
-            undecided = cookie;
+        if (undecided.empty() && caller.may_be_in_unknown_store(cookie.secret)) {
+            undecided = cookie.secret;
         }
     }
     return undecided;
+}
+
+std::string login_cookie_name(const HttpRequest& request, const Caller& caller) {
+    bool is_taken = false;
+    for (const LoginCookie& cookie : login_cookies_of(request)) {
+        if (caller.find_login(cookie.secret) != nullptr) {
+            return std::string(cookie.name);
+        }
+        is_taken = is_taken || cookie.name == login_cookie;
+    }
+    if (!is_taken) {
+        return std::string(login_cookie);
+    }
+    // The port tells clusters apart even if they have the same id, as copies do.
+    const std::string_view host = request.host();
+    const std::string_view port = host.substr(host.find_last_not_of("0123456789") + 1);
+    return std::string(login_cookie) + "_" + std::string(port);
 }
 
 void ClientCertificate::apply(const HttpRequest& request, Caller& caller) {

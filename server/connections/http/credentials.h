@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "server/connections/http/http_types.h"
 #include "server/service/caller.h"
@@ -25,6 +26,15 @@ std::optional<std::string> store_of(const HttpRequest& request);
 // The cookie of POST /v1/session, if it is a login that the caller's node knows; otherwise empty.
 // While the node lacks the tokens of a store, it can also return a login that may be valid.
 std::string_view login_of(const HttpRequest& request, const Caller& caller);
+
+struct LoginCookie {
+    std::string_view name;
+    std::string_view secret;
+};
+// A browser sends a host's cookies to all its ports, so some can belong to other clusters.
+std::vector<LoginCookie> login_cookies_of(const HttpRequest& request);
+// Returns the name under which a new login replaces that of the caller's cluster, and no other.
+std::string login_cookie_name(const HttpRequest& request, const Caller& caller);
 
 // The certificate of a connection. A browser presents it for whatever page makes the request, like
 // a cookie. So it counts only for requests of programs, and of this node's own pages.

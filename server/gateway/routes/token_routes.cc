@@ -1,8 +1,10 @@
 // The routes for access tokens, and for the dashboard's sessions.
+#include <algorithm>
 #include <array>
 #include <charconv>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
@@ -265,12 +267,12 @@ Awaitable<HttpResponse> get_whoami(ApiRequest& request) {
 
 // ---- sessions
 
-void set_cookie(const ApiRequest& request, std::string_view value, std::int64_t age_s,
+void set_cookie(const ApiRequest& request, const LoginCookie& cookie, std::int64_t age_s,
                 HttpResponse& response) {
     response.add_header(
         "Set-Cookie",
-        fmt::format("{}={}; Path=/v1/session; Max-Age={}; HttpOnly; SameSite=Strict{}",
-                    login_cookie, value, age_s, request.is_secure ? "; Secure" : ""));
+        fmt::format("{}={}; Path=/v1/session; Max-Age={}; HttpOnly; SameSite=Strict{}", cookie.name,
+                    cookie.secret, age_s, request.is_secure ? "; Secure" : ""));
 }
 
 // Only pages of this very node use its cookie.
@@ -283,6 +285,7 @@ Awaitable<HttpResponse> post_session(ApiRequest& request) {
     if (!origin_allowed(request.http, {})) {
         co_return other_page();
     }
+    const std::string cookie_name = login_cookie_name(request.http, request.context.caller);
     SignIn sign_in{std::string(login_of(request.http, request.context.caller))};
     const Result<SignedIn> created = co_await request.call(std::move(sign_in));
     if (!created) {
@@ -298,7 +301,8 @@ Awaitable<HttpResponse> post_session(ApiRequest& request) {
     }
     HttpResponse response = token_response(success_status(*created), json);
     if (created->login) {
-        set_cookie(request, created->login->secret, login_ttl_ns / ns_per_s, response);
+        set_cookie(request, {cookie_name, created->login->secret}, login_ttl_ns / ns_per_s,
+                   response);
     }
     co_return response;
 }
@@ -307,8 +311,21 @@ Awaitable<HttpResponse> delete_session(ApiRequest& request) {
     if (!origin_allowed(request.http, {})) {
         co_return other_page();
     }
-    SignOut sign_out{std::string(login_of(request.http, request.context.caller))};
-    if (!sign_out.login_secret.empty()) {
+    const Caller& caller = request.context.caller;
+    const std::string cookie_name = login_cookie_name(request.http, caller);
+    // A node that was behind can have given the browser a second login for this cluster.
+    std::vector<SignOut> sign_outs;
+    for (const LoginCookie& cookie : login_cookies_of(request.http)) {
+        if (caller.find_login(cookie.secret) != nullptr &&
+            std::ranges::count(sign_outs, cookie.secret, &SignOut::login_secret) == 0) {
+            sign_outs.push_back({std::string(cookie.secret)});
+        }
+    }
+    if (const std::string_view undecided = login_of(request.http, caller);
+        sign_outs.empty() && !undecided.empty()) {
+        sign_outs.push_back({std::string(undecided)});
+    }
+    for (SignOut& sign_out : sign_outs) {
         const Result<SignedOut> ended = co_await request.call(std::move(sign_out));
         if (!ended) {
             co_return ended.error();
@@ -316,7 +333,7 @@ Awaitable<HttpResponse> delete_session(ApiRequest& request) {
     }
     HttpResponse response;
     response.status = success_status(SignedOut{});
-    set_cookie(request, "", 0, response);
+    set_cookie(request, {cookie_name, ""}, 0, response);
     co_return response;
 }
 

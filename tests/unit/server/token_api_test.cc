@@ -100,6 +100,31 @@ TEST_CASE("tokens: bad requests say what is wrong") {
     CHECK(tokens.send("DELETE", "/v1/tokens/" + tokens.id) == 409);  // the last administrator
 }
 
+TEST_CASE("sessions: two clusters on one host leave each other's cookie alone") {
+    Tokens first;
+    Tokens second;
+    const auto sign_in = [](Tokens& cluster, const std::string& cookies) {
+        REQUIRE(cluster.send("POST", "/v1/session", {}, {{"Cookie", cookies}}) == 201);
+        const std::string header = cluster.api.header("Set-Cookie");
+        return header.substr(0, header.find(';'));
+    };
+    first.sign_in_as_root();
+    second.sign_in_as_root();
+    const std::string of_first = sign_in(first, "a=b");
+    const std::string of_second = sign_in(second, of_first);
+    CHECK(of_first.starts_with("cairn_login="));
+    CHECK(of_second.starts_with("cairn_login_8080="));
+    const std::string surplus = sign_in(second, of_first);
+
+    const std::string all = of_first + "; " + of_second + "; " + surplus;
+    first.authorization = second.authorization = "";
+    CHECK(second.send("POST", "/v1/session", {}, {{"Cookie", all}}) == 201);
+    CHECK(second.send("DELETE", "/v1/session", {}, {{"Cookie", all}}) == 204);
+    CHECK(second.api.header("Set-Cookie").starts_with("cairn_login_8080=;"));
+    CHECK(second.send("POST", "/v1/session", {}, {{"Cookie", all}}) == 401);
+    CHECK(first.send("POST", "/v1/session", {}, {{"Cookie", all}}) == 201);
+}
+
 TEST_CASE("sessions: a cookie that can only renew them, and only for this node's page") {
     Tokens tokens;
     CHECK(tokens.send("POST", "/v1/session") == 409);  // nothing to sign in to
