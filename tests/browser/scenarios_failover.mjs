@@ -103,6 +103,26 @@ scenario("failover: an EventSource that is opened without a leader gets its valu
   await context.close();
 });
 
+scenario("streams: a page signs in with a WebSocket, but not with EventSource", async (browser) => {
+  const { base, token } = await startCluster(1, true);
+  await connect(base, { token }).set("k", "there");
+  const { page, context } = await openPage(browser, `${base}/livez`, [base]);
+  const results = await page.evaluate(async (secret) => {
+    const firstValue = (stream) => new Promise((done) => {
+      stream.onmessage = ({ data }) => done(JSON.parse(data).value);
+      stream.onerror = () => done("refused");
+    });
+    const session = await fetch("/v1/session", { method: "POST", headers: { Authorization: `Bearer ${secret}` } });
+    return [
+      session.status,
+      await firstValue(new EventSource("/v1/watch/k")),
+      await firstValue(new WebSocket(`ws://${location.host}/v1/watch/k`, ["cairn.v1.json", `cairn.bearer.${secret}`])),
+    ];
+  }, token);
+  equal(results.join(), "201,refused,there", "the session, EventSource with its cookie, and the WebSocket");
+  await context.close();
+});
+
 scenario("failover: a watch of a cluster that was set up anew ends with its values", async () => {
   const cluster = await startCluster(1);
   const cairn = connect(cluster.base);
