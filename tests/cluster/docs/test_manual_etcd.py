@@ -18,6 +18,7 @@ from program import needs
 
 GUIDES = [f"guides/{name}.md" for name in ("configuration", "service-discovery", "distributed-lock", "leader-election")]
 PYTHON, GO = ([f"{page}#{language}" for page in ("etcd-libraries.md", *GUIDES)] for language in ("Python", "Go"))
+PYTHON.remove("guides/configuration.md#Python")  # it uses HTTP; see test_manual_python.py
 SECURE = ("etcd.md#Turn it on", "etcd.md#TLS, tokens and client certificates")
 TENANTS = "stores.md#A Kubernetes control plane for each tenant"
 DATABASES = ("10.0.0.21", "10.0.0.22")
@@ -61,7 +62,7 @@ def test_python(etcd_cluster, directory):
 def test_python_waits_for_the_holder(etcd_cluster, directory):
     needs_python_library()
     client = etcd_cluster.nodes[0].client()
-    for place, name in ((PYTHON[3], "locks/report"), (PYTHON[4], "scheduler")):
+    for place, name in ((PYTHON[2], "locks/report"), (PYTHON[3], "scheduler")):
         client.put(name, "another holder", ttl="4s")
         follow_locally(etcd_cluster, directory, [PYTHON[0], place])
         assert client.get(name).status == 404, "it had the value, and has given it up"

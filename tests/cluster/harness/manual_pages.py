@@ -8,7 +8,7 @@ from client import wait_until
 
 GUIDES = [page for page in manual.PAGES if page.startswith("guides/")]
 REFERENCE = ["http.md", "errors.md", "transactions.md", "streams.md", "websocket.md", "quotas.md", "metrics.md",
-             "command-line.md", "files.md", "import.md", "lock-and-exec.md", "javascript.md"]
+             "command-line.md", "files.md", "import.md", "lock-and-exec.md", "javascript.md", "concepts.md"]
 
 
 def install_client(directory, module):
