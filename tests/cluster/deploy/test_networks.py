@@ -202,3 +202,13 @@ def test_a_program_in_the_compose_network(directory):
 
 def test_containers_with_only_ipv6(directory):
     run_compose(directory, lambda number: f"fd09::{number}")
+
+
+def test_a_client_on_the_ipv6_loopback_has_its_own_account(directory):
+    with Network(directory) as network:
+        host = network.host("host")
+        need_ipv6(host)
+        host.serve("--http", "[::1]:8080")
+        host.wait_for("set", "greeting", "hello", "--endpoint", "[::1]:8080")
+        clients = json.loads(host.run("curl", "-s", "--noproxy", "*", "http://[::1]:8080/v1/clients").stdout)["clients"]
+        assert any(client["writes"] and int(client["id"], 16) for client in clients), clients

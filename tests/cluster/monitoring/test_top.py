@@ -278,3 +278,14 @@ def test_figures_end_after_a_minute_and_the_last_use_stays(make_cluster):
     report = report_of(node)
     assert report["names"] == [], report
     assert token_id in [each["id"] for each in report["tokens"]], report
+
+
+def test_renewing_a_sign_in_is_no_write_without_a_token(make_cluster):
+    cluster = make_cluster(size=1)
+    cluster.require_tokens()
+    node = cluster.nodes[0]
+    cookie = node.client().request("POST", "/v1/session").headers["Set-Cookie"].partition(";")[0]
+    with contextlib.closing(Client(node.http_port)) as browser:
+        assert browser.request("POST", "/v1/session", headers={"Cookie": cookie}).status == 201
+    figures = figures_of(node, "0" * 16)
+    assert figures["reads"] > 0 and figures["writes"] == 0, figures
