@@ -54,6 +54,7 @@ def follow(prefix: str) -> Iterator[dict[str, bytes]]:
                     yield dict(values)
         except (OSError, http.client.HTTPException) as error:
             if isinstance(error, urllib.error.HTTPError) and error.code < 500 and error.code not in (408, 429):
-                raise  # every node would reject this request, for example because of its token
+                # Every node would reject this request, for example because of its token.
+                raise RuntimeError(error.read().decode(errors="replace")) from error
             logging.warning("%s failed, trying the next node: %s", node, error)
         time.sleep(0.5)

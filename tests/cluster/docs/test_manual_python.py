@@ -53,7 +53,7 @@ def test_example_survives_a_dead_node_and_reports_a_wrong_token(make_cluster, di
     follow_through(example, directory, example.nodes[0].kill)
     refused = subprocess.run(example.command, env={**example.variables, "CAIRN_TOKEN": "wrong"}, capture_output=True,
                              text=True, timeout=20 * harness.slowness, check=False)
-    assert refused.returncode == 1 and "HTTP Error 401" in refused.stderr, refused
+    assert refused.returncode == 1 and "HTTP Error 401" in refused.stderr and '"detail"' in refused.stderr, refused
 
 
 @harness.long
