@@ -28,8 +28,8 @@ export async function ask(request) {
 }
 
 /** With `tokens` every request needs one; `token` is an administrator's. */
-export async function startCluster(nodes = 3, tokens = false) {
-  const { bases, token } = await ask({ do: "cluster", nodes, tokens });
+export async function startCluster(nodes = 3, tokens = false, options = []) {
+  const { bases, token } = await ask({ do: "cluster", nodes, tokens, options });
   const ids = Object.keys(bases).map(Number);
   return { bases, ids, base: bases[ids[0]], token };
 }
@@ -117,7 +117,7 @@ export async function open(browser, cluster, hash = "", options = {}) {
 
 /** Nothing that keeps somebody out, and nothing beside the screen. The page must be opened with `bypassCSP`. */
 export async function checkAccess(page, where) {
-  await page.evaluate(axe_source);
+  if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axe_source);
   const { violations } = await page.evaluate(() => window.axe.run(document, { resultTypes: ["violations"] }));
   equal(violations.map(({ id, nodes }) => `${id}: ${nodes.map((node) => node.html).join(" ")}`).join("\n"), "", where);
   const overflow = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
@@ -141,6 +141,9 @@ export async function watchCopies(page) {
   });
   return () => page.evaluate(() => window.copied);
 }
+
+/** The line that says what has just been done. */
+export const toast = (page) => page.locator(".toast");
 
 export const row = (page, name) => page.locator(".virtual-row", { hasText: name });
 
@@ -184,6 +187,8 @@ export async function runScenarios() {
     } catch (error) {
       console.log(`FAIL browser: ${name}: ${error.stack ?? error}`.replace(/\n\{/g, "\n {"));
     }
+    // The pages of a failed scenario would go on polling, and slow down all later ones.
+    for (const context of browser.contexts()) await context.close();
   }
   await browser.close();
   process.exit(0);

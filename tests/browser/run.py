@@ -72,12 +72,12 @@ def install_client(program, work):
 
 
 class Nodes:
-    """Does what the scenarios ask for; one cluster at a time."""
+    """Does what the scenarios ask for; one cluster at a time, and at most one neighbor beside it."""
 
     def __init__(self):
         self.cluster = None
         self.relay = None
-        self.relays = contextlib.ExitStack()
+        self.helpers = contextlib.ExitStack()
 
     def obey(self, request):
         verb = request["do"]
@@ -91,7 +91,7 @@ class Nodes:
             self.end()
             self.cluster = clusters.Cluster(request.get("nodes", 3), request.get("options", ()), request.get("etcd", False))
             if request.get("relay"):
-                self.relay = self.relays.enter_context(Relay(self.cluster))
+                self.relay = self.helpers.enter_context(Relay(self.cluster))
             self.cluster.start()
             if request.get("tokens"):
                 self.cluster.require_tokens()
@@ -99,6 +99,11 @@ class Nodes:
             bases = {node.id: f"http://127.0.0.1:{node.http_port}" for node in self.cluster.nodes}
             etcd_bases = [f"http://{node.etcd_address}" for node in self.cluster.nodes if request.get("etcd")]
             return {"bases": bases, "token": self.cluster.token, "etcd_bases": etcd_bases}
+        if verb == "neighbor":
+            neighbor = clusters.Cluster(1, request["options"])
+            self.helpers.callback(neighbor.stop)
+            neighbor.start().require_tokens()
+            return {"base": f"http://127.0.0.1:{neighbor.nodes[0].http_port}", "token": neighbor.token}
         if verb == "check":
             found = self.cluster.problems() if self.cluster else []
             assert not found, "\n".join(found)
@@ -124,7 +129,7 @@ class Nodes:
         return {}
 
     def end(self):
-        self.relays.close()
+        self.helpers.close()
         if self.cluster is not None:
             ended, self.cluster = self.cluster, None
             ended.stop()

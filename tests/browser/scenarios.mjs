@@ -35,6 +35,7 @@ import "./scenarios_leases.mjs";
 import "./scenarios_lists.mjs";
 import "./scenarios_live.mjs";
 import "./scenarios_names.mjs";
+import "./scenarios_orientation.mjs";
 import "./scenarios_quota.mjs";
 import "./scenarios_security.mjs";
 import "./scenarios_stores.mjs";
@@ -44,7 +45,7 @@ import "./units.mjs";
 import "./units_cluster.mjs";
 
 scenario("values appear, change and go without a reload", async (browser) => {
-  const cluster = await startCluster();
+  const cluster = await startCluster(1);
   await put(cluster.base, "live/first", "before");
   const { page, close } = await open(browser, cluster, "#/values?prefix=live/");
   await row(page, "live/first").waitFor();
@@ -63,7 +64,7 @@ scenario("values appear, change and go without a reload", async (browser) => {
 });
 
 scenario("a value is created, edited and deleted", async (browser) => {
-  const cluster = await startCluster();
+  const cluster = await startCluster(1);
   const { page, close } = await open(browser, cluster, "#/values");
   await page.getByRole("button", { name: "Create value" }).click();
   await page.getByLabel("Name", { exact: true }).last().fill("edit/me & you?");
@@ -82,7 +83,7 @@ scenario("a value is created, edited and deleted", async (browser) => {
   const copied = await watchCopies(page);
   await choose(page, "Actions for this value", "Copy PUT as curl");
   const line = await copied();
-  good(/^curl -X PUT .*-H 'If-Match: "\d+"' .*\/v1\/values\/edit\/me%20%26%20you%3F'$/.test(line), line);
+  good(/^curl -X PUT .*-H 'If-Match: "\d+"' .*\/v1\/values\/edit\/me%20%26%20you%3F\?store=default'$/.test(line), line);
   await choose(page, "Actions for this value", "Delete…");
   await page.getByRole("button", { name: "Delete", exact: true }).click();
   // Its folder went with it.
@@ -106,7 +107,7 @@ scenario("bytes are edited as hexadecimal digits", async (browser) => {
 });
 
 scenario("a conflict shows both versions, and the person chooses", async (browser) => {
-  const cluster = await startCluster();
+  const cluster = await startCluster(1);
   await put(cluster.base, "contested", "original");
   const { page, close } = await open(browser, cluster, "#/values?name=contested");
   await page.locator("textarea").fill("mine");
@@ -124,7 +125,7 @@ scenario("a conflict shows both versions, and the person chooses", async (browse
 });
 
 scenario("events come as they happen, and can be paused and filtered", async (browser) => {
-  const cluster = await startCluster();
+  const cluster = await startCluster(1);
   const { page, close } = await open(browser, cluster, "#/events?prefix=e/");
   await page.getByText("No events yet").waitFor();
   await put(cluster.bases[2], "e/one", "1");
@@ -244,10 +245,14 @@ scenario("the first load is under 150 KB", async (browser) => {
   const cluster = await startCluster(1);
   const { page, close } = await open(browser, cluster);
   await page.locator(".card").first().waitFor();
-  const loaded = await page.evaluate(() => performance.getEntriesByType("resource").map(({ name }) => new URL(name).pathname));
+  // The other views are loaded after the first response about the cluster.
+  const loaded = await page.evaluate(() => {
+    const paths = performance.getEntriesByType("resource").map(({ name }) => new URL(name).pathname);
+    return paths.slice(0, paths.indexOf("/v1/cluster"));
+  });
   await close();
   let bytes = 0;
-  for (const path of new Set(["/", "/dashboard/inter.woff2", ...loaded.filter((name) => name.startsWith("/dashboard/"))])) {
+  for (const path of new Set(["/", "/dashboard/inter.woff2", "/dashboard/icon.svg", ...loaded.filter((name) => name.startsWith("/dashboard/"))])) {
     bytes += gzipSync(Buffer.from(await (await fetch(cluster.base + path)).arrayBuffer())).length;
   }
   good(loaded.includes("/dashboard/app.js"), loaded.join());

@@ -1,5 +1,5 @@
 // The Clients view.
-import { ask, checkAccess, equal, good, open, panel, scenario, startCluster, until } from "./harness.mjs";
+import { ask, checkAccess, equal, good, is_long_run, open, panel, scenario, startCluster, until } from "./harness.mjs";
 
 scenario("the Clients view names the heaviest token of all nodes, and a node that is down", async (browser) => {
   const cluster = await startCluster(3, true);
@@ -22,8 +22,8 @@ scenario("the Clients view names the heaviest token of all nodes, and a node tha
   await page.getByText("on nodes 1, 2 and 3").waitFor();
   const busiest = page.getByRole("group", { name: "Busiest names" }).locator("tbody tr").first();
   equal((await busiest.locator("th, td").allTextContents()).join(" "), "app/hot\\xff 300 1", "the busiest name");
-  await checkAccess(page, "clients");
-  for (const width of [861, 701, 390]) {
+  await page.getByRole("rowheader", { name: "Probes, page loads, sign-ins and refused requests" }).waitFor();
+  for (const width of is_long_run ? [1280, 861, 701, 390] : [390]) {
     await page.setViewportSize({ width, height: 800 });
     await checkAccess(page, `clients, ${width} pixels wide`);
   }

@@ -6,6 +6,7 @@ import {
   clusterOf,
   equal,
   good,
+  is_long_run,
   longScenario,
   open,
   put,
@@ -155,13 +156,11 @@ scenario("a snapshot, a backup and a member removed", async (browser) => {
   await choose(page, "More actions", "Take snapshot…");
   await page.getByRole("button", { name: "Take snapshot", exact: true }).click();
   await page.getByText(/^Snapshot taken\. It contains every change up to index \d+/).waitFor();
-  await page.getByRole("button", { name: "Close" }).last().click();
   await page.getByRole("button", { name: "Download backup…" }).click();
   const downloading = page.waitForEvent("download");
   await page.getByRole("button", { name: "Download", exact: true }).click();
   const download = await downloading;
   good((await readFile(await download.path())).includes("in the backup"), "the value is in the file");
-  await page.getByRole("button", { name: "Close" }).last().click();
 
   const { leader } = await clusterOf(cluster.base);
   const gone = cluster.ids.find((id) => id !== leader && id !== cluster.ids[0]);
@@ -169,7 +168,6 @@ scenario("a snapshot, a backup and a member removed", async (browser) => {
   await page.getByText("Writes need 2, so the cluster will tolerate no more failures").waitFor();
   await page.getByRole("button", { name: "Remove", exact: true }).click();
   await page.getByText(`Node ${gone} is no longer a member.`).waitFor();
-  await page.getByRole("button", { name: "Close" }).last().click();
   await card(page, gone).waitFor({ state: "detached" });
   await page.getByText(`Node ${gone} was removed`).waitFor();
   await ask({ do: "wait_end", node: gone });
@@ -188,7 +186,7 @@ scenario("a member that is added is waited for until it starts", async (browser)
   await dialog.getByText("Waiting for node 4 to start.").waitFor();
   await dialog.getByText(`--raft ${raft} --join 127.0.0.1:`).waitFor();
   // Later, too: it isn't a node that has failed.
-  await page.waitForTimeout(4000);
+  if (is_long_run) await page.waitForTimeout(4000);
   await dialog.getByText("Waiting for node 4 to start.").waitFor();
   equal(await page.getByText(/Node 4 is unreachable/).count(), 0, "errors");
   await ask({ do: "start", node: 4 });

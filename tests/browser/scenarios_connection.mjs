@@ -1,9 +1,9 @@
 // With whom the page speaks when nodes come, go, hang, or are replaced.
-import { ask, clusterOf, equal, good, open, put, row, scenario, startCluster, until } from "./harness.mjs";
+import { ask, clusterOf, equal, good, longScenario, open, put, row, scenario, startCluster, until } from "./harness.mjs";
 
 const badge = (page) => page.locator(".connection");
 
-scenario("connection: an answer that stalls in its middle is not waited for", async (browser) => {
+longScenario("connection: an answer that stalls in its middle is not waited for", async (browser) => {
   const cluster = await startCluster();
   const { page, close } = await open(browser, cluster);
   await badge(page).getByText("Connected to node 1 · ready").waitFor();
@@ -107,7 +107,7 @@ scenario("connection: where no newer policy can be had, a reload is offered", as
   await page.context().close();
 });
 
-scenario("connection: what is old doesn't go on counting", async (browser) => {
+longScenario("connection: what is old doesn't go on counting", async (browser) => {
   const cluster = await startCluster(1);
   const { page, close } = await open(browser, cluster);
   await page.getByText(/^Leads for/).waitFor();

@@ -271,7 +271,7 @@ longScenario("editing: without a leader, saving and deleting say so and send not
   for (const node of [2, 3]) await ask({ do: "kill", node });
   await page.getByText("Connected to node 1 · no leader").waitFor();
   const writes = [];
-  page.on("request", (request) => ["PUT", "DELETE"].includes(request.method()) && writes.push(request.url()));
+  page.on("request", (request) => ["PUT", "POST", "DELETE"].includes(request.method()) && writes.push(request.url()));
   await button(page, "Save").click();
   await verdict(page, "The cluster has no leader. The change was not sent.");
   await choose(page, "Actions for this value", "Delete…");
@@ -408,6 +408,8 @@ longScenario("editing: YAML can be saved when its check can't be loaded", async 
   const { page, close } = await open(browser, cluster, "#/values?name=plain");
   await field(page).waitFor();
   await page.route("**/yaml_check*", (route) => route.abort());
+  await page.reload();
+  await field(page).waitFor();
   await show(page, "a.yaml");
   await verdict(page, "The YAML check could not be loaded.");
   await field(page).fill("a: 2");

@@ -85,7 +85,7 @@ scenario("editor: a conflict whose other side can't be read isn't shown as delet
   const { page, close } = await open(browser, cluster, "#/values?name=c");
   await field(page).fill("mine");
   await put(cluster.base, "c", "theirs", { ttl: "1h" });
-  await page.route("**/v1/values/c?*", (route) => (route.request().method() === "GET" ? route.abort() : route.continue()));
+  await page.route("**/v1/values/c?*", (route) => (route.request().method() === "GET" ? route.fulfill({ status: 400, json: {} }) : route.continue()));
   await button(page, "Save").click();
   await page.getByText("The current version could not be read").waitFor();
   equal(await page.getByText("deleted").count(), 0, "said to be deleted");
@@ -199,7 +199,6 @@ scenario("editor: a value that was changed or deleted meanwhile isn't deleted bl
   await remove(cluster.base, "d2");
   await button(page, "Delete").click();
   await page.getByText("The value was already deleted").waitFor();
-  await page.getByText("Close", { exact: true }).click();
   await panel(page).waitFor({ state: "detached" });
   await close();
 });
@@ -297,7 +296,7 @@ scenario("editor: a line is copied without the browser's clipboard", async (brow
   });
   await choose(page, "Actions for this value", "Copy GET as curl");
   await page.getByText("Copied", { exact: true }).waitFor();
-  good(/^curl '.*\/v1\/values\/copied'$/.test(await page.evaluate(() => window.copied)), "the line");
+  good(/^curl '.*\/v1\/values\/copied\?store=default'$/.test(await page.evaluate(() => window.copied)), "the line");
   await close();
 });
 
@@ -335,7 +334,7 @@ scenario("history: what each version changed, and one of them restored", async (
   await button(page, "Compared with now").click();
   same([await change("removed"), await change("added")], ["30", "20"], "what restoring would change");
   await button(page, "Restore").click();
-  await page.getByText(/^Restored\. The index is now/).waitFor();
+  await page.getByText(/^Saved\. The index is now/).waitFor();
   equal(await valueOf(cluster, "h"), '{"limit":20,"on":true}', "restored");
   await until("another version", async () => (await versions.count()) === 5);
   equal(await field(page).inputValue(), '{"limit":20,"on":true}', "shown");
@@ -352,7 +351,7 @@ scenario("history: a deleted value is shown and restored from its event", async 
   await panel(page).getByRole("link", { name: "Open value" }).click();
   await panel(page, "lost").locator(".difference .removed", { hasText: "precious" }).waitFor();
   await button(page, "Restore").click();
-  await page.getByText(/^Restored\. The index is now/).waitFor();
+  await page.getByText(/^Saved\. The index is now/).waitFor();
   equal(await valueOf(cluster, "lost"), "precious", "restored");
   equal(await field(page).inputValue(), "precious", "shown");
   await close();

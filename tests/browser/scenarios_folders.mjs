@@ -2,7 +2,7 @@
 import { execFile } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { connect } from "cairn-client";
-import { ask, checkAccess, choose, equal, good, longScenario, open, row, scenario, slowness, startCluster, until, watchCopies } from "./harness.mjs";
+import { ask, checkAccess, choose, equal, good, longScenario, open, row, scenario, slowness, startCluster, toast, until, watchCopies } from "./harness.mjs";
 import { same } from "./units.mjs";
 import "./units_folders.mjs";
 
@@ -80,16 +80,14 @@ scenario("folders: export, delete and import make a round trip with the command 
   await button(page, "Close").last().click();
   await act(page, "Delete folder…");
   await button(page, "Delete 4 values").click();
-  await dialog(page).getByText("Deleted 4 values.").waitFor();
-  await dialog(page).locator(":focus", { hasText: "Close" }).waitFor();
-  await page.keyboard.press("Enter");
+  await toast(page).getByText("Deleted 4 values.").waitFor();
   equal((await cairn.usage()).values, 1, "app2/ is left");
 
   await act(page, "Import…");
   await offer(page, printed);
   await dialog(page).getByText("This is one transaction.").waitFor();
   await button(page, "Import 4 values").click();
-  await dialog(page).getByText("Imported 4 values.").waitFor();
+  await toast(page).getByText("Imported 4 values.").waitFor();
   const imported = await command(cluster.base, ["export", "app/"]);
   same(contentOf(imported), contentOf(printed), "after the page's import");
   equal(new Set(imported.match(/"index":\d+/g)).size, 1, "indexes");
@@ -130,7 +128,7 @@ scenario("folders: an import shows its differences, and writes nothing else", as
   await button(page, "Compare again").click();
   await dialog(page).locator(".removed", { hasText: "somebody else's" }).waitFor();
   await button(page, "Import 2 values").click();
-  await dialog(page).getByText("Imported 2 values.").waitFor();
+  await toast(page).getByText("Imported 2 values.").waitFor();
   equal((await cairn.get("stage/text")).value, "one\nthree\n", "the replaced value");
   equal((await cairn.usage()).values, 3, "all values");
   await close(/412/);
@@ -152,7 +150,7 @@ longScenario("folders: a file that can't be imported says why", async (browser) 
     dataTransfer.items.add(new File(["A=1\n"], "my shop.env"));
     document.body.dispatchEvent(new DragEvent("drop", { dataTransfer, bubbles: true }));
   });
-  await dialog(page).getByText(`cairn import 'my shop.env' --format env --prefix app/ --dry-run --endpoint ${cluster.base}`).waitFor();
+  await dialog(page).getByText(`cairn import 'my shop.env' --format env --prefix app/ --dry-run --store default --endpoint ${cluster.base}`).waitFor();
   await checkAccess(page, "another format");
   const many = (count, value) => numbered("app/", count).map((name) => ({ name, value }));
   await offer(page, lines(...many(300, "x".repeat(1900))));
@@ -166,9 +164,8 @@ longScenario("folders: a file that can't be imported says why", async (browser) 
   await offer(page, lines(...many(200, "x".repeat(1900))));
   await dialog(page).getByText("This takes 2 transactions").waitFor();
   await button(page, "Import 200 values").click();
-  await dialog(page).getByText("Imported 200 values.").waitFor();
+  await toast(page).getByText("Imported 200 values.").waitFor();
   equal((await cairn.usage()).values, 200, "values");
-  await page.keyboard.press("Escape");
   await act(page, "Import…");
   await offer(page, lines(...many(600, "x".repeat(1900)).reverse()));
   await button(page, "200 unchanged").click();
@@ -187,7 +184,7 @@ longScenario("folders: an import replaces more than one transaction can return",
   await page.getByLabel("Replace values that differ").check();
   await dialog(page).getByText("This makes 6 values permanent").waitFor();
   await button(page, "Import 6 values").click();
-  await dialog(page).getByText("Imported 6 values.").waitFor();
+  await toast(page).getByText("Imported 6 values.").waitFor();
   equal((await cairn.usage()).bytes, 6 * 210, "bytes");
   await close(/400|412/);
 });
@@ -202,7 +199,7 @@ longScenario("folders: what expires between the preview and the import is left o
   // The page knows the cluster's clock to less than 2 s.
   await until("it has expired", () => Date.now() > expire_ms + 2000);
   await button(page, "Import 3 values").click();
-  await dialog(page).getByText("Imported 1 value. Skipped 2 that expired after the preview.").waitFor();
+  await toast(page).getByText("Imported 1 value. Skipped 2 that expired after the preview.").waitFor();
   equal((await connect(cluster.base).usage()).values, 1, "values");
   await close();
 });
@@ -238,11 +235,10 @@ longScenario("folders: a large one is exported at one moment, and deleted delibe
   const [, deleted] = /Deleted ([\d,]+)/.exec(await dialog(page).getByText(/^Stopped/).textContent());
   equal((await cairn.usage("app/")).values, 25_002 - Number(deleted.replace(",", "")), "what is left");
   await dialog(page).getByRole("button", { name: /^Delete \d/ }).click();
-  await dialog(page).getByText(/^Deleted [\d,]+ values\.$/).waitFor();
+  await toast(page).getByText(/^Deleted [\d,]+ values\.$/).waitFor();
   const left = [];
   for await (const name of cairn.names()) left.push(name);
   same(left, ["app", "app.x", "app0", "app2/a"], "the neighbours");
-  await page.keyboard.press("Escape");
   await enter(page, "app");
   await page.getByRole("button", { name: "Actions for this list" }).click();
   await page.getByRole("menuitem", { name: "Import…" }).waitFor();
@@ -336,6 +332,7 @@ longScenario("folders: the copied command exports a folder of any name", async (
 longScenario("folders: a part of the page that doesn't load says so", async (browser) => {
   const { page, close } = await open(browser, await startCluster(1), "#/values");
   await page.route(/dialogs.*\.js/, (route) => route.abort());
+  await page.reload();
   await act(page, "Import…");
   await page.getByText("This part of the page could not be loaded.").waitFor();
   await close();
@@ -378,7 +375,7 @@ longScenario("folders: without a quorum an export says what it has, and import a
   await dialog(page).getByText("The cluster has no leader. Nothing can be deleted now.").waitFor();
   await ask({ do: "start", node: 2 });
   await button(page, "Delete 1 value").click();
-  await dialog(page).getByText("Deleted 1 value.").waitFor();
+  await toast(page).getByText("Deleted 1 value.").waitFor();
   await close();
 });
 

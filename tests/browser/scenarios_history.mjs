@@ -1,6 +1,6 @@
 // The history: searching it, folders at an earlier moment, undo and revert, and the client's methods for it.
 import { connect, nameFromBytes } from "cairn-client";
-import { checkAccess, choose, equal, good, longScenario, open, panel, row, scenario, startCluster, until, watchCopies } from "./harness.mjs";
+import { checkAccess, choose, equal, good, longScenario, open, panel, row, scenario, startCluster, toast, until, watchCopies } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 const odd_name = `shop/${nameFromBytes(Uint8Array.of(0xff))} &+\n`;
@@ -166,8 +166,7 @@ scenario("history: a transaction is found by name, time and token, and undone", 
   await until("the preview", async () => (await counts(page)) === "1 to delete,1 to change,1 to restore,1 left out");
   await checkAccess(page, "the preview of an undo");
   await button(page, "Undo 3 changes").click();
-  await dialog(page).getByText(/^Changed 3 values at index \d+\. Left out 1\.$/).waitFor();
-  await page.keyboard.press("Escape");
+  await toast(page).getByText(/^Changed 3 values at index \d+\. Left out 1\.$/).waitFor();
   await button(page, "Undo…").click();
   await dialog(page).getByText("already what they were").waitFor();
   await page.keyboard.press("Escape");
@@ -222,16 +221,15 @@ scenario("history: a deleted folder is viewed as it was, and reverted in steps",
   await dialog(page).getByText("This takes 2 transactions.").waitFor();
   equal(await counts(page), "1 to change,150 to restore,1 left out", "the preview");
   await button(page, "Revert 151 changes").click();
-  await dialog(page).getByText("Changed 151 values in 2 transactions. Left out 1.").waitFor();
+  await toast(page).getByText("Changed 151 values in 2 transactions. Left out 1.").waitFor();
   good((await cairn.delete("tied")) && (await cairn.delete("shop/holder")), "the lease and its value have stayed");
   equal(await contents(cairn, "shop/"), before, "the folder after the revert");
-  await page.keyboard.press("Escape");
   await go(page, "#/values?at=1");
   await page.getByText("This folder had no values then.").waitFor();
   await button(page, "Revert to this…").click();
   const copied = await watchCopies(page);
   await button(page, "Copy as command").click();
-  equal(await until("the command", copied), `cairn revert --all --to 1 --endpoint ${cluster.base}`, "the command for all names");
+  equal(await until("the command", copied), `cairn revert --all --to 1 --store default --endpoint ${cluster.base}`, "the command for all names");
   await page.keyboard.press("Escape");
 
   const { index } = await cairn.request(json("/v1/cluster/forget", { before: String((await cairn.set("shop/last", "1")).index) }));
@@ -290,12 +288,11 @@ longScenario("history: a revert stops at a newer change and goes on; one that is
   await button(page, "Compare again").click();
   await dialog(page).locator(".removed", { hasText: "newer" }).waitFor();
   await button(page, "Revert 1,072 changes").click();
-  await dialog(page).getByText("Changed 1,072 values in 9 transactions.").waitFor();
+  await toast(page).getByText("Changed 1,072 values in 9 transactions.").waitFor();
   equal(await contents(cairn, "a/"), await contents(cairn, "a/", { at: index }), "the folder");
-  await page.keyboard.press("Escape");
   await fill(cairn, "a/more/", 10_001);
   await button(page, "Revert to this…").click();
-  await dialog(page).locator("pre", { hasText: `cairn revert a/ --to ${index} --endpoint ${cluster.base}` }).waitFor();
+  await dialog(page).locator("pre", { hasText: `cairn revert a/ --to ${index} --store default --endpoint ${cluster.base}` }).waitFor();
   await close();
 });
 

@@ -1,6 +1,6 @@
 // Scenarios: locks and leases, their countdowns, and what a deletion ends.
 import {
-  ask, checkAccess, choose, equal, good, longScenario, open, panel, put, remove, row, scenario, slowness, startCluster, until,
+  ask, checkAccess, choose, equal, good, longScenario, open, panel, put, remove, row, scenario, slowness, startCluster, toast, until,
 } from "./harness.mjs";
 
 const button = (page, name) => page.getByRole("button", { name, exact: true });
@@ -67,9 +67,8 @@ scenario("locks: releasing shows what ends with it, and spares a new holder", as
   await panel(page).getByText("another").waitFor();
   await button(page, "Release…").click();
   await button(page, "Release").click();
-  await dialog(page).getByText("Released.").waitFor();
+  await toast(page).getByText("Released.").waitFor();
   equal(await exists(cluster.base, "workers/a"), false, "the tied value");
-  await closeDialog(page);
   await page.getByText("No locks or leases.").waitFor();
   await close();
 });
@@ -96,7 +95,7 @@ longScenario("locks: deleting in the Values view shows what ends, and is conditi
   await button(page, "Delete…").click();
   await remove(cluster.base, "sessions/c");
   await button(page, "Delete").click();
-  await dialog(page).getByText("2 values deleted. 1 had ended already.").waitFor();
+  await toast(page).getByText("2 values deleted. 1 had ended already.").waitFor();
   await close();
 });
 

@@ -1,5 +1,5 @@
 // The lists of values and of events, and the figures over time: what a person reads stays where it is, and is true.
-import { ask, clusterOf, equal, good, open, panel, put, remove, row, scenario, startCluster, until } from "./harness.mjs";
+import { ask, clusterOf, equal, good, longScenario, open, panel, put, remove, row, scenario, startCluster, until } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 scenario("unit: values and figures as a list and a chart show them", async () => {
@@ -173,7 +173,7 @@ scenario("opened without a leader the page shows the values that its node has, u
 });
 
 for (const width of [1280, 390]) {
-  scenario(`lists have headings over their columns, which stay (${width} pixels wide)`, async (browser) => {
+  (width === 390 ? scenario : longScenario)(`lists have headings over their columns, which stay (${width} pixels wide)`, async (browser) => {
     const cluster = await startCluster(1);
     for (let i = 100; i < 160; i += 1) await put(cluster.base, `c/${i}`, `value ${i}`, i % 2 ? {} : { ttl: "3h" });
     const { page, close } = await open(browser, cluster, "#/values?prefix=c/", { viewport: { width, height: 700 } });
@@ -278,7 +278,7 @@ scenario("without storage the page works; another theme keeps the charts", async
   await close();
 });
 
-scenario("charts stay where they are, whatever their legends say", async (browser) => {
+longScenario("charts stay where they are, whatever their legends say", async (browser) => {
   const cluster = await startCluster();
   const { page, close } = await open(browser, cluster);
   await until("six charts", async () => (await page.locator(".chart .uplot").count()) === 6);
@@ -291,7 +291,7 @@ scenario("charts stay where they are, whatever their legends say", async (browse
   await close();
 });
 
-scenario("the commit times of before an election stay", async (browser) => {
+longScenario("the commit times of before an election stay", async (browser) => {
   const cluster = await startCluster();
   const { page, close } = await open(browser, cluster);
   const chart = page.locator(".chart", { hasText: "Write latency" });

@@ -1,6 +1,6 @@
 // Names of any bytes in the JavaScript client and the dashboard.
 import { connect, nameFromBytes, nameToBytes } from "cairn-client";
-import { choose, equal, good, open, panel, row, scenario, startCluster, until } from "./harness.mjs";
+import { choose, equal, good, is_long_run, open, panel, row, scenario, startCluster, until } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 const binary = nameFromBytes(Uint8Array.of(0x62, 0xff, 0xc3));
@@ -66,7 +66,7 @@ scenario("values: any name is listed, opened, edited and deleted", async (browse
     { name: "c/", rows: ["c/", "c/"] },
     { name: "line\nend", rows: ["line␊end"] },
     { name: `${binary}/${binary}`, rows: ["b\\xff\\xc3/", "b\\xff\\xc3/b\\xff\\xc3"] },
-  ];
+  ].slice(is_long_run ? 0 : -2);
   for (const { name } of cases) await cairn.set(name, "before");
   for (const { name, rows } of cases) {
     for (const [i, shown] of rows.entries()) {

@@ -40,8 +40,8 @@ function untilKnown(cluster, token, known = true) {
   });
 }
 
-async function startSecured() {
-  const cluster = await startCluster(3, true);
+async function startSecured(nodes = 1) {
+  const cluster = await startCluster(nodes, true);
   await untilKnown(cluster, cluster.token);
   return cluster;
 }
@@ -99,7 +99,7 @@ scenario("security: signing in lasts over a reload and for other tabs, until sig
   await close();
 });
 
-scenario("security: what a token doesn't allow isn't offered", async (browser) => {
+scenario("security: a team lands on its values, and what a token doesn't allow isn't offered", async (browser) => {
   const cluster = await startSecured();
   await put(cluster, "app/a", "1");
   await put(cluster, "flags/b", "2");
@@ -107,7 +107,11 @@ scenario("security: what a token doesn't allow isn't offered", async (browser) =
   const { token } = await makeToken(cluster, "ci", grants);
   const { page, close } = await open(browser, cluster);
   await signIn(page, token);
-  await page.locator(".card").nth(2).waitFor();
+  await row(page, "app/a").waitFor();
+  await page.getByRole("link", { name: "Events" }).click();
+  await row(page, "created").getByTitle("app/a").waitFor();
+  await page.getByRole("link", { name: "Cluster" }).click();
+  await page.locator(".card").waitFor();
   for (const name of ["Add member…", "Take snapshot…", "Download backup…", "Remove…"]) equal(await button(page, name).count(), 0, name);
   for (const name of ["Clients", "Tokens"]) equal(await page.getByRole("link", { name }).count(), 0, `the ${name} view`);
   await page.getByRole("link", { name: "Values" }).click();
@@ -117,7 +121,6 @@ scenario("security: what a token doesn't allow isn't offered", async (browser) =
   equal(await button(page, "Save").count(), 0, "saving");
   await button(page, "Close").click();
   equal(await button(page, "Create value").count(), 0, "creating");
-  await page.getByRole("link", { name: "All names" }).click();
   await page.getByRole("link", { name: "app/" }).click();
   await row(page, "app/a").click();
   await page.locator("textarea").fill("changed");
@@ -132,11 +135,13 @@ scenario("security: a token is created, shown once, and revoked", async (browser
   await put(cluster, "app/a", "1");
   const { page, close } = await open(browser, cluster, "#/tokens");
   await signIn(page, cluster.token);
-  await button(page, "Create token").click();
+  await connected(page);
+  await page.keyboard.press("Control+k");
+  await page.keyboard.type("create token\n");
   await page.getByLabel("Name", { exact: true }).fill("deploy");
   await page.getByLabel("Prefix").fill("app/");
   await page.getByLabel("Expires after").fill("90d");
-  await button(page, "Create").click();
+  await page.keyboard.press("Enter");
   const token = await page.getByLabel("Token", { exact: true }).textContent();
   await untilKnown(cluster, token);
   equal((await request(cluster.base, "GET", "/v1/values/app/a", token)).status, 200, "reading");
@@ -150,7 +155,6 @@ scenario("security: a token is created, shown once, and revoked", async (browser
   await row(page, "deploy").click();
   await button(page, "Revoke").click();
   await page.getByText("Token revoked.").waitFor();
-  await button(page, "Close").last().click();
   await row(page, "deploy").waitFor({ state: "detached" });
   await untilKnown(cluster, token, false);
   await row(page, "administrator").click();
@@ -178,7 +182,7 @@ scenario("security: a backup is downloaded with the token in a header", async (b
 });
 
 scenario("security: without its own node the page works until the session ends", async (browser) => {
-  const cluster = await startSecured();
+  const cluster = await startSecured(3);
   const made = await makeToken(cluster, "person", [{ access: "admin" }]);
   const { leader } = await (await request(cluster.base, "GET", "/v1/cluster", cluster.token)).json();
   const own = cluster.ids.find((id) => id !== leader);
@@ -207,7 +211,7 @@ scenario("security: without its own node the page works until the session ends",
 });
 
 longScenario("security: without a majority an access token still shows how the cluster is", async (browser) => {
-  const cluster = await startSecured();
+  const cluster = await startSecured(3);
   for (const node of [2, 3]) await ask({ do: "kill", node });
   const { page, close } = await open(browser, cluster);
   await signIn(page, cluster.token);
@@ -275,7 +279,7 @@ scenario("security: over TLS every member is spoken with", async (browser) => {
 });
 
 for (const [theme, width] of [["light", 1280], ["dark", 390]]) {
-  scenario(`security: axe finds nothing (${theme}, ${width} pixels wide)`, async (browser) => {
+  (width === 390 ? scenario : longScenario)(`security: axe finds nothing (${theme}, ${width} pixels wide)`, async (browser) => {
     const cluster = await startSecured();
     const options = { colorScheme: theme, viewport: { width, height: 800 }, bypassCSP: true };
     const { page, close } = await open(browser, cluster, "#/tokens", options);

@@ -1,6 +1,6 @@
 // Stores in the JavaScript client and in the dashboard.
 import { connect } from "cairn-client";
-import { checkAccess, choose, equal, good, open, panel, row, scenario, startCluster, until, watchCopies } from "./harness.mjs";
+import { checkAccess, choose, equal, good, is_long_run, open, panel, row, scenario, startCluster, toast, until, watchCopies } from "./harness.mjs";
 import { same } from "./units.mjs";
 
 /** Each store has the value "of-NAME". */
@@ -97,29 +97,34 @@ scenario("the dashboard chooses, creates, limits and deletes stores", async (bro
 
   await page.getByRole("link", { name: "Stores" }).click();
   const dialog = page.getByRole("dialog");
-  const finish = async (action, result) => {
-    await dialog.getByRole("button", { name: action, exact: true }).click();
-    await dialog.getByText(result).waitFor();
-    await page.keyboard.press("Escape");
+  const finish = async (result) => {
+    await page.keyboard.press("Enter");
+    await toast(page).getByText(result).waitFor();
   };
   await page.getByRole("button", { name: "Create store" }).click();
   await dialog.getByLabel("Name").fill("blog");
   await dialog.getByLabel("Quota (optional)").fill("2KiB");
-  await finish("Create", "Store created.");
+  await finish("Store created.");
   await page.getByRole("row", { name: /^blog .* 2.0 KiB 0%/ }).waitFor();
   await choose(page, "Actions for store shop", "Change quota…");
   await dialog.getByLabel("New quota").fill("1KiB");
-  await finish("Change", "Quota changed.");
-  await page.getByRole("row", { name: "shop node 1 2 416 B 1.0 KiB 40%" }).waitFor();
-  for (const width of [390, 861, 1280]) {
+  await finish("Quota changed.");
+  await page.getByRole("row", { name: "shop node 1 2 416 B 1.0 KiB 40% never" }).waitFor();
+  for (const order of [["shop", "blog"], ["blog", "shop"]]) {
+    await page.getByRole("button", { name: "Used" }).click();
+    const [first, , , last] = await page.getByRole("rowheader").getByRole("link").allTextContents();
+    same([first, last], order, "sorted by use");
+  }
+  for (const width of is_long_run ? [1280, 861, 390] : [390]) {
     await page.setViewportSize({ width, height: 800 });
     await checkAccess(page, `stores, ${width} pixels wide`);
+    good(await page.locator(".stores .panel").evaluate((box) => box.scrollWidth <= box.clientWidth), "all columns fit");
   }
 
   await choose(page, "Actions for store shop", "Delete…");
   good(await dialog.getByRole("button", { name: "Delete" }).isDisabled(), "deleting needs the name");
-  await dialog.getByLabel("Type shop to confirm").fill("shop");
-  await finish("Delete", "Store deleted.");
+  await page.keyboard.type("\nshop");
+  await finish("Store deleted.");
   same((await admin.listStores()).map(({ name }) => name), ["blog", "default", "my-shop"], "the stores");
   await page.getByRole("link", { name: "Values" }).click();
   await page.getByRole("link", { name: "Open the store default" }).click();
@@ -131,7 +136,7 @@ scenario("the dashboard shows a token of one of several stores only its own", as
   const cluster = await startCluster(1, true);
   const { inStore } = await addStores(cluster, ["blog", "shop"]);
   const token = await createToken(inStore("shop"), "owner", [{ access: "admin" }]);
-  const { page, close } = await open(browser, cluster, "#/values?store=blog");
+  const { page, close } = await open(browser, cluster, "#/values?store=default");
   await signIn(page, token);
   await page.getByRole("link", { name: "Open the store shop" }).click();
   await row(page, "of-shop").waitFor();
@@ -156,6 +161,7 @@ scenario("the dashboard shows a token of one of several stores only its own", as
   const [{ id }] = (await inStore("shop").request({ method: "GET", path: "/v1/tokens" })).tokens;
   await inStore("shop").request({ method: "DELETE", path: `/v1/tokens/${id}` });
   await signIn(page, cluster.token);
+  await page.getByRole("link", { name: "Stores" }).waitFor();
   await row(page, "of-default").waitFor();
   equal(await row(page, "of-shop").count(), 0, "values of the earlier token's store");
   await page.getByRole("link", { name: "Clients" }).click();

@@ -116,7 +116,7 @@ scenario("values: several are copied, exported and deleted together", async (bro
   await row(page, "s/b").getByRole("checkbox").uncheck();
   const copied = await watchCopies(page);
   await button(page, "Copy as curl").click();
-  await until("two lines", async () => /\/s\/a'\ncurl .*\/s\/c'$/.test(await copied()));
+  await until("two lines", async () => /\/s\/a\?store=default'\ncurl .*\/s\/c\?store=default'$/.test(await copied()));
   const downloading = page.waitForEvent("download");
   await button(page, "Export").click();
   const file = await readFile(await (await downloading).path(), "utf8");
@@ -124,7 +124,6 @@ scenario("values: several are copied, exported and deleted together", async (bro
   await button(page, "Delete…").click();
   await button(page, "Delete").click();
   await page.getByText("2 values deleted.").waitFor();
-  await page.getByRole("dialog").getByText("Close", { exact: true }).click();
   await row(page, "s/c").waitFor({ state: "detached" });
   equal(await page.locator(".virtual-row").count(), 2, "the others");
   await close();

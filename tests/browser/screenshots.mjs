@@ -41,7 +41,7 @@ async function fill(write) {
 }
 
 export async function takeScreenshots(directory) {
-  const cluster = await startCluster(3, true);
+  const cluster = await startCluster(3, true, ["--cluster-name", "production"]);
   const tokens = await createTokens(cluster);
   const path = (name) => `/v1/values/${name}`;
   const write = (who, name, value) => send(cluster.base, tokens[who], "PUT", path(name), { value });

@@ -107,14 +107,14 @@ scenario("unit: requests and their curl lines", async () => {
   equal(namePath("/", "a b/c?d"), "/a%20b/c%3Fd", "a name in a path");
   equal(
     curlLine("http://n:1", setRequest("it's", "it's", { ttl: "5s", index: 7 })),
-    `curl -X PUT -H 'Content-Type: application/json' -H 'If-Match: "7"' --data-raw '{"value":"it'\\''s","ttl":"5s"}' 'http://n:1/v1/values/it%27s'`,
+    `curl -X PUT -H 'Content-Type: application/json' -H 'If-Match: "7"' --data-raw '{"value":"it'\\''s","ttl":"5s"}' 'http://n:1/v1/values/it%27s?store=default'`,
     "a write",
   );
   same(setRequest("a", new Uint8Array(1), { create: true }).headers["If-None-Match"], "*", "a new value");
-  equal(curlLine("http://n:1", deleteRequest("a", 7)), `curl -X DELETE -H 'If-Match: "7"' 'http://n:1/v1/values/a'`, "a delete");
+  equal(curlLine("http://n:1", deleteRequest("a", 7)), `curl -X DELETE -H 'If-Match: "7"' 'http://n:1/v1/values/a?store=default'`, "a delete");
   equal(streamPath("events", "a/", true, "4.2"), "/v1/events/a/?prefix=true&cursor=4.2", "a stream");
   session.update({ status: "active", session: { token: "secret" } });
-  equal(curlFileLine("http://n:1", "/b"), `curl -fOJ -H @<(echo "Authorization: Bearer $CAIRN_TOKEN") 'http://n:1/b'`, "with a token");
+  equal(curlFileLine("http://n:1", "/b"), `curl -fOJ -H @<(echo "Authorization: Bearer $CAIRN_TOKEN") 'http://n:1/b?store=default'`, "with a token");
 });
 
 scenario("unit: what a token allows", async () => {
@@ -124,7 +124,7 @@ scenario("unit: what a token allows", async () => {
   same([mayRead(grants, "app/x"), mayRead(grants, "ap"), mayRead(grants, "")], [true, false, false], "reading");
   same([mayWrite(grants, "app/web/x"), mayWrite(grants, "flags/x")], [true, false], "writing");
   same([mayWriteBelow(grants, ""), mayWriteBelow(grants, "flags/")], [true, false], "something to write");
-  equal(listPrefix(grants, ""), "", "two to choose from");
+  equal(listPrefix(grants, ""), "app/", "the first of two");
   equal(listPrefix([{ prefix: "app/", access: "read" }], ""), "app/", "the only one");
   equal(grantsText(grants), "app/ (read and write), app/web/ (read), flags/ (read)", "in words");
   for (const everything of [null, [{ access: "admin" }]]) {

@@ -19,7 +19,7 @@ export function useKey(key: string, act: () => void): void {
       const is_control = event.ctrlKey || event.metaKey;
       const pressed = is_control ? `Control+${event.key.toLowerCase()}` : event.key;
       if (pressed !== key || event.defaultPrevented || isCovered()) return;
-      if (key.length === 1 && isTyping(event.target)) return;
+      if ((key.length === 1 || key === "Control+z") && isTyping(event.target)) return;
       event.preventDefault();
       latest.current();
     };

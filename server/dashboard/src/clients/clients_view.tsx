@@ -9,7 +9,7 @@ import { memberBase, type Member } from "../connection/api";
 import { connection, fetchWithin, isBarred } from "../connection/connection";
 import { nodesText } from "../connection/members";
 import { mayAdminister } from "../connection/rights";
-import { currentStore, sessionToken, useGrants } from "../connection/session";
+import { currentStore, session, sessionToken, useGrants } from "../connection/session";
 import { formatPlace } from "../shell/place";
 import { clientKey, combined, nameKey, type BusyName, type Client, type Load } from "./load";
 
@@ -81,11 +81,18 @@ function Headings({ texts: [first = "", ...others], stores }: TableProps & { tex
   );
 }
 
+/** Says what a row without the name of a token stands for. */
+function Unnamed({ id }: { id: string }) {
+  if (session.get().status === "open") return <span class="note">No token required</span>;
+  if (/^0+$/.test(id)) return <span class="note">Probes, page loads, sign-ins and refused requests</span>;
+  return <span class="note" title={`Id ${id}`}>Revoked or expired token, or from before tokens</span>;
+}
+
 function ClientRow({ client, has_namesake, stores }: TableProps & { client: Client; has_namesake: boolean }) {
   return (
     <tr>
       <th scope="row">
-        {client.token === null ? <span class="note">None</span> : visibleName(client.token)}
+        {client.token === null ? <Unnamed id={client.id} /> : visibleName(client.token)}
         {has_namesake && <span class="note mono"> {client.id}</span>}
       </th>
       {stores && <td class="words">{client.store ?? "default"}</td>}

@@ -7,11 +7,12 @@ import { sizeText } from "../base/bytes";
 import { useFrozen, type Common } from "./cluster_actions";
 import { cairn, connection } from "../connection/connection";
 import { CopyButton } from "../parts/copy";
-import { curlFileLine } from "../connection/curl";
+import { curlFileLine, endpointOption } from "../connection/curl";
 import { Confirm } from "../parts/dialog";
 import { clickLink, download } from "../base/download";
 import { fetchNode, session, sessionToken, useManagesCluster } from "../connection/session";
 import { useStore } from "../base/store";
+import { fileStem } from "../parts/target";
 
 const path = "/v1/cluster/backup";
 
@@ -36,7 +37,7 @@ export function BackupDialog({ base, cluster, onClose }: Common) {
     running.current = abort;
     const url = connection.get().base + inStore(path, store);
     const ask = (signal: AbortSignal) => withToken(sessionToken, () => fetchNode(url, { signal, cache: "no-store" }));
-    const name = `cairn-${store ?? cluster.cluster_id}-${new Date().toISOString().slice(0, 10)}.backup`;
+    const name = `${fileStem()}-${new Date().toISOString().slice(0, 10)}.backup`;
     try {
       const size = await download(name, ask, (bytes) => setSaved(sizeText(bytes)), abort);
       return `Saved ${sizeText(size)}.`;
@@ -55,11 +56,11 @@ export function BackupDialog({ base, cluster, onClose }: Common) {
       <p>
         Node {asked.node} sends all current values in one file. Protect the file as you protect the values.{" "}
         {store ? "To restore it" : "To start a new cluster from it"}, run{" "}
-        <code>{store ? `cairn store restore ${store} FILE --replace` : "cairn restore FILE --data-dir DIR"}</code>.
+        <code>{store ? `cairn store restore ${store} FILE --replace${endpointOption(base)}` : "cairn restore FILE --data-dir DIR"}</code>.
       </p>
       {has_others && (
         <p>
-          The file has only the store {store ?? "default"}. To back up all stores, run <code>cairn backup FILE</code>.
+          The file has only the store {store ?? "default"}. To back up all stores, run <code>cairn backup DIR --all-stores{endpointOption(base)}</code>.
         </p>
       )}
       <CopyButton text={() => curlFileLine(asked.base, path)} />

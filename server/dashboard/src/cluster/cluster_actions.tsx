@@ -80,6 +80,7 @@ export function RemoveDialog({ base, cluster, member, onClose }: Common & { memb
       <Confirm
         title={`Remove node ${member.id}?`}
         action="Remove"
+        scope="cluster"
         dangerous
         disabled
         onClose={onClose}
@@ -93,6 +94,7 @@ export function RemoveDialog({ base, cluster, member, onClose }: Common & { memb
     <Confirm
       title={`Remove node ${member.id}?`}
       action="Remove"
+      scope="cluster"
       dangerous
       onClose={onClose}
       run={async () => {
@@ -184,6 +186,8 @@ export function AddDialog({ base, cluster, onClose }: Common) {
     <Confirm
       title="Add member"
       action="Add"
+      scope="cluster"
+      stays
       onClose={onClose}
       run={async () => {
         if (wrong) throw new Error(wrong);

@@ -59,7 +59,7 @@ function Headline({ cluster, silent, old_since_ms, managed, onAsk }: HeadlinePro
         {is_old ? `Last known state, from ${clock(old_since_ms)}` : `${up} of ${counted(voters, "voter")} up`}
         <span class="note">
           {up >= needed && !is_old && `tolerates ${up === needed ? "no failure" : counted(up - needed, "failure")} · `}
-          {maxBytes && !is_old && `store ${percentText(bytes / maxBytes)} full · `}
+          {maxBytes && !is_old && `store ${connection.get().has_stores ? `${cluster.store ?? "default"} ` : ""}${percentText(bytes / maxBytes)} full · `}
           term {cluster.term} · cluster {cluster.cluster_id}
         </span>
       </p>

@@ -1,6 +1,6 @@
 // Shell commands for an operator of this cluster, as the documentation has them for each way to run Cairn. Pure.
 import { memberBase, type Cluster, type Member } from "../connection/api";
-import { shellWord, storeOption } from "../connection/curl";
+import { shellWord, targetOptions } from "../connection/curl";
 import { neverStarted } from "../connection/members";
 
 export interface Step {
@@ -58,10 +58,14 @@ export function dataDirectory({ raft }: Member): string {
   return isLoopback(hostOf(raft)) ? "DIR" : "/var/lib/cairn";
 }
 
+/** The address of the node that answers. */
+export function endpointOf(cluster: Cluster): string {
+  return cluster.members.find(({ id }) => id === cluster.node)?.http ?? location.origin;
+}
+
 /** `cairn` with this command, for the node that answers. */
 export function clientLine(cluster: Cluster, command: string): string {
-  const endpoint = cluster.members.find(({ id }) => id === cluster.node)?.http;
-  return `cairn ${command}${storeOption()}${endpoint ? ` --endpoint ${endpoint}` : ""}`;
+  return `cairn ${command}${targetOptions(endpointOf(cluster))}`;
 }
 
 function systemdStep({ id, raft }: Member, { node, started_by, systemd_unit }: Cluster): Step {

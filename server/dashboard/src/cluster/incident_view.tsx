@@ -6,14 +6,17 @@ import { span } from "../base/format";
 import { findIncidents, type Incident } from "./incidents";
 import { formatPlace } from "../shell/place";
 import { usePresent } from "./present";
-import { session } from "../connection/session";
+import { session, useManagesCluster } from "../connection/session";
 import { useNow, useStore } from "../base/store";
+import { all_stores } from "../stores/all_stores";
 
 function useIncidents(): Incident[] {
   const state = useStore(connection);
   const { nodes } = usePresent();
   const { status } = useStore(session);
-  const found = findIncidents({ ...state, nodes, with_token: status !== "open", now_ms: Date.now() });
+  const list = useStore(all_stores);
+  const stores = useManagesCluster() ? list.stores : [];
+  const found = findIncidents({ ...state, nodes, stores, with_token: status !== "open", now_ms: Date.now() });
   noteSeen(found);
   return found;
 }

@@ -1,14 +1,16 @@
 // What is wrong with the cluster, what users notice of it, and what to do: from what this page knows. Pure.
 import type { Cluster, Member } from "../connection/api";
-import { clientLine, dataDirectory, startStep, type Step } from "./commands";
+import { clientLine, dataDirectory, endpointOf, startStep, type Step } from "./commands";
 import type { ConnectionState } from "../connection/connection";
-import { shellWord } from "../connection/curl";
+import { endpointOption, shellWord } from "../connection/curl";
 import { sizeText } from "../base/bytes";
 import { nearly_full_share, percentText, storeUsage } from "../folders/limits";
 import { lagOf, type NodeFigures } from "./figures";
 import { count, counted, rate, span } from "../base/format";
 import { lostWays, type LostWay } from "./links";
 import { neverStarted, nodesText, quorumOf, silentMembers, type Quorum } from "../connection/members";
+import { findStoreTroubles } from "../stores/troubles";
+import type { ListedStore } from "../stores/all_stores";
 
 export interface Incident {
   /** outage: requests fail. waiting: somebody has begun something that isn't finished. */
@@ -27,6 +29,8 @@ export interface Incident {
 export interface Situation extends Pick<ConnectionState, "status" | "refusal" | "cluster" | "views" | "answered_at_ms"> {
   /** The newest figures of each node that could be asked. */
   nodes: ReadonlyMap<number, NodeFigures>;
+  /** Only the cluster's administrators know them. */
+  stores?: readonly ListedStore[];
   /** Requests need an access token. */
   with_token: boolean;
   now_ms: number;
@@ -257,7 +261,7 @@ function findFullStore({ cluster }: Told): Incident[] {
       steps: [
         { text: "Delete what you don't need. Storage, below, links to the largest folders." },
         cluster.store
-          ? { text: "Or have an administrator of the cluster raise the quota:", command: `cairn store update ${cluster.store} --max-bytes SIZE` }
+          ? { text: "Or have an administrator of the cluster raise the quota:", command: `cairn store update ${cluster.store} --max-bytes SIZE${endpointOption(endpointOf(cluster))}` }
           : { text: "Or give every voter more memory and restart it. If you have set --max-data-bytes, raise it too." },
       ],
     },
@@ -312,6 +316,7 @@ export function findIncidents(situation: Situation): Incident[] {
       ? [findNoQuorum(told, silent, quorum)]
       : [...findNoLeader(told, quorum), ...findMissing(told, silent, quorum), ...findExpected(told, silent), ...findNotReady(told)];
   found.push(...findDisks(told), ...findFullStore(told), ...findCutLinks(told), ...findSlowFollowers(told), ...findCertificates(told));
+  if (quorum.up >= quorum.needed) found.push(...findStoreTroubles(situation.stores ?? [], cluster));
   const failures = failuresText(nodes);
   const [worst] = found.sort((a, b) => severities.indexOf(a.severity) - severities.indexOf(b.severity));
   if (failures && worst && worst.severity !== "waiting") worst.effect = `${failures} ${worst.effect}`;

@@ -6,14 +6,16 @@
 import { withToken } from "cairn-client/attempt";
 import { connect } from "cairn-client/client";
 import { CairnError, errorOf, hasReason, hasStatus } from "cairn-client/error";
-import { inStore } from "cairn-client/requests";
+import { Nodes } from "cairn-client/nodes";
+import { inStore, withQuery } from "cairn-client/requests";
 import { memberBase, type Cluster } from "./api";
 import { noteServerTime } from "./clock";
 import { isSilent } from "./members";
 import { fetchThere, openSocket, watchPolicy } from "./reach";
 import { fetchNode, keepStore, renewOrStrand, session, sessionToken } from "./session";
 import { Store } from "../base/store";
-import { chosen_store } from "../shell/place";
+import { chosen_store, nameStore } from "../shell/place";
+import { setFallback } from "../shell/reload";
 
 export interface ConnectionState {
   /** Address of the node in use, such as http://127.0.0.1:8080. */
@@ -87,13 +89,10 @@ async function fetchCounted(url: string, init: RequestInit): Promise<Response> {
   return response;
 }
 
+const client_options = { token: sessionToken, store: chosen_store, fetch: fetchCounted, openSocket: openWatchedSocket };
+
 /** For all requests except those that must go to a certain node. */
-export const cairn = connect(location.origin, {
-  token: sessionToken,
-  store: chosen_store,
-  fetch: fetchCounted,
-  openSocket: openWatchedSocket,
-});
+export const cairn = connect(location.origin, client_options);
 
 watchPolicy((host) => connection.update({ barred: new Set([...connection.get().barred, host]) }));
 
@@ -209,6 +208,9 @@ function accept({ base, cluster }: Answer): void {
   const before = connection.get();
   learnMembers(cluster);
   keepStore();
+  setFallback(base);
+  const home = session.get().session?.store;
+  if (home || before.has_stores) nameStore(home ?? "default");
   // A store that has returned is another one with the same name.
   const replaced = isReplaced(cluster) || before.replaced || (before.lacks_store && before.cluster !== null);
   const views = new Map(before.views);
@@ -231,6 +233,12 @@ function chooseNodes(): void {
   const bases = [...new Set([base, ...others])];
   if (bases.join() !== chosen) cairn.use(bases);
   chosen = bases.join();
+}
+
+/** Like the client's deletePrefix(), but also returns the index, which Undo needs. */
+export async function deletePrefix(prefix: string): Promise<{ deleted: number; index: number }> {
+  const nodes = new Nodes(chosen.split(","), client_options);
+  return (await nodes.ask({ method: "DELETE", path: withQuery("/v1/values", { prefix }) }, "keyed", {})) as { deleted: number; index: number };
 }
 
 /** What the other members say of themselves. Those that don't answer are left out. */

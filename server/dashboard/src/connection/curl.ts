@@ -1,7 +1,7 @@
 // Requests as lines for a shell. A token is never part of them: where one is needed, it is in CAIRN_TOKEN. Nor is it an
 // argument, which everybody on the machine could read.
 import { inStore, type Request } from "cairn-client/requests";
-import { currentStore, session } from "./session";
+import { session, storeName } from "./session";
 
 function quoted(text: string): string {
   return `'${text.replace(/'/g, `'\\''`)}'`;
@@ -12,10 +12,17 @@ export function shellWord(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : quoted(text);
 }
 
-/** For a line of `cairn`, with a space before it; empty for the default store. */
-export function storeOption(): string {
-  const store = currentStore();
-  return store ? ` --store ${shellWord(store)}` : "";
+/**
+ * The options that tie a line of `cairn` to this cluster and store, with a space before them. They name `default`, too:
+ * otherwise the shell's CAIRN_STORE, context or token would choose the store.
+ */
+export function targetOptions(base: string): string {
+  return ` --store ${shellWord(storeName())}${endpointOption(base)}`;
+}
+
+/** For a line of `cairn` that concerns the whole cluster, or has its store as an argument. */
+export function endpointOption(base: string): string {
+  return ` --endpoint ${shellWord(base)}`;
 }
 
 function urlWord(base: string, path: string, store: string | undefined): string {
@@ -32,16 +39,16 @@ export function curlLine(base: string, request: Request, is_for_cluster = false)
   const words = request.method === "GET" ? curl() : curl("-X", request.method);
   for (const [name, value] of Object.entries(request.headers ?? {})) words.push("-H", quoted(`${name}: ${value}`));
   if (request.body !== undefined) words.push("--data-raw", quoted(request.body));
-  words.push(urlWord(base, request.path, is_for_cluster ? undefined : currentStore()));
+  words.push(urlWord(base, request.path, is_for_cluster ? undefined : storeName()));
   return words.join(" ");
 }
 
 /** What a stream is on the command line. */
 export function curlStreamLine(base: string, path: string): string {
-  return [...curl("-N"), urlWord(base, path, currentStore())].join(" ");
+  return [...curl("-N"), urlWord(base, path, storeName())].join(" ");
 }
 
 /** Saves the answer in a file with the name that the node gives it. */
 export function curlFileLine(base: string, path: string): string {
-  return [...curl("-fOJ"), urlWord(base, path, currentStore())].join(" ");
+  return [...curl("-fOJ"), urlWord(base, path, storeName())].join(" ");
 }

@@ -41,10 +41,10 @@ export function mayWriteBelow(grants: Grants, prefix: string): boolean {
   return mayWrite(grants, prefix) || writablePrefixes(grants).some((writable) => writable.startsWith(prefix));
 }
 
-/** Where a list begins: all names, or the only prefix that the token can read. */
+/** What a list of `prefix` shows. If the token can read only parts of it, that is the first part, preferably a writable one. */
 export function listPrefix(grants: Grants, prefix: string): string {
-  const [first, ...others] = readablePrefixes(grants);
-  return prefix === "" && first !== undefined && others.length === 0 ? first : prefix;
+  const parts = readablePrefixes(grants).filter((readable) => readable.startsWith(prefix));
+  return parts.find((part) => mayWriteBelow(grants, part)) ?? parts[0] ?? prefix;
 }
 
 const access_texts = {

@@ -5,9 +5,9 @@
 import { errorOf, hasStatus } from "cairn-client/error";
 import { parseJson } from "cairn-client/names";
 import type { Cluster, NewToken } from "./api";
-import { chosen_store, isBusy } from "../shell/place";
+import { chosen_store, isBusy, landOn, reloadWithoutStore } from "../shell/place";
 import { fetchThere } from "./reach";
-import { mayAdminister, type Grant, type Grants } from "./rights";
+import { mayAdminister, readablePrefixes, type Grant, type Grants } from "./rights";
 import { Store, useStore } from "../base/store";
 
 export interface Session {
@@ -64,7 +64,12 @@ export function useManagesCluster(): boolean {
 
 /** The store that this page shows; undefined: the default store. */
 export function currentStore(): string | undefined {
-  return chosen_store ?? session.get().session?.store;
+  const store = storeName();
+  return store === "default" ? undefined : store;
+}
+
+export function storeName(): string {
+  return chosen_store ?? session.get().session?.store ?? "default";
 }
 
 let has_data = false;
@@ -89,12 +94,14 @@ export function fetchNode(url: string, init: RequestInit): Promise<Response> {
 }
 
 function begin(next: Session): void {
-  if (has_data && (chosen_store ?? next.store) !== currentStore()) {
+  if (has_data && (chosen_store ?? next.store ?? "default") !== storeName()) {
     // If the person cancels the reload, what they typed must not be saved in the other store.
     session.update({ status: "ended" });
-    location.reload();
+    reloadWithoutStore();
     return;
   }
+  const is_team = next.store !== undefined || !mayAdminister(next.grants);
+  if (is_team && readablePrefixes(next.grants).length > 0) landOn("values");
   renew_at_ms = next.since_ms + (next.provisional ? retry_after_ms : renew_after_ms + Math.random() * renew_spread_ms);
   session.set({ status: "active", session: next, failure: null });
 }
@@ -213,7 +220,7 @@ export async function signOut(): Promise<void> {
   const response = await askOwnNode("DELETE", currentToken());
   if (!response.ok && response.status !== 401) throw await errorOf(response);
   channel?.postMessage(null);
-  location.reload();
+  reloadWithoutStore();
 }
 
 async function renewInTime(): Promise<void> {
@@ -232,7 +239,7 @@ export function startSession(): () => void {
     if (data) begin(data);
     // What is shown isn't for the next person. What is being typed must not be lost.
     else if (isBusy()) session.update({ status: "ended" });
-    else location.reload();
+    else reloadWithoutStore();
   };
   const timer = setInterval(() => void renewInTime(), check_interval_ms);
   return () => {

@@ -9,6 +9,7 @@ import { expiryOptions, type ExpiryInput } from "./expiry";
 import { changedParts, diffLines, lineCount, type Stretch } from "../base/line_diff";
 import { shownPair } from "./difference";
 import { sameBytes } from "./value_text";
+import { Author } from "./value_history";
 
 export interface Clash {
   /** What was refused. */
@@ -114,7 +115,7 @@ export function Conflict(props: Props) {
         </p>
       ) : (
         <p>
-          {nothing_done} {currentText(basis, theirs)}
+          {nothing_done} {currentText(basis, theirs)} <Author name={name} index={theirs?.index ?? 0} />
           {theirs ? marksText(stretches, sameBytes(theirs.value, mine)) : ""}
         </p>
       )}

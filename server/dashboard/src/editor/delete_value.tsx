@@ -9,6 +9,8 @@ import { CopyButton } from "../parts/copy";
 import { curlLine } from "../connection/curl";
 import { EndsWith } from "../leases/ends_with";
 import { Confirm } from "../parts/dialog";
+import { isPermanent } from "./expiry";
+import { deleteValue } from "./value_edit";
 
 interface Props {
   /** As it was read: only this version is deleted. */
@@ -25,7 +27,7 @@ export function DeleteValue({ value, base, onClose, onGone, onConflict }: Props)
   const [stage, setStage] = useState<"looking" | "asking" | "done">("looking");
   const run = async () => {
     try {
-      await cairn.delete(value.name, { index: value.index });
+      await deleteValue(value.name, value.index, isPermanent(value));
       setStage("done");
     } catch (error) {
       if (!hasStatus(error, 412)) throw error;
@@ -37,7 +39,7 @@ export function DeleteValue({ value, base, onClose, onGone, onConflict }: Props)
       return "";
     }
     onGone();
-    return "Value deleted.";
+    return "";
   };
   return (
     <Confirm

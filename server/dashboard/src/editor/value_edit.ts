@@ -14,6 +14,7 @@ import { expiryOptions, isPermanent, lastExpiry, no_input, type ExpiryInput } fr
 import type { AskedExpiry } from "./expiry_question";
 import { Store } from "../base/store";
 import { bytesOfDraft, draftOf, empty_draft, sameBytes, textDraft, type Draft } from "./value_text";
+import { tell } from "../parts/toast";
 
 export interface EditState extends ExpiryInput {
   name: string;
@@ -59,6 +60,12 @@ function sizeRemark(error: unknown, value: Bytes): string {
 export function hasNewText({ draft, bytes, basis }: EditState): boolean {
   if (!basis) return draft.format === "large" || draft.text !== "";
   return bytes === null || !sameBytes(bytes, basis.value);
+}
+
+/** Without `index`, any version is deleted. Unlike DELETE, a transaction returns the index that Undo needs. */
+export async function deleteValue(name: string, index: number | undefined, offers_undo: boolean): Promise<void> {
+  const written = await cairn.txn([{ delete: index === undefined ? { name } : { name, index } }]);
+  tell("Value deleted.", offers_undo && written.results[0]?.deleted ? [written.index] : []);
 }
 
 export class ValueEdit {
@@ -250,6 +257,9 @@ export class ValueEdit {
       const expiry = await this.askExpiry("upgrade", before);
       return expiry !== null && this.send(value, { ...expiry, index: options.index });
     }
+    // Undo leaves out values that expire.
+    const offers_undo = isPermanent(before ?? {}) && !options.ttl && !options.lease;
+    tell(options.create ? "Value created." : "Value changed.", offers_undo ? [index] : []);
     // The stream brings the new deadline.
     const saved = { name, value, index, ...expiryOf(options.keepExpiry ? (before ?? {}) : { lease: options.lease }) };
     const note = { text: `Saved. The index is now ${index}.`, bad: false };
@@ -262,7 +272,8 @@ export class ValueEdit {
   async remove(): Promise<boolean> {
     this.state.update({ busy: true });
     try {
-      await withLeader(() => cairn.delete(this.state.get().name));
+      const { name, clash } = this.state.get();
+      await withLeader(() => deleteValue(name, undefined, isPermanent(clash?.theirs ?? {})));
       return true;
     } catch (error) {
       await this.explain(error, "delete");

@@ -13,6 +13,8 @@ import { Difference } from "./difference";
 import { hasNewText, type ValueEdit } from "./value_edit";
 import { upload } from "./value_file";
 import { textDraft } from "./value_text";
+import { Author } from "./value_history";
+import { Target } from "../parts/target";
 import "./content.css";
 
 interface Props {
@@ -41,6 +43,7 @@ function Changed({ edit, live }: { edit: ValueEdit; live: Value | null }) {
       {basis
         ? `This value has changed since you began to edit it. Its index is now ${live.index}; yours is ${basis.index}.`
         : `This value was created since you opened the editor. Its index is ${live.index}.`}{" "}
+      <Author name={live.name} index={live.index} />{" "}
       <button
         type="button"
         onClick={() => edit.state.update({ clash: { wanted: "save", theirs: live, unread: null } })}
@@ -222,6 +225,7 @@ export function ValueForm({ edit, live, onSaved }: Props) {
             {busy ? "Saving…" : is_checking ? "Checking…" : basis && !is_new ? "Save" : "Create"}
           </button>
           <Expiry edit={edit} />
+          <Target scope="store" />
         </footer>
       )}
       {question}

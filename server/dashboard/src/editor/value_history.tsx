@@ -59,6 +59,19 @@ export function changeText(version: Version, before: Version | undefined, trunca
   return "updated";
 }
 
+/** A sentence about who wrote the version with this index, and when. Index 0 means the deletion of a value that is gone. */
+export function Author({ name, index }: { name: string; index: number }) {
+  const { versions } = useVersions(name, index);
+  const version = versions.find((each, age) => (index ? each.index === index : age === 0 && each.value === null));
+  if (!version || version.expired) return null;
+  const time = moment(version.time, serverNow());
+  return (
+    <span class="author">
+      {index ? "Written" : "Deleted"} {version.by ? <>by <b>{version.by}</b></> : "without a token"} ({time}).
+    </span>
+  );
+}
+
 interface TimelineProps {
   history: Versions;
   /** Index of the one that is shown; null: the current value. */

@@ -93,14 +93,7 @@ function NewValue({ prefix }: { prefix: string }) {
   return (
     <SidePanel title="Create value" onClose={close}>
       <div class="panel-body" ref={form}>
-        <ValueForm
-          edit={edit}
-          live={null}
-          onSaved={(name) => {
-            tell("Value created.");
-            openValue(name);
-          }}
-        />
+        <ValueForm edit={edit} live={null} onSaved={openValue} />
       </div>
       <Questions edit={edit} />
       {question}
@@ -133,7 +126,6 @@ function VersionView({ history, version, live, fixed, edit }: VersionProps) {
   const is_current = live?.index === version.index;
   const restore = async () => {
     if (restored === null || !(await edit.restore(restored, live))) return;
-    tell(`Restored. The index is now ${edit.state.get().basis?.index}.`);
     openValue(edit.state.get().name);
   };
   return (

@@ -6,7 +6,7 @@ import { FilterField, MomentField } from "../past/filter_field";
 import { filterBy, type Place } from "../shell/place";
 import { kinds, type Kind } from "./timeline";
 
-/** The start of the names that are searched. People type control characters and other bytes as visibleName() shows them. */
+/** The search as the start of a name. People type control characters and other bytes as visibleName() shows them. */
 export function searchedPrefix({ prefix, search }: Pick<Place, "prefix" | "search">): string {
   const typed = search.replace(/[\u2400-\u241f]/g, (symbol) => String.fromCharCode(symbol.charCodeAt(0) - 0x2400));
   const parts = typed.split(/\\x([89a-f][0-9a-f])/).map((part, i) => (i % 2 === 0 ? [...new TextEncoder().encode(part)] : [parseInt(part, 16)]));

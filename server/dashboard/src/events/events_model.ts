@@ -1,6 +1,9 @@
-// The writes that a search of the history finds, newest last. Nodes do the searching. The list starts with the latest
-// writes, and continues with them after a time in which nobody saw it or too much happened. What it leaves out is a
-// hole, which is read when somebody asks. A stream has no times and authors, so it only says when to read again.
+// The writes that a search of the history finds, newest last. Nodes filter by prefix, time and author; the page
+// searches their results for words.
+//
+// The list starts with the latest writes, and continues with them after a time in which nobody saw it or too much
+// happened. What it leaves out is a hole, which is read when somebody asks. A stream has no times and authors, so it
+// only says when to read again.
 import { pause } from "cairn-client/attempt";
 import type { ChangeFilter, ChangesPage } from "cairn-client/changes";
 import { hasStatus, isMissing, maySucceedLater } from "cairn-client/error";
@@ -12,12 +15,14 @@ import { Feed, keptModel, newestIndex, response_bytes, type FeedOptions } from "
 import { earliestMs, fixedMoment, isIndex } from "../past/moments";
 import { bytesOfChanges, historyProblem, readChanges } from "../past/reading";
 import { eventCount, takePage, type Entry, type Hole, type Write } from "./timeline";
+import { containsWords } from "../values/value_rows";
 
 /** As the page's address has them; empty: not set. */
 export interface Search {
   since: string;
   until: string;
   by: string;
+  search: string;
 }
 
 const entries_max = 5000;
@@ -29,6 +34,8 @@ const long_page_changes = 1000;
 const wanted_writes = 100;
 const wanted_bytes = 100_000;
 const pages_max = 60;
+// A search for words reads this much of the past at a time, even if it finds nothing.
+const searched_bytes_max = 2_000_000;
 // Beyond this the list skips to the latest events. It must be far less than a busy computer can take, or the reading
 // would delay all other responses there.
 const flood_bytes_per_s = 25_000;
@@ -155,6 +162,7 @@ export class EventsModel {
     const found: Write[] = [];
     const is_latest = hole.index > this.seen;
     let bytes = 0;
+    const is_live = is_latest && hole.after > 0;
     Object.assign(hole, { is_reading: true, failure: "" });
     try {
       for (let pages = 0; pages < pages_max; pages += 1) {
@@ -166,10 +174,11 @@ export class EventsModel {
         }
         const page_bytes = response_bytes + bytesOfChanges(page.changes);
         bytes += page_bytes;
-        if (is_latest && hole.after > 0) this.flood.spend(page_bytes);
+        if (is_live) this.flood.spend(page_bytes);
         else this.unasked_bytes += page_bytes;
         found.push(...this.insert(hole, page, page_bytes));
-        if (!this.entries.includes(hole) || found.length >= wanted_writes || (found.length > 0 && bytes >= wanted_bytes)) break;
+        const bytes_max = this.search.search && !is_live ? searched_bytes_max : this.search.search || found.length > 0 ? wanted_bytes : Infinity;
+        if (!this.entries.includes(hole) || found.length >= wanted_writes || bytes >= bytes_max) break;
       }
     } finally {
       hole.is_reading = false;
@@ -199,7 +208,9 @@ export class EventsModel {
     const position = this.entries.indexOf(hole);
     // The list has moved on.
     if (position < 0) return [];
-    const writes = takePage(hole, page, bytes).filter((write) => write.index > hole.after && this.isAfterSince(write));
+    const { search } = this.search;
+    const changes = search ? page.changes.filter(({ name, value }) => containsWords(search, name, value)) : page.changes;
+    const writes = takePage(hole, { ...page, changes }, bytes).filter((write) => write.index > hole.after && this.isAfterSince(write));
     const { after, quiet_until = 0 } = hole;
     const rest: Entry[] = page.next !== undefined ? [hole] : [];
     if (page.oldest && after === 0) this.oldest = page.oldest;
@@ -238,6 +249,6 @@ export class EventsModel {
 
 const keptTimeline = keptModel((prefix, search) => new EventsModel(prefix, JSON.parse(search) as Search));
 
-export function timelineOf(prefix: string, { since, until, by }: Search): EventsModel {
-  return keptTimeline(prefix, JSON.stringify({ since, until, by }));
+export function timelineOf(prefix: string, { since, until, by, search }: Search): EventsModel {
+  return keptTimeline(prefix, JSON.stringify({ since, until, by, search }));
 }

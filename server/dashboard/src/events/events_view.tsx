@@ -16,7 +16,7 @@ import { count, counted } from "../base/format";
 import { HoldNote, useHold, type Hold } from "../parts/hold";
 import { Menu } from "../parts/menu";
 import { timeText } from "../past/moments";
-import { openValue, type Place } from "../shell/place";
+import { formatPlace, openValue, type Place } from "../shell/place";
 import { useStore } from "../base/store";
 import { eventCount, linesOf, type Entry, type Line } from "./timeline";
 import { ValuePanel } from "../editor/value_panel";
@@ -131,7 +131,7 @@ function NoEvents({ model, place }: { model: EventsModel; place: Place }) {
     return (
       <div class="empty">
         <p>No events match the filters.</p>
-        {place.search && <p>The search covers names that start with <code>{visibleName(model.prefix)}</code>.</p>}
+        {place.search && place.prefix && <p>The search covers names that start with <code>{visibleName(model.prefix)}</code>.</p>}
       </div>
     );
   }
@@ -144,19 +144,29 @@ function NoEvents({ model, place }: { model: EventsModel; place: Place }) {
   );
 }
 
-function CurlMenu({ prefix, place: { since, until, by } }: { prefix: string; place: Place }) {
+function CurlMenu({ prefix, place: { search, since, until, by } }: { prefix: string; place: Place }) {
   const { base } = useStore(connection);
   const request = changesRequest({ prefix, since: since || undefined, until: until || undefined, by: by || undefined }, {});
   const items = [
-    { label: "Copy search as curl", onSelect: () => void copyAndTell(curlLine(base, request)) },
+    { label: `Copy search as curl${search && ", without its words"}`, onSelect: () => void copyAndTell(curlLine(base, request)) },
     { label: "Copy stream as curl", onSelect: () => void copyAndTell(curlStreamLine(base, streamPath("events", prefix, true))) },
   ];
   return <Menu label="Actions for this list" items={items} />;
 }
 
-export function EventsView({ place }: { place: Place }) {
-  const { name, version, since, until, by } = place;
+/** The page searches for words step by step, but a node finds the start of a name in its whole history. */
+function Unsearched({ place }: { place: Place }) {
   const prefix = searchedPrefix(place);
+  return (
+    <p class="note">
+      Only a part of the history has been searched. Continue in the list, or{" "}
+      <a href={formatPlace({ ...place, prefix, search: "" })}>search all of it for names that start with {visibleName(prefix)}</a>.
+    </p>
+  );
+}
+
+export function EventsView({ place }: { place: Place }) {
+  const { prefix, search, name, version, since, until, by } = place;
   const model = timelineOf(prefix, place);
   const state = useFeed(model.feed);
   const hold = useHold(model);
@@ -173,13 +183,14 @@ export function EventsView({ place }: { place: Place }) {
   );
   return (
     <section aria-label="Events">
-      <PlaceBar place={place} note={note} placeholder="Search by the start of a name">
+      <PlaceBar place={place} note={note}>
         <button type="button" aria-pressed={is_paused} disabled={until !== ""} onClick={() => model.paused_at.set(is_paused ? null : newest)}>
           {is_paused ? "Resume" : "Pause"}
         </button>
         <CurlMenu prefix={prefix} place={place} />
       </PlaceBar>
       <EventFilters place={place} authors={model.authors} />
+      {search && model.entries.some((entry) => entry.type === "unread") && <Unsearched place={place} />}
       <HoldNote waiting={!is_paused && newer.length > 0 ? newText(newer) : ""} />
       <div class="split">
         {state.status === "forbidden" ? (
@@ -187,7 +198,7 @@ export function EventsView({ place }: { place: Place }) {
         ) : lines.length === 0 ? (
           <NoEvents model={model} place={place} />
         ) : (
-          <EventList key={JSON.stringify([prefix, since, until, by])} model={model} lines={lines} hold={hold} onToggle={toggle} />
+          <EventList key={JSON.stringify([prefix, search, since, until, by])} model={model} lines={lines} hold={hold} onToggle={toggle} />
         )}
         {name !== null && version !== null ? <ChangePanel index={version} name={name} /> : <ValuePanel place={place} takes_focus={false} />}
       </div>

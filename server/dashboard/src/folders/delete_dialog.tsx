@@ -11,6 +11,7 @@ import { Dialog } from "../parts/dialog";
 import { deleted_together_max, Deletion } from "./deletion";
 import type { FolderDialogProps } from "./folder_parts";
 import { commandLine, TaskStatus, useObstacle, useTask } from "./task";
+import { tell } from "../parts/toast";
 
 /** For more values, the person has to type the folder's name. */
 const clicked_away_max = 20;
@@ -66,9 +67,9 @@ export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
       throw new Error(`${problemText(error)} Deleted ${count(deletion.deleted)} of ${counted(values, "value")}.`);
     });
     const others = values - deletion.deleted;
-    return `Deleted ${counted(deletion.deleted, "value")}.${others > 0 ? ` ${count(others)} more ended with their lease or otherwise.` : ""}`;
+    tell(`Deleted ${counted(deletion.deleted, "value")}.${others > 0 ? ` ${count(others)} more ended with their lease or otherwise.` : ""}`, deletion.indexes);
+    onClose();
   };
-  const is_done = task.result?.is_bad === false && task.result.text !== "";
   const must_type = usage !== null && usage.values > clicked_away_max;
   const is_ready = Boolean(usage?.values) && has_looked && (is_typed || !must_type) && !task.is_busy && !obstacle;
   const close = task.progress ? task.stop : onClose;
@@ -80,24 +81,20 @@ export function DeleteDialog({ prefix, onClose }: FolderDialogProps) {
           if (is_ready) void task.start(run);
         }}
       >
-        {!is_done && (
-          <div class="dialog-body">
-            {usage ? <Consequences prefix={prefix} usage={usage} /> : task.is_busy && <p class="note">Counting…</p>}
-            {Boolean(usage?.values) && !task.progress && <EndsWith prefix={prefix} onShown={() => setLooked(true)} />}
-            {obstacle && <p class="warn">{obstacle} Nothing can be deleted now.</p>}
-            {must_type && <Confirmation word={confirmationOf(prefix)} typed={typed} onType={setTyped} />}
-            <CopyButton label="Copy as command" text={() => commandLine("delete", prefix, " --prefix --batches")} />
-          </div>
-        )}
+        <div class="dialog-body">
+          {usage ? <Consequences prefix={prefix} usage={usage} /> : task.is_busy && <p class="note">Counting…</p>}
+          {Boolean(usage?.values) && !task.progress && <EndsWith prefix={prefix} onShown={() => setLooked(true)} />}
+          {obstacle && <p class="warn">{obstacle} Nothing can be deleted now.</p>}
+          {must_type && <Confirmation word={confirmationOf(prefix)} typed={typed} onType={setTyped} />}
+          <CopyButton label="Copy as command" text={() => commandLine("delete", prefix, " --prefix --batches")} />
+        </div>
         <TaskStatus task={task} verb="Deleted" />
         <footer class="dialog-foot">
-          {!is_done && (
-            <button type="submit" class="danger" disabled={!is_ready}>
-              {usage?.values ? `Delete ${counted(usage.values, "value")}` : "Delete"}
-            </button>
-          )}
+          <button type="submit" class="danger" disabled={!is_ready}>
+            {usage?.values ? `Delete ${counted(usage.values, "value")}` : "Delete"}
+          </button>
           <button type="button" autofocus onClick={close}>
-            {task.progress ? "Stop" : is_done ? "Close" : "Cancel"}
+            {task.progress ? "Stop" : "Cancel"}
           </button>
         </footer>
       </form>

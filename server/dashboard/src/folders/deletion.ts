@@ -2,6 +2,7 @@
 import type { Client } from "cairn-client/client";
 import { hasStatus } from "cairn-client/error";
 import { withQuery } from "cairn-client/requests";
+import { deletePrefix } from "../connection/connection";
 
 export const deleted_together_max = 10_000;
 const page_names = 128;
@@ -15,6 +16,8 @@ function commonStart(one: string, other: string): string[] {
 
 export class Deletion {
   deleted = 0;
+  /** The index of each write so far. */
+  readonly indexes: number[] = [];
   /** The last prefix that had too many values for one request. */
   private crowded: string;
 
@@ -58,8 +61,8 @@ export class Deletion {
   private async deleteNames(names: string[]): Promise<void> {
     if (names.length === 0) return;
     const is_done = await this.send(async () => {
-      const { results } = await this.client.txn(names.map((name) => ({ delete: { name } })));
-      return results.filter((result) => result.deleted).length;
+      const { results, index } = await this.client.txn(names.map((name) => ({ delete: { name } })));
+      return { deleted: results.filter((result) => result.deleted).length, index };
     });
     if (is_done || names.length === 1) return;
     await this.deleteNames(names.slice(0, names.length >> 1));
@@ -67,14 +70,16 @@ export class Deletion {
   }
 
   private deletePrefix(prefix: string): Promise<boolean> {
-    return this.send(() => this.client.deletePrefix(prefix));
+    return this.send(() => deletePrefix(prefix));
   }
 
   /** False: it is too much for one request. */
-  private async send(request: () => Promise<number>): Promise<boolean> {
+  private async send(request: () => Promise<{ deleted: number; index: number }>): Promise<boolean> {
     this.stop.throwIfAborted();
     try {
-      this.deleted += await request();
+      const { deleted, index } = await request();
+      this.deleted += deleted;
+      if (deleted > 0) this.indexes.push(index);
     } catch (error) {
       if (hasStatus(error, 409, 413)) return false;
       throw error;

@@ -12,14 +12,14 @@ import { usageText, type FolderDialogProps } from "./folder_parts";
 import { storeUsage } from "./limits";
 import { commandLine, nameWord, TaskStatus, useTask } from "./task";
 import { useUsage } from "./usage";
+import { fileStem } from "../parts/target";
 
 const part_characters = 1 << 18;
 const file_name_max = 50;
 
-/** Pure. */
 export function exportFileName(prefix: string): string {
   const words = prefix.match(/[\p{L}\p{N}_]+/gu) ?? ["values"];
-  return `cairn-${[...words.join("-")].slice(0, file_name_max).join("")}.ndjson`;
+  return `${fileStem()}-${[...words.join("-")].slice(0, file_name_max).join("")}.ndjson`;
 }
 
 async function exportFolder(prefix: string, is_local: boolean, signal: AbortSignal, show: (done: number) => void) {

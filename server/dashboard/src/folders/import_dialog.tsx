@@ -17,6 +17,7 @@ import { ImportWriter, readCurrents } from "./import_run";
 import type { Fault } from "./import_text";
 import { limitsOf, storeUsage } from "./limits";
 import { TaskStatus, useObstacle, useTask, type Task } from "./task";
+import { tell } from "../parts/toast";
 
 type Show = (done: number, total: number) => void;
 
@@ -57,7 +58,7 @@ function shortageOf(written: readonly Item[], rooms: readonly Room[]): string {
   return "";
 }
 
-async function write(batches: Item[][], stop: AbortSignal, show: Show): Promise<string> {
+async function write(batches: Item[][], stop: AbortSignal, show: Show): Promise<void> {
   const total = batches.flat().length;
   const writer = new ImportWriter(cairn, serverNow, stop, (done) => show(done, total));
   if (batches.length > 1) show(0, total);
@@ -67,7 +68,7 @@ async function write(batches: Item[][], stop: AbortSignal, show: Show): Promise<
     throw new Error(`${problemText(error)} ${done}`);
   });
   const { size } = writer.expired;
-  return `Imported ${counted(writer.written, "value")}.${size > 0 ? ` Skipped ${count(size)} that expired after the preview.` : ""}`;
+  tell(`Imported ${counted(writer.written, "value")}.${size > 0 ? ` Skipped ${count(size)} that expired after the preview.` : ""}`, writer.indexes);
 }
 
 interface Progress {
@@ -184,24 +185,23 @@ export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
   const preview = useMemo(() => comparison && <ImportPreview items={items} now_ms={comparison.at_ms} />, [items]);
   const hindrance = obstacle || shortage;
   const is_writing = Boolean(is_used && task.is_busy);
-  const is_done = is_used && task.result?.is_bad === false;
   const has_failed = task.result?.is_bad === true && file !== undefined;
   const close = is_writing && batches.length > 1 ? task.stop : onClose;
   useDrop((dropped) => !is_writing && choose(dropped));
   const start = () => {
     markUsed();
-    void task.start((stop, show) => write(batches, stop, show));
+    void task.start((stop, show) => write(batches, stop, show).then(onClose));
   };
   return (
-    <Dialog title={prefix ? `Import into ${visibleName(prefix)}` : "Import"} wide={items.length > 0 && !is_done} onClose={close}>
+    <Dialog title={prefix ? `Import into ${visibleName(prefix)}` : "Import"} wide={items.length > 0} onClose={close}>
       <div class="dialog-body import">
-        {!is_done && <FileField name={file?.name} disabled={is_writing} onFile={choose} />}
+        <FileField name={file?.name} disabled={is_writing} onFile={choose} />
         {file && <OtherFormat file={file} prefix={prefix} />}
-        {sources.length > 1 && !is_done && <SourceField {...{ prefix, sources, source }} disabled={is_writing} onChoose={compare} />}
+        {sources.length > 1 && <SourceField {...{ prefix, sources, source }} disabled={is_writing} onChoose={compare} />}
         {faults.length > 0 && <Faults faults={faults} />}
         {file?.format === "cairn" && file.entries.length + faults.length === 0 && <p>This file has no values.</p>}
-        {!is_done && preview}
-        {differs && !is_done && (
+        {preview}
+        {differs && (
           <label class="check">
             <input type="checkbox" checked={replaces} disabled={is_used} onChange={() => setReplaces(!replaces)} /> Replace values that differ
           </label>
@@ -216,7 +216,7 @@ export function ImportDialog({ prefix, onClose }: FolderDialogProps) {
             Compare again
           </button>
         )}
-        {!has_failed && !is_done && (task.is_busy || comparison) && (
+        {!has_failed && (task.is_busy || comparison) && (
           <button type="button" class="primary" disabled={task.is_busy || total === 0 || hindrance !== ""} onClick={start}>
             {task.is_busy ? "Working…" : total === 0 ? "Import" : `Import ${counted(total, "value")}`}
           </button>

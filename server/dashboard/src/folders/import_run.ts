@@ -48,6 +48,8 @@ function putOf({ entry: { name, value, lease, expire_ms, ttl }, current }: Item,
 
 export class ImportWriter {
   written = 0;
+  /** The index of each transaction so far. */
+  readonly indexes: number[] = [];
   /** Names that have expired since the preview, or whose lease has. */
   readonly expired = new Set<string>();
 
@@ -86,7 +88,7 @@ export class ImportWriter {
       return !is_gone;
     });
     try {
-      if (alive.length > 0) await this.client.txn(alive.map((item) => putOf(item, now_ms)));
+      if (alive.length > 0) this.indexes.push((await this.client.txn(alive.map((item) => putOf(item, now_ms)))).index);
     } catch (error) {
       if (hasStatus(error, 412) && error.failed?.[0]) {
         const others = error.failed.length > 1 ? ` and ${error.failed.length - 1} more have` : " has";

@@ -5,7 +5,7 @@ import { count } from "../base/format";
 import { useStore } from "../base/store";
 import { problemText } from "../connection/api";
 import { connection } from "../connection/connection";
-import { shellWord, storeOption } from "../connection/curl";
+import { shellWord, targetOptions } from "../connection/curl";
 import { useLacksLeader } from "../connection/leader";
 import { recount } from "./usage";
 
@@ -15,8 +15,8 @@ export interface Task {
   progress: { done: number; total: number } | null;
   /** Null: it hasn't ended. */
   result: { text: string; is_bad: boolean } | null;
-  /** `work` returns what to tell. It has to look at `stop`, which also aborts when the dialog closes. */
-  start(work: (stop: AbortSignal, show: (done: number, total: number) => void) => Promise<string>): Promise<void>;
+  /** `work` may return a result to show. It has to look at `stop`, which also aborts when the dialog closes. */
+  start(work: (stop: AbortSignal, show: (done: number, total: number) => void) => Promise<string | void>): Promise<void>;
   stop(): void;
 }
 
@@ -37,7 +37,7 @@ export function useTask(): Task {
     set({ is_busy: true });
     try {
       const text = await work(abort.signal, (done, total) => set({ is_busy: true, progress: { done, total } }));
-      set({ result: { text, is_bad: false } });
+      set({ result: { text: text ?? "", is_bad: false } });
     } catch (error) {
       set({ result: { text: problemText(error), is_bad: true } });
     }
@@ -86,6 +86,6 @@ export function nameWord(name: string): string {
 
 /** `cairn` for the node in use. `name` is a file, name or prefix; `options` are quoted already. */
 export function commandLine(verb: string, name: string, options = ""): string {
-  const all = `${options}${storeOption()} --endpoint ${shellWord(connection.get().base)}`;
+  const all = `${options}${targetOptions(connection.get().base)}`;
   return name.startsWith("-") ? `cairn ${verb}${all} -- ${nameWord(name)}` : `cairn ${verb} ${nameWord(name)}${all}`;
 }

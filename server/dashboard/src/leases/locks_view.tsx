@@ -3,12 +3,12 @@ import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { useStore } from "../base/store";
-import { own_writes } from "../connection/connection";
-import { storeOption } from "../connection/curl";
+import { connection, own_writes } from "../connection/connection";
+import { targetOptions } from "../connection/curl";
 import { mayRead, mayWrite } from "../connection/rights";
 import { useGrants } from "../connection/session";
 import { Countdown, TimeLeft } from "../parts/countdown";
-import { FeedNote, PlaceBar, ReadablePrefixes } from "../parts/feed_view";
+import { FeedNote, PlaceBar, ReadablePrefixes, SearchScope } from "../parts/feed_view";
 import { HoldNote, useHold, type Hold } from "../parts/hold";
 import { Menu } from "../parts/menu";
 import { NameCell } from "../parts/name_cell";
@@ -19,6 +19,7 @@ import { Ago, LockPanel, QueueBadge } from "./lock_panel";
 import { etcdLeaseId, etcdQueueOf, holderText, timeMeaning, type LockRow } from "./lock_rows";
 import { LocksModel, type LocksState } from "./locks_model";
 import { useDeadline } from "./renewals";
+import { nameWord } from "../folders/task";
 
 const columns: Column[] = [
   { cell: "cell-mark", heading: "Selected" },
@@ -103,7 +104,7 @@ function NoLocks({ place, state: { status, next, failure } }: { place: Place; st
     <div class="empty">
       <h2>No locks or leases{place.prefix && " here"}.</h2>
       <p>Values appear here while they have a TTL or a lease, or others are tied to them. For example:</p>
-      <pre>cairn lock {visibleName(place.prefix)}locks/example{storeOption()} -- sleep 60</pre>
+      <pre>cairn lock {nameWord(`${place.prefix}locks/example`)}{targetOptions(connection.get().base)} -- sleep 60</pre>
     </div>
   );
 }
@@ -172,6 +173,7 @@ export function LocksView({ place }: { place: Place }) {
         </span>
         <Menu label="Actions for this list" items={actions} />
       </PlaceBar>
+      <SearchScope place={place} />
       <HoldNote waiting={state.waiting > 0 ? counted(state.waiting, "new value") : ""} />
       <div class="split">
         {state.rows.length === 0 || state.status === "forbidden" ? (

@@ -7,10 +7,14 @@ import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { problemText } from "../connection/api";
 import { mayBeApplied, useLacksLeader, waiting_text, withLeader } from "../connection/leader";
 import { Sign } from "./sign";
+import { Target, type Scope } from "./target";
+import { tell, type Done } from "./toast";
 
 interface DialogProps {
   title: string;
   wide?: boolean;
+  /** What the dialog names below its title. Default: the cluster and the store. */
+  scope?: Scope;
   onClose(): void;
   /** Its content can be measured now. */
   onShown?(): void;
@@ -21,7 +25,7 @@ function focusOn(target: Element | null): void {
   if (target instanceof HTMLElement) target.focus();
 }
 
-export function Dialog({ title, wide, onClose, onShown, children }: DialogProps) {
+export function Dialog({ title, wide, scope = "store", onClose, onShown, children }: DialogProps) {
   const element = useRef<HTMLDialogElement>(null);
   const heading = useId();
   // Opens before the next key press, which is meant for the dialog.
@@ -65,6 +69,7 @@ export function Dialog({ title, wide, onClose, onShown, children }: DialogProps)
           <Sign name="close" />
         </button>
       </div>
+      <Target scope={scope} />
       {children}
     </dialog>
   );
@@ -80,12 +85,15 @@ interface ConfirmProps {
   disabled?: boolean;
   /** It can be done while the cluster has no leader. Other actions fail at once then, and say why. */
   leaderless?: boolean;
+  scope?: Scope;
+  /** The dialog has more to show after it has succeeded. Others close. */
+  stays?: boolean;
   /** Does it; what it returns is told, what it throws is shown. */
-  run(): Promise<string>;
+  run(): Promise<string | Done>;
   onClose(): void;
 }
 
-export function Confirm({ title, children, action, dangerous, disabled, leaderless, run, onClose }: ConfirmProps) {
+export function Confirm({ title, children, action, dangerous, disabled, leaderless, scope, stays, run, onClose }: ConfirmProps) {
   const [busy, setBusy] = useState(false);
   const [result, setResult] = useState<{ text: string; bad: boolean } | null>(null);
   const is_uncertain = useRef(false);
@@ -94,7 +102,10 @@ export function Confirm({ title, children, action, dangerous, disabled, leaderle
     setBusy(true);
     setResult(null);
     try {
-      setResult({ text: await (leaderless ? run() : withLeader(run, is_uncertain.current)), bad: false });
+      const outcome = await (leaderless ? run() : withLeader(run, is_uncertain.current));
+      const { text, indexes } = typeof outcome === "string" ? { text: outcome, indexes: [] } : outcome;
+      if (text && !stays) tell(text, indexes);
+      setResult({ text: stays ? text : "", bad: false });
     } catch (error) {
       is_uncertain.current ||= mayBeApplied(error);
       setResult({ text: problemText(error), bad: true });
@@ -102,27 +113,34 @@ export function Confirm({ title, children, action, dangerous, disabled, leaderle
     setBusy(false);
   };
   const done = result !== null && !result.bad;
+  const form = useRef<HTMLFormElement>(null);
+  useLayoutEffect(() => {
+    if (done && !stays) onClose();
+    // The control that had the focus was disabled meanwhile, or is gone.
+    else if (result && !form.current?.contains(document.activeElement)) focusOn(form.current?.querySelector("input, button:enabled") ?? null);
+  }, [result]);
+  const submit = (event: Event) => {
+    event.preventDefault();
+    if (!busy && !disabled && !done) void go();
+  };
   return (
-    <Dialog title={title} onClose={onClose}>
-      <div class="dialog-body">{children}</div>
-      <p role="status" class={result?.bad || is_waiting ? "bad" : "good"}>
-        {is_waiting ? waiting_text : result?.text}
-      </p>
-      <footer class="dialog-foot">
-        {!done && (
-          <button
-            type="button"
-            class={dangerous ? "danger" : "primary"}
-            disabled={busy || disabled}
-            onClick={() => void go()}
-          >
-            {busy ? "Working…" : action}
+    <Dialog title={title} scope={scope} onClose={onClose}>
+      <form ref={form} onSubmit={submit}>
+        <div class="dialog-body">{children}</div>
+        <p role="status" class={result?.bad || is_waiting ? "bad" : "good"}>
+          {is_waiting ? waiting_text : result?.text}
+        </p>
+        <footer class="dialog-foot">
+          {!done && (
+            <button type="submit" class={dangerous ? "danger" : "primary"} disabled={busy || disabled}>
+              {busy ? "Working…" : action}
+            </button>
+          )}
+          <button type="button" autofocus={dangerous || disabled} onClick={onClose}>
+            {done ? "Close" : "Cancel"}
           </button>
-        )}
-        <button type="button" autofocus={dangerous || disabled} onClick={onClose}>
-          {done ? "Close" : "Cancel"}
-        </button>
-      </footer>
+        </footer>
+      </form>
     </Dialog>
   );
 }

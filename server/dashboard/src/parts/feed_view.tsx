@@ -10,6 +10,7 @@ import { readablePrefixes } from "../connection/rights";
 import { useGrants } from "../connection/session";
 import { Sign } from "./sign";
 import { useStore } from "../base/store";
+import { search_limit_text } from "../values/value_rows";
 
 /** The folders that lead to a prefix, each with its last part. What follows the last slash isn't a whole one. Pure. */
 export function crumbsOf(prefix: string): { prefix: string; text: string }[] {
@@ -47,7 +48,7 @@ export function Crumbs({ place }: { place: Place }) {
 const typing_pause_ms = 150;
 
 /** What is typed is searched for when the person pauses. `/` leads here. */
-function SearchField({ place, placeholder = "Search names and values" }: Pick<BarProps, "place" | "placeholder">) {
+function SearchField({ place }: { place: Place }) {
   const [typed, setTyped] = useState(place.search);
   const field = useRef<HTMLInputElement>(null);
   const timer = useRef<ReturnType<typeof setTimeout>>();
@@ -68,7 +69,7 @@ function SearchField({ place, placeholder = "Search names and values" }: Pick<Ba
         type="search"
         ref={field}
         aria-label="Search"
-        placeholder={placeholder}
+        placeholder="Search names and values"
         value={typed}
         spellcheck={false}
         autocapitalize="off"
@@ -82,25 +83,54 @@ function SearchField({ place, placeholder = "Search names and values" }: Pick<Ba
   );
 }
 
+/** Says what a search of values leaves out. */
+export function SearchScope({ place: { prefix, search } }: { place: Place }) {
+  if (!search) return null;
+  return (
+    <p class="note">
+      {search_limit_text}
+      {prefix && ` It looks only in ${visibleName(prefix)}.`}
+      {/[^\0-\x7f]/.test(search) && " Letters other than A to Z must match in case."}
+    </p>
+  );
+}
+
+/** Switches between the prefixes of a token that has several. */
+function OwnPrefixes({ place }: { place: Place }) {
+  const prefixes = readablePrefixes(useGrants());
+  if (prefixes.length < 2) return null;
+  return (
+    <nav class="bar own-prefixes" aria-label="Your prefixes">
+      Your prefixes
+      {prefixes.map((prefix) => (
+        <a key={prefix} class="mono cut" href={formatPlace({ ...place, prefix, name: null, version: null })} aria-current={place.prefix.startsWith(prefix)}>
+          {visibleName(prefix)}
+        </a>
+      ))}
+    </nav>
+  );
+}
+
 interface BarProps {
   place: Place;
   /** How current the list is. */
   note: ComponentChildren;
-  /** Of the search field. */
-  placeholder?: string;
   /** More fields and buttons. */
   children: ComponentChildren;
 }
 
 /** Where in the tree of names the list is, and what it is searched for. */
-export function PlaceBar({ place, note, placeholder, children }: BarProps) {
+export function PlaceBar({ place, note, children }: BarProps) {
   return (
-    <div class="bar place-bar">
-      <Crumbs place={place} />
-      {note}
-      <SearchField place={place} placeholder={placeholder} />
-      {children}
-    </div>
+    <>
+      <OwnPrefixes place={place} />
+      <div class="bar place-bar">
+        <Crumbs place={place} />
+        {note}
+        <SearchField place={place} />
+        {children}
+      </div>
+    </>
   );
 }
 

@@ -1,6 +1,7 @@
 // A view that isn't part of the first load.
 import type { ComponentType } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import { reloadPage } from "../shell/reload";
 
 /** A component that calls `load` when it is first shown. */
 export function lazyView<Props extends object>(load: () => Promise<ComponentType<Props>>): ComponentType<Props> {
@@ -21,10 +22,9 @@ export function lazyView<Props extends object>(load: () => Promise<ComponentType
     return (
       <div class="empty" role="status">
         <p>
-          This view couldn't be loaded from {location.host}. If that node was upgraded, reload the page. If it is down, open the
-          dashboard of another member.
+          This view couldn't be loaded from {location.host}. That node may be down, or was upgraded.
         </p>
-        <button type="button" onClick={() => location.reload()}>
+        <button type="button" onClick={() => void reloadPage()}>
           Reload
         </button>
       </div>

@@ -1,21 +1,60 @@
-// A line that says what has just been done, and goes.
+// A line that says what has just been done, and goes. After a change of values it offers Undo.
+import { useKey } from "../base/keys";
 import { Store, useStore } from "../base/store";
+import { lazyView } from "./lazy_view";
 
-const shown_ms = 4000;
-const told = new Store("");
+const UndoOwnChange = lazyView(async () => (await import("../past/views")).UndoOwnChange);
+
+export interface Done {
+  text: string;
+  /** The writes that Undo takes back, oldest first; empty: there are none. */
+  indexes: readonly number[];
+}
+
+const shown_ms = 6000;
+const undo_shown_ms = 20_000;
+const told = new Store<Done | null>(null);
+const undoing = new Store<Done | null>(null);
 let timer: ReturnType<typeof setTimeout> | undefined;
 
-export function tell(text: string): void {
+/** The palette offers to undo this change, also after its line has gone. */
+export const last_change = new Store<Done | null>(null);
+
+export function tell(text: string, indexes: readonly number[] = []): void {
   clearTimeout(timer);
-  told.set(text);
-  timer = setTimeout(() => told.set(""), shown_ms);
+  told.set({ text, indexes });
+  if (indexes.length > 0) last_change.set(told.get());
+  timer = setTimeout(() => told.set(null), indexes.length > 0 ? undo_shown_ms : shown_ms);
+}
+
+export function undoLastChange(): void {
+  told.set(null);
+  undoing.set(last_change.get());
+}
+
+function UndoButton() {
+  useKey("Control+z", undoLastChange);
+  return (
+    <button type="button" title="Ctrl+Z" onClick={undoLastChange}>
+      Undo
+    </button>
+  );
 }
 
 export function Toast() {
-  const text = useStore(told);
+  const done = useStore(told);
+  const undone = useStore(undoing);
   return (
-    <div class="toast" role="status">
-      {text && <p>{text}</p>}
-    </div>
+    <>
+      <div class="toast" role="status">
+        {done && (
+          <p>
+            <span>{done.text}</span>
+            {done.indexes.length > 0 && <UndoButton />}
+          </p>
+        )}
+      </div>
+      {undone && <UndoOwnChange change={undone} onClose={() => undoing.set(null)} />}
+    </>
   );
 }

@@ -56,6 +56,21 @@ export async function readEntry(index: number, signal: AbortSignal): Promise<Log
   return { index, changes: changes.reverse(), hidden, is_whole: after === undefined };
 }
 
+/** Reads several writes, oldest first, as if they were one. A name that several have changed keeps its last change. */
+export async function readEntries(indexes: readonly number[], signal: AbortSignal): Promise<LogEntry> {
+  const changes = new Map<string, PastChange>();
+  let [hidden, bytes, is_whole] = [0, 0, true];
+  for (const index of indexes) {
+    const entry = await readEntry(index, signal);
+    for (const change of entry.changes) changes.set(change.name, change);
+    hidden += entry.hidden;
+    bytes += bytesOfChanges(entry.changes);
+    is_whole = entry.is_whole && changes.size <= held_values_max && bytes <= held_bytes_max;
+    if (!is_whole) break;
+  }
+  return { index: indexes.at(-1) ?? 0, changes: [...changes.values()], hidden, is_whole };
+}
+
 export interface Read<Result> {
   /** The result is undefined during the read, and after a failure. */
   result?: Result;

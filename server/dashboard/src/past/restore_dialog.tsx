@@ -1,6 +1,6 @@
 // Shows what an undo or a revert would write, and writes it.
 import type { ComponentChildren } from "preact";
-import { useMemo, useState } from "preact/hooks";
+import { useEffect, useMemo, useState } from "preact/hooks";
 import { visibleName } from "../base/bytes";
 import { count, counted } from "../base/format";
 import { problemText } from "../connection/api";
@@ -10,9 +10,10 @@ import { CopyButton } from "../parts/copy";
 import { Dialog } from "../parts/dialog";
 import { DifferenceList, type NamedDifference } from "./difference_list";
 import { ReadFailure } from "./read_failure";
-import { useRead, type LogEntry } from "./reading";
+import { readEntries, useRead, type LogEntry } from "./reading";
 import { isWritten, transactionsOf, type Plan, type Step } from "./restore_plan";
 import { planRevert, planUndo, RestoreWriter } from "./restore_run";
+import { tell, type Done } from "../parts/toast";
 
 /** The list has this order, with the actions that can do harm first. */
 const actions = {
@@ -87,12 +88,14 @@ interface Props {
   command: string;
   /** The advice for work that has stopped halfway. */
   to_finish: string;
+  /** A plan is written without a question if it is one transaction and leaves nothing out. */
+  is_confirmed?: boolean;
   plan(signal: AbortSignal): Promise<Plan>;
   onClose(): void;
   children: ComponentChildren;
 }
 
-function RestoreDialog({ title, verb, command, to_finish, plan: readPlan, onClose, children }: Props) {
+function RestoreDialog({ title, verb, command, to_finish, is_confirmed, plan: readPlan, onClose, children }: Props) {
   const read = useRead(command, readPlan);
   const plan = read.result;
   const batches = useMemo(() => transactionsOf(plan?.steps ?? []), [plan]);
@@ -111,11 +114,14 @@ function RestoreDialog({ title, verb, command, to_finish, plan: readPlan, onClos
       const state = writer.written > 0 ? ` Changed ${count(writer.written)} of ${counted(total, "value")}. ${to_finish}` : none;
       throw new Error(problemText(error) + state);
     });
-    return doneText(writer, (plan?.steps.length ?? 0) - total);
+    tell(doneText(writer, (plan?.steps.length ?? 0) - total), writer.indexes);
+    onClose();
   };
   const result = is_tried ? task.result : null;
-  const is_done = result?.is_bad === false;
   const is_possible = plan !== undefined && !plan.refusal && total > 0;
+  useEffect(() => {
+    if (is_confirmed && is_possible && !tried && !obstacle && batches.length === 1 && total === plan.steps.length) void task.start(run);
+  }, [plan]);
   const close = task.is_busy ? task.stop : onClose;
   return (
     <Dialog title={title} wide onClose={close}>
@@ -123,8 +129,8 @@ function RestoreDialog({ title, verb, command, to_finish, plan: readPlan, onClos
         <p>{children}</p>
         {read.error !== undefined && <ReadFailure {...read} />}
         {read.error === undefined && !plan && <p class="note" role="status">Comparing…</p>}
-        {plan && !is_done && <Preview plan={plan} transactions={batches.length} command={command} />}
-        {obstacle && !is_done && <p class="warn">{obstacle} Nothing can be written now.</p>}
+        {plan && <Preview plan={plan} transactions={batches.length} command={command} />}
+        {obstacle && <p class="warn">{obstacle} Nothing can be written now.</p>}
       </div>
       <TaskStatus task={{ ...task, result }} verb="Changed" />
       <footer class="dialog-foot">
@@ -138,9 +144,9 @@ function RestoreDialog({ title, verb, command, to_finish, plan: readPlan, onClos
             {is_possible ? `${verb} ${counted(total, "change")}` : verb}
           </button>
         )}
-        {!is_done && <CopyButton label="Copy as command" text={() => command} />}
+        <CopyButton label="Copy as command" text={() => command} />
         <button type="button" autofocus onClick={close}>
-          {task.is_busy ? "Stop" : is_done ? "Close" : "Cancel"}
+          {task.is_busy ? "Stop" : "Cancel"}
         </button>
       </footer>
     </Dialog>
@@ -158,6 +164,23 @@ export function UndoDialog({ entry, onClose }: { entry: LogEntry; onClose(): voi
       onClose={onClose}
     >
       Its values become what they were before it.
+    </RestoreDialog>
+  );
+}
+
+/** Takes back a change that this page has made. */
+export function UndoOwnChange({ change: { text, indexes }, onClose }: { change: Done; onClose(): void }) {
+  return (
+    <RestoreDialog
+      title="Undo your change?"
+      verb="Undo"
+      command={indexes.map((index) => commandLine("undo", String(index))).reverse().join(" &&\n")}
+      to_finish="To finish, view the folder before your change and revert it."
+      is_confirmed
+      plan={async (signal) => planUndo(await readEntries(indexes, signal), signal)}
+      onClose={onClose}
+    >
+      This takes back “{text}”
     </RestoreDialog>
   );
 }

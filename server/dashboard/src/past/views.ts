@@ -3,3 +3,4 @@ import "./past.css";
 
 export { EventsView } from "../events/events_view";
 export { PastView } from "./past_view";
+export { UndoOwnChange } from "./restore_dialog";

@@ -1,5 +1,5 @@
 // The page's frame: whether it is connected and to whom, the views, who is signed in, the theme.
-import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { Cluster } from "../connection/api";
 import { ClusterView } from "../cluster/cluster_view";
 import { connection, startPolling } from "../connection/connection";
@@ -13,11 +13,13 @@ import { listPrefix, mayAdminister } from "../connection/rights";
 import { currentStore, session, startSession, useGrants, useManagesCluster } from "../connection/session";
 import { Account, RenewalNotice, SignInPage } from "./sign_in";
 import { Sign } from "../parts/sign";
-import { MissingStore, StoreName } from "./store_name";
+import { MissingStore, MissingStoreNotice, StoreName } from "./store_name";
 import { useStore } from "../base/store";
 import { chooseTheme, currentTheme } from "./theme";
 import { Toast } from "../parts/toast";
 import { ValuesView } from "../values/values_view";
+import { reloadPage } from "./reload";
+import { startStorePolling } from "../stores/all_stores";
 
 const LocksView = lazyView(async () => (await import("../leases/locks_view")).LocksView);
 const EventsView = lazyView(async () => (await import("../past/views")).EventsView);
@@ -25,6 +27,17 @@ const PastView = lazyView(async () => (await import("../past/views")).PastView);
 const ClientsView = lazyView(async () => (await import("./admin_views")).ClientsView);
 const TokensView = lazyView(async () => (await import("./admin_views")).TokensView);
 const StoresView = lazyView(async () => (await import("./admin_views")).StoresView);
+
+/** Loads the rest of the page while the node that served it is still up. A part that fails says so when it is used. */
+function preloadParts(): void {
+  void Promise.allSettled([
+    import("../leases/locks_view"),
+    import("../past/views"),
+    import("./admin_views"),
+    import("../folders/dialogs"),
+    import("../editor/yaml_check"),
+  ]);
+}
 
 const titles: Record<View, string> = {
   cluster: "Cluster",
@@ -78,7 +91,7 @@ function ConnectionBadge() {
 function ReloadNotice() {
   const { replaced, barred } = useStore(connection);
   useEffect(() => {
-    if (replaced && !isBusy()) location.reload();
+    if (replaced && !isBusy()) void reloadPage();
   }, [replaced]);
   if (!replaced && barred.size === 0) return null;
   return (
@@ -86,7 +99,7 @@ function ReloadNotice() {
       {replaced
         ? "The data of this cluster was replaced after the page was loaded. Reload to see the current data. "
         : `Reload this page to connect to ${[...barred].join(", ")}, added after the page was loaded. `}
-      <button type="button" onClick={() => location.reload()}>
+      <button type="button" onClick={() => void reloadPage()}>
         Reload
       </button>
     </p>
@@ -118,9 +131,20 @@ function useViews(has_stores: boolean): View[] {
 
 function Content({ here }: { here: Place }) {
   const { cluster, status, lacks_store } = useStore(connection);
-  if (lacks_store && here.view !== "stores") return <MissingStore />;
+  // A view outlives its store for as long as it has unsaved text or an open dialog.
+  const is_shown = useRef(false);
+  is_shown.current = !lacks_store || here.view === "stores" || (is_shown.current && isBusy());
+  if (!is_shown.current) return <MissingStore />;
   // Before a node has answered nobody knows whether it wants a token.
   return !cluster && status !== "lost" ? <p class="empty">Loading…</p> : <Views {...here} />;
+}
+
+function SkipLink() {
+  const skip = (event: Event) => {
+    event.preventDefault();
+    document.getElementById("main")?.focus();
+  };
+  return <a class="skip" href="#main" onClick={skip}>Skip to content</a>;
 }
 
 export function App() {
@@ -133,21 +157,18 @@ export function App() {
   const [theme, toggleTheme] = useTheme();
   // Before the first picture is drawn: the answers take longer.
   useLayoutEffect(() => {
-    const stops = [startSession(), startChangeLog(), startPolling(), startFigures()];
+    const stops = [startSession(), startChangeLog(), startPolling(), startFigures(), startStorePolling()];
     return () => stops.forEach((stop) => stop());
   }, []);
   useEffect(() => {
     document.title = [titles[here.view], store, cluster_name, "Cairn"].filter(Boolean).join(" – ");
   }, [here.view, store, cluster_name]);
+  const has_cluster = state.cluster !== null;
+  useEffect(() => void (has_cluster && preloadParts()), [has_cluster]);
   const must_sign_in = !state.cluster && (session_status === "ended" || session_status === "stranded");
   return (
     <>
-      <a class="skip" href="#main" onClick={(event) => {
-        event.preventDefault();
-        document.getElementById("main")?.focus();
-      }}>
-        Skip to content
-      </a>
+      <SkipLink />
       <header class="top">
         <img src="/dashboard/icon.svg" alt="" width="22" height="22" />
         <h1>Cairn</h1>
@@ -183,6 +204,7 @@ export function App() {
       </header>
       {(here.view !== "cluster" || must_sign_in) && !state.lacks_store && <IncidentLine />}
       <RenewalNotice />
+      <MissingStoreNotice />
       <ReloadNotice />
       <main id="main" tabIndex={-1}>
         {must_sign_in ? <SignInPage /> : <Content here={here} />}

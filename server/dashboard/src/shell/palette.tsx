@@ -7,12 +7,14 @@ import { AddDialog, SnapshotDialog } from "../cluster/cluster_actions";
 import { cairn, connection } from "../connection/connection";
 import { useKey } from "../base/keys";
 import { matchingItems, nodeItems, type PaletteItem } from "./palette_items";
-import { goTo, openValue, type View } from "./place";
+import { formatPlace, goTo, openValue, type View } from "./place";
 import { mayAdminister, mayWriteBelow, readablePrefixes } from "../connection/rights";
 import { useGrants, useManagesCluster } from "../connection/session";
 import { Sign, type SignName } from "../parts/sign";
 import { useStore } from "../base/store";
-import { containsWords, nodeSearch } from "../values/value_rows";
+import { containsWords, nodeSearch, search_limit_text } from "../values/value_rows";
+import { all_stores, loadStores } from "../stores/all_stores";
+import { last_change, undoLastChange } from "../parts/toast";
 
 const names_max = 10;
 const page_names = 50;
@@ -77,6 +79,17 @@ function showName(name: string): void {
   goTo({ view: "values", prefix: name.slice(0, name.lastIndexOf("/") + 1), search: "", name, version: null });
 }
 
+function storeItem({ name }: { name: string }): PaletteItem {
+  return { kind: "store", label: name, detail: "", sign: "store", run: () => location.assign(formatPlace({ view: "values" }, name)) };
+}
+
+/** An item with exactly that label stays first, so that values that arrive later don't change what Enter does. */
+function useShown(items: PaletteItem[], typed: string): PaletteItem[] {
+  const matching = matchingItems(items, typed);
+  const isExact = ({ label }: PaletteItem) => label.replace("…", "").toLowerCase() === typed.trim().toLowerCase();
+  return [...matching.filter(isExact), ...useValues(typed), ...matching.filter((item) => !isExact(item))];
+}
+
 type Asked = "add" | "snapshot" | "backup";
 
 interface Props {
@@ -99,6 +112,9 @@ function useItems({ views, onTheme }: Props, ask: (asked: Asked) => void): Palet
     goTo({ view: "values", name: null, version: null });
     openValue("");
   };
+  const { stores } = useStore(all_stores);
+  const change = useStore(last_change);
+  const createIn = (view: View) => () => goTo({ view, search: "", name: "", version: null });
   const managed = mayAdminister(grants);
   return [
     ...views.map(
@@ -111,6 +127,9 @@ function useItems({ views, onTheme }: Props, ask: (asked: Asked) => void): Palet
       }),
     ),
     ...(mayWriteBelow(grants, "") ? [action("Create value", "plus", create)] : []),
+    ...(change ? [{ ...action("Undo", "file", undoLastChange), detail: change.text }] : []),
+    ...(managed ? [action("Create token…", "plus", createIn("tokens"))] : []),
+    ...(manages_cluster ? [action("Create store…", "plus", createIn("stores"))] : []),
     ...(manages_cluster && cluster ? [action("Add member…", "plus", () => ask("add"))] : []),
     ...(managed && cluster
       ? [
@@ -120,6 +139,7 @@ function useItems({ views, onTheme }: Props, ask: (asked: Asked) => void): Palet
       : []),
     action("Switch theme", "dark", onTheme),
     ...nodeItems(cluster, showNode),
+    ...(manages_cluster ? stores.map(storeItem) : []),
   ];
 }
 
@@ -153,7 +173,7 @@ function PaletteDialog({ items, onClose }: { items: PaletteItem[]; onClose(): vo
       if (opener instanceof HTMLElement) opener.focus();
     };
   }, []);
-  const shown = [...useValues(typed), ...matchingItems(items, typed)];
+  const shown = useShown(items, typed);
   const chosen = Math.min(at, shown.length - 1);
   useEffect(() => dialog.current?.querySelector('[aria-selected="true"]')?.scrollIntoView({ block: "nearest" }), [chosen]);
   const run = (item: PaletteItem | undefined) => {
@@ -182,11 +202,11 @@ function PaletteDialog({ items, onClose }: { items: PaletteItem[]; onClose(): vo
     >
       <input
         role="combobox"
-        aria-label="Find values, views, actions and nodes"
+        aria-label="Find values, stores, views, actions and nodes"
         aria-expanded="true"
         aria-controls="palette-items"
         aria-activedescendant={shown.length > 0 ? `palette-${chosen}` : undefined}
-        placeholder="Find values, views, actions and nodes"
+        placeholder="Find values, stores, views, actions and nodes"
         spellcheck={false}
         value={typed}
         onInput={(event) => {
@@ -207,7 +227,7 @@ function PaletteDialog({ items, onClose }: { items: PaletteItem[]; onClose(): vo
           />
         ))}
       </div>
-      {shown.length === 0 && <p class="note">Nothing found.</p>}
+      {shown.length === 0 && <p class="note">Nothing found. {search_limit_text}</p>}
     </dialog>
   );
 }
@@ -216,10 +236,12 @@ function PaletteDialog({ items, onClose }: { items: PaletteItem[]; onClose(): vo
 export function Palette(props: Props) {
   const [open, setOpen] = useState(false);
   const [asked, setAsked] = useState<Asked | null>(null);
-  const { base, cluster } = useStore(connection);
+  const { base, cluster, has_stores } = useStore(connection);
   const items = useItems(props, setAsked);
   const close = useMemo(() => () => setAsked(null), []);
   useKey("Control+k", () => setOpen(true));
+  const lists_stores = useManagesCluster() && has_stores;
+  useEffect(() => void (open && lists_stores && loadStores()), [open, lists_stores]);
   const common = cluster && { base, cluster, onClose: close };
   return (
     <>

@@ -3,7 +3,7 @@ import type { Cluster } from "../connection/api";
 import type { SignName } from "../parts/sign";
 
 export interface PaletteItem {
-  kind: "value" | "view" | "action" | "node";
+  kind: "value" | "view" | "action" | "node" | "store";
   label: string;
   /** Beside the label, and searched as well. */
   detail: string;

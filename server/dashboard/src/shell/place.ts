@@ -1,7 +1,8 @@
 // Where in the page we are, kept in the address behind '#', so that it can be linked and survives a reload.
 import { useLayoutEffect } from "preact/hooks";
 import { percentDecode, percentEncode } from "cairn-client/names";
-import { Store } from "../base/store";
+import { Store, useStore } from "../base/store";
+import { reloadPage } from "./reload";
 
 const views = ["cluster", "values", "locks", "events", "clients", "tokens", "stores"] as const;
 
@@ -11,7 +12,7 @@ export interface Place {
   view: View;
   /** Of the lists; cluster: to come back to. */
   prefix: string;
-  /** Words that the lists are searched for. In Events: how names go on after the prefix. */
+  /** Words that the lists are searched for. */
   search: string;
   /** Kinds of events that aren't shown, with commas between them. */
   hidden: string;
@@ -23,7 +24,7 @@ export interface Place {
   since: string;
   until: string;
   by: string;
-  /** The value that is open beside the list; empty: a new one. */
+  /** The value that is open beside the list; empty: a new one. In Tokens and Stores, empty opens the dialog that creates one. */
   name: string | null;
   /** Index of the version of it that is shown; null: the current one, to edit. Events shows that whole write. */
   version: number | null;
@@ -41,17 +42,20 @@ function parseHash(hash: string): { path: string; parameters: Map<string | undef
   return { path, parameters: new Map(pairs.map(([, key, text = ""]) => [key, percentDecode(text)])) };
 }
 
-function storeIn(hash: string): string {
-  return parseHash(hash).parameters.get("store") ?? "default";
+function storeIn(hash: string): string | undefined {
+  return parseHash(hash).parameters.get("store");
 }
-
-const address_store = storeIn(location.hash);
 
 /**
  * The store that the address names; undefined: the default store, or that of the token. Choosing another one reloads the
  * page, so that no list, stream or draft outlives its store.
  */
-export const chosen_store = address_store === "default" ? undefined : address_store;
+export const chosen_store = storeIn(location.hash);
+
+/** The store that this page's addresses name; empty: none. */
+let address_store = chosen_store ?? "";
+/** The store that an address without one leads to. */
+let home_store = "default";
 
 export function parsePlace(hash: string): Place {
   const { path, parameters } = parseHash(hash);
@@ -67,7 +71,7 @@ export function parsePlace(hash: string): Place {
 export function formatPlace(place: Partial<Place>, store = address_store): string {
   const { view, name, version, ...texts } = { ...nowhere, ...place };
   const parameters = new Map<string, string>();
-  if (store !== "default") parameters.set("store", store);
+  if (store) parameters.set("store", store);
   for (const key of text_keys) if (texts[key]) parameters.set(key, texts[key]);
   if (name !== null) parameters.set("name", name);
   if (version !== null) parameters.set("version", String(version));
@@ -80,6 +84,25 @@ export function formatPlace(place: Partial<Place>, store = address_store): strin
 }
 
 export const place = new Store<Place>(parsePlace(location.hash));
+
+/** Writes the store into the address, so that a link leads everybody to the same data. `home` is the store of the token. */
+export function nameStore(home: string): void {
+  home_store = home;
+  if (address_store) return;
+  address_store = home;
+  show({ ...place.get() }, "replaceState", history.state);
+}
+
+/** Reloads the page for the next token, which may belong to another store. */
+export function reloadWithoutStore(): void {
+  history.replaceState(null, "", formatPlace({ view: place.get().view }, "").replace("#/cluster", "#/"));
+  void reloadPage();
+}
+
+/** Shows this view, unless the address names one. */
+export function landOn(view: View): void {
+  if (!parseHash(location.hash).path) show({ ...place.get(), view }, "replaceState", history.state);
+}
 
 /** Asks the person before what they typed is lost; `leave` goes on. Null: nothing would be lost. */
 let question: ((leave: () => void) => void) | null = null;
@@ -108,10 +131,10 @@ let is_leaving_store = false;
 
 window.addEventListener("hashchange", () => {
   const next = parsePlace(location.hash);
-  const is_other_store = storeIn(location.hash) !== address_store;
+  const is_other_store = (storeIn(location.hash) ?? home_store) !== (address_store || home_store);
   is_leaving_store = is_other_store && !question;
-  if (is_leaving_store) return location.reload();
-  if (!question || !(is_other_store || isLeft(next))) return place.set(next);
+  if (is_leaving_store) return void reloadPage();
+  if (!question || !(is_other_store || isLeft(next))) return show(next, "replaceState", history.state);
   // The browser is there already: the place that isn't to be left is put over it, and leaving is going back.
   history.pushState(history.state, "", formatPlace(place.get()));
   return leave(true, () => history.back());
@@ -164,4 +187,14 @@ export function closeValue(): void {
   const { list } = (history.state ?? {}) as { list?: string };
   show(next, "replaceState", null);
   if (list === formatPlace(next)) history.back();
+}
+
+/** Calls `create` when the address asks for a new item of the view, as the palette does. */
+export function useCreateRequest(create: () => void): void {
+  const { name } = useStore(place);
+  useLayoutEffect(() => {
+    if (name !== "") return;
+    closeValue();
+    create();
+  }, [name]);
 }

@@ -73,6 +73,7 @@ export function SignInPage() {
     <section class="sign-in-page panel" aria-label="Sign in">
       <img src="/dashboard/icon.svg" alt="" width="40" height="40" />
       <h2>Sign in to this cluster</h2>
+      <p class="mono">{location.host}</p>
       <p class="note">You need an access token. An administrator can create one for you.</p>
       <SignInForm />
     </section>
@@ -89,7 +90,7 @@ function SignInAgain() {
         Sign in
       </button>
       {open && (
-        <Dialog title="Sign in" onClose={() => setOpen(false)}>
+        <Dialog title="Sign in" scope="none" onClose={() => setOpen(false)}>
           <p>
             {last ? "Your session has ended." : "This cluster now requires an access token."} What you typed on this page
             is kept.
@@ -106,6 +107,7 @@ function SessionDialog({ name, rights, onClose }: { name: string; rights: string
     <Confirm
       title={`Signed in as ${name}`}
       action="Sign out"
+      scope="cluster"
       leaderless
       onClose={onClose}
       run={async () => {
@@ -160,7 +162,7 @@ export function RenewalNotice() {
       {others.map((base, i) => (
         <span key={base}>
           {i > 0 ? ", " : " "}
-          <a href={`${base}/`} target="_blank" rel="noopener">
+          <a href={`${base}/${location.hash}`} target="_blank" rel="noopener">
             {new URL(base).host}
           </a>
         </span>

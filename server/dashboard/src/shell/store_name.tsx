@@ -7,7 +7,7 @@ import { currentStore, session } from "../connection/session";
 import { Dialog } from "../parts/dialog";
 import { lazyView } from "../parts/lazy_view";
 import { Sign } from "../parts/sign";
-import { formatPlace, place } from "./place";
+import { formatPlace, isBusy, place } from "./place";
 
 const StoreChooser = lazyView(async () => (await import("./admin_views")).StoreChooser);
 
@@ -23,12 +23,18 @@ export function StoreName({ may_choose }: { may_choose: boolean }) {
         <Sign name="store" /> <span class="cut">{name}</span>
       </button>
       {is_open && (
-        <Dialog title="Choose a store" onClose={() => setOpen(false)}>
+        <Dialog title="Choose a store" scope="cluster" onClose={() => setOpen(false)}>
           <StoreChooser view={place.get().view} onChosen={() => setOpen(false)} />
         </Dialog>
       )}
     </>
   );
+}
+
+/** Shown above a view that is kept because somebody is working in it. */
+export function MissingStoreNotice() {
+  if (!useStore(connection).lacks_store || !isBusy()) return null;
+  return <p class="trouble" role="alert">The store {currentStore() ?? "default"} is no longer available. Copy any unsaved text before you leave.</p>;
 }
 
 /** In place of all views. */
@@ -39,7 +45,7 @@ export function MissingStore() {
     <div class="empty" role="alert">
       <h2>This store is not available</h2>
       <p>{refusal}</p>
-      <a href={formatPlace({ view: "values" }, "default")}>Open the store {own ?? "default"}</a>
+      <a href={formatPlace({ view: "values" }, own ?? "default")}>Open the store {own ?? "default"}</a>
     </div>
   );
 }

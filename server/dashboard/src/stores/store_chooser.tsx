@@ -5,7 +5,7 @@ import { chosen_store, formatPlace, type View } from "../shell/place";
 import { matchingStores, StoreSearch, useStores } from "./store_list";
 
 export function StoreChooser({ view, onChosen }: { view: View; onChosen(): void }) {
-  const [{ stores, at_ms, problem }] = useStores();
+  const { stores, at_ms, problem } = useStores();
   const [search, setSearch] = useState("");
   const shown = matchingStores(stores, search);
   return (

@@ -30,6 +30,7 @@ function Field({ label, placeholder, text, onChange }: FieldProps) {
         spellcheck={false}
         autocapitalize="off"
         autocomplete="off"
+        autofocus
         onInput={(event) => onChange(event.currentTarget.value)}
       />
     </label>
@@ -47,7 +48,7 @@ export function CreateStoreDialog({ onClose }: Pick<Props, "onClose">) {
     return "Store created.";
   };
   return (
-    <Confirm title="Create store" action="Create" run={create} onClose={onClose}>
+    <Confirm title="Create store" scope="cluster" action="Create" run={create} onClose={onClose}>
       <p>A store has its own values, history, tokens and backups. Without a quota, it can fill the whole cluster.</p>
       <div class="fields">
         <Field label="Name" text={name} onChange={setName} />
@@ -65,7 +66,7 @@ export function QuotaDialog({ store: { name, bytes, maxBytes }, onClose }: Props
     return is_removed ? "Quota removed." : "Quota changed.";
   };
   return (
-    <Confirm title={`Quota of store ${name}`} action="Change" run={change} onClose={onClose}>
+    <Confirm title={`Quota of store ${name}`} scope="cluster" action="Change" run={change} onClose={onClose}>
       <p>
         Its values take {sizeText(bytes)}
         {maxBytes ? ` of ${sizeText(maxBytes)}` : ""}. Writes that would exceed the quota fail. A lower quota deletes nothing.
@@ -91,7 +92,7 @@ export function DeleteStoreDialog({ store: { name, values }, onClose }: Props) {
     return "Store deleted.";
   };
   return (
-    <Confirm title={`Delete store ${name}?`} action="Delete" dangerous disabled={typed.trim() !== name} run={remove} onClose={onClose}>
+    <Confirm title={`Delete store ${name}?`} scope="cluster" action="Delete" dangerous disabled={typed.trim() !== name} run={remove} onClose={onClose}>
       <p>This deletes its {counted(values, "value")}, its history and its tokens, and ends its streams. You can't undo it.</p>
       <div class="fields">
         <Field label={`Type ${name} to confirm`} text={typed} onChange={setTyped} />

@@ -1,20 +1,38 @@
 // All stores of the cluster, for its administrators.
 import { useMemo, useState } from "preact/hooks";
-import type { StoreInfo } from "cairn-client/stores";
 import { sizeText } from "../base/bytes";
-import { clock, count, counted } from "../base/format";
+import { clock, count, counted, span } from "../base/format";
 import { useManagesCluster } from "../connection/session";
 import { percentText } from "../folders/limits";
 import { Meter } from "../folders/meter";
 import { Menu } from "../parts/menu";
 import { Sign } from "../parts/sign";
-import { formatPlace } from "../shell/place";
+import { formatPlace, useCreateRequest } from "../shell/place";
 import { CreateStoreDialog, DeleteStoreDialog, QuotaDialog } from "./store_dialogs";
 import { matchingStores, StoreSearch, useStores } from "./store_list";
+import { loadStores, type ListedStore } from "./all_stores";
+import { troublesOf, usedShare } from "./troubles";
 
-type Asked = { what: "create" } | { what: "quota" | "delete"; store: StoreInfo };
+type Asked = { what: "create" } | { what: "quota" | "delete"; store: ListedStore };
 
-function Row({ store, onAsk }: { store: StoreInfo; onAsk(asked: Asked): void }) {
+/** The sort key of each column. A first click puts the lowest key first, which is the largest figure or the oldest backup. */
+const sort_keys = {
+  Name: ({ name }) => name,
+  Leader: ({ leader }) => leader,
+  Values: ({ values }) => -values,
+  Size: ({ bytes }) => -bytes,
+  Limit: ({ maxBytes }) => -(maxBytes ?? Infinity),
+  Used: (store) => -usedShare(store),
+  Backup: ({ backup_age_seconds }) => -(backup_age_seconds ?? Infinity),
+} satisfies Record<string, (store: ListedStore) => string | number>;
+
+type Heading = keyof typeof sort_keys;
+
+function backupText({ backup_age_seconds: age_s }: ListedStore): string {
+  return age_s === undefined ? "–" : age_s === null ? "never" : `${span(age_s * 1000)} ago`;
+}
+
+function Row({ store, onAsk }: { store: ListedStore; onAsk(asked: Asked): void }) {
   const { name, leader, values, bytes, maxBytes } = store;
   const actions = [
     { label: "Change quota…", onSelect: () => onAsk({ what: "quota", store }) },
@@ -24,40 +42,51 @@ function Row({ store, onAsk }: { store: StoreInfo; onAsk(asked: Asked): void }) 
     <tr>
       <th scope="row">
         <a href={formatPlace({ view: "values" }, name)}>{name}</a>
+        {troublesOf(store).map(({ label, severity }) => (
+          <span key={label} class={severity === "outage" ? "badge bad" : "badge warn"}>{label}</span>
+        ))}
       </th>
-      <td>{leader ? `node ${leader}` : <span class="badge bad">none</span>}</td>
-      <td>{count(values)}</td>
-      <td>{sizeText(bytes)}</td>
-      <td>{maxBytes ? sizeText(maxBytes) : "–"}</td>
-      <td class="share">
+      <td data-label="Leader">{leader ? `node ${leader}` : "–"}</td>
+      <td data-label="Values">{count(values)}</td>
+      <td data-label="Size">{sizeText(bytes)}</td>
+      <td data-label="Limit">{maxBytes ? sizeText(maxBytes) : "–"}</td>
+      <td data-label="Used">
         {maxBytes && (
           <>
             {percentText(bytes / maxBytes)} <Meter share={bytes / maxBytes} of_limit />
           </>
         )}
       </td>
+      <td data-label="Backup">{backupText(store)}</td>
       <td>{name !== "default" && <Menu label={`Actions for store ${name}`} items={actions} />}</td>
     </tr>
   );
 }
 
-function Table({ stores, onAsk }: { stores: StoreInfo[]; onAsk(asked: Asked): void }) {
+function Table({ stores, onAsk }: { stores: ListedStore[]; onAsk(asked: Asked): void }) {
+  const [{ by, sign }, setOrder] = useState<{ by: Heading; sign: number }>({ by: "Name", sign: 1 });
+  const key = sort_keys[by];
+  const sorted = [...stores].sort((a, b) => (key(a) === key(b) ? 0 : key(a) < key(b) ? -sign : sign));
+  const direction = (by === "Name" || by === "Leader") === sign > 0 ? "ascending" : "descending";
   if (stores.length === 0) return <p class="empty">No stores match your search.</p>;
   return (
     <div class="panel scroll">
       <table>
         <thead>
           <tr>
-            {["Name", "Leader", "Values", "Size", "Limit", "Used"].map((text) => (
-              <th key={text} scope="col">
-                {text}
+            {(Object.keys(sort_keys) as Heading[]).map((heading) => (
+              <th key={heading} scope="col" aria-sort={heading === by ? direction : undefined}>
+                <button type="button" class="quiet" onClick={() => setOrder({ by: heading, sign: heading === by ? -sign : 1 })}>
+                  {heading}
+                  {heading === by && <span aria-hidden="true">{direction === "ascending" ? "↑" : "↓"}</span>}
+                </button>
               </th>
             ))}
             <td />
           </tr>
         </thead>
         <tbody>
-          {stores.map((store) => (
+          {sorted.map((store) => (
             <Row key={store.name} store={store} onAsk={onAsk} />
           ))}
         </tbody>
@@ -67,9 +96,11 @@ function Table({ stores, onAsk }: { stores: StoreInfo[]; onAsk(asked: Asked): vo
 }
 
 function Stores() {
-  const [{ stores, at_ms, problem }, reload] = useStores();
+  const { stores, at_ms, problem } = useStores();
+  const reload = () => void loadStores();
   const [search, setSearch] = useState("");
   const [asked, setAsked] = useState<Asked | null>(null);
+  useCreateRequest(() => setAsked({ what: "create" }));
   // The page is drawn again every second, and there can be a thousand rows.
   const table = useMemo(() => <Table stores={matchingStores(stores, search)} onAsk={setAsked} />, [stores, search]);
   const close = () => {

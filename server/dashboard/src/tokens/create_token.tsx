@@ -151,6 +151,8 @@ export function CreateTokenDialog({ first, onClose }: { first: boolean; onClose(
     <Confirm
       title={made ? `Token ${made.name}` : first ? "Create the first administrator token" : `Create token${store ? ` in store ${store}` : ""}`}
       action="Create"
+      scope={first ? "cluster" : "store"}
+      stays
       onClose={() => (made && !copied && !warned ? setWarned(true) : onClose())}
       run={create}
     >

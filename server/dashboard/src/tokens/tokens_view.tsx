@@ -16,6 +16,7 @@ import { session, useGrants } from "../connection/session";
 import { Sign } from "../parts/sign";
 import { useStore } from "../base/store";
 import { VirtualList, type Column } from "../parts/virtual_list";
+import { useCreateRequest } from "../shell/place";
 
 const columns: Column[] = [
   { cell: "cell-name", heading: "Name" },
@@ -158,6 +159,7 @@ export function TokensView() {
   const [asked, setAsked] = useState<"first" | "another" | Token | null>(null);
   const [search, setSearch] = useState("");
   const [{ tokens, at_ms, problem }, reload] = useTokens(status === "active" && managed);
+  useCreateRequest(() => setAsked(status === "open" ? "first" : "another"));
   const wanted = search.toLowerCase();
   const shown = useMemo(
     () => tokens.filter(({ name, id }) => name.toLowerCase().includes(wanted) || id.startsWith(wanted)),

@@ -13,6 +13,7 @@ import { clickLink } from "../base/download";
 import { count, counted } from "../base/format";
 import { EndsWith } from "../leases/ends_with";
 import { tell } from "../parts/toast";
+import { fileStem } from "../parts/target";
 
 export interface Marks {
   names: ReadonlySet<string>;
@@ -82,7 +83,7 @@ async function exportValues(names: readonly string[]): Promise<void> {
     lines.push(...values.flatMap((value) => (value ? [exportLine(value)] : [])));
   }
   const url = URL.createObjectURL(new Blob(lines, { type: "application/x-ndjson" }));
-  clickLink(url, "cairn-values.ndjson");
+  clickLink(url, `${fileStem()}-values.ndjson`);
   setTimeout(() => URL.revokeObjectURL(url), 60_000);
   tell(`Exported ${counted(lines.length, "value")}.`);
 }
@@ -98,10 +99,10 @@ function deletionsOf(values: readonly Seen[]): Operation[] {
 }
 
 /** In one transaction, without those that are gone. Returns how many it deleted, or the name of one that has changed. */
-async function deleteUnchanged(values: readonly Seen[]): Promise<number | string> {
+async function deleteUnchanged(values: readonly Seen[], onWrite: (index: number) => void): Promise<number | string> {
   for (let left = values; left.length > 0; ) {
     try {
-      await cairn.txn(deletionsOf(left));
+      onWrite((await cairn.txn(deletionsOf(left))).index);
       return left.length;
     } catch (error) {
       if (!hasStatus(error, 412) || !error.failed?.length) throw error;
@@ -121,8 +122,9 @@ function DeleteAll({ values, onClose }: { values: readonly Seen[]; onClose(is_do
   const [stage, setStage] = useState<"looking" | "asking" | "done">("looking");
   const run = async () => {
     let deleted = 0;
+    const indexes: number[] = [];
     for (const part of parts) {
-      const outcome = await deleteUnchanged(part);
+      const outcome = await deleteUnchanged(part, (index) => indexes.push(index));
       if (typeof outcome === "string") {
         const state = deleted === 0 ? "Nothing was deleted." : `Stopped after deleting ${counted(deleted, "value")}.`;
         throw new Error(`${visibleName(outcome)} has changed meanwhile. ${state} Check it, and select it again.`);
@@ -131,7 +133,7 @@ function DeleteAll({ values, onClose }: { values: readonly Seen[]; onClose(is_do
     }
     setStage("done");
     const gone = values.length - deleted;
-    return `${counted(deleted, "value")} deleted.${gone > 0 ? ` ${count(gone)} had ended already.` : ""}`;
+    return { indexes, text: `${counted(deleted, "value")} deleted.${gone > 0 ? ` ${count(gone)} had ended already.` : ""}` };
   };
   const lines = () => parts.map((part) => curlLine(base, transactionRequest(deletionsOf(part)))).join("\n");
   return (

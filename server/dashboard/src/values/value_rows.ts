@@ -53,6 +53,8 @@ export function containsWords(search: string, name: string, value: Bytes): boole
     .every((word) => text.includes(word));
 }
 
+export const search_limit_text = "The search covers names and the first 16 KiB of each value.";
+
 const search_bytes_max = 512;
 
 /** What a node can search for: UTF-8 of a limited length, and not the symbols of visibleName(). It may find more. */

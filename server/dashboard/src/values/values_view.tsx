@@ -8,7 +8,7 @@ import { copyAndTell } from "../parts/copy";
 import { Countdown } from "../parts/countdown";
 import { curlLine, curlStreamLine } from "../connection/curl";
 import { useFeed } from "../connection/feed";
-import { FeedNote, PlaceBar, ReadablePrefixes } from "../parts/feed_view";
+import { FeedNote, PlaceBar, ReadablePrefixes, SearchScope } from "../parts/feed_view";
 import { FolderFacts, FolderSize, useFolderActions } from "../folders/folder_parts";
 import { count, counted } from "../base/format";
 import { HoldNote, useHold, type Hold } from "../parts/hold";
@@ -247,6 +247,7 @@ export function ValuesView({ place }: { place: Place }) {
         )}
         <Menu label="Actions for this list" items={actions} />
       </PlaceBar>
+      <SearchScope place={place} />
       <HoldNote waiting={waiting > 0 ? `${counted(waiting, "change")} to show` : ""} />
       <div class="split">
         {state.status === "forbidden" ? (
