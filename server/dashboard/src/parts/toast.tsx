@@ -20,11 +20,12 @@ let timer: ReturnType<typeof setTimeout> | undefined;
 /** The palette offers to undo this change, also after its line has gone. */
 export const last_change = new Store<Done | null>(null);
 
-export function tell(text: string, indexes: readonly number[] = []): void {
+/** A change passes its `indexes`, even if they are empty: Undo must not take back an earlier change in its place. */
+export function tell(text: string, indexes?: readonly number[]): void {
   clearTimeout(timer);
-  told.set({ text, indexes });
-  if (indexes.length > 0) last_change.set(told.get());
-  timer = setTimeout(() => told.set(null), indexes.length > 0 ? undo_shown_ms : shown_ms);
+  told.set({ text, indexes: indexes ?? [] });
+  if (indexes) last_change.set(indexes.length > 0 ? told.get() : null);
+  timer = setTimeout(() => told.set(null), indexes?.length ? undo_shown_ms : shown_ms);
 }
 
 export function undoLastChange(): void {
