@@ -118,8 +118,9 @@ class Watchdog:
         while time.monotonic() < self._state.deadline:
             received = signal.sigtimedwait(_SIGNALS, 0.1)
             if received and received.si_signo != signal.SIGCHLD:
-                if received.si_signo == signal.SIGTERM:  # the terminal has sent SIGINT to the child, too
-                    os.kill(child, signal.SIGTERM)
+                # The terminal sends SIGINT to the whole process group.
+                if received.si_signo == signal.SIGTERM or os.getpgid(child) != os.getpgrp():
+                    os.kill(child, received.si_signo)
                 _wait_for(child, CLEAN_UP_SECONDS)
                 sys.exit(128 + received.si_signo)
             if (status := _reap().get(child)) is not None:
@@ -130,12 +131,26 @@ class Watchdog:
         return None
 
 
+def _stop_passing_on_ignored_signals() -> None:
+    """nohup and a shell's `&` ignore signals, and programs under test would inherit that.
+
+    A handler that does nothing still protects this process, and exec() resets it to the default action.
+    """
+    if signal.getsignal(signal.SIGHUP) == signal.SIG_IGN:
+        os.setpgid(0, 0)  # a shell that hangs up sends SIGHUP to the process group of each job
+    for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2,
+                   signal.SIGTSTP):
+        if signal.getsignal(number) == signal.SIG_IGN:
+            signal.signal(number, lambda *_: None)
+
+
 def _be_child(work: Callable[[], object], mask: set[int | signal.Signals]) -> NoReturn:
     """Ends without waiting for threads or running exit handlers, which could hang."""
     status = 1
     try:
         end_with_parent(signal.SIGKILL)
         faulthandler.enable()
+        _stop_passing_on_ignored_signals()
         signal.pthread_sigmask(signal.SIG_SETMASK, mask)
         try:
             work()

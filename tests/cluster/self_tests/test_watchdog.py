@@ -164,3 +164,10 @@ run_compiled.LIMIT_SECONDS = 2
 print(run_compiled.Part({{}}, ["{directory}/cases"], "cases", (2, 6)).run({harness.slowness}))"""
     output = subprocess.check_output([sys.executable, "-B", "-c", code], cwd=TESTS, text=True)
     assert "(took too long) hangs\n" in output and output.endswith("2 passed, 3 failed\n"), output
+
+
+def test_programs_under_test_inherit_no_ignored_signals():
+    code = "import subprocess, watchdog; watchdog.Watchdog('', 60).run(lambda: subprocess.run(['cat', '/proc/self/status']))"
+    status = subprocess.check_output(["env", "--ignore-signal=HUP,INT,QUIT", sys.executable, "-Bc", code], cwd=TESTS,
+                                     text=True)
+    assert int(re.search(r"SigIgn:\s*(\w+)", status)[1], 16) & 0b111 == 0, status  # signals 1 to 3
