@@ -12,6 +12,7 @@ then some.
 import base64
 import binascii
 import datetime
+import functools
 import gzip
 import json
 import re
@@ -19,6 +20,8 @@ import threading
 import urllib.parse
 
 import jsonschema
+
+from schema_check import Compiled
 
 # Statuses that any operation may answer by `default`. All others have to be described where they come.
 ANYWHERE = {400, 401, 403, 405, 408, 413, 414, 417, 421, 429, 431, 500, 501, 503, 505}
@@ -168,18 +171,34 @@ def _names_members(schema):
         _names_members(part) for kind in ("allOf", "anyOf", "oneOf") for part in schema.get(kind, ()))
 
 
+class Schema:
+    def __init__(self, schema):
+        self.schema = schema
+
+    @functools.cached_property
+    def compiled(self):
+        return Compiled(self.schema, FORMATS)
+
+
 def validator_of(schema, described, is_answer):
     schema = expanded(schema, described)
-    return Validator(closed(schema) if is_answer else schema, format_checker=FORMATS)
+    return Schema(closed(schema) if is_answer else schema)
 
 
 def validate(validator, instance, what):
-    errors = list(validator.iter_errors(instance))
+    if validator.compiled.accepts(instance):
+        return
+    errors = list(Validator(validator.schema, format_checker=FORMATS).iter_errors(instance))
     # Where a part of the schema doesn't fit, what it would have known counts as unexpected, too: that says nothing.
     errors = [error for error in errors if error.validator != "unevaluatedProperties"] or errors
     error = jsonschema.exceptions.best_match(errors)
     if error is not None:
         raise Contradiction(f"{what}: {error.json_path}: {error.message[:500]}")
+
+
+def validate_message(validator, message):
+    if not validator.compiled.accepts(message):  # str() of a large message costs more than its check
+        validate(validator, message, f"the message {str(message)[:300]}")
 
 
 def parsed(text, what):
@@ -253,7 +272,7 @@ class Parameter:
     def __init__(self, name, schema):
         self.name = name
         self.type = schema.get("type")
-        self.validator = Validator(schema, format_checker=FORMATS)
+        self.validator = Schema(schema)
         self.accepted = set()
 
     def check(self, text, what):
@@ -386,16 +405,15 @@ class Document:
             validate(validator, parsed(body or b"", f"{what}: the request"), f"{what}: the request")
 
     def check_message(self, message):
-        what = f"the message {str(message)[:300]}"
         kind = message.get("type")
         if kind not in self.messages:
-            raise Contradiction(f"{what}: its type is not described")
+            raise Contradiction(f"the message {str(message)[:300]}: its type is not described")
         if self.is_due(("message", kind, message.get("value", "") is None)):
-            validate(self.messages[kind], message, what)
+            validate_message(self.messages[kind], message)
 
     def check_socket_message(self, message):
         if self.is_due(("socket message", message.get("type", ""))):
-            validate(self.socket_message, message, f"the message {str(message)[:300]}")
+            validate_message(self.socket_message, message)
 
     def check_socket_request(self, message):
         validate(self.socket_request, message, f"the request {str(message)[:300]}")

@@ -14,7 +14,8 @@ class Socket:
 
     def __init__(self, node, **options):
         self.socket = websocket.create_connection(
-            f"ws://127.0.0.1:{node.http_port}/v1/stream", timeout=10 * harness.slowness, **options)
+            f"ws://127.0.0.1:{node.http_port}/v1/stream", timeout=10 * harness.slowness,
+            skip_utf8_validation=True, **options)  # hear() checks it much faster
         self.close_code = None
 
     def say(self, **message):
@@ -27,7 +28,7 @@ class Socket:
             if opcode == websocket.ABNF.OPCODE_CLOSE:
                 self.close_code = struct.unpack("!H", data[:2])[0]
                 return None
-            message = json.loads(data)
+            message = json.loads(data.decode())
             contract.check_socket_message(message)
             if message.get("type") not in ("progress", "synced"):
                 return message
