@@ -17,6 +17,7 @@ Several files run at the same time. Ends with a line "N passed, N failed".
 """
 import argparse
 import functools
+import gc
 import glob
 import importlib
 import inspect
@@ -299,6 +300,7 @@ def main():
     files = [name for name in test_files()
              if arguments.topic in (None, topics()[name]) and wanted_tests(name, arguments.filter)]
     files.sort(key=lambda name: LONGEST.index(name) if name in LONGEST else len(LONGEST))
+    gc.freeze()  # or the collector of each forked process would visit, and so copy, all imported modules
     with standstill.Watch() as watch:
         results = run_files([name for name in files if name not in ALONE], LANES, arguments.filter, watch)
         results += run_files([name for name in files if name in ALONE], 1, arguments.filter, watch)

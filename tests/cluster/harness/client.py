@@ -19,6 +19,19 @@ import contract
 websocket._abnf.VALID_CLOSE_STATUS += (1012, 1013)  # pylint: disable=protected-access
 
 
+def _parse_headers(file, _class=http.client.HTTPMessage):
+    """Replaces the library's parser for e-mail, which takes a third of a request's time and tolerates malformed lines."""
+    headers = _class()
+    while (line := file.readline()).endswith(b"\n") and line.strip():
+        name, colon, value = line.decode("latin-1").partition(":")
+        assert colon and name == name.strip(), f"not a header: {line!r}"
+        headers.set_raw(name, value.lstrip(" \t").rstrip("\r\n"))
+    return headers
+
+
+http.client.parse_headers = _parse_headers
+
+
 class Response:
     """A whole HTTP answer. Header names are matched without regard to case."""
 

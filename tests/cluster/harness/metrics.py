@@ -1,4 +1,5 @@
 """A strict reader of Prometheus' text format (0.0.4), so that what a node says of itself can be checked."""
+import functools
 import re
 
 _NAME = r"[a-zA-Z_:][a-zA-Z0-9_:]*"
@@ -20,6 +21,13 @@ def _labels(text):
             assert text[0] == "," and len(text) > 1, f"bad labels: {text!r}"
             text = text[1:]
     return labels
+
+
+@functools.lru_cache(maxsize=8192)  # tests poll, and few lines change meanwhile
+def _sample(line):
+    match = _SAMPLE.match(line)
+    assert match and _VALUE.match(match[3]), f"not a sample: {line!r}"
+    return match[1], _labels(match[2] or ""), float(match[3])
 
 
 class Family:
@@ -88,13 +96,12 @@ def parse(text):
             assert kind in _TYPES, line
             family.type = kind
         else:
-            match = _SAMPLE.match(line)
-            assert match and _VALUE.match(match[3]), f"not a sample: {line!r}"
+            name, labels, value = _sample(line)
             assert family and family.type, f"a sample before its type: {line!r}"
-            suffix = match[1][len(family.name):]
-            assert match[1].startswith(family.name), f"{match[1]} stands under {family.name}"
+            suffix = name[len(family.name):]
+            assert name.startswith(family.name), f"{name} stands under {family.name}"
             assert suffix in (("_bucket", "_sum", "_count") if family.type == "histogram" else ("",)), line
-            family.samples.append((suffix, _labels(match[2] or ""), float(match[3])))
+            family.samples.append((suffix, dict(labels), value))
     for family in families.values():
         family.check()
     return families

@@ -24,14 +24,22 @@ def refused(result, *mentioned):
         assert str(word) in lines[0], result
 
 
+def _digest(path):
+    """Nearly all of a log segment is zeros, and comparing them is much faster than hashing them."""
+    digest, zeros = hashlib.sha256(), bytes(64 << 10)
+    with open(path, "rb") as file:
+        while piece := file.read(len(zeros)):
+            digest.update(b"0" if piece == zeros else b"1" + piece)
+    return digest.hexdigest()
+
+
 def content(directory):
     """Every file below the directory with a digest of its bytes."""
     found = {}
     for folder, _, files in os.walk(directory):
         for file in files:
             path = os.path.join(folder, file)
-            with open(path, "rb") as opened:
-                found[path] = hashlib.sha256(opened.read()).hexdigest()
+            found[path] = _digest(path)
     return found
 
 

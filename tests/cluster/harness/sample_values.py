@@ -7,14 +7,19 @@ import cluster as harness
 
 
 def fill(cluster, name, count, start=0):
-    """Without Client, which takes longer to check a response than the cluster to write."""
-    leader = cluster.leader()
-    with contextlib.closing(http.client.HTTPConnection(leader.host, leader.http_port, timeout=15)) as connection:
-        for i in range(start, start + count):
-            connection.request("PUT", harness.in_store(f"/v1/raw/{name}/{i % 300}"), f"value {i}")
-            answer = connection.getresponse()
-            body = answer.read()
-            assert answer.status in (200, 201), body
+    """Each write is one log entry. Ten are in flight at a time, so that they share a sync of the disk."""
+    leader, end = cluster.leader(), start + count
+    with contextlib.ExitStack() as cleanup:
+        connections = [http.client.HTTPConnection(leader.host, leader.http_port, timeout=15) for _ in range(10)]
+        for connection in connections:
+            cleanup.callback(connection.close)
+        for first in range(start, end, len(connections)):
+            for i, connection in zip(range(first, end), connections):
+                connection.request("PUT", harness.in_store(f"/v1/raw/{name}/{i % 300}"), f"value {i}")
+            for connection in connections[:end - first]:
+                answer = connection.getresponse()
+                body = answer.read()
+                assert answer.status in (200, 201), body
 
 
 def check_values(cluster, name, last):
