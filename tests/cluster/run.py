@@ -3,7 +3,8 @@
 
 A test asks for what it needs by the names of its parameters:
   cluster       three running nodes, shared by the tests of one file (made anew after a failure)
-  etcd_cluster  the same with the etcd API; a file uses only one of the two
+  etcd_cluster  the same with the etcd API
+  token_cluster the same with the etcd API and authentication; a file uses only one of the three
   make_cluster  a function (size=3, options=(), start=True, etcd=False) that makes a cluster of the test's own
   directory     an empty directory
   name          a name for values that no other test uses
@@ -73,16 +74,19 @@ class Fixtures:
 
     def give(self, test, transport):
         makers = {"cluster": self.cluster, "etcd_cluster": lambda: self.cluster(etcd=True),
+                  "token_cluster": lambda: self.cluster(etcd=True, tokens=True),
                   "make_cluster": lambda: self.make_cluster,
                   "directory": self.directory, "transport": lambda: transport,
                   "name": lambda: f"{test.__name__}-{transport}" if transport else test.__name__}
         return {p: makers[p]() for p in inspect.signature(test).parameters}
 
-    def cluster(self, etcd=False):
+    def cluster(self, etcd=False, tokens=False):
         if self.shared is None:
             self.shared = harness.Cluster(etcd=etcd)
             self.shared.start()
-        assert self.shared.etcd == etcd, "a file uses either cluster or etcd_cluster"
+            if tokens:
+                self.shared.require_tokens()
+        assert self.shared.etcd == etcd and (self.shared.token or not tokens), "a file uses only one kind of shared cluster"
         return self.shared
 
     def make_cluster(self, size=3, options=(), start=True, etcd=False):

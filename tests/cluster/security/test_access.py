@@ -30,9 +30,8 @@ def operations(node):
             yield re.sub(r"\{\w+\}", "a", path), method.upper(), operation["operationId"]
 
 
-def test_without_a_token_every_operation_is_refused_on_every_node(make_cluster):
-    cluster = guarded(make_cluster)
-    for node in cluster.nodes:
+def test_without_a_token_every_operation_is_refused_on_every_node(token_cluster):
+    for node in token_cluster.nodes:
         stranger = client(node)
         for path, method, operation in operations(node):
             answer = stranger.request(method, path)
@@ -51,12 +50,11 @@ def test_without_a_token_every_operation_is_refused_on_every_node(make_cluster):
                     assert refused.status == 401, refused
 
 
-def test_a_token_allows_what_it_says_on_every_way_in(make_cluster):
-    cluster = guarded(make_cluster)
-    token, _ = cluster.create_token("write app/", "read flags/")
-    cluster.nodes[0].client().put("flags/a", "on")
-    cluster.nodes[0].client().put("secret", "s")
-    for node in cluster.nodes:
+def test_a_token_allows_what_it_says_on_every_way_in(token_cluster):
+    token, _ = token_cluster.create_token("write app/", "read flags/")
+    token_cluster.nodes[0].client().put("flags/a", "on")
+    token_cluster.nodes[0].client().put("secret", "s")
+    for node in token_cluster.nodes:
         limited = client(node, token)
         assert limited.put(f"app/{node.id}", "x").status == 201
         assert limited.post("app/post", {"set": {"value": text("x")}}).status == 200
@@ -89,32 +87,30 @@ def test_a_token_allows_what_it_says_on_every_way_in(make_cluster):
         socket.close()
 
 
-def test_a_web_page_sends_its_token_as_a_subprotocol(make_cluster, name):
-    cluster = guarded(make_cluster, size=1)
-    token, _ = cluster.create_token(f"read {name}")
-    url = f"ws://127.0.0.1:{cluster.nodes[0].http_port}/v1/watch/{name}"
+def test_a_web_page_sends_its_token_as_a_subprotocol(token_cluster, name):
+    token, _ = token_cluster.create_token(f"read {name}")
+    url = f"ws://127.0.0.1:{token_cluster.nodes[0].http_port}/v1/watch/{name}"
     opened = websocket.create_connection(url, subprotocols=["cairn.v1.json", f"cairn.bearer.{token}"], timeout=10)
     assert token not in str(opened.headers), opened.headers
     opened.close()
 
 
-def test_a_revoked_token_ends_everywhere(make_cluster, name):
-    cluster = guarded(make_cluster)
-    index = cluster.nodes[0].client().put(name, "x").json["index"]
-    token, token_id = cluster.create_token("write ")
+def test_a_revoked_token_ends_everywhere(token_cluster, name):
+    index = token_cluster.nodes[0].client().put(name, "x").json["index"]
+    token, token_id = token_cluster.create_token("write ")
     headers = {"Authorization": f"Bearer {token}"}
-    cluster.wait_caught_up()
+    token_cluster.wait_caught_up()
     streams = [open_stream(node.http_port, f"/v1/watch/{name}", transport, headers=dict(headers))
-               for node in cluster.nodes for transport in TRANSPORTS]
-    sockets = [Socket(node, header=headers) for node in cluster.nodes]
+               for node in token_cluster.nodes for transport in TRANSPORTS]
+    sockets = [Socket(node, header=headers) for node in token_cluster.nodes]
     for stream in streams:
         stream.next()
     polls = [harness.in_background(lambda n=node: client(n, token).get(name, f"?after={index}&wait=60s"))
-             for node in cluster.nodes]
+             for node in token_cluster.nodes]
     for socket in sockets:
         socket.ask(id=1, name=name, input={"get": {}})
-    assert cluster.followers()[0].client().request("DELETE", f"/v1/tokens/{token_id}").status == 200
-    for node in cluster.nodes:  # at once, also where it isn't known yet
+    assert token_cluster.followers()[0].client().request("DELETE", f"/v1/tokens/{token_id}").status == 200
+    for node in token_cluster.nodes:  # at once, also where it isn't known yet
         assert client(node, token).put(name, "y").status == 401
     for stream in streams:
         while stream.receive(10.0 * harness.slowness) is not None:
@@ -123,7 +119,7 @@ def test_a_revoked_token_ends_everywhere(make_cluster, name):
         assert socket.hear() is None
     for finish in polls:
         assert finish().status == 401
-    assert cluster.nodes[0].client().get(name).json["value"] == "x"
+    assert token_cluster.nodes[0].client().get(name).json["value"] == "x"
 
 
 def test_a_revoked_token_stays_revoked(make_cluster, name):
@@ -195,17 +191,15 @@ def test_wrong_tokens_are_limited_and_right_ones_are_not(make_cluster, name):
     assert "cairn_http_wrong_tokens_total 60" in node.client().request("GET", "/metrics").body.decode()
 
 
-def test_strangers_can_not_make_a_node_read_large_bodies(make_cluster, name):
-    cluster = guarded(make_cluster, size=1)
+def test_strangers_can_not_make_a_node_read_large_bodies(token_cluster, name):
     head = f"PUT /v1/values/{name} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 900000\r\n"
     for more in ("", f"Authorization: Bearer {WRONG}\r\n", "Expect: 100-continue\r\n"):
-        received, closed = raw_exchange(cluster.nodes[0].http_port, f"{head}{more}\r\n".encode(), 5.0 * harness.slowness)
+        received, closed = raw_exchange(token_cluster.nodes[0].http_port, f"{head}{more}\r\n".encode(), 5.0 * harness.slowness)
         assert received.startswith(b"HTTP/1.1 401 ") and closed, received
 
 
-def test_the_cookie_of_a_signed_in_page_is_worth_nothing_to_others(make_cluster, name):
-    cluster = guarded(make_cluster, size=1)
-    node = cluster.nodes[0]
+def test_the_cookie_of_a_signed_in_page_is_worth_nothing_to_others(token_cluster, name):
+    node = token_cluster.nodes[0]
     page = f"http://127.0.0.1:{node.http_port}"
     signed_in = node.client().request("POST", "/v1/session", headers={"Origin": page})
     assert signed_in.status == 201, signed_in

@@ -206,7 +206,7 @@ def test_dump_shows_what_was_written(make_cluster, name):
 
 @harness.store_variant
 def test_a_directory_that_nothing_may_be_written_to(make_cluster, name):
-    node, _ = stopped_node(make_cluster, name, snapshot=False)
+    node, _ = stopped_node(make_cluster, name, snapshot=False, size=1)
     paths = [node.data_dir] + [os.path.join(folder, entry) for folder, folders, files in os.walk(node.data_dir)
                                for entry in folders + files]
     kept = {path: os.stat(path).st_mode for path in paths}
