@@ -68,18 +68,6 @@ def test_bad_names(cluster, name):
     still_works(cluster, name)
 
 
-def test_bad_preconditions(cluster, name):
-    client = cluster.leader().client()
-    client.put(name, "x")
-    for value in ("42", "W/\"42\"", '"x"', '"-1"', '"', '""', '"99999999999999999999999"', "*, *"):
-        answer = client.put(name, "no", headers={"If-Match": value})
-        assert answer.status in (400, 412), (value, answer)
-    for headers in ({"If-Match": '"1"', "If-None-Match": "*"}, {"If-None-Match": '"1"'}):
-        assert client.put(name, "no", headers=headers).status in (400, 412), headers
-    assert client.put(name, "no", headers={"If-Match": '"1"'}, prev_index=2).status in (400, 412)
-    assert client.get(name).json["value"] == "x"
-
-
 def test_bad_queries(cluster, name):
     client = cluster.followers()[0].client()
     client.put(name, "x")

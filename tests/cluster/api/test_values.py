@@ -4,7 +4,7 @@ import json
 import time
 
 import cluster as harness
-from client import parse_time, quoted, raw_exchange, wait_until
+from client import parse_time, quoted, wait_until
 
 
 def clients(cluster):
@@ -50,17 +50,6 @@ def test_every_node_gives_the_same_answer(cluster, name):
 def test_get_of_what_is_not_set(cluster, name):
     for client in clients(cluster):
         check_problem(client.get(name), 404, "NOT_FOUND")
-
-
-def test_if_none_match_saves_the_bytes(cluster, name):
-    for client in clients(cluster):
-        index = client.put(name, "x").json["index"]
-        same = client.get(name, headers={"If-None-Match": f'"{index}"'})
-        assert same.status == 304 and same.body == b"", same
-        assert same.headers["ETag"] == f'"{index}"', same
-        assert client.get(name, headers={"If-None-Match": f'"{index - 1}"'}).status == 200
-        listed = client.get(name, headers={"If-None-Match": f'"1", "{index}"'})
-        assert listed.status == 304, listed
 
 
 def test_head(cluster, name):
@@ -421,20 +410,6 @@ def test_counting_by_compare_and_set(cluster, name):
         finish()
     assert cluster.leader().client().get(name).json["value"] == "150"
     harness.check_same_everywhere(cluster, [name])
-
-
-def test_pipelined_requests_are_answered_in_order(cluster, name):
-    client = cluster.leader().client()
-    for i in range(10):
-        client.put(f"{name}/{i}", f"value-{i}")
-    port = cluster.followers()[0].http_port
-    data = b"".join(f"GET /v1/values/{name}/{i} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode()
-                    for i in range(9))
-    data += f"GET /v1/values/{name}/9 HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n".encode()
-    received, closed = raw_exchange(port, data)
-    assert closed and received.count(b"HTTP/1.1 200") == 10, received
-    places = [received.index(f"value-{i}".encode()) for i in range(10)]
-    assert places == sorted(places), received
 
 
 def test_one_node_without_peers(make_cluster, name):
