@@ -285,7 +285,7 @@ def run_files(file_names, lanes, pattern, watch):
 def main():
     # Not ignored, as it is where a shell started this in the background: programs under test would ignore it, too.
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", required=True)
     parser.add_argument("--long", action="store_true", help="also the long tests, and limits for wall-clock time")
     parser.add_argument("--filter", default="", help="only tests whose file::name contains this")
