@@ -46,10 +46,9 @@ def test_all_that_was_acknowledged_before_is_in_the_restored_cluster(make_cluste
     restored = new_cluster(make_cluster, os.path.join(directory, "b"), 3)
     assert restored.leader().status()["cluster_id"] != old_id
     for node in restored.nodes:
-        client = node.client()
+        there = node.values()
         for value_name, value, value_index in before:
-            got = client.get(value_name, "?consistency=local")
-            assert got.status == 200 and got.json["value"] == value and got.json["index"] == value_index, got
+            assert there[value_name] == (value, value_index), (node.id, value_name)
     client = restored.leader().client()
     # What the key did is known.
     again = client.put(f"{name}/key", "once", headers={"Idempotency-Key": f"{name}-1"})
@@ -246,7 +245,7 @@ def test_aborted_downloads_free_everything_and_their_number_is_bounded(make_clus
         assert client.request("POST", "/v1/cluster/snapshot?timeout=30s").status == 200
     first.close()
     second.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
-    received = b""
+    received = bytearray()
     while not received.endswith(b"CAIRNEND"):
         part = second.recv(1 << 20)
         assert part, "the download ended early"
