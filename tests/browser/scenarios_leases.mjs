@@ -35,6 +35,7 @@ async function signIn(page, token) {
 scenario("locks: countdowns follow renewals and the cluster's clock, in lists and panels", async (browser) => {
   const cluster = await startCluster(1);
   const { page, close } = await open(browser, cluster, "#/values?name=lock");
+  await page.getByText("No values yet.").waitFor();
   await page.clock.setSystemTime(Date.now() + 3_600_000);
   await put(cluster.base, "lock", "host pid 7", { ttl: `${6 * slowness}s` });
   await row(page, "lock").waitFor();

@@ -29,14 +29,16 @@ const TokensView = lazyView(async () => (await import("./admin_views")).TokensVi
 const StoresView = lazyView(async () => (await import("./admin_views")).StoresView);
 
 /** Loads the rest of the page while the node that served it is still up. A part that fails says so when it is used. */
-function preloadParts(): void {
-  void Promise.allSettled([
-    import("../leases/locks_view"),
-    import("../past/views"),
-    import("./admin_views"),
-    import("../folders/dialogs"),
-    import("../editor/yaml_check"),
-  ]);
+async function preloadParts(): Promise<void> {
+  const loaders = [
+    () => import("../past/views"),
+    () => import("./admin_views"),
+    () => import("../leases/locks_view"),
+    () => import("../folders/dialogs"),
+    () => import("../editor/yaml_check"),
+  ];
+  // Together they would take all of the browser's connections to the node, and delay the first view's requests.
+  for (const load of loaders) await Promise.allSettled([load()]);
 }
 
 const titles: Record<View, string> = {
