@@ -45,7 +45,7 @@ import "./units.mjs";
 import "./units_cluster.mjs";
 
 scenario("values appear, change and go without a reload", async (browser) => {
-  const cluster = await startCluster(1);
+  const cluster = await startCluster();
   await put(cluster.base, "live/first", "before");
   const { page, close } = await open(browser, cluster, "#/values?prefix=live/");
   await row(page, "live/first").waitFor();
@@ -111,7 +111,7 @@ scenario("a conflict shows both versions, and the person chooses", async (browse
   await put(cluster.base, "contested", "original");
   const { page, close } = await open(browser, cluster, "#/values?name=contested");
   await page.locator("textarea").fill("mine");
-  await put(cluster.bases[2], "contested", "theirs");
+  await put(cluster.base, "contested", "theirs");
   await page.getByText("This value has changed since you began to edit it").waitFor();
   await page.getByRole("button", { name: "Save", exact: true }).click();
   await page.getByText("Your changes were not saved.").waitFor();
@@ -125,7 +125,7 @@ scenario("a conflict shows both versions, and the person chooses", async (browse
 });
 
 scenario("events come as they happen, and can be paused and filtered", async (browser) => {
-  const cluster = await startCluster(1);
+  const cluster = await startCluster();
   const { page, close } = await open(browser, cluster, "#/events?prefix=e/");
   await page.getByText("No events yet").waitFor();
   await put(cluster.bases[2], "e/one", "1");
@@ -206,6 +206,7 @@ for (const theme of ["light", "dark"]) {
       await page.locator(".card").nth(2).waitFor();
       await check("cluster");
       await page.getByRole("button", { name: "Add member…" }).click();
+      await page.getByRole("dialog").waitFor();
       await check("add a member");
       await page.keyboard.press("Escape");
       await page.getByRole("link", { name: "Values" }).click();

@@ -140,6 +140,10 @@ scenario("the dashboard shows a token of one of several stores only its own", as
   await signIn(page, token);
   await page.getByRole("link", { name: "Open the store shop" }).click();
   await row(page, "of-shop").waitFor();
+  await page.goto("about:blank");
+  await page.goto(cluster.base);
+  await row(page, "of-shop").waitFor();
+  equal(new URL(page.url()).hash, "#/values?store=shop", "where a tenant lands");
 
   const refused = [];
   page.on("response", (response) => response.status() >= 400 && refused.push(response.url()));

@@ -1,8 +1,7 @@
 // The cluster at a glance: its members, figures over time, their links, and what has changed.
 import { useState } from "preact/hooks";
 import type { Cluster, Member } from "../connection/api";
-import { BackupDialog } from "./backup_dialog";
-import { AddDialog, LeadDialog, RemoveDialog, SnapshotDialog } from "./cluster_actions";
+import { AddDialog, BackupDialog, LeadDialog, RemoveDialog, SnapshotDialog } from "./dialogs";
 import { ClusterCharts } from "./cluster_charts";
 import { connection } from "../connection/connection";
 import { lagOf } from "./figures";

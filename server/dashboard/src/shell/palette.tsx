@@ -1,9 +1,8 @@
 // Ctrl+K: finds values, views, actions and nodes, and does what is chosen.
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { withQuery } from "cairn-client/requests";
-import { BackupDialog } from "../cluster/backup_dialog";
 import { visibleName } from "../base/bytes";
-import { AddDialog, SnapshotDialog } from "../cluster/cluster_actions";
+import { AddDialog, BackupDialog, SnapshotDialog } from "../cluster/dialogs";
 import { cairn, connection } from "../connection/connection";
 import { useKey } from "../base/keys";
 import { matchingItems, nodeItems, type PaletteItem } from "./palette_items";
