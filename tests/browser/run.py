@@ -113,6 +113,9 @@ class Nodes:
             node.joins = self.cluster.nodes[0]
             self.cluster.nodes.append(node)
             return {"raft": node.raft_address, "base": f"http://127.0.0.1:{node.http_port}"}
+        if verb == "change_port":
+            port = self.cluster.node(request["node"]).http_port = clusters.free_port()
+            return {"base": f"http://127.0.0.1:{port}"}
         if verb == "cut":
             for other in self.cluster.nodes:
                 self.relay.part(request["node"], other.id)

@@ -66,9 +66,8 @@ scenario("connection: nodes with other data at the same place are another cluste
 async function openBeforeNode3(browser, prepare = async () => {}) {
   const cluster = await startCluster();
   await ask({ do: "kill", node: 3 });
-  // Started anew it has forgotten: a member tells its address when it comes.
-  await ask({ do: "kill", node: 1 });
-  await ask({ do: "start", node: 1 });
+  // A member tells its new address only when it starts.
+  cluster.bases[3] = (await ask({ do: "change_port", node: 3 })).base;
   await until("a leader", async () => (await clusterOf(cluster.base)).ready);
   const { page } = await open(browser, cluster);
   await prepare(page, cluster);
