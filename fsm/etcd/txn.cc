@@ -41,8 +41,8 @@ Refusal range_fault(const RangeRequest& range) {
 // The first fault of a single part, in etcd's order. Subtracts the parts from `size_left`.
 Refusal part_fault(const TxnRequest& txn, int list_size_max, std::size_t& size_left) {
     const int longest = std::max({txn.compare_size(), txn.success_size(), txn.failure_size()});
-    const auto size =
-        static_cast<std::size_t>(txn.compare_size() + txn.success_size() + txn.failure_size());
+    const int parts = txn.compare_size() + txn.success_size() + txn.failure_size();
+    const auto size = static_cast<std::size_t>(parts);
     if (longest > list_size_max || size > size_left) {
         return Refusal::too_many_operations;
     }
