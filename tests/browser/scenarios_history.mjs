@@ -166,7 +166,7 @@ scenario("history: a transaction is found by name, time and token, and undone", 
   await until("the preview", async () => (await counts(page)) === "1 to delete,1 to change,1 to restore,1 left out");
   await checkAccess(page, "the preview of an undo");
   await button(page, "Undo 3 changes").click();
-  await toast(page).getByText(/^Changed 3 values at index \d+\. Left out 1\.$/).waitFor();
+  await toast(page).getByText(/^Undid 3 changes in a new write at index \d+\. Left out 1\.$/).waitFor();
   await button(page, "Undo…").click();
   await dialog(page).getByText("already what they were").waitFor();
   await page.keyboard.press("Escape");
@@ -221,7 +221,7 @@ scenario("history: a deleted folder is viewed as it was, and reverted in steps",
   await dialog(page).getByText("This takes 2 transactions.").waitFor();
   equal(await counts(page), "1 to change,150 to restore,1 left out", "the preview");
   await button(page, "Revert 151 changes").click();
-  await toast(page).getByText("Changed 151 values in 2 transactions. Left out 1.").waitFor();
+  await toast(page).getByText("Reverted 151 changes in 2 transactions. Left out 1.").waitFor();
   good((await cairn.delete("tied")) && (await cairn.delete("shop/holder")), "the lease and its value have stayed");
   equal(await contents(cairn, "shop/"), before, "the folder after the revert");
   await go(page, "#/values?at=1");
@@ -288,7 +288,7 @@ longScenario("history: a revert stops at a newer change and goes on; one that is
   await button(page, "Compare again").click();
   await dialog(page).locator(".removed", { hasText: "newer" }).waitFor();
   await button(page, "Revert 1,072 changes").click();
-  await toast(page).getByText("Changed 1,072 values in 9 transactions.").waitFor();
+  await toast(page).getByText("Reverted 1,072 changes in 9 transactions.").waitFor();
   equal(await contents(cairn, "a/"), await contents(cairn, "a/", { at: index }), "the folder");
   await fill(cairn, "a/more/", 10_001);
   await button(page, "Revert to this…").click();

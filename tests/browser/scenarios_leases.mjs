@@ -293,7 +293,7 @@ longScenario("tokens: the dialog creates size limits, certificate tokens and bac
 
   await button(page, "Create token").click();
   await page.getByLabel("Download backups").check();
-  await button(page, "Remove access to all names").click();
+  await button(page, "Remove the empty row").click();
   equal((await create("nightly")).grants.map(({ access }) => access).join(), "backup", "grants");
   await close();
 });

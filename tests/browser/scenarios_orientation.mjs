@@ -27,8 +27,10 @@ scenario("orientation: commands, links and warnings name their store, and an edi
   await cairn.createStore("acme", { maxBytes: 1000 });
   for (const client of [cairn, acme]) await client.set("app/a", "acme");
   equal(await acme.set("large", "x".repeat(1000)).catch((error) => error.status), 507, "a write beyond the quota");
+  await cairn.createStore("blog", { maxBytes: 1000 });
+  await connect(cluster.base, { store: "blog" }).set("a", "x".repeat(650));
   const { page, close } = await open(browser, cluster, "#/values?prefix=app/");
-  await page.locator("a.incident", { hasText: "Store acme: full" }).waitFor();
+  await page.locator("a.incident", { hasText: "Store acme: full" }).getByText("Store blog: nearly full").waitFor();
   equal(new URL(page.url()).hash, "#/values?store=default&prefix=app/", "the address");
   const copied = await watchCopies(page);
   await choose(page, "Actions for this list", "Delete folder…");
@@ -62,6 +64,8 @@ scenario("orientation: all views and stores work after the page's own node has d
   });
   await ask({ do: "kill", node: 1 });
   await page.getByText(/Connected to node [23] · ready/).waitFor();
+  await go(page, "#/cluster");
+  await page.getByRole("article", { name: /^Node [23]$/ }).getByText("you are connected here").waitFor();
   for (const name of ["Locks", "Events", "Clients", "Tokens", "Stores"]) {
     await go(page, `#/${name.toLowerCase()}`);
     await page.getByRole("region", { name, exact: true }).waitFor();
@@ -104,7 +108,7 @@ scenario("orientation: changes offer Undo, a conflict names its author, and sear
   const undo = async (done, changed) => {
     await toast(page).getByText(done).waitFor();
     await button(toast(page), "Undo").click();
-    await toast(page).getByText(`Changed ${changed}`).waitFor();
+    await toast(page).getByText(`Undid ${changed} change`).waitFor();
     equal((await deploy.get("shop/db/pool")).value, "theirs", `after the undo of "${done}"`);
   };
   await page.locator("textarea").fill("mine");

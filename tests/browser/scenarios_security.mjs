@@ -108,6 +108,7 @@ scenario("security: a team lands on its values, and what a token doesn't allow i
   const { page, close } = await open(browser, cluster);
   await signIn(page, token);
   await row(page, "app/a").waitFor();
+  equal(new URL(page.url()).hash, "#/values?prefix=app/", "the address");
   await page.getByRole("link", { name: "Events" }).click();
   await row(page, "created").getByTitle("app/a").waitFor();
   await page.getByRole("link", { name: "Cluster" }).click();
@@ -139,6 +140,9 @@ scenario("security: a token is created, shown once, and revoked", async (browser
   await page.keyboard.press("Control+k");
   await page.keyboard.type("create token\n");
   await page.getByLabel("Name", { exact: true }).fill("deploy");
+  await page.keyboard.press("Enter");
+  await page.getByText('Enter a prefix, select "All names"').waitFor();
+  await page.getByRole("checkbox", { name: "All names" }).check();
   await page.getByLabel("Prefix").fill("app/");
   await page.getByLabel("Expires after").fill("90d");
   await page.keyboard.press("Enter");
@@ -291,8 +295,9 @@ for (const [theme, width] of [["light", 1280], ["dark", 390]]) {
     await button(page, "Create token").click();
     await checkAccess(page, "create a token");
     await page.getByLabel("Name", { exact: true }).fill("ci");
+    await page.getByRole("checkbox", { name: "All names" }).check();
     await button(page, "Create").click();
-    await page.getByText("It is not shown again.").waitFor();
+    await page.getByText("Access: all names (read)").waitFor();
     await checkAccess(page, "the new token");
     await close();
   });

@@ -1,4 +1,4 @@
-// What is wrong, what users notice and what to do: whole in the Cluster view, as one line in all others.
+// What is wrong, what users notice and what to do: whole in the Cluster view, as a banner in all others.
 import { connection } from "../connection/connection";
 import { CopyButton } from "../parts/copy";
 import type { Step } from "./commands";
@@ -110,7 +110,8 @@ export function IncidentLine() {
         <a class={`incident ${worst.severity}`} href={formatPlace({ view: "cluster", prefix: "", name: null })}>
           <span class="incident-title">{worst.title}</span> <Since incident={worst} />
           <span class="effect">{worst.effect}</span>
-          <span class="more">{others.length > 0 ? `What to do, and ${others.length} more` : "What to do"}</span>
+          <span class="more">What to do</span>
+          {others.length > 0 && <span class="others">Also: {others.map(({ title }) => title).join(" · ")}</span>}
         </a>
       )}
     </>

@@ -118,7 +118,7 @@ export function MemberCard(props: Props) {
       <Facts {...props} />
       <p class="addresses" title={`Raft address: ${raft}`}>
         {http ? <a href={`${memberBase(http)}/`}>{http}</a> : raft}
-        {id === cluster.node && " · serves this page"}
+        {id === cluster.node && " · you are connected here"}
       </p>
     </article>
   );

@@ -77,9 +77,9 @@ function Preview({ plan: { steps, refusal, needs_command }, transactions, comman
   );
 }
 
-function doneText({ written, indexes }: RestoreWriter, left_out: number): string {
-  const where = indexes.length === 1 ? `at index ${indexes[0]}` : `in ${count(indexes.length)} transactions`;
-  return `Changed ${counted(written, "value")} ${where}.${left_out > 0 ? ` Left out ${count(left_out)}.` : ""}`;
+function doneText(verb: Props["verb"], { written, indexes }: RestoreWriter, left_out: number): string {
+  const where = indexes.length === 1 ? `in a new write at index ${indexes[0]}` : `in ${count(indexes.length)} transactions`;
+  return `${verb === "Undo" ? "Undid" : "Reverted"} ${counted(written, "change")} ${where}.${left_out > 0 ? ` Left out ${count(left_out)}.` : ""}`;
 }
 
 interface Props {
@@ -114,7 +114,7 @@ function RestoreDialog({ title, verb, command, to_finish, is_confirmed, plan: re
       const state = writer.written > 0 ? ` Changed ${count(writer.written)} of ${counted(total, "value")}. ${to_finish}` : none;
       throw new Error(problemText(error) + state);
     });
-    tell(doneText(writer, (plan?.steps.length ?? 0) - total), writer.indexes);
+    tell(doneText(verb, writer, (plan?.steps.length ?? 0) - total), writer.indexes);
     onClose();
   };
   const result = is_tried ? task.result : null;

@@ -8,7 +8,7 @@ import { startChangeLog } from "../cluster/history_log";
 import { IncidentLine } from "../cluster/incident_view";
 import { lazyView } from "../parts/lazy_view";
 import { Palette } from "./palette";
-import { formatPlace, isBusy, place, type Place, type View } from "./place";
+import { filterBy, formatPlace, isBusy, place, type Place, type View } from "./place";
 import { listPrefix, mayAdminister } from "../connection/rights";
 import { currentStore, session, startSession, useGrants, useManagesCluster } from "../connection/session";
 import { Account, RenewalNotice, SignInPage } from "./sign_in";
@@ -111,6 +111,10 @@ function ReloadNotice() {
 function Views(place: Place) {
   const { view } = place;
   const here = { ...place, prefix: listPrefix(useGrants(), place.prefix) };
+  // The address names the folder that is shown, so that a link shows the same one to a token with more rights.
+  useLayoutEffect(() => {
+    if (here.prefix !== place.prefix && ["values", "locks", "events"].includes(view)) filterBy({ prefix: here.prefix });
+  });
   return (
     <>
       {view === "cluster" && <ClusterView />}

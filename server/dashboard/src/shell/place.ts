@@ -165,8 +165,8 @@ export function goTo(change: Partial<Place>): void {
   leave(isLeft(next), () => show(next, "pushState", null));
 }
 
-/** What the list is searched for, and what of it is hidden, makes no steps for Back. */
-export function filterBy(filter: Partial<Pick<Place, "search" | "hidden" | "only" | "since" | "until" | "by">>): void {
+/** Narrows the list without adding a step to the browser's history. */
+export function filterBy(filter: Partial<Pick<Place, "prefix" | "search" | "hidden" | "only" | "since" | "until" | "by">>): void {
   show({ ...place.get(), ...filter }, "replaceState", history.state);
 }
 

@@ -13,6 +13,8 @@ import { fetchThere } from "../connection/reach";
 import { currentStore, session, signInWithFirst, useManagesCluster } from "../connection/session";
 import { Sign } from "../parts/sign";
 import { useStore } from "../base/store";
+import { visibleName } from "../base/bytes";
+import { grantsText } from "../connection/rights";
 import { grantsOf, type GrantDraft } from "./grant_drafts";
 import "./tokens.css";
 
@@ -30,7 +32,7 @@ async function createFirst(request: Request): Promise<NewToken> {
   }
 }
 
-const new_grant: GrantDraft = { prefix: "", access: "read", limit: "" };
+const new_grant: GrantDraft = { prefix: null, access: "read", limit: "" };
 
 interface FieldProps {
   label: string;
@@ -63,7 +65,10 @@ function GrantFields({ grants, onChange }: { grants: GrantDraft[]; onChange(gran
     <>
       {grants.map(({ prefix, access, limit }, at) => (
         <div key={at} class="fields grant">
-          <Field label="Prefix" placeholder="all names" value={prefix} onChange={(text) => change(at, { prefix: text })} />
+          <Field label="Prefix" placeholder={prefix === "" ? "all names" : "such as app/"} value={prefix ?? ""} onChange={(text) => change(at, { prefix: text || null })} />
+          <label class="check">
+            <input type="checkbox" checked={prefix === ""} onChange={() => change(at, { prefix: prefix === "" ? null : "" })} /> All names
+          </label>
           <label>
             Access{" "}
             <select
@@ -87,7 +92,7 @@ function GrantFields({ grants, onChange }: { grants: GrantDraft[]; onChange(gran
             type="button"
             class="quiet icon"
             title="Remove"
-            aria-label={`Remove access to ${prefix || "all names"}`}
+            aria-label={prefix === null ? "Remove the empty row" : `Remove access to ${prefix || "all names"}`}
             onClick={() => onChange(grants.filter((_, i) => i !== at))}
           >
             <Sign name="close" />
@@ -109,6 +114,7 @@ function Created({ made, onCopied }: { made: NewToken; onCopied(): void }) {
   const example = () => curlLine(base, { method: "GET", path }) + (is_for_backups ? " -o cairn.backup" : "");
   return (
     <>
+      <p>Access: {visibleName(grantsText(made.grants))}</p>
       <p>
         Copy the token and keep it safe. <b>It is not shown again.</b>
       </p>

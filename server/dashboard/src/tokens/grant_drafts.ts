@@ -2,7 +2,8 @@
 import type { Grant } from "../connection/rights";
 
 export interface GrantDraft {
-  prefix: string;
+  /** Empty: all names. Null: nothing is chosen yet. */
+  prefix: string | null;
   access: "read" | "write";
   /** Such as "50MB"; empty: none. It counts only for writing. */
   limit: string;
@@ -19,6 +20,7 @@ export function parseSize(text: string): number {
 
 export function grantsOf(drafts: readonly GrantDraft[], may_back_up: boolean): Grant[] {
   const grants = drafts.map(({ prefix, access, limit }): Grant => {
+    if (prefix === null) throw new Error('Enter a prefix, select "All names", or remove the empty row.');
     const size = access === "write" ? limit.trim() : "";
     return size ? { prefix, access, max_bytes: parseSize(size) } : { prefix, access };
   });
