@@ -185,6 +185,8 @@ scenario("a member that is added is waited for until it starts", async (browser)
   const dialog = page.getByRole("dialog");
   await dialog.getByText("Waiting for node 4 to start.").waitFor();
   await dialog.getByText(`--raft ${raft} --join 127.0.0.1:`).waitFor();
+  // Otherwise the node could become a voter before the page's next poll.
+  await page.getByText("Node 4 was added as a learner").waitFor();
   // Later, too: it isn't a node that has failed.
   if (is_long_run) await page.waitForTimeout(4000);
   await dialog.getByText("Waiting for node 4 to start.").waitFor();
