@@ -175,6 +175,11 @@ Task serve_call(IncomingCall incoming) {
     if (steps.is_ok()) {
         steps.reply.status = steps.admit();
     }
+    // A client that left before its method began wasn't refused. If the node ended the call,
+    // Pressure::evicts() has counted that.
+    if (steps.reply.status.code == GrpcCode::cancelled) {
+        co_return transport.fail(std::move(steps.reply.status));
+    }
 
     if (steps.is_ok() && steps.is_stream()) {
         steps.reply.stream = steps.method->open(steps.call, steps.gateway.service);

@@ -151,6 +151,8 @@ def test_an_upload_that_is_cut_counts_as_refused(make_cluster):
           channels.commands({"op": "set", "name": "cut", "value": value}))
     check("grpc", lambda token: channels.Grpc(node, token, False),
           ("Put", raw_grpc.framed("Put", key="cut", value=value), True))
+    check("json", lambda token: channels.Http(node.host, node.etcd_port, token, False),
+          ("POST", "/v3/kv/put", json.dumps({"key": "Y3V0", "value": value}).encode()))
 
 
 def test_a_range_of_many_pages_is_one_read(etcd_cluster):
