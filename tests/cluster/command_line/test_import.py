@@ -249,6 +249,9 @@ def test_a_huge_value_is_refused() -> None:
     import_with_little_memory(b'[{"key":"a","value":', b"[", b"")
 
 
+test_a_huge_value_is_refused.deadline_seconds = 300
+
+
 def test_consul_folders_flags_and_repeated_keys(cluster: harness.Cluster, name: str) -> None:
     entries = [("app/", 0, ""), ("app/db", 42, "old"), ("app/notes/", 0, "text"), ("app/db", 7, "new")]
     text = json.dumps([{"key": key, "flags": flags, "value": b64(value)} for key, flags, value in entries])

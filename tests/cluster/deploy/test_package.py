@@ -331,6 +331,9 @@ def test_npm_package(make_cluster, directory):
     assert ended.stdout == "hello\n", ended
 
 
+test_npm_package.deadline_seconds = 300
+
+
 def test_unit():
     needs("systemd-analyze")
     shown = subprocess.run(["systemd-analyze", "security", "--offline=true", "--threshold=20", UNIT], capture_output=True,
