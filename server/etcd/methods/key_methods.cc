@@ -82,40 +82,65 @@ void arrange_ranges(const TxnRequest& request, const etcdserverpb::TxnResponse& 
     }
 }
 
-// Unlike that of Range, its response is in memory as a whole.
-Awaitable<Reply> read_txn(Call& call, std::shared_ptr<const TxnRequest> request,
-                          std::size_t bytes) {
-    const std::size_t bytes_max = call.service.pool().limits().bytes_max;
-    call.context.room.formatted_bytes_max = bytes_max;
-    Result<fsm::TxnReading> reading =
-        co_await ask(call.service, call.context,
-                     ReadEtcd{.txn = request,
-                              .consistency = consistency_of(call, *request),
-                              .bytes = bytes,
-                              .ops_max = call.service.options().max_txn_ops});
-    if (!reading) {
-        co_return failure(call, reading.error());
-    }
-    const auto render = [&] {
-        etcdserverpb::TxnResponse layout;
-        fsm::lay_out(*request, reading->successes, layout);
-        ReadResponses responses{std::move(reading->ranges), {}};
-        arrange_ranges(*request, layout, reading->revision, responses);
-        std::size_t measured = 0;
-        const std::size_t response_bytes = responses.append(layout, measured, nullptr);
-        if (response_bytes > bytes_max) {
-            return Reply{status_for({.refusal = fsm::Refusal::result_too_large})};
-        }
+// Returns the size of the response, and sets `reply` if that is at most `bytes_max`. For any
+// thread.
+std::size_t render_reading(const Call& call, const TxnRequest& request, fsm::TxnReading reading,
+                           std::size_t bytes_max, Reply& reply) {
+    etcdserverpb::TxnResponse layout;
+    fsm::lay_out(request, reading.successes, layout);
+    ReadResponses responses{std::move(reading.ranges), {}};
+    arrange_ranges(request, layout, reading.revision, responses);
+    std::size_t measured = 0;
+    const std::size_t bytes = responses.append(layout, measured, nullptr);
+    if (bytes <= bytes_max) {
         etcdserverpb::TxnResponse head;
         head.set_succeeded(layout.succeeded());
-        Reply reply = success(call, reading->revision, head);
-        reply.message.reserve(reply.message.size() + response_bytes);
+        reply = success(call, reading.revision, head);
+        reply.message.reserve(reply.message.size() + bytes);
         std::size_t written = 0;
         responses.append(layout, written, &reply.message);
-        return reply;
-    };
-    co_return co_await call.service.worker().run(
-        call.context.receipt.answer_bytes > Worker::small_result_bytes_max, render);
+    }
+    return bytes;
+}
+
+// Unlike that of Range, its response is in memory as a whole, and may fill the pool. A transaction
+// can read far more than it returns, for example to sort keys by their values. So it first gets
+// only a part of the pool, and reads a second time if its response needs more.
+Awaitable<Reply> read_txn(Call& call, std::shared_ptr<const TxnRequest> request,
+                          std::size_t bytes) {
+    const std::size_t pool_bytes = call.service.pool().limits().bytes_max;
+    AnswerRoom& room = call.context.room;
+    for (const bool is_second : {false, true}) {
+        room.formatted_bytes_max = is_second ? pool_bytes : pool_bytes / 8;
+        Result<fsm::TxnReading> reading =
+            co_await ask(call.service, call.context,
+                         ReadEtcd{.txn = request,
+                                  .consistency = consistency_of(call, *request),
+                                  .bytes = bytes,
+                                  .is_later_page = is_second,
+                                  .ops_max = call.service.options().max_txn_ops});
+        if (!reading) {
+            co_return failure(call, reading.error());
+        }
+        Reply reply;
+        const std::size_t response_bytes = co_await call.service.worker().run(
+            call.context.receipt.answer_bytes > Worker::small_result_bytes_max, [&] {
+                return render_reading(call, *request, std::move(*reading), room.formatted_bytes_max,
+                                      reply);
+            });
+        if (response_bytes <= room.formatted_bytes_max) {
+            if (is_second) {  // the charge is an estimate, and a response beyond it can be refused
+                room.charge->set(std::max(room.charge->bytes(), reply.message.capacity()));
+            }
+            co_return reply;
+        }
+        if (response_bytes > pool_bytes) {
+            break;
+        }
+        room.charge->set(0);  // calls that waited with their charges could wait for each other
+        room.factor = call.is_json ? room.factor : 1;
+    }
+    co_return Reply{status_for({.refusal = fsm::Refusal::result_too_large})};
 }
 
 // Returns the response to a Request, which is the transaction's or that of its only operation.

@@ -82,6 +82,7 @@ struct Call {
     Context& context;
     bool needs_leader = false;   // the metadata "hasleader: true"
     Waiting* waiting = nullptr;  // not null in Method::call
+    bool is_json = false;        // the response will be converted, which takes more memory
 };
 
 class Stream;

@@ -25,7 +25,9 @@ bool is_changing_method(const Method& method) {
 // The steps of serve_call(). A step that refuses the call sets the status of `reply`. The steps
 // that can wait are coroutines of their own, so a call pays only for the frames that it needs.
 struct CallSteps : IncomingCall {
-    explicit CallSteps(const IncomingCall& incoming) : IncomingCall(incoming) {}
+    explicit CallSteps(const IncomingCall& incoming) : IncomingCall(incoming) {
+        call.is_json = is_json();
+    }
 
     bool is_ok() const { return reply.status.code == GrpcCode::ok; }
     bool is_json() const { return json_request != nullptr; }

@@ -39,6 +39,30 @@ def all_at_once(works):
     return [finish() for finish in [harness.in_background(work) for work in works]]
 
 
+def test_a_transaction_that_reads_much_stays_within_the_pool(make_cluster):
+    """While the pool is overdrawn, the node refuses other users."""
+    with small_node(make_cluster, 400, 100_000) as (node, client, values):
+        def read(**request):
+            response = client.call("Txn", success=[{"request_range": request}])
+            return response["responses"][0]["response_range"]["kvs"]
+
+        def read_much():
+            try:
+                for _ in range(5):
+                    keys = [item["key"] for item in read(**prefix("data/"), sort_target="VALUE", keys_only=True)]
+                    assert keys == sorted(values, key=values.get)
+                    assert [item["value"] for item in read(**prefix("data/a/"))] == list(values.values())[:200]
+            finally:
+                done.set()
+
+        done, peak_bytes = threading.Event(), 0
+        finish = harness.in_background(read_much)
+        while not done.is_set():
+            peak_bytes = max(peak_bytes, metrics.of(node)["cairn_queue_depth"].value(queue="client_bytes"))
+        finish()
+        assert peak_bytes <= metrics.of(node)["cairn_queue_limit"].value(queue="client_bytes"), peak_bytes
+
+
 def test_watches_from_the_past_that_do_not_read(make_cluster):
     with small_node(make_cluster, 340, 100_000) as (node, client, values), contextlib.ExitStack() as stack:
         token = create_token(node, "idle", ("read", "data/"))
