@@ -321,12 +321,12 @@ TEST_CASE("log room: a log from a larger machine is freed as it is applied, but 
     FakeClock clock;
     FakeStorage storage;
     FakeTransport transport;
+    raft::test::MemoryFileSystem files;  // outlives the jobs that the runner still holds
     HeldRunner runner;
     NodeView view;
     NodeOptions options = small_log();
     options.cluster_id = group_cluster_id;
     options.applied_per_turn_max = 20;
-    raft::test::MemoryFileSystem files;
     const auto store = open_default_snapshots(files);
     NodeHost host(core_options(), data_of(std::move(start), store), options,
                   {storage, transport, runner, view, clock, [] {}});

@@ -91,6 +91,7 @@ struct Member {
     FakeTransport transport;
     FakePort port;
     NodeView view;
+    raft::test::MemoryFileSystem files;  // outlives the jobs that the runner still holds
     HeldRunner runner;
     std::vector<raft::Message> messages_sent;  // on their way
     std::vector<FakeTransport::Note> notes_sent;
@@ -99,7 +100,6 @@ struct Member {
     bool turn_wanted = true;
     bool disk_held = false;
     bool cut_off = false;
-    raft::test::MemoryFileSystem files;
     std::shared_ptr<raft::SnapshotStore> store;
     NodeHost host;
     Replica& replica = default_store_of(host);

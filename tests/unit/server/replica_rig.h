@@ -121,9 +121,9 @@ struct Rig {
     FakeTransport transport;
     FakePort port;
     NodeView view;
+    raft::test::MemoryFileSystem files;  // outlives the jobs that the runner still holds
     HeldRunner runner;
     bool turn_wanted = false;
-    raft::test::MemoryFileSystem files;
     std::shared_ptr<raft::SnapshotStore> store;
     NodeHost host;
     Replica& replica = default_store_of(host);
