@@ -2,7 +2,6 @@
 import json
 import os
 import subprocess
-import time
 
 import cluster as harness
 from client import wait_until
@@ -19,10 +18,10 @@ def test_what_is_exported_can_be_imported(cluster, name):
         assert client.put(f"{name}/{i:03}", f"{i}\n").status == 201
     assert client.put(f"{name}/bytes", b"\x00\xff").status == 201
     assert client.put(f"{name}/short", "x", ttl="100s").status == 201
-    assert client.put(f"{name}/gone", "x", ttl="1s").status == 201
     lines = exported(cluster, f"{name}/")
-    assert len(lines.splitlines()) == 253
-    time.sleep(1.1)
+    assert len(lines.splitlines()) == 252
+    expired = json.loads(lines.splitlines()[-1]) | {"name": f"{name}/gone", "expire": "2020-01-01T00:00:00Z"}
+    lines += json.dumps(expired).encode() + b"\n"
     assert client.request("DELETE", f"/v1/values?prefix={name}/").status == 200
     assert client.put(f"{name}/007", "newer").status == 201
     told = done(cairn(ports_of(cluster), "import", stdin=lines))

@@ -121,7 +121,7 @@ def floods(node):
         wait_until(lambda: queued_bytes() < 50 * MIB, 60, "the node frees them")
 
     bulk.write(node, (f"a-prefix-with-too-many-values/{i}" for i in range(10001)))
-    yield "deletes of a prefix that fail", lambda: at_once(600, "DELETE /v1/values?prefix=a-", 409)
+    yield "deletes of a prefix that fail", lambda: at_once(600, "DELETE /v1/values?prefix=a-&timeout=60s", 409)
     assert client.request("PUT", "/v1/raw/escapes", b"\x01" * 250000).status == 201
     yield "gets of 250 kB", lambda: at_once(70, "GET /v1/values/escapes", 200)
     yield "watches of nested prefixes", watch_nested_prefixes

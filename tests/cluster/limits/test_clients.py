@@ -7,12 +7,14 @@ import re
 import resource
 import socket
 import ssl
+import unittest
 
 import websocket
 
 import cluster as harness
 import metrics
 from client import TRANSPORTS, Client, StreamRefused, bearer, wait_until
+from greedy import has_sanitizer
 from program import run
 from stream_socket import Socket
 
@@ -271,6 +273,8 @@ test_a_small_node_survives_clients_that_do_not_read.deadline_seconds = 180
 
 
 def test_a_small_node_serves_large_requests_of_a_few_clients(make_cluster):
+    if has_sanitizer():
+        raise unittest.SkipTest("with a sanitizer, a request takes longer than the next one may wait for memory")
     node = small_node(make_cluster, "--gateway-threads", "0")
 
     def work(prefix):
