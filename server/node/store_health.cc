@@ -166,14 +166,19 @@ bool StoreHealth::is_voter(raft::NodeId member, std::uint64_t disk_id) const {
     // A store that hasn't recorded the member's directory yet may still refuse it.
     const raft::Member* const recorded = metadata_.core().committed_configuration().detail(member);
     const bool needs_record = recorded != nullptr && recorded->disk_id != 0;
+    // Without a store's data, this node knows that it has no vote there itself. For another member
+    // it relies on the cluster's configuration, unless that member is still copying stores.
+    const auto report = heartbeat_.reports().find(member);
+    const bool is_presumed_voter =
+        member != metadata_.self() &&
+        (report == heartbeat_.reports().end() || !report->second.is_catching_up) &&
+        votes_in(metadata_.core(), member, disk_id, needs_record);
     return std::ranges::all_of(metadata_.published(), [&](const fsm::StoreEntry* store) {
         const Replica* const replica = stores_.replica_of(store->id);
-        // Without the store's data, this node can only speak for itself.
         const bool is_known =
             replica != nullptr && !replica->core().committed_configuration().voters.empty();
-        const bool votes = is_known ? votes_in(replica->core(), member, disk_id, needs_record)
-                                    : member != metadata_.self() &&
-                                          votes_in(metadata_.core(), member, disk_id, needs_record);
+        const bool votes =
+            is_known ? votes_in(replica->core(), member, disk_id, needs_record) : is_presumed_voter;
         return (votes && !is_damaged_on(member, store->id)) || is_lost(store->id);
     });
 }

@@ -33,7 +33,10 @@ void Faults::lose_disk() {
 }
 
 void Faults::run_old_disk(std::uint64_t disk_id) {
+    // The old disk could complete a pending removal, and then be lost as one of only two voters.
+    const auto stays = [this](raft::NodeId id) { return !unwanted_.contains(id); };
     if (stopped_ || rejoining_.disk_id != disk_id ||
+        std::ranges::count_if(newest_configuration().voters, stays) < 3 ||
         !nodes_.at(rejoining_.id)->start_on_old_disk()) {
         return;
     }
