@@ -177,7 +177,7 @@ class HeavyTeam(greedy.Greedy):
                         worker.count(channel.peek())
                     for request in made[1:]:
                         channel.send(request)
-                    if {worker.count(channel.take()) for _ in range(messages)} - {200}:
+                    if any(worker.count(channel.take()) != 200 for _ in range(messages)):
                         break
                 except channels.CUT as error:
                     if not worker.channels:  # the node is down, or takes none
