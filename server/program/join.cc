@@ -102,7 +102,7 @@ std::string parse_join_answer(std::string_view body, raft::Identity& identity) {
     if (is_voter) {
         return "node " + std::to_string(identity.node_id) +
                " is already a voter of this cluster, with a different data directory; if that one "
-               "is lost, remove the member and join with a new id";
+               "is lost, start this node with --rejoin";
     }
     identity.cluster_id = cluster_id;
     identity.members = std::move(members);

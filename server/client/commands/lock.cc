@@ -40,7 +40,7 @@ class LockCommand final : public ClusterCommand {
         } else {
             add_option(app, "--wait", "DURATION", options_.wait,
                        duration_up_to(std::chrono::hours(24 * 365)),
-                       "How long to wait for the lock\n[default 0s]");
+                       "How long to wait for the lock\n[default: no waiting]");
         }
         add_option(app, "--ttl", "DURATION", options_.ttl, parse_lock_ttl,
                    "How long the lock stays if this process dies; it is renewed all\n"
