@@ -28,8 +28,13 @@ def kept_open(stream):
     stopping = threading.Event()
 
     def send_pongs():
+        sent_at = []
         while not stopping.wait(10):
-            stream.socket.pong()
+            sent_at.append(time.strftime("%T", time.gmtime()))
+            try:
+                stream.socket.pong()
+            except OSError as error:
+                raise AssertionError(f"the node has closed a stream; the last pongs were at {sent_at[-4:]}") from error
     finish = harness.in_background(send_pongs)
     try:
         yield

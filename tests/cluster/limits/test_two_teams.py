@@ -49,8 +49,8 @@ class Teams:
             self.light.join(node)
         return self
 
-    def __exit__(self, failure, *_):
-        self.light.close()
+    def __exit__(self, failure, *details):
+        self.light.__exit__(failure, *details)  # an error in close() would hide the failure
         if failure is None:
             for node in self.nodes:
                 self._check_nothing_is_charged(node)
