@@ -34,7 +34,7 @@ def kept_open(stream):
             try:
                 stream.socket.pong()
             except OSError as error:
-                raise AssertionError(f"the node has closed a stream; the last pongs were at {sent_at[-4:]}") from error
+                raise AssertionError(f"a pong could not be sent; the last attempts were at {sent_at[-4:]}") from error
     finish = harness.in_background(send_pongs)
     try:
         yield
