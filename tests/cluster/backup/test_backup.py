@@ -280,7 +280,7 @@ def test_a_survivor_becomes_a_new_cluster(make_cluster, name):
     cluster.leader().client().request("POST", "/v1/cluster/snapshot")
     writers.wait_for(100)
     recorder = writers.stop()
-    cluster.wait_caught_up()
+    cluster.wait_on_all_disks()
     survivor, old, lost = cluster.nodes
     old_id = survivor.status()["cluster_id"]
     lost.kill()

@@ -4,6 +4,7 @@ A Cluster owns its processes, ports and data directories, ends only what it star
 A node that crashes, or a report of a sanitizer, is one of its problems(). Waiting is always for a condition, with a
 deadline.
 """
+import contextlib
 import ctypes
 import fcntl
 import functools
@@ -444,6 +445,27 @@ class Cluster:
         for node in running:
             wait_until(lambda n=node: n.applied() >= goal, timeout * slowness,
                        f"node {node.id} has applied {goal}")
+
+    def wait_on_all_disks(self, *store_names):
+        """All running nodes have synced what is committed in these stores, or in the test's store.
+
+        A node can acknowledge and apply a write that is only on the disks of the others, and a recovery would lose it.
+        """
+        running = {node.id: node for node in self.nodes if node.running}
+
+        def leader_status(name):
+            for node in running.values():
+                with contextlib.closing(Client(node.http_port, 5.0, node.host, self.token, name)) as client:
+                    if (status := client.request("GET", "/v1/cluster").json).get("state") == "leader":
+                        return status
+            return None
+
+        def is_synced(name):
+            status = leader_status(name)
+            return status and all(member.get("match_index", 0) >= status["last_index"]
+                                  for member in status["members"] if member["id"] in running)
+        for name in store_names or [store]:
+            wait_until(lambda n=name: is_synced(n), 15 * slowness, "all nodes have the leader's log")
 
     def problems(self):
         """Unexpected ends of nodes, and reports of sanitizers, since the last call."""

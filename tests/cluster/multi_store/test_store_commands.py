@@ -367,8 +367,7 @@ def test_recover(make_cluster):
     shell, node = Shell(cluster).fill("a", "b"), cluster.nodes[0]
     token = shell("token", "create", "user", "--store", "a", "--write", "").strip()
     indexes = {store: shell.index_of(store, f"last of {store}") for store in ("a", "b", "default")}
-    for store, index in indexes.items():
-        assert node.client().get("who", f"?store={store}&min_index={index}").status == 200
+    cluster.wait_on_all_disks(*indexes)
     for each in cluster.nodes:
         each.kill()
 

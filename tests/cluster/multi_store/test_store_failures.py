@@ -225,6 +225,7 @@ def test_a_damaged_store_can_be_restored_or_deleted(make_cluster, directory):
 def test_recovery_keeps_the_other_stores_if_one_is_damaged(make_cluster):
     cluster, (damaged, healthy) = prepare(make_cluster, 3, 2)
     node, backup = cluster.nodes[0], damaged.backup()
+    cluster.wait_on_all_disks("default", healthy.name)
     stop(cluster.nodes)
     flip_bit(directories(node)[0])
     done = run("recover", "--data-dir", node.data_dir, "--yes")

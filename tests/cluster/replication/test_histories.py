@@ -18,7 +18,7 @@ NOBODY = 65534
 def cluster_with(make_cluster, name, value):
     cluster = make_cluster()
     assert cluster.leader().client().put(name, value).status == 201
-    cluster.wait_caught_up()
+    cluster.wait_on_all_disks()
     wait_founded(cluster)
     return cluster
 
@@ -76,7 +76,7 @@ def test_a_survivor_never_joins_a_majority_that_was_rolled_back(make_cluster, na
         shutil.copytree(node.data_dir, os.path.join(directory, str(node.id)))
     cluster.start()
     assert survivor.client().put(name, "after the copy").status == 200
-    cluster.wait_caught_up()
+    cluster.wait_on_all_disks()
     stop(cluster.nodes)
     for node in others:
         shutil.rmtree(node.data_dir)
@@ -331,6 +331,7 @@ def test_a_recovery_keeps_tokens_leases_and_the_time_that_is_left(make_cluster, 
     assert client.request("DELETE", f"/v1/tokens/{token_id}").status == 200
     assert client.put(f"{name}/lease", "x", ttl="1h").status == 201
     assert client.request("PUT", f"/v1/values/{name}/tied", {"value": "y", "lease": f"{name}/lease"}).status == 201
+    cluster.wait_on_all_disks()
     check_recovers(cluster, survivor, f"{name}/tied", "y")
     client = survivor.client()
     assert Client(survivor.http_port, 5.0, survivor.host, token).get(f"{name}/tied").status == 401

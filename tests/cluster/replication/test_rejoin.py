@@ -40,6 +40,7 @@ def start(cluster):
     for store in ("default", "team"):
         cairn(cluster.node(1), "set", "kept", store, "--store", store)
     wait_for_voters(cluster.nodes)
+    cluster.wait_on_all_disks("default", "team")
     return cluster
 
 
