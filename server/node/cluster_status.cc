@@ -147,6 +147,10 @@ void NodeHost::answer_status(const Replica& store, AskedPointer<GetStatus> asked
     if (status.ready && store.id() == ClusterMetadata::group()) {
         status.not_ready_reason = why_node_not_ready(linearizable);
         status.ready = status.not_ready_reason.empty();
+    } else if (status.ready && asked->administrator && metadata_.core().leader_id() == 0) {
+        // ClusterAccess would refuse this client's reads and writes.
+        status.not_ready_reason = "The store default has no leader, so access can't be checked.";
+        status.ready = false;
     }
     // "Not ready" is a valid answer to this question.
     const bool answered = failure == Failure::timeout || failure == Failure::no_leader;

@@ -443,3 +443,22 @@ def test_deleted_stores_cause_no_errors_in_the_log(make_cluster):
     stop(cluster.nodes)
     errors = [line for node in cluster.nodes for line in logged(node, "error")]
     assert not errors, errors
+
+
+def test_a_store_that_is_ready_after_an_outage_takes_writes(make_cluster):
+    """Administrators also need a leader in `default`. Among many stores, some elect theirs earlier."""
+    cluster = make_cluster()
+    made = create_many(cluster, 8)
+    cluster.wait_on_all_disks("default", *(store.name for store in made))
+    survivor, first, second = cluster.nodes
+    first.kill()
+    second.kill()
+    eventually(lambda: survivor.client().put("refused", "x", query="?timeout=2s").status == 503, "there is no leader")
+
+    def write_when_ready(node):
+        eventually(node.ready, "the store is ready")
+        expect(node.client().put("after", "x"), 201)
+    writes = [harness.in_background(functools.partial(write_when_ready, store.on(survivor))) for store in made]
+    first.start()
+    for finish in writes:
+        finish()
