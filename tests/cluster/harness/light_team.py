@@ -40,7 +40,7 @@ def kept_open(stream):
         yield
     finally:
         stopping.set()
-        finish()
+    finish()  # only after a success, or its error would hide the cause
 
 
 class LightTeam(contextlib.ExitStack):
