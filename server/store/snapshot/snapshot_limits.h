@@ -17,7 +17,7 @@ struct SnapshotLimits {
     // limits for what is kept shrink to fit.
     std::size_t log_memory_bytes_max = SIZE_MAX;
     std::uint64_t trimmed_per_turn_max = 2'000;  // entries
-    std::size_t slice_bytes = 64U << 10;         // of the state machine, in one turn
+    std::size_t slice_bytes = 64U << 10;         // of the state machine, in one step
     std::size_t unwritten_bytes_max = 4U << 20;
     std::size_t chunk_bytes = 256U << 10;   // of one message
     std::uint64_t window_bytes = 1U << 20;  // sent and not yet acknowledged, per member

@@ -32,7 +32,7 @@ SnapshotService::SnapshotService(raft::Node& node, raft::Storage& storage,
                request_turn_}) {}
 
 void SnapshotService::turn(std::int64_t now_ns, bool may_load) {
-    now_ns_ = now_ns;
+    const std::int64_t since_last_turn_ns = now_ns - std::exchange(now_ns_, now_ns);
     if (receiving_ == 0 && !loading_) {
         install_permit_.reset();
     }
@@ -45,7 +45,7 @@ void SnapshotService::turn(std::int64_t now_ns, bool may_load) {
     }
     if (!state_machine_.is_lent()) {
         maybe_begin();
-        write_slices();
+        write_slices(since_last_turn_ns);
     } else if (!taking_) {
         permit_.reset();  // other stores can use it
     }
@@ -196,7 +196,7 @@ bool SnapshotService::run_taking(
 }
 
 // One slice per turn, so that no turn takes long.
-void SnapshotService::write_slices() {
+void SnapshotService::write_slices(std::int64_t since_last_turn_ns) {
     if (!taking_) {
         return;
     }
@@ -207,8 +207,17 @@ void SnapshotService::write_slices() {
     if (taking_->read_all) {
         return commit();
     }
+    // Busy clients make turns rare. With one slice in each, the log would fill up before the end.
+    constexpr std::int64_t ns_per_slice = 5'000'000;
+    constexpr std::int64_t slices_max = 8;
+    std::int64_t slices = std::min(since_last_turn_ns / ns_per_slice, slices_max);
+    while (write_slice() && --slices > 0) {
+    }
+}
+
+bool SnapshotService::write_slice() {
     if (taking_->unwritten_bytes > limits_.unwritten_bytes_max) {
-        return;  // a job that ends requests another turn
+        return false;  // a job that ends requests another turn
     }
     auto slice = std::make_shared<std::string>();
     slice->reserve(limits_.slice_bytes + 4096);  // it may become a little longer
@@ -216,7 +225,7 @@ void SnapshotService::write_slices() {
     const std::size_t bytes = slice->size();
     if (bytes == 0 && more) {
         request_turn_();  // there was much to skip, and nothing to write
-        return;
+        return true;
     }
     const std::shared_ptr<Taking> taking = taking_;
     taking->unwritten_bytes += bytes;
@@ -237,6 +246,7 @@ void SnapshotService::write_slices() {
         state_machine_.end_snapshot();
         commit();
     }
+    return queued && more;
 }
 
 void SnapshotService::commit() {

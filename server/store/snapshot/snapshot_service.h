@@ -138,7 +138,9 @@ class SnapshotService {
     bool is_log_long() const;
     void begin();
     void answer_waiting(raft::Index index, const std::string& error);
-    void write_slices();
+    void write_slices(std::int64_t since_last_turn_ns);
+    // Returns whether another slice can follow at once.
+    bool write_slice();
     void commit();
     void finish_taking(const std::string& error);
     void note_written(raft::Index index);

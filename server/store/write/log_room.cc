@@ -28,7 +28,7 @@ void LogRoom::start_turn(std::int64_t now_ns, std::size_t excess_bytes, std::siz
         return now_ns - member.second.last_ns > 10 * tell_ns;
     });
     for (const auto& [id, told] : tight_members_) {
-        if (now_ns - told.first_ns < patience_ns &&
+        if (now_ns - told.progress_ns < patience_ns &&
             (!is_pacing_ || told.room.free_bytes < tightest_.free_bytes)) {
             is_pacing_ = true;
             tightest_ = told.room;
@@ -67,7 +67,13 @@ void LogRoom::on_told(raft::NodeId from, const v1::LogRoom& room, std::int64_t n
         tight_members_.erase(from);
         return;
     }
-    Told& member = tight_members_.try_emplace(from, Told{told, now_ns}).first->second;
+    const Told first{told, now_ns, told.free_bytes};
+    Told& member = tight_members_.try_emplace(from, first).first->second;
+    // Under a lasting load, the log of a healthy member stays tight from one snapshot to the next.
+    if (told.free_bytes > member.free_bytes_min + told.bytes_max / 16) {
+        member = first;
+    }
+    member.free_bytes_min = std::min(member.free_bytes_min, told.free_bytes);
     member.room = told;
     member.last_ns = now_ns;
 }

@@ -36,7 +36,7 @@ class LogRoom {
     // for those who, since the log got tight, have taken less than it or than half as much as the
     // heaviest user.
     static constexpr std::int64_t period_ns = 1'000'000'000;
-    // One member slows the writers of the others for at most this long at a time.
+    // A member that makes no room slows the writers of the others for at most this long.
     static constexpr std::int64_t patience_ns = 30'000'000'000;
     // A tight log is told again this often, and counts for ten times as long.
     static constexpr std::int64_t tell_ns = 50'000'000;
@@ -71,7 +71,8 @@ class LogRoom {
     };
     struct Told {
         Room room;
-        std::int64_t first_ns = 0;
+        std::int64_t progress_ns = 0;    // when its log got tight, or when it last made room
+        std::size_t free_bytes_min = 0;  // since then
         std::int64_t last_ns = 0;
     };
 

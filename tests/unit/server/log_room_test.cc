@@ -310,6 +310,24 @@ TEST_CASE("log room: a log that is kept for a member is trimmed once it has been
     CHECK(log_memory_bytes(log) < bytes_max / 16);
 }
 
+TEST_CASE("log room: a snapshot does more in each turn when turns are rare, up to a limit") {
+    const auto turns_needed = [](std::int64_t between_turns_ns) {
+        snapshots::Rig rig({1, 2, 3}, {.slice_bytes = 64});
+        rig.node.lead();
+        rig.write(400);
+        rig.ask();
+        int turns = 0;
+        for (; rig.taken.count == 0 && turns < 1000; ++turns) {
+            rig.service.turn(rig.now += between_turns_ns);
+            rig.runner.run_all(*rig.store);
+        }
+        REQUIRE(rig.taken.index == rig.state.applied_index());
+        return turns;
+    };
+    CHECK(4 * turns_needed(50 * ms) < turns_needed(1 * ms));
+    CHECK(turns_needed(5000 * ms) == turns_needed(50 * ms));
+}
+
 TEST_CASE("log room: a log from a larger machine is freed as it is applied, but stays on disk") {
     raft::CoreStart start{.configuration = founders(1), .hard_state = {1, 1}, .commit_index = 500};
     for (raft::Index index = 1; index <= 500; ++index) {

@@ -569,6 +569,7 @@ TEST_CASE("snapshots: one that is being taken gives way to a newer one from the 
     append.leader_commit = 1;
     append.entries = {{1, 1, 1, raft::EntryKind::no_op, {}}};
     rig.node.step(append);
+    rig.service.turn(rig.now);  // so that the next turn writes only one slice
     rig.ask();
     rig.service.turn(rig.now);
     REQUIRE(rig.state.snapshot_in_progress());

@@ -377,6 +377,20 @@ TEST_CASE("write fairness: a follower's tight log slows the heavy writer, but no
         rig.time_ns += LogRoom::period_ns;
         rig.round();
     }
+    SUBCASE("a snapshot makes some room, which renews the leader's patience") {
+        const auto pass_until = [&](std::int64_t end_ns) {
+            for (; rig.time_ns < end_ns; rig.time_ns += LogRoom::tell_ns) {
+                round();
+            }
+        };
+        pass_until(now + LogRoom::patience_ns / 2);
+        room.set_free_bytes(4 * megabyte);
+        rig.log_room.on_told(3, room, rig.time_ns);
+        room.set_free_bytes(0);
+        pass_until(rig.time_ns + LogRoom::patience_ns);
+        CHECK(rig.queue.queued() == 1);
+        round();
+    }
     SUBCASE("it never gets room") {
         for (; rig.time_ns < now + LogRoom::patience_ns; rig.time_ns += LogRoom::tell_ns) {
             round();
