@@ -195,7 +195,7 @@ bool SnapshotService::run_taking(
         });
 }
 
-// One slice per turn, so that no turn takes long.
+// A turn writes at most a few slices, so that it doesn't take long.
 void SnapshotService::write_slices(std::int64_t since_last_turn_ns) {
     if (!taking_) {
         return;

@@ -28,13 +28,8 @@ def kept_open(stream):
     stopping = threading.Event()
 
     def send_pongs():
-        sent_at = []
         while not stopping.wait(10):
-            sent_at.append(time.strftime("%T", time.gmtime()))
-            try:
-                stream.socket.pong()
-            except OSError as error:
-                raise AssertionError(f"a pong could not be sent; the last attempts were at {sent_at[-4:]}") from error
+            stream.socket.pong()
     finish = harness.in_background(send_pongs)
     try:
         yield
