@@ -36,6 +36,7 @@ class Worker:
         self.team, self.node, self.stopping = team, node, stopping
         self.channels = []
         self.is_strong = False
+        self.responses = 0
         self.finish = harness.in_background(lambda: self._run(session))
 
     def _run(self, session):
@@ -59,7 +60,14 @@ class Worker:
             raise ConnectionAbortedError()
         return self.channels[-1]
 
+    def wait_until_strong(self):
+        """Beside many other loads, 100,000 watches can take minutes. So this fails only if the responses stop."""
+        while not self.is_strong:
+            wait_until(lambda seen=self.responses: self.is_strong or self.responses > seen, 120 * harness.slowness,
+                       "the load gets stronger")
+
     def count(self, status):
+        self.responses += 1
         with self.team.lock:
             if not self.stopping.is_set():  # interrupt() causes errors
                 self.team.statuses[status] += 1
@@ -129,7 +137,8 @@ class HeavyTeam(greedy.Greedy):
         stopping = threading.Event()
         workers = [Worker(self, node, stopping, session) for node in self.nodes * threads]
         try:
-            wait_until(lambda: all(worker.is_strong for worker in workers), 120 * harness.slowness, "the load is strong")
+            for worker in workers:
+                worker.wait_until_strong()
             yield
         finally:
             stopping.set()
