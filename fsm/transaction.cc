@@ -250,10 +250,12 @@ Output transaction_output(const Write& write, const Write::Outcome& outcome,
     for (std::size_t i = 0; i < outcome.results.size(); ++i) {
         encode_result(write.operations[i], outcome.results[i], machine, *message.add_results());
     }
+    // The message is freed before the next copy is made, because a result can have megabytes.
+    const std::string serialized = std::exchange(message, {}).SerializeAsString();
     return {.status = outcome.failures.empty() ? Status::ok : Status::conflict,
             .kind = Output::Kind::transaction,
             .index = index,
-            .value = Value{Bytes(message.SerializeAsString()), index}};
+            .value = Value{Bytes(serialized), index}};
 }
 
 Reading StateMachine::read(std::string_view command) const {
