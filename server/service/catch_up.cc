@@ -55,7 +55,9 @@ void CatchUp::ask() {
         drop();
     }
     // A new stream has nothing to get.
-    const std::size_t bytes = end_.seen || end_.listed ? owner_.hub_->limits_.part_bytes_max : 0;
+    const std::size_t bytes = end_.seen || end_.listed
+                                  ? std::max(owner_.hub_->limits_.part_bytes_max, dropped_bytes_)
+                                  : 0;
     const auto on_done = [this, bytes] {
         charge_.bytes() >= bytes ? submit() : owner_.give_up_waiting();
     };
@@ -78,6 +80,7 @@ void CatchUp::submit() {
     question_->is_local = request.parameters.is_local;
     question_->items_max = owner_.hub_->limits_.part_items_max;
     question_->bytes_max = owner_.hub_->limits_.part_bytes_max;
+    question_->reserved_bytes = charge_.bytes();
     question_->needs_ended_values = request.needs_ended_values;
     if (end_.seen) {
         question_->after_index = end_.seen->index;
@@ -110,6 +113,8 @@ void CatchUp::take(StreamOpen& part) {
     if (part.gap) {
         resumed_ = end_ = {std::nullopt, ""};  // the cursor of another cluster can be ahead
     }
+    dropped_bytes_ = part.is_dropped ? part.disk_bytes : 0;
+    part.memory.reset();  // from here on, charge_ counts all of it
     applied_index_ = part.applied_index;
     utc_offset_ns_ = part.utc_offset_ns;
     kind_ = end_.listed ? StreamKind::watch : owner_.request_.kind;

@@ -91,6 +91,7 @@ class CatchUp final : public Backlog {
     Position end_;
     Position resumed_;  // after the last event or value that was taken
     // These describe the last part.
+    std::size_t dropped_bytes_ = 0;  // its size, if the pool had no room for it
     fsm::Index applied_index_ = 0;
     std::int64_t utc_offset_ns_ = 0;
     StreamKind kind_ = StreamKind::events;

@@ -94,6 +94,15 @@ std::size_t copied_bytes_of(const fsm::Page& page) {
     return total;
 }
 
+std::size_t StreamOpen::copied_bytes() const {
+    return disk_bytes > reserved_bytes ? disk_bytes - reserved_bytes : 0;
+}
+
+void StreamOpen::clear_answer() {
+    replay = std::vector<fsm::Event>();
+    replayed_to = fsm::Cursor{after_index.value_or(0), after_position};
+}
+
 Request* data_access_of(const AnyRequest& request) {
     if (const auto* const get = std::get_if<AskedPointer<Get>>(&request)) {
         return (*get)->query.wait_ms > 0 ? nullptr : get->get();

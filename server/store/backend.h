@@ -111,6 +111,9 @@ std::size_t value_bytes(const fsm::TxnReading& reading);
 std::size_t value_bytes(const GetLease::Answer& answer);
 std::size_t value_bytes(const ListChanges::Answer& answer);
 std::size_t value_bytes(const ReadHistory::Answer& answer);
+inline std::size_t copied_bytes_of(const Get::Answer& answer) {
+    return answer.copied_bytes;
+}
 std::size_t copied_bytes_of(const ListChanges::Answer& answer);
 std::size_t copied_bytes_of(const fsm::TxnReading& reading);
 std::size_t copied_bytes_of(const GetLease::Answer& answer);
@@ -166,8 +169,9 @@ struct EventBatch {
 // together with all batches that follow it is complete, without overlap.
 struct StreamOpen final : Request {
     std::size_t answer_bytes() const override { return SIZE_MAX; }
-    std::size_t copied_bytes() const override { return 0; }  // its asker has made room
-    void clear_answer() override {}
+    std::size_t copied_bytes() const override;
+    // Leaves a valid part without events, so that the stream asks again. Keeps disk_bytes.
+    void clear_answer() override;
 
     std::string name;
     bool prefix = false;
@@ -181,6 +185,7 @@ struct StreamOpen final : Request {
     bool is_local = false;      // the node may be cut off from its cluster
     std::size_t items_max = SIZE_MAX;       // events, and values
     std::size_t bytes_max = SIZE_MAX;       // of events from the disk, about
+    std::size_t reserved_bytes = 0;         // what the stream has charged for the answer
     bool needs_ended_values = true;         // see StreamRequest
     std::atomic<bool> is_cancelled{false};  // set by the gateway: nobody will read the answer
 
@@ -189,6 +194,8 @@ struct StreamOpen final : Request {
     std::vector<fsm::Event> replay;  // if it has items_max events, there may be more
     // The replay has looked no further, because that takes too long. There may be more.
     std::optional<fsm::Cursor> replayed_to;
+    // The memory of the events that were read from the disk. One event can be far above bytes_max.
+    std::size_t disk_bytes = 0;
     fsm::Page present;  // current values, if the replay is complete
     // The place is ahead of this node, which can't tell yet whether it only lags. Ask again.
     bool is_undecided = false;

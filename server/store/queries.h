@@ -70,6 +70,7 @@ struct Get {
         // The wait is over and the index is still known_index, or the client knows more than this
         // node. `value` means nothing then.
         bool unchanged = false;
+        std::size_t copied_bytes = 0;  // as in fsm::Page: a past value can come from the disk
     };
 };
 

@@ -116,6 +116,7 @@ class PastValuesRead final : public RequestRead<Asked<Query>> {
         if (!page.items.empty()) {
             answer.value = std::move(page.items.front().value);
             answer.notes = std::move(page.items.front().notes);
+            answer.copied_bytes = page.copied_bytes;
         }
     }
 
@@ -311,6 +312,7 @@ class StreamPartRead final : public RequestRead<StreamOpen> {
         }
         request_->replay = std::move(replay_.events);
         request_->replayed_to = replay_.place;
+        request_->disk_bytes = replay_.bytes;
         return finish();
     }
     Progress read_disk(history::Archive& archive) override {

@@ -114,6 +114,32 @@ TEST_CASE("stream hub: a client ends with the node's values, whenever its events
     CHECK(drops > 30);
 }
 
+TEST_CASE("stream hub: a part that found no room is asked for again, with room for all of it") {
+    constexpr std::size_t part_bytes = 2'000'000;
+    Bench bench;
+    const auto events = bench.subscribe(Kind::events, "a", false, fsm::Cursor{3});
+    const std::shared_ptr<StreamOpen> first = bench.backend.opens.back();
+    first->applied_index = 20;
+    first->replay = {updated("a", 4)};
+    first->replayed_to = fsm::Cursor{4};
+    first->disk_bytes = part_bytes;
+    CHECK(first->copied_bytes() + bench.pool.balance().of(Use::events) == part_bytes);
+    first->clear_answer();
+    first->is_dropped = true;
+    deliver(*first);
+    CHECK(cursors(take_all(*events)) == Strings{"3"});
+
+    REQUIRE(bench.backend.opens.size() == 2);
+    const std::shared_ptr<StreamOpen> second = bench.backend.opens.back();
+    CHECK(second->after_index == 3);
+    CHECK(bench.pool.balance().of(Use::events) == part_bytes);
+    second->disk_bytes = part_bytes;
+    CHECK(second->copied_bytes() == 0);
+    bench.open(20, {}, {updated("a", 4)});
+    CHECK(cursors(take_all(*events)) == Strings{"4"});
+    CHECK(bench.pool.balance().transient() == 0);
+}
+
 TEST_CASE("stream hub: missed events come in parts, each when the one before was taken") {
     StreamLimits limits;
     limits.part_items_max = 2;

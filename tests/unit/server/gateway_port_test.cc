@@ -89,6 +89,34 @@ TEST_CASE("gateway port: a burst takes one wake-up there and one back, and keeps
     }
 }
 
+TEST_CASE("gateway port: values from the disk fit the pool while they wait for a busy gateway") {
+    constexpr std::size_t pool_bytes = 1'000'000;
+    const fsm::Value value{fsm::Bytes(std::string(pool_bytes / 10, 'x')), 1};
+    net::io_context gateway(1);
+    net::io_context raft(1);
+    Rig rig(raft);
+    const auto pool = std::make_shared<Pool>(PoolLimits{.bytes_max = pool_bytes});
+    GatewayPort port(gateway, raft, rig.host, rig.view, pool);
+    std::size_t kept = 0;
+    for (int i = 0; i < 20; ++i) {
+        const auto part = std::make_shared<StreamOpen>();
+        part->replay.emplace_back().value = value;
+        part->disk_bytes = value.bytes.size();
+        port.finished(part);
+        const AskedPointer<Get> get = local_read({});
+        get->answer.value = value;
+        get->answer.copied_bytes = value.bytes.size();
+        port.finished(get);
+        kept += part->replay.size() + (get->answer.value ? 1 : 0);
+    }
+    CHECK(kept >= 5);
+    CHECK(kept <= 10);
+    CHECK(pool->balance().total() == kept * value.bytes.size());
+    port.flush();
+    gateway.poll();
+    CHECK(pool->balance().total() == 0);
+}
+
 TEST_CASE("gateway port: what an answer asks in turn is answered too, on one thread and on two") {
     for (const bool same_thread : {true, false}) {
         CAPTURE(same_thread);
