@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 
+#include "raft/disk/wal_batch.h"
+
 namespace cairn::raft {
 namespace {
 
