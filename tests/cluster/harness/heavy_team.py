@@ -27,6 +27,8 @@ ALL = etcd.prefix("heavy/")
 WATCHED = b"w" * 100_000
 HOLD_SECONDS = 7  # longer than a request waits for memory. Then new connections replace those that were cut
 STEP_SECONDS, STEP_BYTES = 0.1, 4096  # of slow clients: fast enough for all timeouts
+# A stream of the etcd API handles one request at a time, which is only a few per second on a saturated node.
+CONNECTIONS_READ_TOGETHER = 25
 
 
 class Worker:
@@ -178,7 +180,8 @@ class HeavyTeam(greedy.Greedy):
         """
         def session(worker):
             made = requests(worker.node) if callable(requests) else requests
-            for number in range(min(connections * self.scale, self.connections_max)):
+            count, unread = min(connections * self.scale, self.connections_max), []
+            for number in range(count):
                 try:
                     channel = worker.open(connect, is_slow=not messages)
                     channel.send(made[0])
@@ -186,8 +189,11 @@ class HeavyTeam(greedy.Greedy):
                         worker.count(channel.peek())
                     for request in made[1:]:
                         channel.send(request)
-                    if any(worker.count(channel.take()) != 200 for _ in range(messages)):
-                        break
+                    unread.append(channel)
+                    if len(unread) == CONNECTIONS_READ_TOGETHER or number == count - 1:
+                        if any(worker.count(each.take()) != 200 for each in unread * messages):
+                            break
+                        unread.clear()
                 except channels.CUT as error:
                     if not worker.channels:  # the node is down, or takes none
                         raise
