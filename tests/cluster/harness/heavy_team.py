@@ -27,8 +27,6 @@ ALL = etcd.prefix("heavy/")
 WATCHED = b"w" * 100_000
 HOLD_SECONDS = 7  # longer than a request waits for memory. Then new connections replace those that were cut
 STEP_SECONDS, STEP_BYTES = 0.1, 4096  # of slow clients: fast enough for all timeouts
-# A stream of the etcd API handles one request at a time, which is only a few per second on a saturated node.
-CONNECTIONS_READ_TOGETHER = 25
 
 
 class Worker:
@@ -173,10 +171,11 @@ class HeavyTeam(greedy.Greedy):
             channel.drop_response()
         return self._running(session, connections)
 
-    def hold(self, connect, requests, connections, *, messages=0, step_bytes=0, is_answered=True, seconds=HOLD_SECONDS):
+    def hold(self, connect, requests, connections, *, messages=0, together=1, step_bytes=0, is_answered=True,
+             seconds=HOLD_SECONDS):
         """Connections send the requests, or requests(node). They read that many messages, and then step_bytes at a time.
 
-        It opens no more of them once a message or a handshake was refused.
+        `together` of them send before they read. It opens no more once a message or a handshake was refused.
         """
         def session(worker):
             made = requests(worker.node) if callable(requests) else requests
@@ -190,7 +189,7 @@ class HeavyTeam(greedy.Greedy):
                     for request in made[1:]:
                         channel.send(request)
                     unread.append(channel)
-                    if len(unread) == CONNECTIONS_READ_TOGETHER or number == count - 1:
+                    if len(unread) == together or number == count - 1:
                         if any(worker.count(each.take()) != 200 for each in unread * messages):
                             break
                         unread.clear()
@@ -340,6 +339,7 @@ class EtcdStreamLoads:
     """A subclass has stream(method, requests), which makes a request, and connect_stream(method, node, is_slow)."""
     loads = ("unread_watches", "slow_watchers", "many_watches", "many_streams", "keep_alives", "unread_keep_alives")
     streams_per_connection = 1
+    connections_together = 1
 
     def __init__(self, team):
         self.team = team
@@ -358,7 +358,8 @@ class EtcdStreamLoads:
         return self.unread_watches(STEP_BYTES)
 
     def many_watches(self):
-        return self.team.hold(self.watcher, [self.watches({"key": f"heavy/{i}"} for i in range(1000))], 100, messages=1000)
+        watches = self.watches({"key": f"heavy/{i}"} for i in range(1000))
+        return self.team.hold(self.watcher, [watches], 100, messages=1000, together=self.connections_together)
 
     def many_streams(self):
         streams = [self.watches([{"key": "heavy/none"}])] * self.streams_per_connection
@@ -368,7 +369,8 @@ class EtcdStreamLoads:
         return self.stream("LeaseKeepAlive", [{"ID": lease} for lease in self.team.leases * 100])
 
     def keep_alives(self):
-        return self.team.hold(self.renewer, [self.renewals()], 8, messages=800, seconds=0)
+        return self.team.hold(self.renewer, [self.renewals()], 8, messages=800,
+                              together=self.connections_together, seconds=0)
 
     def unread_keep_alives(self):
         return self.team.hold(self.renewer, [self.renewals()], 100)
@@ -492,6 +494,8 @@ class JsonLoads(EtcdLoads):
 
 class JsonWebSocketLoads(EtcdStreamLoads):
     name = "json on websocket"
+    # These loads come last, when the nodes are saturated. A stream then creates only about one watch per second.
+    connections_together = 100
 
     def connect_stream(self, method, node, is_slow):
         return channels.WebSocket(node.host, node.etcd_port, self.team.token, is_slow, f"/v3/{etcd.METHODS[method][1]}")
