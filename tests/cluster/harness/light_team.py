@@ -55,7 +55,7 @@ class LightTeam(contextlib.ExitStack):
         self.exchanges = (self._raw, self._escaped, self._grpc, self._etcd_json, self._websocket)
         self.next_exchange = itertools.cycle(self.exchanges).__next__
         with self.client(node) as client, etcd.client(node, token=token) as gateway:
-            expect(client.put("light/lock", "held", ttl="1h"), 201)
+            expect(client.put("light/lock", "held", ttl="10m"), 201)
             for version in range(11):
                 client.put("light/config", str(version))
             expect(client.put("light/counter", "first"), 201)
@@ -114,7 +114,7 @@ class LightTeam(contextlib.ExitStack):
         value = f"{self.rounds:0100000}" if self.rounds % 5 == 0 else str(self.rounds)
         with self.client(node) as client, self.stream(node, "/v1/watch/light/counter") as watch:
             watch.next(self.patience)
-            expect(client.request("PATCH", "/v1/values/light/lock", {"ttl": "1h"}), 200)
+            expect(client.request("PATCH", "/v1/values/light/lock", {"ttl": "10m"}), 200)
             self._retry_write(client)
             index = expect(client.get("light/counter"), 200).json["index"]
             index = expect(client.put("light/counter", value, prev_index=index), 200).json["index"]
