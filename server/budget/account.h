@@ -131,9 +131,10 @@ struct PoolState {
     std::atomic<std::size_t> wanted_bytes{0};
     std::atomic<int> writing_accounts{0};  // that have a charge for Use::write
     std::atomic<int> writing_stores{0};
-    // These grow whenever a charge finds no room, and when a light account has waited for long.
-    std::atomic<std::uint64_t> denials{0};
-    std::atomic<std::uint64_t> urgent_denials{0};
+    std::atomic<std::uint64_t> denials{0};  // grows whenever a charge finds no room
+    // The ChargeQueues in which a light account has waited for long, and still waits. A past wait
+    // must not count: the account may be the largest once it has its memory, and would be cut.
+    std::atomic<int> urgent_queues{0};
     std::array<Rejections, client_limit_names.size()> rejections;
 
     std::mutex connections_mutex;

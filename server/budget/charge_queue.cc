@@ -73,18 +73,19 @@ bool ChargeQueue::serve(std::chrono::steady_clock::time_point now) {
     }
     std::ranges::sort(order);
     std::size_t wanted_bytes = 0;
+    bool is_urgent = false;
     for (const auto& [tenant_bytes, bytes, user, key] : order) {
         const WaitingCharge* const first = serve_line(key, now);
         if (first != nullptr && first->use() != Use::write && first->account()->is_light()) {
             wanted_bytes = std::max(wanted_bytes, first->wanted_bytes_);
-            reserve(std::max(wanted_bytes, reserved_bytes_));
+            reserve(std::max(wanted_bytes, reserved_bytes_), is_urgent_);
             // A user whose watches and connections fill the pool gets no client cut that reads.
             const bool is_small = pool_->pooled_bytes(first->account()->tenant().balance) <=
                                   pool_->limits.bytes_max / 3;
-            pool_->urgent_denials += is_small && now - *first->since_ >= Pressure::patience ? 1 : 0;
+            is_urgent = is_urgent || (is_small && now - *first->since_ >= Pressure::patience);
         }
     }
-    reserve(wanted_bytes);
+    reserve(wanted_bytes, is_urgent);
     return size_ > 0;
 }
 
@@ -111,13 +112,14 @@ void ChargeQueue::cancel_all() {
     while (!lines_.empty()) {
         lines_.begin()->second.front().cancel();
     }
-    reserve(0);
+    reserve(0, false);
 }
 
-void ChargeQueue::reserve(std::size_t bytes) {
+void ChargeQueue::reserve(std::size_t bytes, bool is_urgent) {
     if (pool_) {
         bytes = std::min(bytes, pool_->limits.bytes_max / 4);
         pool_->wanted_bytes += bytes - std::exchange(reserved_bytes_, bytes);
+        pool_->urgent_queues += int{is_urgent} - int{std::exchange(is_urgent_, is_urgent)};
     }
 }
 

@@ -61,7 +61,7 @@ class ChargeQueue {
     explicit ChargeQueue(const ChargeQueueLimits& limits = {},
                          std::function<void()> on_waiting = {})
         : limits_(limits), on_waiting_(std::move(on_waiting)) {}
-    ~ChargeQueue() { reserve(0); }
+    ~ChargeQueue() { reserve(0, false); }
     ChargeQueue(const ChargeQueue&) = delete;
     ChargeQueue& operator=(const ChargeQueue&) = delete;
 
@@ -77,7 +77,7 @@ class ChargeQueue {
 
     // Returns the first charge that still waits, or null.
     const WaitingCharge* serve_line(const Key& key, std::chrono::steady_clock::time_point now);
-    void reserve(std::size_t bytes);
+    void reserve(std::size_t bytes, bool is_urgent);
 
     const ChargeQueueLimits limits_;
     const std::function<void()> on_waiting_;
@@ -85,6 +85,7 @@ class ChargeQueue {
     std::size_t size_ = 0;
     std::shared_ptr<PoolState> pool_;  // from the first charge on
     std::size_t reserved_bytes_ = 0;   // its part of PoolState::wanted_bytes
+    bool is_urgent_ = false;           // it counts in PoolState::urgent_queues
 };
 
 }  // namespace cairn::server

@@ -102,9 +102,8 @@ std::optional<Pressure> Pool::pressure(Seen& seen,
     const auto ranked_bytes = [](const PoolState& pool, const Balance& of) {
         return pool.is_light(of) ? of.transient() : pool.pooled_bytes(of);
     };
-    return Pressure{.now = now,
-                    .ranking = {accounts(), ranked_bytes},
-                    .is_urgent = seen.urgent_denials != before.urgent_denials};
+    return Pressure{
+        .now = now, .ranking = {accounts(), ranked_bytes}, .is_urgent = state_->urgent_queues > 0};
 }
 
 std::map<SharedAccount, std::size_t> Pool::connection_levels() const {

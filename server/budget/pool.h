@@ -81,7 +81,6 @@ class Pool {
     // What one observer knew at its last call of pressure().
     struct Seen {
         std::uint64_t denials = 0;
-        std::uint64_t urgent_denials = 0;
     };
 
     explicit Pool(const PoolLimits& limits = {}) : state_(std::make_shared<PoolState>(limits)) {}
@@ -116,7 +115,7 @@ class Pool {
 
     // None unless a charge has found no room since the last call, or the pool is overdrawn.
     std::optional<Pressure> pressure(Seen& seen, std::chrono::steady_clock::time_point now) const;
-    Seen seen_now() const { return {state_->denials, state_->urgent_denials}; }
+    Seen seen_now() const { return {state_->denials}; }
     // The accounts that must lose connections, with the connected_bytes() that each may keep. Empty
     // unless the data needs its loan back, or the buffers of the connections have outgrown it.
     std::map<SharedAccount, std::size_t> connection_levels() const;

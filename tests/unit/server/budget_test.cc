@@ -338,6 +338,20 @@ TEST_CASE("budget: pressure cuts stalled clients of large accounts, and then the
     CHECK((urgent && !urgent->cuts(large, std::chrono::steady_clock::time_point::max())));
 }
 
+TEST_CASE("budget: a user that has waited long for memory is not cut because of that wait") {
+    WaitingBench bench;
+    const auto later = budget_epoch + Pressure::patience;
+    Pool::Seen seen;
+    bench.wait("light", 1, 400);
+    bench.queue.serve(budget_epoch);
+    bench.queue.serve(later);
+    bench.filler.set(0);
+    bench.queue.serve(later);
+    REQUIRE(bench.ended == "light+");
+    const std::optional<Pressure> pressure = bench.pool.pressure(seen, later);
+    CHECK((pressure && !pressure->cuts(*bench.pool.account_of(1), later)));
+}
+
 TEST_CASE("budget: one large response is not cut for a user whose watches fill the pool") {
     WaitingBench bench;
     bench.filler.set(0);
