@@ -116,6 +116,7 @@ test_files = {
     'unit/server/etcd_reads_test.cc',
     'unit/server/etcd_watch_test.cc',
     'unit/server/gateway_port_test.cc',
+    'unit/server/gateway_test.cc',
     'unit/server/taking_turns_test.cc',
     'unit/server/gathering_test.cc',
     'unit/server/hand_over_test.cc',

@@ -44,6 +44,10 @@ class ExcessConnections {
     bool enter(Place& place, Purpose purpose);
     // Turns away those that entered before this time and have sent no request.
     void expire(std::chrono::steady_clock::time_point entered_before);
+    // Whether one of them has yet to send its request.
+    bool has_unknown() const {
+        return !taken_.at(static_cast<std::size_t>(Purpose::unknown)).empty();
+    }
 
  private:
     static constexpr std::size_t purpose_count = 4;

@@ -2,6 +2,7 @@
 
 #include <cerrno>
 #include <chrono>
+#include <tuple>
 #include <utility>
 
 #include <boost/asio/dispatch.hpp>
@@ -46,7 +47,7 @@ struct Gateway::Listener {
     const FrontEnd front_end;
     Acceptor acceptor;
     Timer pause;
-    std::vector<Gateway*> gateways;  // they take turns
+    std::vector<Gateway*> gateways;  // they take turns; the first one's thread accepts
 };
 
 struct Gateway::Sweeper {
@@ -123,7 +124,10 @@ Gateway::~Gateway() {
 
 std::string Gateway::listen(const std::string& host, std::uint16_t port, FrontEnd front_end) {
     auto listener = std::make_shared<Listener>(state_->executor, std::move(front_end));
-    const boost::system::error_code error = raft::listen_on(host, port, listener->acceptor);
+    boost::system::error_code error = raft::listen_on(host, port, listener->acceptor);
+    if (!error) {
+        listener->acceptor.non_blocking(true, error);
+    }
     if (error) {
         return "can't listen on " + Address{host, port}.text() + ": " + error.message();
     }
@@ -143,13 +147,27 @@ void Gateway::start(const std::vector<Gateway*>& others) {
 
 // A lack of file descriptors or memory doesn't end it.
 Task Gateway::accept_loop(std::shared_ptr<Listener> listener) {
+    // With one connection per turn of a busy event loop, a client would wait for many seconds
+    // behind another client's burst.
+    constexpr std::size_t batch_max = 16;
+    std::size_t batch_left = 0;
     std::size_t turn = 0;
     bool is_failing = false;
     while (listener->acceptor.is_open()) {
         Gateway* gateway = listener->gateways[turn];
         net::ip::tcp::endpoint remote;
-        auto [error, socket] =
-            co_await listener->acceptor.async_accept(gateway->executor(), remote, as_value);
+        Socket socket(gateway->executor());
+        boost::system::error_code error = net::error::would_block;
+        // Beyond the limit, a batch would displace connections before their requests are read.
+        if (batch_left > 0 && !listener->gateways.front()->state_->excess.has_unknown()) {
+            --batch_left;
+            listener->acceptor.accept(socket, remote, error);
+        }
+        if (error == net::error::would_block) {
+            std::tie(error, socket) =
+                co_await listener->acceptor.async_accept(gateway->executor(), remote, as_value);
+            batch_left = batch_max - 1;
+        }
         if (!listener->acceptor.is_open()) {
             co_return;
         }

@@ -10,8 +10,6 @@
 namespace cairn::server {
 namespace {
 
-constexpr std::size_t linger_bytes_max = std::size_t{8} << 20;
-
 // The largest body that is read: any value of the allowed size fits, even escaped in JSON, where a
 // byte has up to six (\u0001).
 std::size_t body_bytes_max(const GatewayState& gateway) {
@@ -265,6 +263,8 @@ Task RequestReader::linger() {
     connection_.socket().shutdown_send();
     connection_.set_deadline(std::chrono::milliseconds(gateway_.options.linger_timeout_ms));
     input_ = {};
+    // Many clients read the refusal only after they have sent their body, which may be too large.
+    const std::size_t linger_bytes_max = body_bytes_max_ + (std::size_t{8} << 20);
     boost::system::error_code error;
     for (std::size_t ignored = 0, bytes = 0; !has_expired_ && !error && ignored < linger_bytes_max;
          ignored += bytes) {
