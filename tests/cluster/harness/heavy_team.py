@@ -68,8 +68,9 @@ class Worker:
 
     def count(self, status):
         self.responses += 1
-        with self.team.lock:
-            if not self.stopping.is_set():  # interrupt() causes errors
+        # interrupt() causes errors. It also leaves thousands of buffered messages, which must not each wait for the lock.
+        if not self.stopping.is_set():
+            with self.team.lock:
                 self.team.statuses[status] += 1
         return status
 
