@@ -235,7 +235,8 @@ def test_aborted_downloads_free_everything_and_their_number_is_bounded(make_clus
     node = cluster.nodes[0]
     fill(node, name, 16)
     first, second = begin_download(node.http_port), begin_download(node.http_port)
-    assert open_snapshots(node) == 2
+    # The node also opens the file now and then, to check it for damage.
+    wait_until(lambda: open_snapshots(node) == 2, 20 * harness.slowness, "each download has one file")
     client = node.client(30.0)
     answer = client.request("GET", "/v1/cluster/backup")
     assert (answer.status, answer.json["code"]) == (503, "OVERLOADED") and answer.headers["Retry-After"], answer
