@@ -36,7 +36,7 @@ class Worker:
         self.team, self.node, self.stopping = team, node, stopping
         self.channels = []
         self.is_strong = False
-        self.responses = 0
+        self.progress = 0  # counts responses, and requests whose responses it won't read
         self.finish = harness.in_background(lambda: self._run(session))
 
     def _run(self, session):
@@ -61,13 +61,13 @@ class Worker:
         return self.channels[-1]
 
     def wait_until_strong(self):
-        """Beside many other loads, 100,000 watches can take minutes. So this fails only if the responses stop."""
+        """Beside many other loads, 100,000 watches can take minutes. So this fails only if the progress stops."""
         while not self.is_strong:
-            wait_until(lambda seen=self.responses: self.is_strong or self.responses > seen, 120 * harness.slowness,
+            wait_until(lambda seen=self.progress: self.is_strong or self.progress > seen, 120 * harness.slowness,
                        "the load gets stronger")
 
     def count(self, status):
-        self.responses += 1
+        self.progress += 1
         # interrupt() causes errors. It also leaves thousands of buffered messages, which must not each wait for the lock.
         if not self.stopping.is_set():
             with self.team.lock:
@@ -189,6 +189,8 @@ class HeavyTeam(greedy.Greedy):
                         worker.count(channel.peek())
                     for request in made[1:]:
                         channel.send(request)
+                        worker.progress += 1
+                    worker.progress += 1
                     unread.append(channel)
                     if len(unread) == together or number == count - 1:
                         if any(worker.count(each.take()) != 200 for each in unread * messages):
