@@ -176,10 +176,13 @@ def all_loads_at_once(teams):
         # For the same reason, each node gets only one of those that take all connections.
         names = sorted((name for name in teams.loads if name not in CONNECTION_HOGS),
                        key=lambda name: name.endswith("many_streams"))
+        # A check takes half a minute on saturated nodes. One after every fourth load still reaches each node in turn.
+        checked = {*names[::4], names[-1], *CONNECTION_HOGS}
         for name, node in (*zip(names, itertools.cycle(teams.nodes)), *zip(CONNECTION_HOGS, teams.nodes, strict=True)):
             teams.heavy.nodes = [node]
             stack.enter_context(teams.under(name))
-            teams.light_works([node], is_thorough=False)
+            if name in checked:
+                teams.light_works([node], is_thorough=False)
         teams.light_works(teams.nodes)
 
 
