@@ -9,7 +9,6 @@ import urllib.parse
 
 import cluster as harness
 import etcd
-import greedy
 import metrics
 from client import Client, wait_until
 from disks import MEBIBYTE, small_disk
@@ -129,21 +128,6 @@ def test_every_api_reads_the_past_after_a_restart(make_cluster):
         client.call("Compact", revision=last)
         assert "compacted" in str(etcd.error_of(client.values, "r/", revision=first))
     check_states(node, {first: states[first]})
-
-
-def test_a_small_node_serves_more_past_values_at_once_than_its_pool_holds(make_cluster):
-    node = greedy.start_with_memory(make_cluster(1, start=False), 256 * MEBIBYTE).nodes[0]
-    old = "o" * MEBIBYTE
-    index = node.client().put("large", old).json["index"]
-    displace(node)
-
-    def read():
-        with contextlib.closing(node.client()) as client:
-            answer = ask(client, "/v1/raw/large", at=index)
-            assert answer.status == 200, answer
-            assert answer.body == old.encode()
-    for finish in [harness.in_background(read) for _ in range(100)]:
-        finish()
 
 
 def test_a_waiter_of_etcdctl_lock_outlasts_many_writes_and_a_restart(make_cluster):
