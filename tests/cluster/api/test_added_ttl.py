@@ -54,7 +54,7 @@ def test_the_past_has_the_permanent_value(make_cluster) -> None:
     for large_writes in (0, 10):
         for _ in range(large_writes):
             assert node.client().request("PUT", "/v1/raw/large", bytes(1_000_000)).status in (200, 201)
-        expect(node.client().request("POST", "/v1/cluster/snapshot"), 200)
+        node.take_snapshot()
         node.kill()
         node.start()
         cluster.wait_ready()

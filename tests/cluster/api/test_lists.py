@@ -90,7 +90,7 @@ def test_a_list_of_the_future_waits_and_of_the_past_is_gone(make_cluster, name):
     assert [v["value"] for v in answer.json["values"]] == ["x"], answer
     assert answer.headers["Cairn-Index"] == str(index) and answer.headers["Cairn-Consistency"] == "local", answer
     # A node that starts from a snapshot knows the past, too, as far as there is room for it.
-    assert client.request("POST", "/v1/cluster/snapshot").status == 200
+    node.take_snapshot()
     node.terminate()
     node.start()
     cluster.wait_ready()

@@ -155,14 +155,14 @@ def test_over_an_installed_snapshot(make_cluster, name):
         behind = cluster.followers()[0]
         known = {value: client.put(f"{name}/{value}", "first").json["index"] for value in ("changed", "unchanged")}
         cluster.wait_caught_up()
-        assert behind.client().request("POST", "/v1/cluster/snapshot").status == 200
+        behind.take_snapshot()
         behind.kill()
         last = client.put(f"{name}/changed", "last").json["index"]
 
         def needs_snapshot(node):
             """Its log no longer has what the node needs. It keeps that for some seconds."""
             client.put(f"{name}/other", "x")
-            assert node.client().request("POST", "/v1/cluster/snapshot").status == 200
+            node.take_snapshot()
             return metrics.of(node)["cairn_raft_first_index"].value() > last
 
         for node in cluster.nodes:

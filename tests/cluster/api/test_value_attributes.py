@@ -384,7 +384,7 @@ def test_every_way_through_an_outage(make_cluster, directory):
         samples = samples[:4] + write_samples(node, way)  # the first writes after the last outage
         check_all(node, samples, {"details": READERS["GET with details"]}, f"before the {way}")
         if takes_snapshot:
-            ok(node.client().request("POST", "/v1/cluster/snapshot"))
+            node.take_snapshot()
         if not is_same_cluster:
             take_backup(node, backup)
         node.kill()

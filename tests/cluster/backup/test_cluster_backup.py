@@ -149,7 +149,7 @@ def test_the_age_counts_what_is_stored_and_survives_restarts(make_cluster, direc
         assert b"\ncairn_backup_age_seconds " not in node.client().request("GET", "/metrics").body
     eventually(lambda: "backup   never backed up" in cairn(cluster, "status").stdout, "the status says so")
     cairn(cluster, "backup", f"{directory}/file")
-    expect(cluster.nodes[0].client().request("POST", "/v1/cluster/snapshot"), 200)
+    cluster.nodes[0].take_snapshot()
     eventually(lambda: ages(cluster.nodes[0])["default"] >= 1, "the backup ages")
     for node in cluster.nodes:
         node.kill()

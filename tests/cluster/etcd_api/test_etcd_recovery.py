@@ -51,7 +51,7 @@ def test_restarts_and_snapshots_keep_keys_leases_and_history(make_cluster):
     for takes_snapshot in (False, True):
         written.check(restarted)
         if takes_snapshot:
-            assert restarted.client().request("POST", "/v1/cluster/snapshot").status == 200
+            restarted.take_snapshot()
         restarted.kill()
         restarted.start()
         cluster.wait_for_etcd()

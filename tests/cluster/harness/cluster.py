@@ -292,6 +292,12 @@ class Node:
                 return shown
             after = f"&after={quoted(page['next'])}"
 
+    def take_snapshot(self) -> None:
+        """On a busy machine, a snapshot can take longer than a request waits by default."""
+        with contextlib.closing(self.client(75.0)) as client:
+            answer = client.request("POST", "/v1/cluster/snapshot?timeout=60s")
+        assert answer.status == 200, answer
+
     def applied(self):
         return self.status()["applied_index"]
 

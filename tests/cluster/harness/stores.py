@@ -109,7 +109,7 @@ class Store(harness.Cluster):
 
     def take_snapshot(self, node):
         self.wait_caught_up()
-        expect(self.on(node).client().request("POST", "/v1/cluster/snapshot"), 200)
+        self.on(node).take_snapshot()
 
     def move_leader(self, node):
         client = self.on(node).client()

@@ -66,7 +66,7 @@ def displace(node):
     """Afterwards, a snapshot has no earlier events, and the log no earlier entries."""
     for _ in range(10):
         assert node.client().put("large", LARGE).status in (200, 201)
-    assert node.client().request("POST", "/v1/cluster/snapshot").status == 200
+    node.take_snapshot()
 
 
 def restart(cluster, node):
@@ -178,7 +178,7 @@ def test_times_authors_and_rights(make_cluster):
         assert too_old.status == 410 and "oldest moment is index 0, at 20" in too_old.json["detail"], too_old
         assert ask(admin, "/v1/changes").json["oldest"]["time"] <= changes(team)[-1]["time"]
         if not is_from_disk:
-            assert admin.request("POST", "/v1/cluster/snapshot").status == 200
+            node.take_snapshot()
             restart(cluster, node)
             admin.close()
             team.close()
@@ -217,7 +217,7 @@ def test_nodes_copy_what_they_lack_and_all_forget(make_cluster):
     gone = leader.client().put("password", "removed").json["index"]
     kept = leader.client().put("kept", "1").json["index"]
     cluster.wait_caught_up()
-    assert away.client().request("POST", "/v1/cluster/snapshot").status == 200
+    away.take_snapshot()
     assert contains(history_files(away), "a secret by mistake")
     away.kill()
     assert joined.client().request("POST", "/v1/cluster/forget", {"before": str(gone)}).json == {"index": gone}

@@ -60,7 +60,7 @@ def write(node, value):
 
 
 def restart_from_snapshot(node):
-    assert node.client().request("POST", "/v1/cluster/snapshot").status == 200
+    node.take_snapshot()
     node.terminate()
     node.start()
     node.cluster.wait_ready()
@@ -214,7 +214,7 @@ def test_a_wrong_clock_changes_no_moment(make_cluster):
     for shift in (-60, 3 * DAY):
         clock.shift(shift)
         _, shown = write(node, str(shift))
-        assert node.client().request("POST", "/v1/cluster/snapshot").status == 200
+        node.take_snapshot()
         check(node)
         assert value_at(node, "1ms") == str(shift)
         clock.shift(0)

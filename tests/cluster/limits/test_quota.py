@@ -208,7 +208,7 @@ def test_tools_show_use_and_limits(make_cluster):
     node = cluster.nodes[0]
     create_token(node.client(), {"prefix": "a/", "access": "write", "max_bytes": 500})
     node.client().put("a", "x")
-    assert node.client().request("POST", "/v1/cluster/snapshot").status == 200
+    node.take_snapshot()
     node.terminate()
     assert "\ndata: 202 B of 10.0 KiB\n" in run("verify", "--data-dir", node.data_dir).stdout
     log, snapshot = (run("dump", "--data-dir", node.data_dir, *more).stdout for more in ((), ("--snapshot",)))

@@ -165,5 +165,5 @@ def test_a_snapshot_after_many_writes(make_cluster, name):
     bulk.write(node, (f"{name}/{i % 20000}" for i in range(400000)))
     seconds_max = 0.03  # freeing them all at once takes longer
     check_turns(cluster, "writing", seconds_max)
-    assert node.client().request("POST", "/v1/cluster/snapshot").status == 200
+    node.take_snapshot()
     check_turns(cluster, "a snapshot", seconds_max)

@@ -52,7 +52,7 @@ def check_votes(cluster, made, node):
 def take_snapshots(made, node):
     for store in made:
         store.wait_caught_up()
-        expect(store.on(node).client().request("POST", "/v1/cluster/snapshot"), 200)
+        store.on(node).take_snapshot()
 
 
 def snapshots_in(directory):

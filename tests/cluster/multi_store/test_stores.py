@@ -355,7 +355,7 @@ def test_failover_restart_and_spreading_of_leaders(make_cluster):
     wait_until_spread(cluster, 9)
 
     for node in made[1].nodes:
-        expect(node.client().request("POST", "/v1/cluster/snapshot"), 200)
+        node.take_snapshot()
     for node in cluster.nodes:
         node.kill()
     cluster.start()

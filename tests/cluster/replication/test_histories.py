@@ -317,7 +317,7 @@ def test_what_root_writes_belongs_to_the_service(make_cluster, name, directory):
     node.enter = None  # the node itself, started by hand
     start_all(cluster, [node])
     node.client().put(f"{name}/more", "y")
-    assert node.client().request("POST", "/v1/cluster/snapshot").status == 200
+    node.take_snapshot()
     node.terminate()
     check_service_starts()
 

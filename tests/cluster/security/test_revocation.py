@@ -53,7 +53,7 @@ def test_the_token_of_the_file_stays_revoked(make_cluster, directory):
     ok(cluster.leader().client().request("POST", "/v1/session"))
     take_backup(cluster.leader(), backup)
     for node in cluster.nodes:
-        ok(node.client().request("POST", "/v1/cluster/snapshot"))
+        node.take_snapshot()
     for node in cluster.nodes:
         node.kill()
     check_revoked(cluster.start().nodes, revoked, session)

@@ -149,7 +149,7 @@ def check_data_directories(make_cluster, versions):
             wait_until(lambda: all("the cluster version is now" in node.log_tail(1000) for node in cluster.nodes),
                        15 * harness.slowness, "every node uses the new cluster version")
         for node in cluster.nodes:  # their snapshots have the new version, too
-            assert node.client().request("POST", "/v1/cluster/snapshot").status == 200
+            node.take_snapshot()
             node.terminate()
         start(cluster, cluster.nodes)
         cluster.wait_ready()

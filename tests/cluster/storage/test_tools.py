@@ -20,7 +20,7 @@ def stopped_node(make_cluster, name, snapshot=True, size=3):
     cluster.wait_caught_up()
     if snapshot:
         for node in cluster.nodes:
-            assert node.client().request("POST", "/v1/cluster/snapshot").status == 200
+            node.take_snapshot()
     for i in range(20, 30):
         assert client.put(f"{name}/{i}", f"value {i}").status == 201
     cluster.wait_caught_up()
@@ -181,7 +181,7 @@ def test_dump_shows_what_was_written(make_cluster, name):
     first = client.put(f"{name}/ä", "a secret", ttl="90s").json["index"]
     client.request("PUT", f"/v1/raw/{name}/bytes", b"\xff\x00\xfe")
     client.request("DELETE", f"/v1/values/{name}/bytes")
-    assert client.request("POST", "/v1/cluster/snapshot").status == 200
+    node.take_snapshot()
     node.terminate()
     records = dump(node.data_dir)
     named = [r for r in records if r.get("name", "").startswith(name)]
