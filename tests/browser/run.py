@@ -25,6 +25,7 @@ DASHBOARD = os.path.join(TOP, "server", "dashboard")
 sys.path[:0] = [os.path.dirname(HERE), os.path.join(os.path.dirname(HERE), "cluster", "harness")]
 import cluster as clusters  # noqa: E402
 import npm_packages  # noqa: E402
+import tmpfs  # noqa: E402
 from relay import Relay  # noqa: E402
 from results import Results  # noqa: E402
 from secure_cluster import Secure  # noqa: E402
@@ -206,6 +207,7 @@ def main():
     options = parser.parse_args()
     clusters.binary = os.path.abspath(options.binary)
     clusters.slowness = options.slowness
+    clusters.is_long_run = options.long
     npm_packages.install(HERE, options.work)
     # The scenarios need the client in any case.
     types = [install_client(clusters.binary, options.work)]
@@ -213,7 +215,8 @@ def main():
     if not options.screenshots and options.filter in "the types":
         types.append(check_dashboard_types(clusters.binary, options.work))
         passed = types.count(True)
-    results = Results(passed, types.count(False)) + play_in_parts(options)
+    with tmpfs.for_clusters():
+        results = Results(passed, types.count(False)) + play_in_parts(options)
     print(results)
     return 0 if results.good else 1
 

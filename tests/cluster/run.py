@@ -40,6 +40,7 @@ sys.path[:0] = [os.path.join(HERE, "harness"), HERE, os.path.dirname(HERE)]
 import cluster as harness  # noqa: E402
 import contract  # noqa: E402
 import standstill  # noqa: E402
+import tmpfs  # noqa: E402
 from client import TRANSPORTS  # noqa: E402
 from results import Results  # noqa: E402
 from watchdog import Watchdog, end_with_parent  # noqa: E402
@@ -305,7 +306,7 @@ def main():
              if arguments.topic in (None, topics()[name]) and wanted_tests(name, arguments.filter)]
     files.sort(key=lambda name: LONGEST.index(name) if name in LONGEST else len(LONGEST))
     gc.freeze()  # or the collector of each forked process would visit, and so copy, all imported modules
-    with standstill.Watch() as watch:
+    with tmpfs.for_clusters(), standstill.Watch() as watch:
         results = run_files([name for name in files if name not in ALONE], LANES, arguments.filter, watch)
         results += run_files([name for name in files if name in ALONE], 1, arguments.filter, watch)
     print(results, flush=True)

@@ -29,6 +29,7 @@ binary = None  # set by run.py
 slowness = 1.0  # how much slower than a release build things may be (sanitizers)
 is_long_run = False  # --long
 store = None  # the store of the running test, set by run.py; None: `default`
+parent_directory = None  # where clusters keep their files, set by tmpfs.py; None: the usual temporary directory
 varies_threads = True  # False: all nodes have the default number of threads, for benchmarks
 
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -324,7 +325,7 @@ def _named_status(status):
 class Cluster:
     def __init__(self, size=3, options=(), etcd=False):
         self.etcd = etcd  # whether nodes serve the etcd API
-        self.directory = tempfile.mkdtemp(prefix="cairn-test-")
+        self.directory = tempfile.mkdtemp(prefix="cairn-test-", dir=parent_directory)
         self.options = list(options)
         self.token = None  # that all clients of this cluster send
         self.started = set()  # nodes that ever ran, also those that are in `nodes` no more

@@ -10,6 +10,7 @@ import json
 import os
 import resource
 import shlex
+import tempfile
 import threading
 import unittest
 import uuid
@@ -52,6 +53,10 @@ def start_with_memory(cluster, memory_bytes, kind=resource.RLIMIT_RSS):
         with cleanup:
             stop()
     cluster.stop = stop_and_clean_up
+    # A cgroup would count files in a tmpfs as the node's memory.
+    on_disk = cleanup.enter_context(tempfile.TemporaryDirectory(prefix="cairn-test-"))
+    for node in cluster.nodes:
+        node.data_dir = os.path.join(on_disk, os.path.basename(node.data_dir))
     names = {_limit_memory(node, memory_bytes, kind, cleanup) for node in cluster.nodes}
     print(f"    {memory_bytes // MIB} MiB for each node, by {min(names)}")
     cluster.start()
