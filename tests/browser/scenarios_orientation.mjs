@@ -117,6 +117,8 @@ scenario("orientation: changes offer Undo, a conflict names its author, and sear
   await page.getByRole("dialog").getByText("Written by deploy").waitFor();
   await button(page, "Overwrite with your version").click();
   await undo("Value changed.", 1);
+  await until("the editor shows the undo", async () => (await page.locator("textarea").inputValue()) === "theirs");
+  equal(await page.getByText("Saved. The index is now").count(), 0, "messages about the version that was undone");
   await choose(page, "Actions for this list", "Delete folder…");
   await button(page, "Delete 2 values").click();
   await undo("Deleted 2 values.", 2);

@@ -150,7 +150,9 @@ export class ValueEdit {
 
   private beginWith(value: Value): void {
     this.show(value.value);
-    this.state.update({ basis: value, is_foreign: false, ...no_input });
+    // A message of success names the index of the version before.
+    const { note } = this.state.get();
+    this.state.update({ basis: value, is_foreign: false, ...no_input, note: note?.bad ? note : null });
   }
 
   private show(value: Bytes): void {
