@@ -282,7 +282,9 @@ def test_the_backup_of_a_deleted_store_stays(make_cluster, directory):
     cairn(cluster, "store", "create", "red")
     assert ["stays as" in cairn(cluster, "backup", f"{directory}/file").stderr for _ in range(2)] == [True, False]
     [kept] = pathlib.Path(directory).glob("file.stores/red.backup.*")
+    wait_saved(cluster)
     cairn(cluster, "store", "restore", "red", kept, "--replace")
+    assert "never backed up: red\n" in cairn(cluster, "status").stdout
     assert Store(cluster, "red").contents() == {"name": "red"}
 
 
