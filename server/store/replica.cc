@@ -150,7 +150,7 @@ void Replica::start(const AskedPointer<GetStatus>& asked) {
 
 // A node that the others reject never learns of the stores, so their clients get the reason here.
 void Replica::start(AskedPointer<ConfirmTokens> asked) {
-    asked->error = node_.core().leader_id() == 0 || !has_caught_up_ ? lineage_.refusal() : "";
+    asked->error = lineage_.refusal();
     asked->error.empty() ? reads_.submit(asked) : answer(asked, Failure::no_leader);
 }
 

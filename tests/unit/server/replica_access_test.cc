@@ -226,3 +226,18 @@ TEST_CASE("replica: the leader refuses administration with a token that was revo
     CHECK(ask(TransferLeadership{target, first.id})->failure == Failure::none);
     CHECK(follower.replica.leads());
 }
+
+TEST_CASE("replica: clients of all stores learn why the leader rejects a node that had caught up") {
+    Group group;
+    Member& rejected = group.follower();
+    raft::PeerStatus leader;
+    leader.id = rejected.core().leader_id();
+    leader.rejection = "the cluster knows it with a different data directory";
+    rejected.transport.statuses = {leader};
+
+    const auto read = rejected.submit(ConfirmTokens{});
+    rejected.host.turn();
+    REQUIRE(Group::is_done(rejected, read));
+    CHECK(read->failure == Failure::no_leader);
+    CHECK(read->error.find(leader.rejection) != std::string::npos);
+}
