@@ -53,8 +53,9 @@ LONGEST = (  # begin first
     "test_stream_conformance", "test_failover", "test_backup", "test_attacks_websocket", "test_partitions",
     "test_compatibility", "test_histories", "test_manual", "test_networks", "test_stream_currency",
     "test_snapshots", "test_containers", "test_bad_input", "test_membership", "test_client", "test_linearizable")
-ALONE = (  # their floods would delay others
-    "test_limits", "test_stalls", "test_memory", "test_two_teams", "test_large_answers", "test_store_memory")
+ALONE = (  # their floods would delay others, or they measure waits that others would cause
+    "test_limits", "test_stalls", "test_memory", "test_two_teams", "test_large_answers", "test_store_memory",
+    "test_long_requests")
 
 
 class DeadlineExceeded(BaseException):

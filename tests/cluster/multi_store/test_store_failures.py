@@ -399,13 +399,13 @@ def test_a_full_store_and_a_full_cluster_are_reported(make_cluster):
 def test_a_store_whose_leader_has_another_history_is_reported(make_cluster, directory):
     """The copies are from running nodes, because an election would make the default store diverge, too."""
     cluster, (store,) = prepare(make_cluster, 3, 1)
-    survivor, *others = cluster.nodes
-    for node in others:
+    survivor, others = cluster.leader(), cluster.followers()
+    for node in others:  # one at a time, so that the leader keeps its majority however long a copy takes
+        cluster.wait_on_all_disks("default", store.name)
         node.pause()
-    for node in others:
         shutil.copytree(node.data_dir, f"{directory}/{node.id}")
-    for node in others:
         node.resume()
+        cluster.wait_ready([node])
     store.write("own", "after the copy")
     store.take_snapshot(survivor)
     for node in others:

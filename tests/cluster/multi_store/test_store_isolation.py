@@ -321,6 +321,8 @@ def check_undisturbed(cluster, writes):
                 continue  # the leaders of new stores are still spreading
             assert answer.status in (200, 201), answer
             written.append(answer.json["index"])
+            # Reading also answers pings. A node disconnects a WebSocket that is silent during a long flood.
+            assert stream.next()["index"] == written[-1]
 
     with contextlib.closing(quiet.nodes[1].stream("/v1/events/k")) as stream:
         assert stream.next()["type"] == "subscribed"
@@ -334,7 +336,6 @@ def check_undisturbed(cluster, writes):
             assert 507 in statuses
             noisy.delete()
             go_on(20)
-        assert [stream.next()["index"] for _ in written] == written
     assert quiet.nodes[2].etcd_client().get("k", revision=written[0])
 
 
