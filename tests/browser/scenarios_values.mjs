@@ -84,7 +84,12 @@ scenario("values: the first of 20,000 are there at once, and the node finds the 
   await putMany(cluster.base, 20_000);
   const { page, close } = await open(browser, cluster, "#/values");
   let bytes = 0;
-  page.on("response", async (response) => (bytes += (await response.body().catch(() => "")).length));
+  page.on("response", async (response) => {
+    // On a busy machine, the page's own scripts are still arriving.
+    if (!new URL(response.url()).pathname.startsWith("/v1/")) return;
+    const body = await response.body().catch(() => "");
+    bytes += body.length;
+  });
   const began = Date.now();
   await row(page, "many/").click();
   await row(page, "many/00000").waitFor();
