@@ -1,4 +1,4 @@
-# Two programs of doctest cases, so that what is pure builds and runs without Boost's sockets.
+# Three programs of doctest cases: for the Raft protocol and the state machine, for Raft's disk and network, and for the server.
 # tests/run counts their cases; `meson test` runs them too.
 # Files without test cases come last: when files are joined, their private names are visible to those that follow.
 test_files = {
@@ -71,7 +71,7 @@ test_files = {
     'unit/raft/quorum_test.cc',
     'unit/raft/read_lease_test.cc',
   ),
-  'node': files(
+  'raft_io': files(
     'unit/raft/codec_test.cc',
     'unit/raft/data_directory_test.cc',
     'unit/raft/disk_thread_test.cc',
@@ -93,6 +93,10 @@ test_files = {
     'unit/raft/wal_repair_test.cc',
     'unit/raft/wal_recovery_test.cc',
     'unit/raft/wal_test.cc',
+    'support/memory_file_system.cc',
+    'support/test_ca.cc',
+  ),
+  'node': files(
     'unit/server/access_log_test.cc',
     'unit/server/access_test.cc',
     'unit/server/address_test.cc',
@@ -180,7 +184,6 @@ test_files = {
     'support/local_connection.cc',
     'support/machine_node.cc',
     'support/memory_file_system.cc',
-    'support/test_ca.cc',
     'unit/server/api_harness.cc',
   ),
 }
@@ -225,12 +228,21 @@ busy_core_tests = static_library(
 
 test_programs = {
   'core': {
+    'tier': 'quick',
     'main': files('unit/main.cc'),
     'optimized': [raft_core_library, fsm_library, proto_library],
     'more_tests': [busy_core_tests],
     'options': {'cpp_pch': 'support/precompiled_core.h', 'dependencies': [raft_core, fsm, doctest]},
   },
+  'raft_io': {
+    'tier': 'quick',
+    'main': files('unit/node_main.cc'),
+    'optimized': [raft_io_library, raft_core_library, proto_library],
+    'more_tests': [],
+    'options': {'dependencies': [raft_io, doctest]},
+  },
   'node': {
+    'tier': 'regular',
     'main': files('unit/node_main.cc'),
     'optimized': [fast_libraries, raft_io_library, raft_core_library, fsm_library, proto_library, last_library],
     'more_tests': [],
@@ -260,7 +272,7 @@ foreach name, program : test_programs
   else
     linked = executable(name + '_tests', sources, link_whole: program['more_tests'], kwargs: options)
   endif
-  test(name + '_tests', linked, timeout: 300)
+  test(name + '_tests', linked, suite: program['tier'], timeout: 300)
 endforeach
 
 # The watchers of tests/bench/streams.

@@ -4,7 +4,7 @@
 Ends with a line "N passed, N failed". doctest programs run in parts of some test cases. A case that crashes or hangs fails,
 and the rest of its part runs in a new process. A part that reports nothing counts as one failure. Any other program is one
 test, by its exit status.
-Programs and test cases in the suite "long" run only with --long or --filter.
+A program's suite in Meson is its tier, by default "regular". Test cases in doctest's suite "long" are long in any program.
 """
 import argparse
 import concurrent.futures
@@ -15,6 +15,7 @@ import subprocess
 import sys
 import time
 
+import tiers
 from results import Results
 from watchdog import TIMED_OUT, limited
 
@@ -26,12 +27,12 @@ LIMIT_SECONDS = 600
 
 def failed_cases(output):
     """doctest also names those that only print something."""
-    return "; ".join(re.findall(r"^TEST CASE: +(.+)$(?:\n(?!={9}).*)*?\n.* ERROR: ", output, re.MULTILINE))
+    return dict.fromkeys(re.findall(r"^TEST CASE: +(.+)$(?:\n(?!={9}).*)*?\n.* ERROR: ", output, re.MULTILINE))
 
 
-def listed_tests(build_dir, with_long):
+def listed_tests(build_dir, selected):
     out = subprocess.run(["meson", "introspect", "--tests", build_dir], check=True, capture_output=True)
-    return [test for test in json.loads(out.stdout) if with_long or "cairn:long" not in test["suite"]]
+    return [test for test in json.loads(out.stdout) if (test["suite"][0].partition(":")[2] or tiers.REGULAR) in selected]
 
 
 def count_cases(command):
@@ -62,9 +63,11 @@ class Part:
         name = f"{self.name} {self.cases[0]} to {self.cases[1]}" if self.cases else self.name
         results, rest = self._judge(ended.returncode, output)
         verdict = "took too long" if ended.returncode == TIMED_OUT else f"exit status {ended.returncode}"
-        print(f"{output if results.failed else ''}{'FAIL' if results.failed else 'PASS'} {name}: {results},"
-              f" {time.monotonic() - began:.1f} s" + (f" ({verdict}) {failed_cases(output)}" if results.failed else ""),
-              flush=True)
+        if results.failed:
+            failed = [f"{self.name}: {case}" for case in failed_cases(output)] or [name]
+            print(output.rstrip() + "".join(f"\nFAIL {each} ({verdict})" for each in failed) + "\n", end="", flush=True)
+        else:
+            print(f"PASS {name}: {results}, {time.monotonic() - began:.1f} s\n", end="", flush=True)
         if rest:
             self.cases = rest
             results += self.run(slowness)
@@ -96,7 +99,7 @@ def parts_of(test, filter_text, with_long):
     if not with_long:
         command.append("--test-suite-exclude=long")
     if filter_text:
-        command.append("--test-case=*" + filter_text.replace(",", "\\,") + "*")
+        command.append("--test-case=*" + filter_text.replace("\\", "\\\\").replace(",", "\\,") + "*")
     cases = count_cases(command)
     size = -(-cases // PARTS) or 1
     return [Part(test, command, test["name"], (first, min(first + size - 1, cases)), all_cases - cases)
@@ -106,13 +109,12 @@ def parts_of(test, filter_text, with_long):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--build-dir", required=True)
-    parser.add_argument("--long", action="store_true")
+    tiers.add_options(parser)
     parser.add_argument("--list-targets", action="store_true", help="only print what must be built first")
-    parser.add_argument("--filter", default="")
     parser.add_argument("--slowness", type=float, default=1)
     arguments = parser.parse_args()
-    with_long = arguments.long or bool(arguments.filter)
-    tests = listed_tests(arguments.build_dir, with_long)
+    with_long = tiers.LONG in tiers.selected(arguments)
+    tests = listed_tests(arguments.build_dir, tiers.selected(arguments))
     if arguments.list_targets:
         paths = [os.path.relpath(os.path.realpath(test["cmd"][0]), os.path.realpath(arguments.build_dir)) for test in tests]
         print(*(path for path in paths if not path.startswith("..")), sep="\n")

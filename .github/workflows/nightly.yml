@@ -18,6 +18,12 @@ jobs:
           - --long
           - --long --sanitize address
           - --long --sanitize thread
+          - --nightly all-loads
+          - --nightly each-load
+          - --nightly memory
+          - --nightly kubernetes
+          - --nightly etcd-programs
+          - --nightly arm64
           - --sim 30m
           - --nemesis 30m
           - --fuzz 30m
@@ -29,8 +35,8 @@ jobs:
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v4
-      - run: git config --global --add safe.directory "$PWD"
-      - run: tests/run ${{ matrix.options }}
+      - uses: ./.github/actions/prepare-tests
+      - run: tests/run --require-tools ${{ matrix.options }}
       - name: Keep the inputs that broke a fuzz target
         if: failure()
         uses: actions/upload-artifact@v4
@@ -46,5 +52,5 @@ jobs:
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates g++
       - uses: actions/checkout@v4
-      - run: git config --global --add safe.directory "$PWD"
-      - run: CXX=g++ tests/run --cluster
+      - uses: ./.github/actions/prepare-tests
+      - run: CXX=g++ tests/run --require-tools --cluster

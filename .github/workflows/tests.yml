@@ -22,8 +22,8 @@ jobs:
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v4
-      - run: git config --global --add safe.directory "$PWD"
-      - run: .ci/run
+      - uses: ./.github/actions/prepare-tests
+      - run: .ci/run --require-tools
 
   build:
     if: startsWith(github.ref, 'refs/tags/v')

@@ -156,16 +156,16 @@ def report(arguments):
     with open(RECORD, encoding="utf-8") as file:
         record = json.load(file)
     recorded = record.setdefault(system_name(), {})
-    results = {"ok": 0, "FAIL": 0, "skip": 0}
+    results = {"PASS": 0, "FAIL": 0, "SKIP": 0}
     for row, instructions in count(arguments.rows, arguments.option, arguments.profiles):
         if arguments.record:
             recorded[row] = round(instructions, -2)
-        result = "skip" if row not in recorded else "ok" if instructions <= RISE_MAX * recorded[row] else "FAIL"
+        result = "SKIP" if row not in recorded else "PASS" if instructions <= RISE_MAX * recorded[row] else "FAIL"
         results[result] += 1
         print(f"{result:4} {row:36} {instructions:7,} instructions; recorded for {system_name()}: {recorded.get(row)}",
               flush=True)
     if arguments.record:
         with open(RECORD, "w", encoding="utf-8") as file:
             print(json.dumps(record, indent=2), file=file)
-    print(f"{results['ok']} passed, {results['FAIL']} failed, {results['skip']} skipped")
+    print(f"{results['PASS']} passed, {results['FAIL']} failed, {results['SKIP']} skipped")
     return 1 if results["FAIL"] else 0

@@ -149,14 +149,13 @@ export const row = (page, name) => page.locator(".virtual-row", { hasText: name 
 
 const cases = [];
 
-export function scenario(name, run) {
-  cases.push({ name, run });
-}
+const inTier = (tier) => (name, run) => {
+  if (process.env.TIERS.split(",").includes(tier)) cases.push({ name, run });
+};
 
-/** Runs only with --long or --filter. */
-export function longScenario(name, run) {
-  if (is_long_run || process.env.FILTER) scenario(name, run);
-}
+export const quickScenario = inTier("quick");
+export const scenario = inTier("regular");
+export const longScenario = inTier("long");
 
 const scenario_max_ms = 120_000 * slowness;
 
@@ -180,12 +179,13 @@ export async function runScenarios() {
   for (const { name, run } of wanted) {
     await ask({ do: "begin", name });
     const began = Date.now();
+    const label = () => `browser: ${name} (${((Date.now() - began) / 1000).toFixed(1)} s)`;
     try {
       await within(run(browser), scenario_max_ms);
       await ask({ do: "check" });
-      console.log(`PASS browser: ${name} (${((Date.now() - began) / 1000).toFixed(1)} s)`);
+      console.log(`PASS ${label()}`);
     } catch (error) {
-      console.log(`FAIL browser: ${name}: ${error.stack ?? error}`.replace(/\n\{/g, "\n {"));
+      console.log(`${String(error.stack ?? error).replace(/^/gm, "    ")}\nFAIL ${label()}: ${String(error).split("\n")[0]}`);
     }
     // The pages of a failed scenario would go on polling, and slow down all later ones.
     for (const context of browser.contexts()) await context.close();

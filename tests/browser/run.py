@@ -1,11 +1,11 @@
 #!/usr/bin/python3
 """Tests the dashboard and the JavaScript client against real clusters, in a real browser; ends with a line "N passed, N failed".
 
-  run.py --binary CAIRN --work DIR [--long] [--filter PATTERN] [--slowness F] [--screenshots DIR]
+  run.py --binary CAIRN --work DIR [--tier TIER] [--long] [--filter PATTERN] [--slowness F] [--screenshots DIR]
 
 Debian's Chromium is driven by playwright-core (scenarios.mjs), whose package is installed in the --work directory. The
 scenarios ask this program over a pipe for clusters, and to kill, stop and start nodes. The page's sources go through
-TypeScript's check as well. A longScenario() runs only with --long or --filter. With --screenshots one picture of each
+TypeScript's check as well. A scenario() is regular, unlike a quickScenario() or longScenario(). With --screenshots one picture of each
 view is written instead.
 """
 import argparse
@@ -25,6 +25,7 @@ DASHBOARD = os.path.join(TOP, "server", "dashboard")
 sys.path[:0] = [os.path.dirname(HERE), os.path.join(os.path.dirname(HERE), "cluster", "harness")]
 import cluster as clusters  # noqa: E402
 import npm_packages  # noqa: E402
+import tiers  # noqa: E402
 import tmpfs  # noqa: E402
 from relay import Relay  # noqa: E402
 from results import Results  # noqa: E402
@@ -166,7 +167,7 @@ def play_in_parts(options):
 def play(options, part, parts, watchdog):
     """Runs a part of the scenarios, with a cluster of its own."""
     environment = dict(os.environ, FILTER=options.filter, SLOWNESS=str(options.slowness),
-                       LONG="true" if options.long else "", CAIRN=clusters.binary,
+                       LONG="true" if options.long else "", TIERS=",".join(tiers.selected(options)), CAIRN=clusters.binary,
                        PART=str(part), PARTS=str(parts), SKIP=str(watchdog.begun), DASHBOARD=bundled(clusters.binary),
                        SCREENSHOTS=os.path.abspath(options.screenshots) if options.screenshots else "")
     nodes = Nodes()
@@ -200,8 +201,7 @@ def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--binary", required=True)
     parser.add_argument("--work", required=True)
-    parser.add_argument("--long", action="store_true")
-    parser.add_argument("--filter", default="")
+    tiers.add_options(parser)
     parser.add_argument("--slowness", type=float, default=1.0)
     parser.add_argument("--screenshots", default="")
     options = parser.parse_args()
@@ -212,7 +212,7 @@ def main():
     # The scenarios need the client in any case.
     types = [install_client(clusters.binary, options.work)]
     passed = 0
-    if not options.screenshots and options.filter in "the types":
+    if not options.screenshots and options.filter in "the types" and tiers.REGULAR in tiers.selected(options):
         types.append(check_dashboard_types(clusters.binary, options.work))
         passed = types.count(True)
     with tmpfs.for_clusters():

@@ -10,6 +10,7 @@ import {
   open,
   panel,
   put,
+  quickScenario,
   remove,
   row,
   runScenarios,
@@ -44,7 +45,7 @@ import "./scenarios_values.mjs";
 import "./units.mjs";
 import "./units_cluster.mjs";
 
-scenario("values appear, change and go without a reload", async (browser) => {
+quickScenario("values appear, change and go without a reload", async (browser) => {
   const cluster = await startCluster();
   await put(cluster.base, "live/first", "before");
   const { page, close } = await open(browser, cluster, "#/values?prefix=live/");
@@ -63,7 +64,7 @@ scenario("values appear, change and go without a reload", async (browser) => {
   await close();
 });
 
-scenario("a value is created, edited and deleted", async (browser) => {
+quickScenario("a value is created, edited and deleted", async (browser) => {
   const cluster = await startCluster(1);
   const { page, close } = await open(browser, cluster, "#/values");
   await page.getByRole("button", { name: "Create value" }).click();
@@ -124,7 +125,7 @@ scenario("a conflict shows both versions, and the person chooses", async (browse
   await close();
 });
 
-scenario("events come as they happen, and can be paused and filtered", async (browser) => {
+quickScenario("events come as they happen, and can be paused and filtered", async (browser) => {
   const cluster = await startCluster();
   const { page, close } = await open(browser, cluster, "#/events?prefix=e/");
   await page.getByText("No events yet").waitFor();

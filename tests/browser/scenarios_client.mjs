@@ -12,6 +12,7 @@ import {
   openPage,
   patience_ms,
   put,
+  quickScenario,
   scenario,
   startCluster,
   until,
@@ -336,7 +337,7 @@ scenario("client: all pages of a list are of the same moment", async () => {
   for await (const name of cairn.names("l/")) throw new Error(`${name} was deleted`);
 });
 
-scenario("client: a lock is renewed with the same index, and released when its holder fails", async () => {
+quickScenario("client: a lock is renewed with the same index, and released when its holder fails", async () => {
   const cluster = await startCluster();
   const cairn = connect(Object.values(cluster.bases));
   const refused = (error) => [error.status, error.message];

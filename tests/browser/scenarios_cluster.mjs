@@ -10,6 +10,7 @@ import {
   longScenario,
   open,
   put,
+  quickScenario,
   row,
   scenario,
   startCluster,
@@ -32,7 +33,7 @@ function keepWriting(base, per_s) {
   return () => clearInterval(timer);
 }
 
-scenario("the members are shown, with who leads", async (browser) => {
+quickScenario("the members are shown, with who leads", async (browser) => {
   const cluster = await startCluster();
   const { page, close } = await open(browser, cluster);
   const { leader } = await clusterOf(cluster.base);

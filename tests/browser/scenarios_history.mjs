@@ -1,6 +1,6 @@
 // The history: searching it, folders at an earlier moment, undo and revert, and the client's methods for it.
 import { connect, nameFromBytes } from "cairn-client";
-import { checkAccess, choose, equal, good, longScenario, open, panel, row, scenario, startCluster, toast, until, watchCopies } from "./harness.mjs";
+import { checkAccess, choose, equal, good, longScenario, open, panel, quickScenario, row, scenario, startCluster, toast, until, watchCopies } from "./harness.mjs";
 import { load, same } from "./units.mjs";
 
 const odd_name = `shop/${nameFromBytes(Uint8Array.of(0xff))} &+\n`;
@@ -126,7 +126,7 @@ scenario("history: an added TTL is listed and undone, under the cluster's name",
   await close();
 });
 
-scenario("history: a transaction is found by name, time and token, and undone", async (browser) => {
+quickScenario("history: a transaction is found by name, time and token, and undone", async (browser) => {
   const cluster = await startCluster(1, true);
   const admin = connect(cluster.base, { token: cluster.token });
   const { token } = await admin.request(json("/v1/tokens", { name: "deploy", grants: [{ prefix: "shop/", access: "write" }] }));

@@ -8,6 +8,7 @@ import {
   good,
   longScenario,
   open,
+  quickScenario,
   row,
   scenario,
   slowness,
@@ -131,7 +132,7 @@ scenario("security: a team lands on its values, and what a token doesn't allow i
   await close();
 });
 
-scenario("security: a token is created, shown once, and revoked", async (browser) => {
+quickScenario("security: a token is created, shown once, and revoked", async (browser) => {
   const cluster = await startSecured();
   await put(cluster, "app/a", "1");
   const { page, close } = await open(browser, cluster, "#/tokens");

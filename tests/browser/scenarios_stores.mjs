@@ -1,6 +1,6 @@
 // Stores in the JavaScript client and in the dashboard.
 import { connect } from "cairn-client";
-import { checkAccess, choose, equal, good, is_long_run, open, panel, row, scenario, startCluster, toast, until, watchCopies } from "./harness.mjs";
+import { checkAccess, choose, equal, good, is_long_run, open, panel, quickScenario, row, scenario, startCluster, toast, until, watchCopies } from "./harness.mjs";
 import { same } from "./units.mjs";
 
 /** Each store has the value "of-NAME". */
@@ -70,7 +70,7 @@ scenario("client in Node.js: a watch resumes in replaced stores, and ends with d
   equal(await failure(watch.next()), "no_such_store", "the end");
 });
 
-scenario("the dashboard chooses, creates, limits and deletes stores", async (browser) => {
+quickScenario("the dashboard chooses, creates, limits and deletes stores", async (browser) => {
   const cluster = await startCluster(1);
   const { page, close } = await open(browser, cluster, "#/values", { bypassCSP: true });
   await page.getByText("Connected to node 1").waitFor();

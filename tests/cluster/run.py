@@ -10,7 +10,7 @@ A test asks for what it needs by the names of its parameters:
   name          a name for values that no other test uses
   transport     each transport of streams: the test runs once for each
 A test also fails when one of its nodes crashes, or does what its OpenAPI document doesn't say (contract.py). It can
-raise unittest.SkipTest. A test with the decorator @harness.long runs only with --long or --filter.
+raise unittest.SkipTest. A test is regular, unless @harness.quick, @harness.long or @harness.nightly gives it another tier.
 One with @harness.store_variant runs again on a store other than `default`; --filter other-store selects these variants.
 
 A test that hangs or ends its process fails, and the rest of its file runs in a new process (watchdog.py).
@@ -40,8 +40,10 @@ sys.path[:0] = [os.path.join(HERE, "harness"), HERE, os.path.dirname(HERE)]
 import cluster as harness  # noqa: E402
 import contract  # noqa: E402
 import standstill  # noqa: E402
+import tiers  # noqa: E402
 import tmpfs  # noqa: E402
 from client import TRANSPORTS  # noqa: E402
+from program import MissingTool  # noqa: E402
 from results import Results  # noqa: E402
 from watchdog import Watchdog, end_with_parent  # noqa: E402
 
@@ -56,6 +58,9 @@ LONGEST = (  # begin first
 ALONE = (  # their floods would delay others, or they measure waits that others would cause
     "test_limits", "test_stalls", "test_memory", "test_two_teams", "test_large_answers", "test_store_memory",
     "test_long_requests")
+
+selected_tiers = ()  # main() sets both
+requires_tools = False
 
 
 class DeadlineExceeded(BaseException):
@@ -173,6 +178,8 @@ def try_test(test, transport, label, fixtures, watch, limit):
             used.check_default_is_empty()
     except unittest.SkipTest as reason:
         skipped = reason
+        if requires_tools and isinstance(reason, MissingTool):
+            problems.append(str(reason))
     except DeadlineExceeded:
         problems.append(traceback.format_exc() + f"not done after {limit:.0f} s")
     except Exception:  # pylint: disable=broad-except
@@ -212,12 +219,11 @@ def test_files():
     return sorted(topics())
 
 
-def is_wanted(test, transport, store, label, pattern):
-    if pattern or harness.is_long_run:
-        return pattern in label
-    if store and test.store_variant == "long":
-        return False
-    return not (hasattr(test, "is_long") and test.is_long(transport))
+def tier_of(test, transport, store):
+    """A variant is never in an earlier tier than its test. An unknown tier is an error, because nothing would run it."""
+    own = test.tier(transport) if hasattr(test, "tier") else tiers.REGULAR
+    assert own in tiers.ALL, f"{test.__name__}: tests/tiers.py has no part {own}"
+    return max(own, test.store_variant, key=tiers.ALL.index) if store else own
 
 
 def wanted_tests(file_name, pattern):
@@ -225,7 +231,7 @@ def wanted_tests(file_name, pattern):
     return [(label, test, transport, store) for store in (None, OTHER_STORE) for name, test in vars(module).items()
             if name.startswith("test_") and inspect.isfunction(test)
             for label, transport in variants(test, f"{file_name}::{name}", store)
-            if is_wanted(test, transport, store, label, pattern)]
+            if pattern in label and tier_of(test, transport, store) in selected_tiers]
 
 
 def run_file(file_name, pattern, watch, watchdog):
@@ -285,18 +291,20 @@ def run_files(file_names, lanes, pattern, watch):
 
 
 def main():
+    global selected_tiers, requires_tools
     # Not ignored, as it is where a shell started this in the background: programs under test would ignore it, too.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", required=True)
-    parser.add_argument("--long", action="store_true", help="also the long tests, and limits for wall-clock time")
-    parser.add_argument("--filter", default="", help="only tests whose file::name contains this")
+    tiers.add_options(parser)
+    parser.add_argument("--require-tools", action="store_true", help="fail a test whose tool is missing")
     parser.add_argument("--topic", choices=sorted(set(topics().values())), help="only the tests in this folder")
     parser.add_argument("--slowness", type=float, default=1.0, help="factor for all time limits")
     arguments = parser.parse_args()
     harness.binary = os.path.abspath(arguments.binary)
     harness.slowness = arguments.slowness
     harness.is_long_run = arguments.long
+    selected_tiers, requires_tools = tiers.selected(arguments), arguments.require_tools
     if not os.access(harness.binary, os.X_OK):
         sys.exit(f"no program at {harness.binary}")
     signal.signal(signal.SIGALRM, on_alarm)

@@ -74,14 +74,14 @@ class Run:
         inputs = re.findall(r"stat::number_of_executed_units: (\d+)", log)
         covered = re.findall(r" cov: (\d+) ", log)
         good = status == 0 and bool(inputs) and int(inputs[-1]) > 0
-        print(f"{'PASS' if good else 'FAIL'} fuzz: {self.target}: {inputs[-1] if inputs else 'no'} inputs,"
-              f" {covered[-1] if covered else 'no'} edges, {seconds:.0f} s", flush=True)
         if not good:
             print("    " + "\n    ".join(line[:300] for line in log.splitlines()[-60:]))
             kept = [path for path in glob.glob(self.directory + "/*-*")
                     if os.path.isfile(path) and os.path.getmtime(path) >= self.began - 1]
             for path in kept:
                 print(f"    again: {self.program} {path}")
+        print(f"{'PASS' if good else 'FAIL'} fuzz: {self.target}: {inputs[-1] if inputs else 'no'} inputs,"
+              f" {covered[-1] if covered else 'no'} edges, {seconds:.0f} s", flush=True)
         return good
 
 

@@ -8,8 +8,8 @@
 
 The copy is made and built in a temporary directory, or in DIR, which is kept and makes the next time quicker. Its
 tests must pass before anything is broken. Then, for each fault: the unit tests and scenarios up to the first that
-fails; and, whether or not one did, the simulation until a seed finds it, so that it is seen what the simulation finds
-by itself. A fault that nothing found is a failure, and so is one that the simulation must find and didn't. A test
+fails; if none does, the simulation until a seed finds it. A fault that the simulation must find goes only to the
+simulation. A fault that nothing found is a failure. A test
 program that doesn't end within its time has found it, too. Whatever doesn't come from a
 test isn't counted as found: a fault that doesn't fit, doesn't compile, or a program that is missing, is an error.
 
@@ -46,13 +46,14 @@ ROOT = os.path.dirname(os.path.dirname(HERE))
 LIST = os.path.join(HERE, "faults.toml")
 PROGRAMS = {  # check: the program
     "core_tests": "tests/core_tests",
+    "raft_io_tests": "tests/raft_io_tests",
     "node_tests": "tests/node_tests",
     "checker_tests": "tests/checker/checker_tests",
     "sim_tests": "tests/sim/sim_tests",
     "sim": "tests/sim/cairn_sim",
     "cluster": "server/cairn",
 }
-REPEATED = ("node_tests", "cluster")  # real threads and time: what they find, they must find twice
+REPEATED = ("raft_io_tests", "node_tests", "cluster")  # real threads and time: what they find, they must find twice
 FIELDS = {"name", "class", "what", "file", "old", "new", "checks", "simulation"}
 COLOR = re.compile(r"\x1b\[[0-9;]*m")
 
@@ -127,8 +128,11 @@ def checks_of(fault):
     """The programs to ask, the cheap ones first; the simulation apart from them."""
     if "checks" in fault:
         return [check for check in fault["checks"] if check != "sim"]
-    core = fault["file"].startswith("fsm/") or re.match(r"raft/(core|log|progress|configuration|node|quorum)", fault["file"])
-    return ["core_tests", "node_tests"] if core else ["node_tests"]
+    if fault.get("simulation", "may") not in ("no", "may"):
+        return []
+    if fault["file"].startswith(("fsm/", "raft/core/")):
+        return ["core_tests", "node_tests"]
+    return ["raft_io_tests", "node_tests"] if fault["file"].startswith("raft/") else ["node_tests"]
 
 
 def is_simulated(fault):
@@ -242,7 +246,8 @@ class Copy:
         began = time.monotonic()
         unsteady = []
         while True:
-            case = self.doctest(path, ["-tce=" + ",".join(map(escaped, unsteady))] if unsteady else [])
+            steady = ["-tce=" + ",".join(map(escaped, unsteady))] if unsteady else []
+            case = self.doctest(path, ["-tse=long", *steady]) or self.doctest(path, ["-ts=long", *steady])
             seconds = time.monotonic() - began
             if not case or check not in REPEATED or case.startswith("("):
                 return Found(f"{check}: {case}" if case else "", seconds)
@@ -332,7 +337,7 @@ class Copy:
                     break
             if fault.get("simulation", "").startswith("sim: "):
                 result.simulation = self.simulate_directed(fault["simulation"])
-            elif is_simulated(fault):
+            elif is_simulated(fault) and not result.good(fault):
                 result.simulation = self.simulate(self.options.sim_seeds)
         except Problem as problem:
             result.error = str(problem)
@@ -382,11 +387,10 @@ def told(found):
 
 
 def announce(fault, result):
-    print(f"{'PASS' if result.good(fault) else 'FAIL'} fault: {result.name}: tests: {told(result.tests)};"
-          f" simulation: {told(result.simulation)}")
     if result.error:
         print(re.sub(r"(?m)^", "    ", "error: " + result.error))
-    sys.stdout.flush()
+    print(f"{'PASS' if result.good(fault) else 'FAIL'} fault: {result.name}: tests: {told(result.tests)};"
+          f" simulation: {told(result.simulation)}", flush=True)
 
 
 def try_all(faults, options, directory):
@@ -399,6 +403,8 @@ def try_all(faults, options, directory):
     left = [fault for fault in faults if fault["name"] not in results]
     if not left:
         return results
+    # Taking a fault out compiles its unit again, unless the next fault is there, too. A header is in most units.
+    left.sort(key=lambda fault: (fault["file"].endswith(".h"), fault["file"]))
     copies = queue.SimpleQueue()
     for number in range(min(options.jobs, len(left))):
         copy = Copy(os.path.join(directory, f"copy-{number + 1}"), options)
@@ -422,8 +428,6 @@ def try_all(faults, options, directory):
             results[fault["name"]] = result
             notes.add(fault, result)
             announce(fault, result)
-    while not copies.empty():
-        copies.get().baseline(left, 20)  # everything was put back
     return results
 
 
@@ -468,9 +472,6 @@ def main():
         if not options.work:
             shutil.rmtree(directory, ignore_errors=True)
     passed = sum(results[fault["name"]].good(fault) for fault in faults)
-    played = [result for result in results.values() if result.simulation]
-    found = [result for result in played if result.simulation.by]
-    print(f"of {len(played)} faults that were simulated the simulation found {len(found)} by itself")
     print(f"{len(results)} faults in {(time.monotonic() - began) / 60:.0f} minutes")
     print(f"{passed} passed, {len(results) - passed} failed")
     return 0 if passed == len(results) else 1

@@ -202,7 +202,7 @@ class Run:
         self.unavailable = {}
         if self.clocks.unavailable:
             self.unavailable["clock"] = self.clocks.unavailable
-        other = arguments.old_binary
+        other = self.old_binary = arguments.old_binary
         if other is None:
             other = shutil.copy(harness.binary, os.path.join(directory, "cairn-copy"))
             self.notes.append("upgrades and downgrades were between two copies of the same build")
@@ -228,11 +228,11 @@ class Run:
             print("    " + traceback.format_exc().replace("\n", "\n    "))
         for note in one.notes:
             print(f"    {note}")
-        print(f"{'PASS' if good else 'FAIL'} nemesis: {size} nodes, seed {seed}"
-              f" ({time.monotonic() - began:.1f} s)", flush=True)
         if not good:
             print(f"    again: tests/nemesis/run.py --binary {harness.binary} --nodes {size} --seed {seed}"
-                  f" --seconds {seconds}", flush=True)
+                  f" --seconds {seconds}" + (f" --old-binary {self.old_binary}" if self.old_binary else ""))
+        print(f"{'PASS' if good else 'FAIL'} nemesis: {size} nodes, seed {seed}"
+              f" ({time.monotonic() - began:.1f} s)", flush=True)
         return good
 
     def tell(self, path):

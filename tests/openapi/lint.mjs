@@ -64,7 +64,7 @@ for (const [name, check] of Object.entries(cases)) {
         console.log(`PASS openapi: ${name}`);
     } catch (error) {
         failed += 1;
-        console.log(`FAIL openapi: ${name}\n${error.message}`);
+        console.log(`${error.message}\nFAIL openapi: ${name}`);
     }
 }
 console.log(`${Object.keys(cases).length - failed} passed, ${failed} failed`);

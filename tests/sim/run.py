@@ -10,6 +10,7 @@ reproduces it. Ends with a line "N passed, N failed".
 import argparse
 import os
 import re
+import shlex
 import subprocess
 import sys
 import time
@@ -36,9 +37,13 @@ def run(name, *arguments, seconds=0):
     """One test case: nothing is wrong in any of these seeds."""
     began = time.monotonic()
     ended = subprocess.run(limited(seconds + LIMIT_SECONDS * slowness, *arguments), capture_output=True, text=True, check=False)
-    print(re.sub(r"(?m)^", "    ", ended.stdout + ended.stderr).rstrip())
+    output = (ended.stdout + ended.stderr).rstrip()
     good = ended.returncode == 0
-    print(f"{'PASS' if good else 'FAIL'} simulation: {name} ({time.monotonic() - began:.1f} s)", flush=True)
+    if not good:
+        seed = re.search(r"reproduce: cairn_sim --seed (\d+)", output)
+        output += "\nagain: " + shlex.join([arguments[0], "--seed", seed[1]] if seed else arguments)
+    verdict = f"{'PASS' if good else 'FAIL'} simulation: {name} ({time.monotonic() - began:.1f} s)"
+    print(re.sub(r"(?m)^", "    ", output) + f"\n{verdict}\n", end="", flush=True)
     return good
 
 
@@ -49,9 +54,10 @@ def run_short(options):
 
 def run_long(options):
     seeds = kept_seeds()
-    results = [run(f"seeds 1 to {KEPT_FIXED}", options.binary, "--runs", str(KEPT_FIXED), "--base", "1")]
-    results += [run(f"seed {seed}, which found something once", options.binary, "--seed", str(seed)) for seed in seeds]
-    with ThreadPoolExecutor() as pool:
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        fixed = pool.submit(run, f"seeds 1 to {KEPT_FIXED}", options.binary, "--runs", str(KEPT_FIXED), "--base", "1")
+        kept = pool.map(lambda seed: run(f"seed {seed}, which found something once", options.binary, "--seed", str(seed)), seeds)
+        results = [fixed.result(), *kept]
         results += pool.map(lambda base: run(f"seeds from {base}", options.binary, "--seconds", str(options.seconds),
                                              "--base", str(base), seconds=options.seconds),
                             [options.base + core * FAR for core in range(os.cpu_count() or 1)])

@@ -15,7 +15,7 @@ def changes(client: Client, since: int) -> list[dict]:
     return expect(client.request("GET", f"/v1/changes?prefix=app/&since={since}"), 200).json["changes"][::-1]
 
 
-@harness.quick_store_variant
+@harness.regular_store_variant
 def test_the_past_has_the_permanent_value(make_cluster) -> None:
     cluster = make_cluster(size=1, etcd=True)
     node = cluster.nodes[0]

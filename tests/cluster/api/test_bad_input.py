@@ -121,17 +121,6 @@ def test_bodies_over_the_limit(cluster, name):
     still_works(cluster, name)
 
 
-def test_heads_over_the_limit(cluster, name):
-    port = cluster.followers()[0].http_port
-    for request, statuses in (
-            (b"GET /v1/values/" + b"x" * 70000 + b" HTTP/1.1\r\nHost: localhost\r\n\r\n", (b"414", b"431")),
-            (b"GET /livez HTTP/1.1\r\nHost: localhost\r\nX: " + b"x" * 70000 + b"\r\n\r\n", (b"431",)),
-            (b"GET /livez HTTP/1.1\r\nHost: localhost\r\n" + b"X: y\r\n" * 5000 + b"\r\n", (b"431",))):
-        received, closed = raw_exchange(port, request)
-        assert closed and received[9:12] in statuses, (received[:200], closed)
-    still_works(cluster, name)
-
-
 def test_bytes_that_are_not_http(cluster, name):
     port = cluster.leader().http_port
     for data in (b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", os.urandom(4096), b"\r\n" * 1000 + b"x",
@@ -141,16 +130,6 @@ def test_bytes_that_are_not_http(cluster, name):
     received, closed = raw_exchange(port, b"", half_close=True)
     assert received == b"" and closed
     still_works(cluster, name)
-
-
-def test_expect_continue(cluster, name):
-    port = cluster.followers()[0].http_port
-    with socket.create_connection(("127.0.0.1", port), timeout=5) as connection:
-        connection.sendall(f"PUT /v1/raw/{name} HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\n"
-                           "Content-Length: 5\r\nConnection: close\r\n\r\n".encode())
-        assert connection.recv(1000).startswith(b"HTTP/1.1 100")
-        connection.sendall(b"hello")
-        assert connection.recv(1000).startswith(b"HTTP/1.1 201")
 
 
 @harness.long

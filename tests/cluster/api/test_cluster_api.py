@@ -6,6 +6,7 @@ import cluster as harness
 from client import parse_time, wait_until
 
 
+@harness.quick
 def test_livez_and_readyz(cluster):
     for node in cluster.nodes:
         for path in ("/livez", "/readyz"):
@@ -13,6 +14,7 @@ def test_livez_and_readyz(cluster):
             assert answer.status == 200, (path, answer)
 
 
+@harness.quick
 def test_cluster_status(cluster):
     statuses = [node.status() for node in cluster.nodes]
     assert len({s["leader"] for s in statuses}) == 1, statuses

@@ -13,6 +13,7 @@ def same(first, again):
     assert again.headers.get("Idempotency-Replayed") == "true", again
 
 
+@harness.quick
 def test_a_retry_on_another_node_gets_the_first_answer(cluster, name):
     first = put(cluster.nodes[0].client(), name, "x", f"{name}-1")
     assert first.status == 201 and "Idempotency-Replayed" not in first.headers, first

@@ -23,6 +23,7 @@ def in_flight(node):
     return node.applied()  # a round trip behind whatever was sent before
 
 
+@harness.quick
 def test_a_change_on_any_node_answers(cluster, name):
     index = cluster.nodes[0].client().put(name, "one").json["index"]
     for writer in cluster.nodes:

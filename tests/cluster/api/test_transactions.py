@@ -1,4 +1,5 @@
 """Several names at once, on real nodes: atomic for everybody, also while leaders die."""
+import cluster as harness
 from accounts import Accounts
 from client import wait_until
 
@@ -20,6 +21,7 @@ def test_money_is_never_lost_or_made(make_cluster, name):
     print(f"    {accounts.moved} transfers, {accounts.reads} reads, {accounts.conflicts} conflicts")
 
 
+@harness.quick
 def test_values_end_with_their_lease_on_every_node(cluster, name):
     cluster.wait_for_transactions()
     leader, *followers = (node.client() for node in [cluster.leader(), *cluster.followers()])

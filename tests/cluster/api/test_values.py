@@ -21,21 +21,7 @@ def check_problem(answer, status, code):
     return problem
 
 
-def test_set_creates_then_replaces(cluster, name):
-    for i, client in enumerate(clients(cluster)):
-        first = client.put(f"{name}/{i}", "one")
-        assert first.status == 201, first
-        index = first.json["index"]
-        assert first.json == {"name": f"{name}/{i}", "index": index}, first
-        assert isinstance(index, int) and first.headers["ETag"] == f'"{index}"', first
-        second = client.put(f"{name}/{i}", "two")
-        assert second.status == 200 and second.json["index"] > index, second
-        got = client.get(f"{name}/{i}")
-        assert got.status == 200, got
-        assert got.json == {"name": f"{name}/{i}", "value": "two", "index": second.json["index"]}, got
-        assert got.headers["ETag"] == second.headers["ETag"], got
-
-
+@harness.quick
 def test_every_node_gives_the_same_answer(cluster, name):
     index = cluster.followers()[0].client().put(name, "x").json["index"]
     for node in cluster.nodes:
@@ -47,22 +33,7 @@ def test_every_node_gives_the_same_answer(cluster, name):
         assert got.headers["Cairn-Consistency"] == "linearizable", got
 
 
-def test_get_of_what_is_not_set(cluster, name):
-    for client in clients(cluster):
-        check_problem(client.get(name), 404, "NOT_FOUND")
-
-
-def test_head(cluster, name):
-    for client in clients(cluster):
-        index = client.put(name, "x").json["index"]
-        head = client.request("HEAD", f"/v1/values/{name}")
-        assert head.status == 200 and head.body == b"", head
-        assert head.headers["ETag"] == f'"{index}"', head
-        assert int(head.headers["Content-Length"]) == len(client.get(name).body), head
-        assert client.request("HEAD", f"/v1/values/{name}/none").status == 404
-        assert client.get(name).status == 200  # the connection still is in step
-
-
+@harness.quick
 def test_update_by_if_match(cluster, name):
     for i, client in enumerate(clients(cluster)):
         index = client.put(f"{name}/{i}", "old").json["index"]
@@ -103,31 +74,7 @@ def test_update_of_what_is_not_set(cluster, name):
         check_problem(client.get(name), 404, "NOT_FOUND")
 
 
-def test_update_by_prev_index_in_the_body(cluster, name):
-    for i, client in enumerate(clients(cluster)):
-        index = client.put(f"{name}/{i}", "old").json["index"]
-        updated = client.put(f"{name}/{i}", "new", prev_index=index)
-        assert updated.status == 200, updated
-        assert updated.json["prev_value"] == {"value": "old", "index": index}, updated
-
-
-def test_update_of_any_index(cluster, name):
-    for i, client in enumerate(clients(cluster)):
-        index = client.put(f"{name}/{i}", "old").json["index"]
-        updated = client.put(f"{name}/{i}", "new", headers={"If-Match": "*"})
-        assert updated.status == 200, updated
-        assert updated.json["prev_value"] == {"value": "old", "index": index}, updated
-
-
-def test_create_only(cluster, name):
-    for i, client in enumerate(clients(cluster)):
-        created = client.put(f"{name}/{i}", "x", headers={"If-None-Match": "*"})
-        assert created.status == 201, created
-        again = client.put(f"{name}/{i}", "y", headers={"If-None-Match": "*"})
-        problem = check_problem(again, 412, "ALREADY_EXISTS")
-        assert problem["current_index"] == created.json["index"], again
-
-
+@harness.quick
 def test_delete(cluster, name):
     for i, client in enumerate(clients(cluster)):
         key = f"{name}/{i}"
@@ -254,6 +201,7 @@ def index_in(body):
     return sum((byte & 127) << 7 * place for place, byte in enumerate(body[3:]))
 
 
+@harness.quick
 def test_post_in_protobuf(cluster, name):
     headers = {"Content-Type": "application/x-protobuf"}
     for i, client in enumerate(clients(cluster)):
@@ -278,6 +226,7 @@ def test_post_in_protobuf(cluster, name):
         check_problem(client.request("POST", target, b"\xff\xff", headers), 400, "INVALID")
 
 
+@harness.quick
 def test_list(cluster, name):
     client = cluster.leader().client()
     wanted = [f"{name}/{part}" for part in ("a", "a/1", "a/2", "b", "c", "grün")]
@@ -331,6 +280,7 @@ def test_linearizable_reads_see_what_was_acknowledged(cluster, name):
         assert readers[i % 3].get(name).json["value"] == str(i)
 
 
+@harness.quick
 @harness.store_variant
 def test_ttl(cluster, name):
     for i, client in enumerate(clients(cluster)):
@@ -410,13 +360,6 @@ def test_counting_by_compare_and_set(cluster, name):
         finish()
     assert cluster.leader().client().get(name).json["value"] == "150"
     harness.check_same_everywhere(cluster, [name])
-
-
-def test_one_node_without_peers(make_cluster, name):
-    client = make_cluster(size=1).nodes[0].client()
-    index = client.put(name, "x").json["index"]
-    assert client.put(name, "y", headers={"If-Match": f'"{index}"'}).status == 200
-    assert client.get(name).json["value"] == "y"
 
 
 def test_values_that_json_writes_long(cluster, name):

@@ -16,6 +16,7 @@ from program import content, refused, run
 LEAP = 1_000_000_000_000
 
 
+@harness.quick
 @harness.store_variant
 def test_all_that_was_acknowledged_before_is_in_the_restored_cluster(make_cluster, name, directory):
     cluster = make_cluster()
@@ -71,7 +72,7 @@ def test_all_that_was_acknowledged_before_is_in_the_restored_cluster(make_cluste
 test_all_that_was_acknowledged_before_is_in_the_restored_cluster.deadline_seconds = 120
 
 
-@harness.quick_store_variant
+@harness.regular_store_variant
 def test_a_stream_of_the_old_cluster_hears_of_the_gap(make_cluster, name, directory):
     cluster = make_cluster(size=1)
     node = cluster.nodes[0]
@@ -141,7 +142,7 @@ def test_restored_nodes_agree_and_differ_from_all_others(make_cluster, name, dir
     assert restored_id(files[0], one) == ids[0]
 
 
-@harness.quick_store_variant
+@harness.regular_store_variant
 def test_a_backup_without_a_majority(make_cluster, name, directory):
     """Only of what the node has itself, and only if that is asked for."""
     cluster = make_cluster()
@@ -273,6 +274,7 @@ def test_a_node_that_stops_ends_the_download(make_cluster, name):
     assert total < 16 << 20
 
 
+@harness.quick
 @harness.store_variant
 def test_a_survivor_becomes_a_new_cluster(make_cluster, name):
     cluster = make_cluster()
@@ -373,7 +375,7 @@ def test_recovering_what_can_not_be_recovered(make_cluster, name, directory):
     assert content(node.data_dir) == before
 
 
-@harness.quick_store_variant
+@harness.regular_store_variant
 def test_recovering_twice(make_cluster, name):
     """Also with another address; each time the indexes leap, and nothing is lost."""
     cluster = make_cluster(size=1)

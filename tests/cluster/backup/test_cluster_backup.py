@@ -82,6 +82,7 @@ def try_restore(cluster, path, *options, status=0):
     return cairn(cluster, "restore", path, "--data-dir", tempfile.mkdtemp(dir=path.parent), *options, status=status)
 
 
+@harness.quick
 def test_all_stores_come_back_as_they_were(make_cluster, directory):
     cluster = make_cluster(1).require_tokens()
     path = pathlib.Path(directory, "all")

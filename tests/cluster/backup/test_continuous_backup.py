@@ -67,6 +67,7 @@ def write(node, name, value, **fields):
     return int(ok(node.client().put(name, value, **fields)).headers["ETag"].strip('"'))
 
 
+@harness.quick
 @harness.store_variant
 def test_every_moment_is_restored_exactly(make_cluster, directory):
     cluster = make_cluster(1, etcd=True).require_tokens()

@@ -92,6 +92,7 @@ def test_the_settings_file_is_checked(directory):
     assert os.listdir(directory) == ["cairn.toml"], "something was written"
 
 
+@harness.quick
 def test_flag_beats_environment_beats_file(directory):
     ports = {kind: harness.free_port() for kind in ("flag", "environment", "file")}
     path = os.path.join(directory, "cairn.toml")

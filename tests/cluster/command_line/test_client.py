@@ -64,6 +64,7 @@ class Cutting:
         self.listener.close()
 
 
+@harness.quick
 def test_values_from_first_to_last(cluster, name):
     ports = ports_of(cluster)
     assert done(cairn(ports, "set", name, "one")).startswith(f"created {name} at index ".encode())

@@ -12,6 +12,7 @@ def exported(cluster, prefix):
     return done(cairn(ports_of(cluster), "export", prefix))
 
 
+@harness.quick
 def test_what_is_exported_can_be_imported(cluster, name):
     client = cluster.nodes[0].client()
     for i in range(250):  # more than a page, and than a transaction
@@ -79,6 +80,7 @@ def test_a_value_is_edited(cluster, name, directory):
         assert file.read() == "mine\n"
 
 
+@harness.quick
 def test_a_command_runs_for_each_update(cluster, name, directory):
     client = cluster.nodes[0].client()
     seen = os.path.join(directory, "seen")

@@ -81,6 +81,7 @@ def test_the_file_of_contexts(directory):
         assert path.read_text() == text
 
 
+@harness.quick
 def test_commands_say_where_they_are(make_cluster, directory):
     cluster = make_cluster(1, options=("--cluster-name", "Production")).require_tokens()
     stores.create(cluster, "shop")

@@ -24,6 +24,7 @@ def run(cluster, *words):
     return finish(start(cluster, *words))
 
 
+@harness.quick
 def test_a_command_runs_while_it_has_the_lock(cluster, name):
     client = cluster.nodes[0].client()
     holder = start(cluster, "lock", name, "--ttl", "3s", "--", "sh", "-c",

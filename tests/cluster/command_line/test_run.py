@@ -85,6 +85,7 @@ def test_keep_case(cluster, name):
     refused(cairn(ports, "run", name, "--allow", "http_proxy", "--", "true"), "in capitals", status=2)
 
 
+@harness.quick
 def test_one_restart_for_a_transaction(cluster, name):
     client, ports = prepare(cluster)
     transact(ports, name, host="a", port="1")

@@ -4,11 +4,13 @@ import json
 import os
 import pathlib
 
+import cluster as harness
 from commands import ALL_BYTES, cairn, done
 from folders import files_in, fill, prepare, refused, stored
 from stand_in import StandIn
 
 
+@harness.quick
 def test_only_differences_are_written_in_one_transaction(cluster, name, directory):
     client, ports = prepare(cluster)
     lines = "".join(f"line {i}\n" for i in range(20))

@@ -3,10 +3,12 @@ import os
 import socket
 import subprocess
 
+import cluster as harness
 from client import Client
 from deployment import Scripts, two_free_ports
 
 
+@harness.quick
 def test_up_and_down(directory, name):
     scripts, http, raft = Scripts(directory), two_free_ports(), two_free_ports()
     try:

@@ -119,6 +119,7 @@ def follow_locally(cluster, directory, pages, **variables):
             manual.follow(preparation + manual.runnable(page), shell, with_ports)
 
 
+@harness.quick
 @manual.covers(manual.README, manual.NPM_README)
 def test_readme(make_cluster, directory):
     """The reader has a new cluster, and hasn't installed the tools of examples.md."""

@@ -5,16 +5,16 @@ import json
 import os
 import re
 import shutil
-import unittest
 
 import cluster as harness
 import etcd
 import manual
 from client import wait_until
 from etcd_programs import go_environment, with_go_imports
+from kube_cluster import kubernetes_program
 from lab import READER, installed
 from manual_pages import signal_node, wait_for_output
-from program import needs
+from program import MissingTool, needs
 
 GUIDES = [f"guides/{name}.md" for name in ("configuration", "service-discovery", "distributed-lock", "leader-election")]
 PYTHON, GO = ([f"{page}#{language}" for page in ("etcd-libraries.md", *GUIDES)] for language in ("Python", "Go"))
@@ -49,7 +49,7 @@ def test_locks(etcd_cluster, directory):
 
 def needs_python_library():
     if importlib.util.find_spec("etcd3") is None:
-        raise unittest.SkipTest("python3-etcd3 is not installed")
+        raise MissingTool("python3-etcd3 is not installed")
 
 
 @manual.covers(*PYTHON)
@@ -68,7 +68,7 @@ def test_python_waits_for_the_holder(etcd_cluster, directory):
         assert client.get(name).status == 404, "it had the value, and has given it up"
 
 
-@harness.long
+@harness.nightly("etcd-programs")
 @manual.covers(*GO)
 def test_go(etcd_cluster, directory):
     follow_locally(etcd_cluster, directory, GO, **go_environment())
@@ -137,9 +137,8 @@ def watch_config_maps(lab, file_name):
 
 def run_kubernetes(directory, options):
     programs = ("kube-apiserver", "kube-controller-manager", "kubectl")
-    needs(*programs)
     options += " --etcd-compaction-interval=5s --event-ttl=20s --lease-reuse-duration-seconds=1"
-    with serving_etcd(directory, map(shutil.which, programs)) as lab:
+    with serving_etcd(directory, map(kubernetes_program, programs)) as lab:
         try:
             lab.reader.run("export KUBE_WATCHCACHE_CONSISTENCY_CHECKER=true")
             lab.follow("etcd-kubernetes.md", edit=lambda text: text.replace("kube-apiserver", f"kube-apiserver {options}"))
@@ -162,23 +161,22 @@ def run_kubernetes(directory, options):
             raise
 
 
-@harness.long
+@harness.nightly("kubernetes")
 @manual.covers("etcd-kubernetes.md")
 def test_kubernetes(directory):
     run_kubernetes(directory, "")
 
 
-@harness.long
+@harness.nightly("kubernetes")
 def test_kubernetes_without_watch_cache(directory):
     run_kubernetes(directory, "--watch-cache=false")
 
 
-@harness.long
+@harness.nightly("kubernetes")
 @manual.covers(TENANTS)
 def test_kubernetes_for_each_tenant(directory):
     programs = ("kube-apiserver", "kubectl")
-    needs(*programs)
-    with serving_etcd(directory, map(shutil.which, programs)) as lab:
+    with serving_etcd(directory, map(kubernetes_program, programs)) as lab:
         try:
             lab.follow(TENANTS)
             assert not lab.reader.run("cairn list /registry/ --keys-only"), "the default store has objects of a tenant"
@@ -213,7 +211,7 @@ def check_patroni(lab):
     assert lab.reader.run("cairn get /service/main/leader") == "db-21"
 
 
-@harness.long
+@harness.nightly("etcd-programs")
 @manual.covers("etcd-patroni.md")
 def test_patroni(directory):
     needs("patroni", "pg_config", "psql")

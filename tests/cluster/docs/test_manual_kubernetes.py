@@ -266,7 +266,7 @@ HEADINGS = {"upgrade": ["Upgrade"], "volumes": ["Replace a volume"], "scale": ["
 assert set(CHOSEN) <= STAGES.keys(), f"CHART_STAGES takes some of {','.join(STAGES)}"
 
 
-@harness.long
+@harness.nightly("kubernetes")
 @manual.covers("kubernetes.md#Install", *(f"kubernetes.md#{heading}" for name in CHOSEN for heading in HEADINGS[name]))
 def test_life_of_a_release(directory):
     with kube_cluster.running(directory) as kubernetes:
@@ -281,7 +281,7 @@ def test_life_of_a_release(directory):
         release.check()
 
 
-@harness.long
+@harness.nightly("kubernetes")
 @manual.covers("kubernetes.md#Argo CD and helm template", "kubernetes.md#Recover from one volume")
 def test_rendered_chart_loses_most_volumes(directory):
     with kube_cluster.running(directory) as kubernetes:
@@ -300,7 +300,7 @@ def test_rendered_chart_loses_most_volumes(directory):
         release.check()
 
 
-@harness.long
+@harness.nightly("kubernetes")
 def test_volumes_move_to_another_namespace(directory):
     command = "helm install cairn deploy/helm/cairn --set image=$IMAGE"
     with kube_cluster.running(directory) as kubernetes:
@@ -328,7 +328,7 @@ def test_volumes_move_to_another_namespace(directory):
         release.check()
 
 
-@harness.long
+@harness.nightly("kubernetes")
 def test_single_pod_is_repaired_and_grows(directory):
     command = "helm install cairn deploy/helm/cairn --set image=$IMAGE,replicas=1,backup.enabled=true --wait"
     with kube_cluster.running(directory) as kubernetes:
@@ -349,7 +349,7 @@ def test_single_pod_is_repaired_and_grows(directory):
             wait_for_upload(kubernetes, release)
 
 
-@harness.long
+@harness.nightly("kubernetes")
 @manual.covers("kubernetes-manifests.md")
 def test_manifests_and_their_move_to_the_chart(directory):
     page = "kubernetes-manifests.md"

@@ -5,7 +5,6 @@ import os
 import subprocess
 
 import cluster as harness
-import conda_forge
 import etcd
 import etcd_snapshots
 import manual
@@ -13,7 +12,7 @@ import stores
 from backups import restore
 from client import wait_until
 from etcd_programs import running
-from kube_cluster import SERVER
+from kube_cluster import kubernetes_program
 from program import run
 
 EVERYTHING = etcd.prefix("")
@@ -106,7 +105,7 @@ def test_what_cannot_move_leaves_the_file_alone(directory):
 def api_server(directory, *storage_options):
     """Yields a function that sends it a request for a path after /api/v1/, and returns the status and the object."""
     port = harness.free_port()
-    command = [conda_forge.program("kube-apiserver", SERVER), *storage_options, "--bind-address=127.0.0.1",
+    command = [kubernetes_program("kube-apiserver"), *storage_options, "--bind-address=127.0.0.1",
                "--advertise-address=127.0.0.1", f"--secure-port={port}", "--endpoint-reconciler-type=none",
                "--token-auth-file=users.csv", "--service-cluster-ip-range=10.96.0.0/24", "--service-account-key-file=sa.key",
                "--service-account-signing-key-file=sa.key", "--service-account-issuer=https://127.0.0.1",

@@ -23,6 +23,7 @@ def check_refused(client, mentioned, method, **request):
     assert client.revision() == before
 
 
+@harness.quick
 def test_both_apis_have_the_same_values(etcd_cluster, name):
     key, http = f"/{name}/".encode() + b"\xff\0/", etcd_cluster.nodes[0].client()
     with etcd.client(etcd_cluster.nodes[1], Grpc) as client, client.watch(key=key, prev_kv=True) as watch:
@@ -83,6 +84,7 @@ def test_a_lease_is_a_value_that_only_the_http_api_shows(etcd_cluster, name):
         assert client.call("LeaseTimeToLive", ID=lease)["TTL"] == -1 and "TTL" not in client.keep_alive(lease)
 
 
+@harness.quick
 def test_a_lease_expires_unless_it_is_renewed(etcd_cluster, name):
     with etcd.client(etcd_cluster.followers()[0], Grpc) as client, client.stream("LeaseKeepAlive") as renewals:
         renewed, left = client.grant(2), client.call("LeaseGrant", TTL=1)

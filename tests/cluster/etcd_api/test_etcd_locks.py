@@ -115,6 +115,7 @@ def test_etcd_passes_the_same_checks():
             check_elections(client, f"{name}/election")
 
 
+@harness.quick
 def test_etcdctl_shares_locks_and_elections(etcd_cluster, directory):
     ctl = [etcd.program("etcdctl"), f"--endpoints={etcd_cluster.nodes[1].etcd_address}", "--dial-timeout=30s"]
     with etcd.client(etcd_cluster.nodes[0], Grpc) as client:

@@ -18,6 +18,7 @@ from raw_grpc import RawGrpc, framed
 SNAPSHOT = "/etcdserverpb.Maintenance/Snapshot"
 
 
+@harness.quick
 def test_etcdctl_saves_a_backup_that_cairn_restores(make_cluster, directory):
     (node,), file = make_cluster(1, etcd=True).nodes, pathlib.Path(directory, "snapshot.db")
     values = {b"/k/%d" % number: os.urandom(700000) for number in range(4)}

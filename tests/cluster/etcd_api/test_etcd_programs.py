@@ -1,5 +1,5 @@
-"""Real clients of etcd, unchanged: with TLS and client certificates, through followers, and while leaders are killed. A test
-is skipped if its program isn't on PATH. test_manual_etcd.py has Kubernetes, Patroni and Python's library."""
+"""Real clients of etcd, unchanged: with TLS and client certificates, through followers, and while leaders are killed.
+test_manual_etcd.py has Kubernetes, Patroni and Python's library."""
 import contextlib
 import http.client
 import json
@@ -9,10 +9,10 @@ import socket
 import subprocess
 
 import cluster as harness
+import conda_forge
 import etcd
 from client import wait_until
 from etcd_programs import Secure, go_environment, running, with_go_imports
-from program import needs
 
 
 def eventually(condition, what):
@@ -55,7 +55,7 @@ def test_etcdctl(make_cluster, directory):
             ["PUT", "/k", "1", "PUT", "/k", "2", "DELETE", "/k"]
 
 
-@harness.long
+@harness.nightly("etcd-programs")
 def test_go_recipes(make_cluster, directory):
     environment = {**os.environ, **go_environment()}
     source = pathlib.Path(__file__).with_name("etcd_recipes.go").read_text(encoding="utf-8")
@@ -77,9 +77,9 @@ def test_go_recipes(make_cluster, directory):
 test_go_recipes.deadline_seconds = 400
 
 
-@harness.long
+@harness.nightly("etcd-programs")
 def test_vault(make_cluster, directory):
-    needs("vault")
+    program = conda_forge.program("vault", "vault")
     secure, port = Secure(make_cluster, directory), harness.free_port()
     storage = {"address": secure.urls, "etcd_api": "v3", "ha_enabled": "true", "tls_ca_file": secure.ca,
                "tls_cert_file": secure.cert, "tls_key_file": secure.key}
@@ -96,7 +96,7 @@ def test_vault(make_cluster, directory):
             answer = client.getresponse()
             return json.loads(answer.read() or '{"done":true}') if answer.status < 300 else None
 
-    with running(["vault", "server", "-config=vault.json"], directory, CHECKPOINT_DISABLE="1"):
+    with running([program, "server", "-config=vault.json"], directory, CHECKPOINT_DISABLE="1"):
         keys = eventually(lambda: vault("PUT", "sys/init", {"secret_shares": 1, "secret_threshold": 1}), "Vault starts")
         headers["X-Vault-Token"] = keys["root_token"]
         assert vault("PUT", "sys/unseal", {"key": keys["keys"][0]})
@@ -104,18 +104,15 @@ def test_vault(make_cluster, directory):
         for name in "abc":
             with secure.leader_killed():
                 eventually(lambda n=name: vault("PUT", f"kv/{n}", {"secret": n}), "Vault writes")
-    with running(["vault", "server", "-config=vault.json"], directory, CHECKPOINT_DISABLE="1"):
+    with running([program, "server", "-config=vault.json"], directory, CHECKPOINT_DISABLE="1"):
         eventually(lambda: vault("PUT", "sys/unseal", {"key": keys["keys"][0]}), "Vault starts again")
         assert eventually(lambda: vault("LIST", "kv/"), "Vault has the expired lock")["data"]["keys"] == ["a", "b", "c"]
         assert vault("GET", "kv/b")["data"] == {"secret": "b"}
 
 
-test_vault.deadline_seconds = 180
-
-
-@harness.long
+@harness.nightly("etcd-programs")
 def test_traefik(make_cluster, directory):
-    needs("traefik")
+    program = conda_forge.program("traefik", "traefik")
     secure, port = Secure(make_cluster, directory), harness.free_port()
 
     def route(path):
@@ -130,7 +127,7 @@ def test_traefik(make_cluster, directory):
             return client.getresponse().status == 200
 
     route("first")
-    with running(["traefik", "--global.checknewversion=false", "--global.sendanonymoususage=false",
+    with running([program, "--global.checknewversion=false", "--global.sendanonymoususage=false",
                   "--ping.manualrouting=true", "--ping.entrypoint=web", f"--entrypoints.web.address=127.0.0.1:{port}",
                   f"--providers.etcd.endpoints={secure.urls.replace('https://', '')}",
                   f"--providers.etcd.tls.ca={secure.ca}", f"--providers.etcd.tls.cert={secure.cert}",
@@ -143,9 +140,9 @@ def test_traefik(make_cluster, directory):
                 eventually(lambda p=path: is_routed(p), f"Traefik has the {path} route")
 
 
-@harness.long
+@harness.nightly("etcd-programs")
 def test_coredns(make_cluster, directory):
-    needs("coredns")
+    program = conda_forge.program("coredns", "coredns")
     secure, port = Secure(make_cluster, directory), harness.free_port()
     pathlib.Path(directory, "Corefile").write_text(
         f"test:{port} {{\nbind 127.0.0.1\nerrors\netcd {{\nendpoint {secure.urls.replace(',', ' ')}\n"
@@ -157,8 +154,12 @@ def test_coredns(make_cluster, directory):
             resolver.sendto(b"id\0\0\0\1\0\0\0\0\0\0" + b"\3web\4test\0\0\1\0\1", ("127.0.0.1", port))
             return socket.inet_ntoa(resolver.recv(512)[-4:])
 
-    with running(["coredns"], directory):
+    with running([program], directory):
         for address in ("192.0.2.1", "192.0.2.2", "192.0.2.3"):
             with secure.leader_killed(), secure.client(secure.leader()) as client:
                 client.put("/skydns/test/web", json.dumps({"host": address}))
                 eventually(lambda a=address: address_of_web() == a, f"CoreDNS answers {address}")
+
+
+for each in (test_vault, test_traefik, test_coredns):
+    each.deadline_seconds = 180 + conda_forge.INSTALL_TIMEOUT_S

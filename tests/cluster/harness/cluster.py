@@ -39,18 +39,31 @@ _PR_SET_PDEATHSIG = 1
 _SANITIZER_REPORT = re.compile(rb"Sanitizer:|runtime error:")
 
 
+def _in_tier(tier_of_transport):
+    def mark(test):
+        test.tier = tier_of_transport
+        return test
+    return mark
+
+
+def quick(test):
+    """A decorator for the one test of a feature that tests/run has. It may use only the packages of `quick-test`."""
+    return _in_tier(lambda _transport: "quick")(test)
+
+
 def long(test):
     """A decorator for a test that runs only with --long or --filter."""
-    test.is_long = lambda _transport: True
-    return test
+    return _in_tier(lambda _transport: "long")(test)
 
 
 def long_for(*transports):
     """The same for some transports of a test."""
-    def mark(test):
-        test.is_long = transports.__contains__
-        return test
-    return mark
+    return _in_tier(lambda transport: "long" if transport in transports else "regular")
+
+
+def nightly(part):
+    """A decorator for a test that runs only with `tests/run --nightly PART` or --filter. tests/tiers.py lists the parts."""
+    return _in_tier(lambda _transport: part)
 
 
 def store_variant(test):
@@ -63,9 +76,9 @@ def store_variant(test):
     return test
 
 
-def quick_store_variant(test):
-    """The same for a variant that runs whenever the test does."""
-    test.store_variant = "quick"
+def regular_store_variant(test):
+    """The same for a variant that is regular, unless the test itself is long."""
+    test.store_variant = "regular"
     return test
 
 

@@ -3,9 +3,9 @@ import fcntl
 import os
 import shutil
 import subprocess
-import unittest
 
 import cluster as harness
+from program import MissingTool
 
 INSTALL_TIMEOUT_S = 600
 OPTIONAL_INSTALL_TIMEOUT_S = 45  # within the deadline of a quick test
@@ -28,7 +28,7 @@ def program(name, package, optional=False):
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not os.path.exists(f"{prefix}/installed"):
             if not shutil.which("micromamba"):
-                raise unittest.SkipTest(f"{name} is not installed, nor is micromamba, which gets {package} from conda-forge")
+                raise MissingTool(f"{name} is not installed, nor is micromamba, which gets {package} from conda-forge")
             (install_or_skip if optional else install)(package, prefix)
     path = os.path.join(prefix, "bin", name)
     assert os.access(path, os.X_OK), f"{package} has no program {name}"
@@ -42,7 +42,7 @@ def install_or_skip(package, prefix):
             return
         except (AssertionError, subprocess.TimeoutExpired) as error:
             unavailable[package] = " ".join(str(error).split())[-200:]
-    raise unittest.SkipTest(f"micromamba can't get {package} from conda-forge: {unavailable[package]}")
+    raise MissingTool(f"micromamba can't get {package} from conda-forge: {unavailable[package]}")
 
 
 def install(package, prefix, timeout_s=INSTALL_TIMEOUT_S):

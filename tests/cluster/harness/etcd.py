@@ -10,10 +10,10 @@ import os
 import shutil
 import subprocess
 import tempfile
-import unittest
 
 import cluster as harness
 from client import store_header, wait_until
+from program import MissingTool
 
 # Method: its gRPC service, and its JSON path after /v3/.
 METHODS = {
@@ -216,7 +216,7 @@ def program(name):
     """The path of etcd or etcdctl: in the directory of the etcd that TEST_ETCD names, or else on PATH."""
     found = shutil.which(name, path=os.path.dirname(os.environ.get("TEST_ETCD", "")) or None)
     if found is None:
-        raise unittest.SkipTest(f"{name} is not installed")
+        raise MissingTool(f"{name} is not installed")
     return found
 
 

@@ -4,12 +4,11 @@ import os
 import ssl
 import subprocess
 import tempfile
-import unittest
 
 import cluster as harness
 import etcd
 from client import wait_until
-from program import needs, run
+from program import MissingTool, needs, run
 
 GO_PATH = "/usr/share/gocode"
 
@@ -18,7 +17,7 @@ def go_environment():
     """For building with Debian's copy of etcd's client, without a network."""
     needs("go")
     if not os.path.isdir(f"{GO_PATH}/src/go.etcd.io/etcd"):
-        raise unittest.SkipTest("golang-etcd-server-dev is not installed")
+        raise MissingTool("golang-etcd-server-dev is not installed")
     return {"GO111MODULE": "off", "GOPATH": GO_PATH, "CGO_ENABLED": "0", "GOTOOLCHAIN": "local"}
 
 

@@ -129,6 +129,10 @@ class Kubernetes:
             print(f"    --- {path}", *(line[:300] for line in path.read_text().splitlines()[-12:]), sep="\n")
 
 
+def kubernetes_program(name):
+    return conda_forge.program(name, {"helm": HELM, "kubectl": CLIENT}.get(name, SERVER))
+
+
 @contextlib.contextmanager
 def running(directory):
     needs("busybox", "rclone", "openssl", "etcd", "etcdctl")
@@ -136,9 +140,8 @@ def running(directory):
     (home / "bin").mkdir(parents=True)
     (home / "deploy").symlink_to(os.path.join(manual.ROOT, "deploy"))
     with Lab(directory) as lab:
-        for name, package in (("helm", HELM), ("kubectl", CLIENT), ("kube-apiserver", SERVER), ("kube-scheduler", SERVER),
-                              ("kube-controller-manager", SERVER)):
-            (home / "bin" / name).symlink_to(conda_forge.program(name, package))
+        for name in ("helm", "kubectl", "kube-apiserver", "kube-scheduler", "kube-controller-manager"):
+            (home / "bin" / name).symlink_to(kubernetes_program(name))
         write_images(home)
         write_credentials(home)
         kubernetes = Kubernetes(lab, home)

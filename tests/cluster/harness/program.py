@@ -47,7 +47,11 @@ def at(*nodes):
     return ("--endpoint", ",".join(f"{node.host}:{node.http_port}" for node in nodes))
 
 
+class MissingTool(unittest.SkipTest):
+    """Skips a test that needs something which can be installed. With --require-tools, the test fails instead."""
+
+
 def needs(*programs):
     missing = [program for program in programs if shutil.which(program) is None]
     if missing:
-        raise unittest.SkipTest(f"{missing[0]} is not installed")
+        raise MissingTool(f"{missing[0]} is not installed")

@@ -49,6 +49,7 @@ def restart(cluster):
     cluster.wait_ready()
 
 
+@harness.quick
 def test_all_members_erase_the_secret_and_retries_stay_safe(make_cluster):
     cluster = make_cluster()
     idle, store = stores.create_many(cluster, 2)

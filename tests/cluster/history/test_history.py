@@ -94,6 +94,7 @@ def now_text():
     return datetime.datetime.now(datetime.timezone.utc).isoformat()
 
 
+@harness.quick
 def test_every_api_reads_the_past_after_a_restart(make_cluster):
     cluster = make_cluster(size=1, etcd=True)
     node = cluster.nodes[0]

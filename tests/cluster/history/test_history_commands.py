@@ -140,6 +140,7 @@ def test_reads_at_a_moment(cluster, name, directory):
     refused(cairn(ports, "list", "--at", "2001-01-01"), "means 2001-01-01 00:00:00", "oldest")
 
 
+@harness.quick
 def test_undo_can_be_undone(cluster, name):
     client, ports = prepare(cluster)
     transact(client, put(f"{name}/a", "1"), put(f"{name}/b", "1"), put(f"{name}/same", "1"))
@@ -254,6 +255,7 @@ def test_several_changes_of_a_name_in_one_entry():
     assert written == [{"delete": {"name": "a", "prev_index": 9}}, put("b", "old", prev_index=9)], written
 
 
+@harness.quick
 def test_revert_keeps_to_its_folder(cluster, name):
     client, ports = prepare(cluster)
     folder = f"{name}/prod"

@@ -167,7 +167,7 @@ def check_unknown(node, index, seconds, value):
                 assert "compacted" in str(etcd.error_of(client.values, "a", revision=index))
 
 
-@harness.quick_store_variant
+@harness.regular_store_variant
 def test_a_restored_store_knows_no_earlier_moment(make_cluster, directory):
     node = make_cluster(size=1).nodes[0]
     write(node, "10")

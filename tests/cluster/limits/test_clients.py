@@ -59,6 +59,7 @@ def light_works(node, token):
         assert stream.next(10 * harness.slowness)["index"] == written.json["index"]
 
 
+@harness.quick
 def test_one_token_can_not_take_all_streams(make_cluster):
     node = small_node(make_cluster, "--gateway-threads", "2")
     heavy, light = two_tokens(node)

@@ -127,39 +127,42 @@ def with_values_of(machines, size):
     machines.restart_and_delete("heavy/0/0")
 
 
-def long(test):
+def nightly(test):
     """With 2 GiB, the snapshots of three nodes add up to dozens of GB."""
     test.deadline_seconds = 3600 if test.__name__.endswith("2_gib") else 600
-    return harness.long(test)
+    return harness.nightly("memory")(test)
 
 
-@long
+@harness.long
 def test_large_values_in_256_mib(make_cluster):
     with_large_values(Machines(make_cluster, SMALL))
 
 
-@long
+test_large_values_in_256_mib.deadline_seconds = 600
+
+
+@nightly
 def test_large_values_in_256_mib_of_address_space(make_cluster):
     with_large_values(Machines(make_cluster, SMALL, resource.RLIMIT_AS))
 
 
-@long
+@nightly
 def test_small_values_in_256_mib(make_cluster):
     with_small_values(Machines(make_cluster, SMALL), ttl="1h")
 
 
-@long
+@nightly
 def test_values_that_the_allocator_rounds_up_most_in_256_mib(make_cluster):
     with_values_of(Machines(make_cluster, SMALL), 8192)
 
 
-@long
+@nightly
 def test_values_that_the_allocator_rounds_up_most_in_2_gib(make_cluster):
     """From this size on, it also adds a page."""
     with_values_of(Machines(make_cluster, LARGE), 16384)
 
 
-@long
+@nightly
 def test_sorting_and_deleting_all_keys_of_a_full_node(make_cluster):
     machines = Machines(make_cluster, SMALL, size=1, etcd=True)
     node = machines.nodes[0]
@@ -180,17 +183,17 @@ def test_sorting_and_deleting_all_keys_of_a_full_node(make_cluster):
     print(f"    {count} keys: at most {machines.peak_bytes >> 20} MiB")
 
 
-@long
+@nightly
 def test_large_values_in_2_gib(make_cluster):
     with_large_values(Machines(make_cluster, LARGE))
 
 
-@long
+@nightly
 def test_millions_of_small_values_in_2_gib(make_cluster):
     with_small_values(Machines(make_cluster, LARGE), ttl="1h")
 
 
-@long
+@nightly
 def test_values_that_leave_holes_in_the_memory(make_cluster):
     """An allocator keeps objects of a size together. One in sixteen stays, and the next size can't use the rest."""
     machines = Machines(lambda **options: make_cluster(size=1, **options), SMALL)

@@ -45,6 +45,7 @@ def test_usage_counts_a_prefix(make_cluster):
     assert (families["cairn_data_bytes"].value(), families["cairn_data_limit_bytes"].value()) == (whole["bytes"], 10_000)
 
 
+@harness.quick
 def test_a_full_store_recovers_by_a_delete(make_cluster):
     cluster = limited(make_cluster, 5000, size=3)
     fill(cluster.leader())

@@ -142,10 +142,10 @@ class Teams:
         self.light_works([absent])
 
 
-def long(seconds):
+def nightly(part, seconds):
     def mark(test):
         test.deadline_seconds = seconds
-        return harness.long(test)
+        return harness.nightly(part)(test)
     return mark
 
 
@@ -193,27 +193,27 @@ def catch_up(teams):
                             ("large_writes", "large_reads", "unread_watches", "slow_readers", "slow_bodies")])
 
 
-@long(1800)
+@nightly("each-load", 1800)
 def test_each_load_during_snapshots_in_256_mib(make_cluster):
     each_load(Teams(make_cluster, SMALL))
 
 
-@long(1800)
+@nightly("each-load", 1800)
 def test_each_load_during_snapshots_in_2_gib(make_cluster):
     each_load(Teams(make_cluster, LARGE))
 
 
-@long(1800)
+@nightly("all-loads", 1800)
 def test_all_loads_at_once_in_256_mib(make_cluster):
     all_loads_at_once(Teams(make_cluster, SMALL))
 
 
-@long(600)
+@nightly("each-load", 600)
 def test_loads_during_catch_up_in_256_mib(make_cluster):
     catch_up(Teams(make_cluster, SMALL))
 
 
-@long(1200)
+@nightly("each-load", 1200)
 def test_loads_during_catch_up_in_2_gib(make_cluster):
     teams = Teams(make_cluster, LARGE)
     # Without a pause it would write several MB/s for as long as the snapshot takes, which isn't light.

@@ -2,11 +2,13 @@
 import os
 import signal
 
+import cluster as harness
 import metrics
 from access_logs import TRACE, TRACEPARENT, lines_of, logging_cluster, wait_for_line
 from client import quoted, raw_exchange, wait_until
 
 
+@harness.quick
 def test_lines_ids_and_traces(make_cluster, directory, name):
     cluster = logging_cluster(make_cluster, directory)
     follower, leader = cluster.followers()[0], cluster.leader()

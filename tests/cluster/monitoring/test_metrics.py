@@ -96,6 +96,7 @@ def test_no_label_is_a_clients(cluster, name):
     assert any(labels["route"] == "none" for _, labels, _ in series), "requests that found no route count, too"
 
 
+@harness.quick
 def test_requests_and_writes_are_counted(cluster, name):
     leader = cluster.leader()
     client = leader.client()

@@ -5,7 +5,6 @@ import os
 import re
 import shutil
 import subprocess
-import unittest
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -14,6 +13,7 @@ import cluster as harness
 import documented_metrics
 from client import wait_until
 from secure_cluster import Secure
+from program import needs
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 FILES = os.path.join(harness.ROOT, "deploy", "monitoring")
@@ -31,11 +31,6 @@ def dashboard_queries():
     return [target["expr"] for panel in json.loads(read(FILES, "dashboard.json"))["panels"] for target in panel["targets"]]
 
 
-def need(program):
-    if shutil.which(program) is None:
-        raise unittest.SkipTest(f"{program} not found; install the Debian package prometheus")
-
-
 def test_metrics_and_alerts_are_documented():
     known = documented_metrics.documented()
     known.update({f"{name}_bucket": None for name, (kind, _) in known.items() if kind == "histogram"})
@@ -48,7 +43,7 @@ def test_metrics_and_alerts_are_documented():
 
 
 def test_alerts():
-    need("promtool")
+    needs("promtool")
     ended = subprocess.run(["promtool", "test", "rules", RULES_TEST], capture_output=True, text=True, check=False)
     assert ended.returncode == 0, ended.stdout + ended.stderr
 
@@ -93,7 +88,7 @@ class Prometheus:
 
 
 def test_prometheus_and_dashboard(make_cluster, directory, name):
-    need("prometheus")
+    needs("prometheus")
     secure = Secure(make_cluster(3, start=False), directory)
     prometheus = Prometheus(secure)
     try:

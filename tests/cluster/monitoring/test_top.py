@@ -59,6 +59,7 @@ def run(cluster, *arguments, token=None):
     return cairn(ports_of(cluster)[:1], *arguments, environment={"CAIRN_TOKEN": token or cluster.token})
 
 
+@harness.quick
 def test_top_names_a_flood_with_the_sum_of_all_nodes(etcd_cluster):
     cluster = etcd_cluster
     token, token_id = create_token(cluster, "flood", "hot")

@@ -36,6 +36,7 @@ def tenants(cluster, name):
     return own, other
 
 
+@harness.quick
 def test_the_token_selects_the_store_on_every_transport(etcd_cluster):
     own, other = tenants(etcd_cluster, "transports")
     default = Store(etcd_cluster, "default")

@@ -10,7 +10,7 @@ import cluster as harness
 import etcd
 import stores
 from etcd_programs import running
-from program import needs
+from kube_cluster import kubernetes_program
 from stores import StoreClient, eventually, expect, flooding
 
 TENANTS = ("a", "b", "c")
@@ -29,7 +29,8 @@ class ApiServer:
         cert, key = self.secure.files(self.name)
         servers = ",".join(f"https://{node.etcd_address}" for node in self.secure.cluster.nodes)
         command = [
-            "kube-apiserver", f"--etcd-servers={servers}", f"--etcd-cafile={self.secure.ca}", f"--etcd-certfile={cert}",
+            kubernetes_program("kube-apiserver"),
+            f"--etcd-servers={servers}", f"--etcd-cafile={self.secure.ca}", f"--etcd-certfile={cert}",
             f"--etcd-keyfile={key}", "--etcd-compaction-interval=5s", "--bind-address=127.0.0.1",
             "--advertise-address=127.0.0.1", f"--secure-port={self.port}", "--endpoint-reconciler-type=none",
             "--tls-cert-file=certs/127.0.0.1.crt", "--tls-private-key-file=certs/127.0.0.1.key",
@@ -77,9 +78,8 @@ class ApiServer:
             return b"compacted" in client.request("POST", "/v3/kv/range", request)[1]
 
 
-@harness.long
+@harness.nightly("kubernetes")
 def test_three_api_servers(make_cluster, directory):
-    needs("kube-apiserver")
     subprocess.run(["openssl", "genrsa", "-out", "accounts.key", "2048"], cwd=directory, check=True, capture_output=True)
     secure = stores.Certified(make_cluster, directory, 3, TENANTS)
     for name in TENANTS:

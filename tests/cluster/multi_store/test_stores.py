@@ -19,6 +19,7 @@ from recordings import VERSIONS, recorded, recorded_values, values_of
 from stores import Store, admin, create, eventually, expect, listed, refusal_of, rest_of, restore
 
 
+@harness.quick
 def test_create_use_list_and_delete(etcd_cluster):
     first, second, third = (node.client() for node in etcd_cluster.nodes)
     made = expect(stores.add_store(first, "life", max_bytes=5000), 201).json
@@ -240,6 +241,7 @@ def test_the_limit_of_the_nodes_holds_for_all_stores_together(make_cluster):
     eventually(lambda: other.client().put("b", "x" * 50_000).status == 201, "the room of the deleted store is free")
 
 
+@harness.quick
 def test_a_copy(etcd_cluster):
     source, client = create(etcd_cluster, "source"), etcd_cluster.followers()[0].client()
     values = {f"k/{number}": str(number) * 400_000 for number in range(3)}

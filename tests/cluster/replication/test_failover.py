@@ -93,7 +93,8 @@ def test_a_counter_survives_its_leader(make_cluster, name):
     harness.check_same_everywhere(cluster, [name])
 
 
-@harness.quick_store_variant
+@harness.quick
+@harness.regular_store_variant
 def test_kill_all_and_restart(make_cluster, name):
     cluster = make_cluster()
     client = cluster.followers()[0].client()
@@ -208,6 +209,7 @@ def test_stopping_the_leader_hands_over(make_cluster, name):
     check_gap(gap)
 
 
+@harness.quick
 @harness.store_variant
 def test_without_a_quorum_it_says_so_and_recovers(make_cluster, name):
     cluster = make_cluster()

@@ -67,7 +67,7 @@ def test_a_survivor_never_joins_a_majority_that_was_deleted(make_cluster, name):
     check_recovers(cluster, survivor, name, "old")
 
 
-@harness.quick_store_variant
+@harness.regular_store_variant
 def test_a_survivor_never_joins_a_majority_that_was_rolled_back(make_cluster, name, directory):
     cluster = cluster_with(make_cluster, name, "in the copy")
     survivor, *others = cluster.nodes

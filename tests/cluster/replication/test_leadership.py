@@ -3,7 +3,8 @@ import cluster as harness
 from membership import transfer
 
 
-@harness.quick_store_variant
+@harness.quick
+@harness.regular_store_variant
 def test_leadership_goes_where_it_is_sent(cluster, name):
     writers = harness.Writers(cluster, name, count=4)
     for asked, target in ((0, 2), (0, 3), (2, 1), (1, 1)):

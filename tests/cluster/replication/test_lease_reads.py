@@ -29,6 +29,7 @@ def test_linearizable_where_it_is_not_enabled(cluster, name):
         assert consistency(lease_get(node.client(), name)) == "linearizable"
 
 
+@harness.quick
 @harness.store_variant
 def test_the_answer_says_what_it_was(make_cluster, name):
     cluster = make_cluster(options=["--lease-reads"])

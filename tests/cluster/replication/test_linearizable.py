@@ -92,6 +92,7 @@ def torment(cluster, history):
     return rounds
 
 
+@harness.quick
 @harness.store_variant
 def test_histories_are_linearizable(make_cluster, name):
     cluster = make_cluster()

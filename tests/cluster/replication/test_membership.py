@@ -15,6 +15,7 @@ def add(node_asked, member_id, port, **more):
         "POST", "/v1/cluster/members", {"id": member_id, "raft": f"127.0.0.1:{port}", **more})
 
 
+@harness.quick
 @harness.store_variant
 def test_one_two_three_five_three_one_under_load(make_cluster, name):
     cluster = make_cluster(size=1)
@@ -56,7 +57,7 @@ def test_sigterm_while_a_removed_node_ends(make_cluster, name):
         wait_until_ended(node)
 
 
-@harness.quick_store_variant
+@harness.regular_store_variant
 def test_the_leader_removes_itself_when_asked(make_cluster, name):
     """It hands over first: writes go on almost at once."""
     cluster = make_cluster()
@@ -272,6 +273,7 @@ def damaged_run(make_cluster, name, options, spoil, of_leader, only_store=False)
     check_repaired(cluster, node, written, only_store)
 
 
+@harness.quick
 @harness.store_variant
 def test_a_damaged_log_is_repaired_from_the_others(make_cluster, name):
     damaged_run(make_cluster, name, (), spoil_log, of_leader=False)

@@ -63,6 +63,7 @@ def grow(cluster, size):
     wait_for_voters(cluster.nodes)
 
 
+@harness.quick
 def test_a_wiped_node_votes_again_in_every_store(make_cluster):
     cluster = start(make_cluster(3, ["--rejoin"], start=False)).require_tokens()
     node = cluster.node(2)

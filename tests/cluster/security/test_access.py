@@ -50,6 +50,7 @@ def test_without_a_token_every_operation_is_refused_on_every_node(token_cluster)
                     assert refused.status == 401, refused
 
 
+@harness.quick
 def test_a_token_allows_what_it_says_on_every_way_in(token_cluster):
     token, _ = token_cluster.create_token("write app/", "read flags/")
     token_cluster.nodes[0].client().put("flags/a", "on")
@@ -217,6 +218,7 @@ def test_the_cookie_of_a_signed_in_page_is_worth_nothing_to_others(token_cluster
     assert client(node, session).put(name, "x").status == 401
 
 
+@harness.quick
 def test_the_audit_log_has_everything_and_no_secrets(make_cluster, directory, name):
     path = os.path.join(directory, "audit")
     cluster = guarded(make_cluster, "--audit-log", path, size=1)

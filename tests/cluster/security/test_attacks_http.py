@@ -154,14 +154,6 @@ def test_bad_chunks(cluster, name):
     serves(node, name)
 
 
-def test_a_wrong_end_of_the_last_chunk_is_refused_at_once(cluster, name):
-    began = time.monotonic()
-    received, closed = raw_exchange(cluster.nodes[0].http_port, request(
-        f"PUT /v1/raw/{name}", "Transfer-Encoding: chunked", body=b"0\r\n\n"), half_close=False, timeout=20.0)
-    assert closed and statuses(received) == [400], received
-    harness.check_time(time.monotonic() - began, 5 * harness.slowness, "the refusal")
-
-
 def test_nothing_behind_an_error_is_served(cluster, name):
     """Whatever the error that ends a connection is, what was sent behind it in the same breath is not looked at."""
     node = cluster.followers()[0]

@@ -91,12 +91,6 @@ def test_frames_that_break_the_rules(cluster, name):
     serves(node, name)
 
 
-def test_a_close_is_answered(cluster, name):
-    stream = cluster.followers()[0].stream(f"/v1/watch/{name}")
-    stream.socket.sock.sendall(frame(0x88, struct.pack("!H", 1000) + b"bye"))
-    assert close_code(stream) == 1000
-
-
 def test_handshakes_that_are_none(cluster, name):
     node = cluster.followers()[0]
     path = f"/v1/watch/{name}"

@@ -12,6 +12,7 @@ from program import run
 from secure_cluster import Secure
 
 
+@harness.quick
 def test_the_printed_commands_start_a_secure_cluster(make_cluster, directory, name):
     secure = Secure(make_cluster(4, start=False), directory)
     assert "created" in secure.cairn("set", name, "x")

@@ -139,7 +139,8 @@ def answer_to(request, nodes, watchdog, real=run.answer_to):
         watchdog.allow(0.1)
     return answer
 run.answer_to, run.PARTS, run.clusters.binary = answer_to, 1, "cairn"
-print(run.play_in_parts(types.SimpleNamespace(work={directory!r}, filter="", slowness=1, long=False, screenshots="")))"""
+options = types.SimpleNamespace(work={directory!r}, tier=None, filter="", slowness=1, long=False, screenshots="")
+print(run.play_in_parts(options))"""
     lines = run_runner("browser", code)
     assert verdicts(lines) == ["FAIL browser: hangs", "FAIL browser: crashes", "PASS browser: passes"], lines
     assert lines[-1] == "1 passed, 2 failed", lines
@@ -163,7 +164,7 @@ import run_compiled
 run_compiled.LIMIT_SECONDS = 2
 print(run_compiled.Part({{}}, ["{directory}/cases"], "cases", (2, 6)).run({harness.slowness}))"""
     output = subprocess.check_output([sys.executable, "-B", "-c", code], cwd=TESTS, text=True)
-    assert "(took too long) hangs\n" in output and output.endswith("2 passed, 3 failed\n"), output
+    assert "FAIL cases: hangs (took too long)\n" in output and output.endswith("2 passed, 3 failed\n"), output
 
 
 def test_programs_under_test_inherit_no_ignored_signals():

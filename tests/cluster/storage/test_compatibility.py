@@ -157,6 +157,7 @@ def check_data_directories(make_cluster, versions):
         cluster.stop()
 
 
+@harness.quick
 def test_data_directories(make_cluster):
     check_data_directories(make_cluster, VERSIONS[:1] + VERSIONS[-4:])
 

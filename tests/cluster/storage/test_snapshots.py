@@ -15,6 +15,7 @@ def snapshots_of(node):
     return sorted(name for name in os.listdir(directory) if name.startswith("snapshot-"))
 
 
+@harness.quick
 @harness.store_variant
 def test_a_member_that_is_far_behind_gets_a_snapshot(make_cluster, name):
     cluster = make_cluster(options=SMALL)

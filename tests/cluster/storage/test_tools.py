@@ -100,6 +100,7 @@ def test_a_damaged_history_is_only_a_warning(make_cluster, name):
         flip(file, offset)
 
 
+@harness.quick
 @harness.store_variant
 def test_a_flipped_byte_is_found_and_named(make_cluster, name):
     node, _ = stopped_node(make_cluster, name)
@@ -174,6 +175,7 @@ def test_what_is_no_data_directory_is_refused(directory):
     assert os.listdir(directory) == [], "something was written"
 
 
+@harness.quick
 @harness.store_variant
 def test_dump_shows_what_was_written(make_cluster, name):
     node = make_cluster(size=1).nodes[0]

@@ -46,6 +46,7 @@ def test_a_watch_begins_with_the_present(cluster, name, transport):
         stream.close()
 
 
+@harness.quick
 def test_a_watch_follows_the_value(cluster, name, transport):
     client = cluster.followers()[0].client()
     for i, stream in enumerate(streams(cluster, f"/v1/watch/{name}", transport)):
@@ -186,6 +187,7 @@ def test_a_slow_watcher_gets_the_newest_and_slows_nobody(make_cluster, name, tra
     slow.close()
 
 
+@harness.quick
 @harness.store_variant
 def test_events_resume_on_each_node(cluster, name, transport):
     client = cluster.leader().client()

@@ -9,6 +9,7 @@ from client import Client, wait_until
 from stream_socket import Socket, text
 
 
+@harness.quick
 def test_commands_and_subscriptions_on_every_node(cluster, name):
     for node in cluster.nodes:
         key = f"{name}/{node.id}"

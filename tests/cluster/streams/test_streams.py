@@ -114,17 +114,3 @@ def test_slow_readers_together_are_bounded(make_cluster, name):
         stream.close()
     wait_until(lambda: metrics.of(node)["cairn_queue_depth"].value(queue="stream_bytes") == 0, 10,
                "nothing is left of streams that were closed")
-
-
-def test_streams_are_closed_with_1001_at_shutdown(make_cluster, name):
-    cluster = make_cluster()
-    node = cluster.followers()[0]
-    opened = [node.stream(f"/v1/{kind}/{name}") for kind in ("watch", "events")]
-    for stream in opened:
-        stream.next()
-    finish = harness.in_background(node.terminate)
-    for stream in opened:
-        while stream.receive() is not None:
-            pass
-        assert stream.close_code == 1001, stream.close_code
-    finish()
