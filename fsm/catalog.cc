@@ -99,11 +99,18 @@ void Catalog::record_backups(const server::v1::SavedBackups& saved, std::int64_t
     }
 }
 
-Catalog Catalog::without_labels() const {
+Catalog Catalog::downgraded(Version version) const {
     Catalog copy = *this;
-    copy.backup_times_ns_.clear();
-    copy.own_name_.clear();
-    copy.client_addresses_.clear();
+    if (version < client_addresses_version) {
+        copy.client_addresses_.clear();
+    }
+    if (version < cluster_backup_version) {
+        copy.backup_times_ns_.clear();
+        copy.own_name_.clear();
+    }
+    if (version < freeze_version) {
+        copy.reservations_.clear();
+    }
     return copy;
 }
 

@@ -252,7 +252,10 @@ Output StateMachine::Interpreter::run(const server::v1::StoreCommand& command) {
     }
     Output output = next->run(command, machine_.applied_index_);
     if (output.status == Status::ok) {
-        if (!command.has_client_addresses()) {  // a restored cluster has other members
+        // A restored cluster has other members, and an older client can't replay a second deletion.
+        const bool is_repeated = command.has_finish_deletion() &&
+                                 machine_.catalog_->find(command.finish_deletion()) == nullptr;
+        if (!command.has_client_addresses() && !is_repeated) {
             machine_.side_effects_ = SideEffects::command;
         }
         machine_.catalog_ = std::move(next);

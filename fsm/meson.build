@@ -25,6 +25,7 @@ fsm_sources = files(
   'redo.cc',
   'restored_state.cc',
   'snapshot.cc',
+  'snapshot_downgrade.cc',
   'snapshot_events.cc',
   'snapshot_format.cc',
   'state_machine.cc',

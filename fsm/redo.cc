@@ -26,6 +26,30 @@ std::string Redo::side_effects_of(const StateMachine& machine, std::string_view 
     return message.SerializeAsString();
 }
 
+Version Redo::version_of(const server::v1::Command& command) {
+    Version version = std::max({fsm::version_of(command.store()), command.version().version(),
+                                command.has_freeze() ? freeze_version : 0});
+    for (const server::v1::Token& token : command.tokens().create()) {
+        version = std::max(version, version_of_grants(decode_token(token)));
+    }
+    return version;
+}
+
+// The full backup of an older client has an earlier version than its store had.
+void Redo::require(Version version) {
+    if (machine_.version_ >= stores_version) {
+        machine_.version_ = std::max(machine_.version_, version);
+    }
+}
+
+bool Redo::run(const std::string& command) {
+    if (server::v1::Command parsed; parsed.ParseFromString(command)) {
+        require(version_of(parsed));
+    }
+    return StateMachine::Interpreter(machine_, machine_.time_ns_, caused_).run(command).status ==
+           Status::ok;
+}
+
 bool Redo::add_side_effects(Index index, std::int64_t utc_ns, std::string_view message) {
     if (!end_entry() ||
         !side_effects_.ParseFromArray(message.data(), static_cast<int>(message.size()))) {
@@ -68,6 +92,7 @@ bool Redo::carry_out(const Event& event) {
     if (stored == nullptr) {
         machine_.create(event.name, {event.value}, caused_);
     } else if (event.only_adds_ttl()) {
+        require(ttl_events_version);
         machine_.touch(*stored, event.value.deadline_ns, caused_);
     } else if (event.kind == Event::Kind::updated) {
         machine_.replace(*stored, {event.value}, caused_);
@@ -103,10 +128,9 @@ bool Redo::end_entry() {
         machine_.set_deadline(*stored, renewal.deadline_ns());
     }
     machine_.renewed_.clear();
-    const bool has_run = side_effects_.command().empty() ||
-                         StateMachine::Interpreter(machine_, machine_.time_ns_, caused_)
-                                 .run(side_effects_.command())
-                                 .status == Status::ok;
+    const std::string& original = side_effects_.original_command();
+    const std::string& command = original.empty() ? side_effects_.command() : original;
+    const bool has_run = command.empty() || run(command);
     side_effects_.Clear();
     if (machine_.version_ >= limits_version) {
         machine_.forget_versions(forgotten_versions_per_entry + std::size_t{2} * position_);

@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "cairn/server/v1/command.pb.h"
 #include "cairn/server/v1/history.pb.h"
 #include "fsm/state_machine.h"
 
@@ -20,6 +21,8 @@ class Redo {
  public:
     // Right after apply() of `command`, if the state has_side_effects(). A serialized SideEffects.
     static std::string side_effects_of(const StateMachine& machine, std::string_view command);
+    // The first version that can replay this command of the history; stores_version at least.
+    static Version version_of(const server::v1::Command& command);
 
     // The state outlives it, and takes no snapshot meanwhile.
     explicit Redo(StateMachine& machine) : machine_(machine) {}
@@ -35,6 +38,8 @@ class Redo {
     bool begin_entry(Index index, std::int64_t utc_ns);
     bool end_entry();
     bool carry_out(const Event& event);
+    bool run(const std::string& command);
+    void require(Version version);
 
     StateMachine& machine_;
     bool is_in_entry_ = false;

@@ -2,6 +2,8 @@
 #include <memory>
 #include <utility>
 
+#include "fsm/command.h"
+#include "fsm/interpreter.h"
 #include "fsm/invariant.h"
 #include "fsm/state_machine.h"
 
@@ -11,6 +13,13 @@ void StateMachine::remove_tokens() {
     auto remaining = std::make_shared<TokenTable>(*tokens_);
     remaining->remove_all();
     tokens_ = std::move(remaining);
+}
+
+void StateMachine::raise_to_latest_version() {
+    std::string command;
+    encode_version(latest_version, limits_, *this, command);
+    std::vector<Event> none;
+    Interpreter(*this, time_ns_, none).run(command);
 }
 
 void StateMachine::set_tokens(TokenTable tokens) {

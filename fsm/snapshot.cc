@@ -15,13 +15,19 @@ static_assert(value_bytes_max <= UINT32_MAX);
 
 std::string newer_version_text(Version version) {
     return "the data has cluster version " + std::to_string(version) +
-           ", but this program supports only up to " + std::to_string(latest_version) +
-           "; use a later version of Cairn";
+           ", but this program supports only up to " + std::to_string(latest_version) + "; " +
+           std::string(upgrade_advice);
+}
+
+SnapshotLoader SnapshotLoader::scanner() {
+    SnapshotLoader loader;
+    loader.only_scans_ = true;
+    return loader;
 }
 
 bool SnapshotLoader::feed(std::string_view bytes) {
     record_ = carried_;
-    while (failure_.text.empty()) {
+    while (failure_.text.empty() && !scanned_) {
         const std::size_t taken = std::min(bytes.size(), wanted_ - record_.size());
         if (carried_.empty()) {
             record_ = {bytes.data() - record_.size(), record_.size() + taken};
@@ -397,6 +403,13 @@ void SnapshotLoader::on_tokens() {
         return fail("invalid access tokens");
     }
     digest_.add(bytes);
+    if (only_scans_) {
+        Scanned& scanned = scanned_.emplace(bytes_taken_, digest_);
+        for (const Token* const token : tokens->tokens()) {
+            scanned.tokens_version = std::max(scanned.tokens_version, version_of_grants(*token));
+        }
+        return;
+    }
     machine_.tokens_ = std::make_shared<const TokenTable>(*std::move(tokens));
     tokens_left_ = false;
     wait_for_tag();
@@ -452,6 +465,9 @@ void SnapshotLoader::on_value() {
         if (past_.add(std::move(version))) {
             return fail("too many versions of a value");
         }
+    } else if (only_scans_) {
+        past_ = {};
+        values_ += is_deletion ? 0 : 1;
     } else if (is_deletion) {
         DeletedValue deleted{last_name_, std::move(version), std::exchange(past_, {})};
         if (!deleted.past.exists()) {
@@ -495,7 +511,7 @@ void SnapshotLoader::on_outcome() {
     if (const Value* const value = snapshot::value_of(output)) {
         digest_.add_part(*value->bytes);
     }
-    if (!machine_.kept_.restore(outcome_.entry_index, std::move(kept))) {
+    if (!only_scans_ && !machine_.kept_.restore(outcome_.entry_index, std::move(kept))) {
         return fail("repeated idempotency key, or too many results");
     }
     ++outcomes_;

@@ -19,8 +19,10 @@
 
 namespace cairn::fsm {
 
-// For people: why this program can't go on with data of `version`.
+// For people: why this program can't go on with data of `version`. It ends with the advice.
 std::string newer_version_text(Version version);
+inline constexpr std::string_view upgrade_advice =
+    "upgrade it, or use a later version of Cairn for this data";
 
 struct LoadFailure {
     std::string text;
@@ -29,6 +31,16 @@ struct LoadFailure {
 
 class SnapshotLoader {
  public:
+    // What a snapshot has before its recent events.
+    struct Scanned {
+        std::uint64_t bytes = 0;
+        Digest digest;
+        Version tokens_version = 0;  // the first that has all of its grants
+    };
+    // Returns a loader that keeps no values, and stops after the tokens with scanned() set.
+    static SnapshotLoader scanner();
+    const std::optional<Scanned>& scanned() const { return scanned_; }
+
     // The next part. False when this isn't a snapshot, now or at an earlier part: finish() says
     // why, and more parts change nothing.
     bool feed(std::string_view bytes);
@@ -111,6 +123,8 @@ class SnapshotLoader {
     Digest digest_;
     StateMachine machine_;
 
+    bool only_scans_ = false;
+    std::optional<Scanned> scanned_;
     std::uint64_t bytes_taken_ = 0;
     LoadFailure failure_;  // its text is empty while there is none
 };

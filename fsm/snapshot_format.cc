@@ -68,15 +68,6 @@ void take_older(const Past& past, std::vector<Record>& records) {
     records.back().notes.is_truncated = past.is_truncated;
 }
 
-std::string record_of(const server::v1::SnapshotFields& fields) {
-    std::string record;
-    if (const std::size_t bytes = fields.ByteSizeLong(); bytes > 0) {
-        append<1, 2>(record, fields_tag, bytes);
-        fields.AppendToString(&record);
-    }
-    return record;
-}
-
 // Reads numbers from the front.
 class Fields {
  public:
@@ -118,6 +109,15 @@ void append_limits(const LimitsRecord& record, std::string& out) {
                              record.versions_grace_bytes);
 }
 
+std::string fields_record(const server::v1::SnapshotFields& fields) {
+    std::string record;
+    if (const std::size_t bytes = fields.ByteSizeLong(); bytes > 0) {
+        append<1, 2>(record, fields_tag, bytes);
+        fields.AppendToString(&record);
+    }
+    return record;
+}
+
 std::string fields_of(const StateMachine& machine) {
     server::v1::SnapshotFields fields;
     fields.set_revision(machine.revision());
@@ -125,7 +125,7 @@ std::string fields_of(const StateMachine& machine) {
     fields.set_forgotten_index(machine.forgotten_index());
     fields.set_successor(machine.freeze().successor);
     fields.set_fenced_index(machine.freeze().fenced_index);
-    return record_of(fields);
+    return fields_record(fields);
 }
 
 std::string fields_of(const Value& value, const Value* prev_value) {
@@ -136,7 +136,7 @@ std::string fields_of(const Value& value, const Value* prev_value) {
         fields.set_prev_first_index(prev_value->first_index);
         fields.set_prev_overwrites(prev_value->overwrites);
     }
-    return record_of(fields);
+    return fields_record(fields);
 }
 
 void append_extras(const Extras& extras, std::string& out) {
@@ -245,6 +245,33 @@ bool decode_header(std::string_view bytes, Header& header) {
     header.values = fields.next(8);
     header.outcomes = fields.next(8);
     return true;
+}
+
+std::optional<Head> split_head(std::string_view bytes) {
+    Head head{.bytes = header_bytes};
+    // Skips a record whose fixed part counts the units of its body.
+    const auto take = [&](char tag, std::size_t fixed_bytes, std::size_t unit_bytes,
+                          std::string_view& body) {
+        const std::string_view rest = bytes.substr(head.bytes);
+        if (rest.size() < fixed_bytes || rest[0] != tag) {
+            return false;
+        }
+        const std::size_t body_bytes =
+            unit_bytes == 0 ? 0 : unit_bytes * Fields(rest.substr(1)).next(fixed_bytes - 1);
+        body = rest.substr(fixed_bytes, body_bytes);
+        head.bytes += fixed_bytes + body.size();
+        return body.size() == body_bytes;
+    };
+    std::string_view ignored;
+    if (bytes.size() < header_bytes || !decode_header(bytes, head.header) ||
+        !take(periods_tag, periods_head_bytes, period_bytes, ignored) ||
+        !take(limits_tag, limits_bytes, 0, ignored)) {
+        return std::nullopt;
+    }
+    head.periods_and_limits = bytes.substr(header_bytes, head.bytes - header_bytes);
+    const bool is_whole = take(fields_tag, fields_head_bytes, 1, head.fields) &&
+                          take(catalog_tag, catalog_head_bytes, 1, head.catalog);
+    return is_whole ? std::optional(head) : std::nullopt;
 }
 
 std::size_t decode_periods_head(std::string_view bytes) {

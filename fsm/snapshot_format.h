@@ -49,6 +49,10 @@
 #include "fsm/types.h"
 #include "fsm/write_times.h"
 
+namespace cairn::server::v1 {
+class SnapshotFields;
+}  // namespace cairn::server::v1
+
 namespace cairn::fsm {
 
 class StateMachine;
@@ -145,6 +149,15 @@ struct Header {
     Version version = 1;  // of the cluster, and so of this layout
 };
 
+// What comes before the values, from version 14. The views point into the snapshot.
+struct Head {
+    Header header;
+    std::string_view periods_and_limits;  // both records
+    std::string_view fields;              // only the message, like the next one
+    std::string_view catalog;
+    std::size_t bytes = 0;
+};
+
 struct LimitsRecord {
     Limits limits;
     std::uint64_t versions_grace_bytes = 0;
@@ -227,6 +240,7 @@ void append_header(const Header& header, std::string& out);
 void append_periods(std::span<const ClockPeriod> periods, std::string& out);
 void append_limits(const LimitsRecord& record, std::string& out);
 // The whole 'f' record; empty if there is none. `prev_value` is that of an event, or null.
+std::string fields_record(const server::v1::SnapshotFields& fields);
 std::string fields_of(const StateMachine& machine);
 std::string fields_of(const Value& value, const Value* prev_value = nullptr);
 // Nothing if they are empty.
@@ -251,6 +265,8 @@ void append_footer(const Footer& footer, std::string& out);
 
 // False when it isn't a snapshot. Of a later version only `version` is filled in.
 bool decode_header(std::string_view bytes, Header& header);
+// Takes any bytes. Returns nullopt unless they begin with a whole Head.
+std::optional<Head> split_head(std::string_view bytes);
 std::size_t decode_periods_head(std::string_view bytes);
 // Of the whole record.
 std::vector<ClockPeriod> decode_periods(std::string_view bytes);

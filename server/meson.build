@@ -39,6 +39,7 @@ history_sources = files(
   'history/archive_reads.cc',
   'history/change_file.cc',
   'history/file_writer.cc',
+  'history/part_downgrade.cc',
   'history/record.cc',
   'history/timeline.cc',
 )
@@ -63,6 +64,7 @@ store_sources = files(
   'store/read/read_queue.cc',
   'store/read/read_service.cc',
   'store/read/stream_part.cc',
+  'store/snapshot/backup_download.cc',
   'store/snapshot/backup_service.cc',
   'store/snapshot/log_trimmer.cc',
   'store/snapshot/new_cluster.cc',
@@ -105,6 +107,7 @@ node_sources = history_sources + store_sources + files(
   'node/store_memory.cc',
   'node/store_set.cc',
   'node/stored_data.cc',
+  'node/upgrade_keeper.cc',
   'node/uploads.cc',
 )
 

@@ -4,7 +4,8 @@ import argparse
 QUICK, REGULAR, LONG = "quick", "regular", "long"
 # Each nightly part is a tier of its own.
 NIGHTLY = ("all-loads", "each-load", "memory", "kubernetes", "etcd-programs", "arm64")
-ALL = (QUICK, REGULAR, LONG, *NIGHTLY)
+UPGRADE = "upgrade"  # these tests need the program of an earlier release
+ALL = (QUICK, REGULAR, LONG, *NIGHTLY, UPGRADE)
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:

@@ -28,6 +28,8 @@ jobs:
           - --nemesis 30m
           - --fuzz 30m
           - --mutants
+          - --upgrade 78c4762
+          - --upgrade f36a9cb
     runs-on: ubuntu-24.04
     # Some tests create namespaces; without privileges, they are skipped.
     container: {image: 'debian:12', options: --privileged}
@@ -35,6 +37,8 @@ jobs:
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0  # --upgrade builds earlier commits
       - uses: ./.github/actions/prepare-tests
       - run: tests/run --require-tools ${{ matrix.options }}
       - name: Keep the inputs that broke a fuzz target

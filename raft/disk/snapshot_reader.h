@@ -34,6 +34,7 @@ class SnapshotReader {
     static std::unique_ptr<SnapshotReader> open(FileSystem& files, const std::string& path,
                                                 SnapshotFailure& failure);
 
+    const SnapshotHeader& header() const { return header_; }
     const SnapshotMeta& meta() const { return header_.meta; }
     const SnapshotContent& content() const { return footer_.content; }
     std::uint64_t content_bytes() const { return footer_.content.bytes; }

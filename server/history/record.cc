@@ -80,11 +80,9 @@ void append_record(const fsm::Event& event, std::string& out) {
     append_with_body(record_of(event), event.value_bytes() + lease_bytes, put_body, out);
 }
 
-void append_record(const Record& side_effects, std::string_view message, std::string& out) {
-    const auto put_body = [message](char* next) {
-        return next + message.copy(next, message.size());
-    };
-    append_with_body(side_effects, message.size(), put_body, out);
+void append_record(const Record& head, std::string_view body, std::string& out) {
+    const auto put_body = [body](char* next) { return next + body.copy(next, body.size()); };
+    append_with_body(head, body.size(), put_body, out);
 }
 
 std::uint64_t record_bytes(std::string_view prefix) {

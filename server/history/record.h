@@ -52,7 +52,7 @@ inline constexpr std::size_t record_prefix_bytes = 8;
 Record record_of(const fsm::Event& event);
 Record record_of_side_effects(fsm::Index index, std::int64_t utc_ns);
 void append_record(const fsm::Event& event, std::string& out);
-void append_record(const Record& side_effects, std::string_view message, std::string& out);
+void append_record(const Record& head, std::string_view body, std::string& out);
 
 // The size of the record that begins with these record_prefix_bytes.
 std::uint64_t record_bytes(std::string_view prefix);

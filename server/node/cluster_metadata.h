@@ -47,6 +47,7 @@ class ClusterMetadata {
 
     fsm::Index index() const { return replica_.state_machine().applied_index(); }
     fsm::Version version() const { return replica_.state_machine().version(); }
+    bool has_caught_up() const { return replica_.has_caught_up(); }
     // Whether the cluster has neither a version nor data yet.
     bool is_new() const { return version() == 1 && replica_.state_machine().size() == 0; }
     // The limit for the data is for all stores together.

@@ -33,7 +33,8 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
     if (const fsm::StoreEntry* const entry = metadata_.catalog()->find(store.id())) {
         status.store = entry->name;
     }
-    status.backup_age = metadata_.backup_age(store.id(), node_.clock.utc_ns());
+    status.now_utc_ns = node_.clock.utc_ns();
+    status.backup_age = metadata_.backup_age(store.id(), status.now_utc_ns);
     status.founding_id = store.lineage().founding_id();
     status.node = core.id();
     status.state = role_text(core.role());
@@ -57,6 +58,11 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
             ++status.short_histories;
         }
     });
+    // A node that still replays its log could promise a way back that has ended.
+    if (auto upgrade = upgrade_.status(steady_ns_); !upgrade || metadata_.has_caught_up()) {
+        status.cluster_version = metadata_.version();
+        status.upgrade = std::move(upgrade);
+    }
     status.rejoins = cluster.configuration().rejoins;
     status.removed = cluster.configuration().removed;
     raft::Index last_index = status.last_index;

@@ -207,6 +207,7 @@ void NodeHost::tick() {
     watch_disks();
     count_receiving();
     state_.have_peers_had_time = links_.is_due(steady_ns_);
+    state_.is_upgrade_due = state_.have_peers_had_time && upgrade_.tick(steady_ns_);
     if (state_.have_peers_had_time) {
         links_.tick(metadata_.core().configuration().members(),
                     metadata_.core().log().stable_index(), steady_ns_);
@@ -384,6 +385,8 @@ bool NodeHost::on_node_note(raft::NodeId from) {
         links_.on_pong(from, note_.pong(), node_.clock.steady_ns());
     } else if (note_.has_limits()) {
         limits_.on_told(from, fsm::decode_limits(note_.limits()));
+    } else if (note_.has_upgrade()) {
+        upgrade_.on_report(from, note_.upgrade(), steady_ns_);
     } else if (note_.has_disk()) {
         disks_.on_report(from, note_.disk().state(), steady_ns_);
     } else if (note_.has_heartbeat()) {
@@ -416,11 +419,13 @@ void NodeHost::on_peer_connected(raft::NodeId peer) {
     limits_.tell(peer);
     disks_.on_connected(peer);
     heartbeat_.on_connected();
+    upgrade_.on_connection_change(peer);
     note_addresses();
 }
 
 void NodeHost::on_peer_disconnected(raft::NodeId peer) {
     stores_.for_each([peer](Replica& replica) { replica.on_peer_disconnected(peer); });
+    upgrade_.on_connection_change(peer);
 }
 
 void NodeHost::on_removed(raft::NodeId by) {

@@ -24,6 +24,7 @@
 #include "server/node/store_contention.h"
 #include "server/node/store_creator.h"
 #include "server/node/store_memory.h"
+#include "server/node/upgrade_keeper.h"
 
 namespace cairn::server {
 
@@ -91,6 +92,9 @@ class NodeHost final : public raft::TransportReceiver {
     void start(const AskedPointer<ConfirmTokens>& asked) {
         catalog_.serve(asked, admin_.run(*asked), Failure::draining);
     }
+    void start(const AskedPointer<FinishUpgrade>& asked) {
+        catalog_.serve(asked, upgrade_.run(*asked), Failure::interrupted);
+    }
     void start(const AskedPointer<ListStores>& asked) {
         catalog_.serve(asked, admin_.run(*asked), Failure::draining);
     }
@@ -154,6 +158,7 @@ class NodeHost final : public raft::TransportReceiver {
     Uploads uploads_;
     StoreCreator creator_;
     FileEraser eraser_{stores_, procedures_, uploads_, options_, node_, state_};
+    UpgradeKeeper upgrade_{parts_, node_.transport, options_, steady_ns_};
     RecentPeak data_peak_;
     StoreContention contention_;
 

@@ -31,6 +31,7 @@ struct NodeOptions : ReplicaOptions {
     std::int64_t save_interval_ns = 10'000'000'000;
     // The shortest pause between two rounds of the FileEraser.
     std::int64_t erase_pause_ns = 20'000'000'000;
+    std::optional<std::int64_t> upgrade_delay_ns = 0;  // nullopt: never
     // On the Raft thread: the members have changed; this node was removed.
     std::function<void(const Membership::Members&)> on_members = [](const auto&) {};
     std::function<void()> on_removed = [] {};

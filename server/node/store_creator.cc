@@ -174,8 +174,8 @@ Procedure<bool> StoreCreator::write_first_snapshot(Creation& creation) {
     }
     if (creation.first->state().version() > node_.metadata.version()) {
         co_return creation.check(Failure::unsupported,
-                                 "The backup is from a later version of Cairn than some members "
-                                 "run; upgrade them first.");
+                                 "The backup has a later cluster version than this cluster. "
+                                 "Upgrade all members, and run cairn upgrade finish.");
     }
     FirstState::Plan& plan = creation.plan;
     plan.meta = {.cluster_id = options_.cluster_id,

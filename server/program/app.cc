@@ -169,6 +169,7 @@ RaftThreadOptions App::raft_options() {
     raft.transport.rejoins = raft.replica.membership.rejoins = identity.rejoins;
     raft.transport.may_rejoin = options_.rejoin;
     raft.transport.supported_version = fsm::latest_version;
+    raft.replica.upgrade_delay_ns = options_.upgrade_delay_ns;
     raft.transport.raft_address = node_data_.advertised_address(options_).text();
     raft.replica.membership.disk_id = identity.disk_id;
     raft.replica.membership.raft_address = raft.transport.raft_address;

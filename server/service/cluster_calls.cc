@@ -61,6 +61,10 @@ int success_status(const MemberChanged& changed) {
     return changed.is_added ? 201 : 200;
 }
 
+Claim claim_of(const FinishUpgrade& /*call*/) {
+    return {.who = Claim::Who::cluster, .is_change = true, .store = fsm::default_store_id};
+}
+
 Claim claim_of(const TakeSnapshot& /*call*/) {
     return {.who = Claim::Who::administrator, .is_change = true};
 }

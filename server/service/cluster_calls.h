@@ -41,6 +41,8 @@ Result<MemberChanged> result_of(const ChangeMember& call, ChangeMember::Answer& 
                                 const Context& context);
 int success_status(const MemberChanged& changed);
 
+Claim claim_of(const FinishUpgrade& call);
+
 Claim claim_of(const TakeSnapshot& call);
 void explain(const TakeSnapshot& call, Failure failure, Problem& problem);
 

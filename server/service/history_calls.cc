@@ -85,7 +85,7 @@ Result<fsm::Index> result_of(const Forget& call, Write::Answer& answer,
 }
 
 Result<ReadHistory> query_of(FollowHistory& call, const Terms& /*terms*/) {
-    return ReadHistory{call.after, call.read};
+    return ReadHistory{call.after, call.read, call.version_max};
 }
 
 Claim claim_of(const FollowHistory& call) {

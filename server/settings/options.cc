@@ -65,6 +65,15 @@ ParseResult<std::int64_t> parse_history(std::string_view text) {
     return ParseResult<std::int64_t>(*duration_ns);
 }
 
+ParseResult<std::optional<std::int64_t>> parse_upgrade_delay(std::string_view text) {
+    const ParseResult<std::int64_t> delay_ns = parse_history(text);
+    if (!delay_ns && text != "never") {
+        return parse_error(delay_ns.error().text + ", or never");
+    }
+    return ParseResult<std::optional<std::int64_t>>(delay_ns ? std::optional(*delay_ns)
+                                                             : std::nullopt);
+}
+
 template <class Value>
 std::string default_text(const Value& value) {
     if constexpr (std::is_arithmetic_v<Value>) {
@@ -102,6 +111,10 @@ void add_cluster_options(CLI::App& app, ServeOptions& options) {
     add(app, "cluster-name", "NAME", options.cluster_name, parse_cluster_name,
         "Name that cairn status, cairn whoami and the dashboard show, such\n"
         "as production. Give every node the same one");
+    add_option(app, "--upgrade-delay", "DURATION", options.upgrade_delay_ns, parse_upgrade_delay,
+               help("How long all members run a new release before the cluster version\n"
+                    "rises, after which you can't go back. Also 0 or never",
+                    "upgrade-delay", std::string("24h")));
     add(app, "data-dir", "DIR", options.data_dir, parse_path,
         "Directory for the log, snapshots and history; created if missing");
     add(

@@ -55,6 +55,8 @@ struct ServeOptions {
     std::uint64_t max_value_bytes = std::uint64_t{1} << 20U;
     bool max_value_bytes_given = false;           // otherwise --etcd raises it
     std::optional<std::uint64_t> max_data_bytes;  // none: what fits into the memory
+    // nullopt: never
+    std::optional<std::int64_t> upgrade_delay_ns = std::int64_t{24} * 3600 * 1'000'000'000;
     std::int64_t history_ns = std::int64_t{24} * 3600 * 1'000'000'000;  // 0: only in memory
     std::optional<std::uint64_t> history_bytes;  // none: by the size of the disk
     bool lease_reads = false;

@@ -215,16 +215,15 @@ struct EndStreams {
     fsm::StoreId store = fsm::default_store_id;
 };
 
-using AnyRequest =
-    std::variant<AskedPointer<Write>, AskedPointer<Get>, AskedPointer<List>,
-                 AskedPointer<ListVersions>, AskedPointer<GetUsage>, AskedPointer<ConfirmTokens>,
-                 AskedPointer<GetStatus>, AskedPointer<GetMetrics>,
-                 AskedPointer<TransferLeadership>, AskedPointer<ChangeMember>,
-                 AskedPointer<TakeSnapshot>, AskedPointer<CreateBackup>, AskedPointer<ReadPiece>,
-                 AskedPointer<ReadRanges>, AskedPointer<GetLease>, AskedPointer<ListLeases>,
-                 AskedPointer<ListChanges>, AskedPointer<ReadHistory>, AskedPointer<ListStores>,
-                 AskedPointer<CreateStore>, AskedPointer<ChangeStore>, AskedPointer<UploadPiece>,
-                 std::shared_ptr<StreamOpen>, EndWait, EndStreams>;
+using AnyRequest = std::variant<
+    AskedPointer<Write>, AskedPointer<Get>, AskedPointer<List>, AskedPointer<ListVersions>,
+    AskedPointer<GetUsage>, AskedPointer<ConfirmTokens>, AskedPointer<GetStatus>,
+    AskedPointer<GetMetrics>, AskedPointer<TransferLeadership>, AskedPointer<ChangeMember>,
+    AskedPointer<FinishUpgrade>, AskedPointer<TakeSnapshot>, AskedPointer<CreateBackup>,
+    AskedPointer<ReadPiece>, AskedPointer<ReadRanges>, AskedPointer<GetLease>,
+    AskedPointer<ListLeases>, AskedPointer<ListChanges>, AskedPointer<ReadHistory>,
+    AskedPointer<ListStores>, AskedPointer<CreateStore>, AskedPointer<ChangeStore>,
+    AskedPointer<UploadPiece>, std::shared_ptr<StreamOpen>, EndWait, EndStreams>;
 
 // Returns the request if it reads or writes a store's values, and isn't a long poll or a stream.
 // Otherwise returns null.

@@ -45,6 +45,7 @@ struct NodeState {
     std::vector<raft::NodeId> dispensable;
 
     bool have_peers_had_time = false;  // in this tick: members that run have connected by now
+    bool is_upgrade_due = false;       // in this tick: every member's --upgrade-delay has passed
 
     // Answers a GetStatus once it is confirmed, or has failed.
     std::function<void(const Replica&, AskedPointer<GetStatus>, Failure)> answer_status;

@@ -170,6 +170,15 @@ struct BackupAge {
     std::optional<std::int64_t> seconds = {};  // none: never, or not known
 };
 
+// Says why the cluster version is still below this node's.
+struct UpgradeStatus {
+    fsm::Version next_version = 0;
+    // The time until it rises; nullopt while it waits for members or for an operator.
+    std::optional<std::int64_t> left_ns;
+    std::vector<std::uint64_t> older_members = {};
+    std::vector<std::uint64_t> silent_members = {};  // their release is unknown
+};
+
 struct ClusterStatus {
     std::uint64_t cluster_id = 0;
     std::string store;              // that the rest is about; empty: the default one
@@ -191,6 +200,9 @@ struct ClusterStatus {
     // Stores with a StoreStatus::short_history_ns. Only `store` counts, unless that is empty.
     std::uint64_t short_histories = 0;
     BackupAge backup_age;
+    fsm::Version cluster_version = 0;  // 0: this node doesn't know it yet
+    std::optional<UpgradeStatus> upgrade;
+    std::int64_t now_utc_ns = 0;  // this node's clock
     std::vector<MemberStatus> members;
     std::vector<std::uint64_t> removed;  // ids of former members, which return only by rejoining
     std::uint64_t rejoins = 0;           // raft::Configuration::rejoins
@@ -238,6 +250,17 @@ struct ChangeMember {
     };
 };
 
+// Raises the cluster version to this node's. Fails with Failure::conflict unless every member
+// supports that.
+struct FinishUpgrade {
+    fsm::TokenId sender = 0;  // the node checks its rights again; 0: none
+
+    struct Answer {
+        fsm::Version version = 0;
+        bool is_changed = false;
+    };
+};
+
 // ---- snapshots and backups. These fail with Failure::disk_error if their files do.
 
 struct TakeSnapshot {
@@ -257,6 +280,7 @@ struct Download {
 
 struct CreateBackup {
     ReadOptions read;
+    fsm::Version version_max = fsm::latest_version;  // the newest format that the client reads
 
     using Answer = std::shared_ptr<const Download>;  // not null
 };
@@ -266,6 +290,7 @@ struct CreateBackup {
 struct ReadHistory {
     fsm::Cursor after;
     ReadOptions read;
+    fsm::Version version_max = fsm::latest_version;  // as in CreateBackup
 
     struct Answer {
         std::string message;  // a HistoryPart

@@ -328,7 +328,7 @@ void Replica::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
     }
     busy_tick_ns_ = steady_ns;
     if (may_propose()) {
-        versions_.maybe_raise(host_.have_peers_had_time, steady_ns);
+        versions_.maybe_raise(host_.have_peers_had_time, host_.is_upgrade_due, steady_ns);
         versions_.maybe_change_limits(steady_ns);
     }
     tokens_.tick(steady_ns);

@@ -6,6 +6,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/snapshot.h"
 #include "server/base/printable.h"
 #include "server/base/progress_line.h"
 
@@ -70,9 +71,10 @@ std::vector<std::string> missing_store_warnings(BackupReader& reader) {
     return warnings;
 }
 
-std::string backup_verdict(const std::string& path, bool is_sound, bool is_damaged) {
+std::string backup_verdict(const std::string& path, bool is_sound, bool is_damaged, bool is_newer) {
     return printable(path) + (is_sound     ? ": intact\n"
                               : is_damaged ? ": CORRUPT\n"
+                              : is_newer   ? ": NOT CHECKED; upgrade Cairn\n"
                                            : ": INCOMPLETE\n");
 }
 
@@ -81,18 +83,22 @@ std::string backup_verdict(const std::string& path, bool is_sound, bool is_damag
 nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text) {
     nlohmann::ordered_json stores = nlohmann::ordered_json::array();
     bool is_sound = true;
+    bool is_newer = false;
     bool is_damaged = !reader.damaged_checkpoints().empty();
     for (auto& [name, generations] : reader.stores()) {
         const ProgressLine progress("checking store", stores.size() + 1, reader.stores().size());
         nlohmann::ordered_json report = verify_generations(generations);
         is_sound = is_sound && report["sound"] == true;
-        is_damaged = is_damaged || !report["damage"].empty();
+        for (const nlohmann::ordered_json& damage : report["damage"]) {
+            (damage["what"].get<std::string>().ends_with(fsm::upgrade_advice) ? is_newer
+                                                                              : is_damaged) = true;
+        }
         const BackupOrigin& origin = generations.rbegin()->second.origin();
         if (!reader.has_all_stores()) {
             report["directory"] = reader.path();
             text = backup_report_text(report) +
                    (origin.cluster_id == 0 ? "" : "It has " + origin.text() + ".\n") +
-                   backup_verdict(reader.path(), is_sound, is_damaged);
+                   backup_verdict(reader.path(), is_sound, is_damaged, is_newer);
             return report;
         }
         report["store"] = name;
@@ -112,7 +118,7 @@ nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text) {
         text += "warning: " + printable(warning) + "\n";
     }
     is_sound = is_sound && problems.empty();
-    text += backup_verdict(reader.path(), is_sound, is_damaged);
+    text += backup_verdict(reader.path(), is_sound, is_damaged, is_newer);
     return {{"directory", reader.path()},
             {"sound", is_sound},
             {"stores", stores},

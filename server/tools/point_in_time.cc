@@ -7,6 +7,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/redo.h"
+#include "fsm/snapshot.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
@@ -50,20 +51,29 @@ std::optional<LoadedSnapshot> replay_from_base(BackupDirectory& directory, Backu
         return std::nullopt;
     }
     fsm::Redo redo(backup->state);
-    const auto take = [&redo](const history::Record& record) {
+    const auto apply = [&redo](const history::Record& record) {
         if (!record.is_event()) {
             return redo.add_side_effects(record.end.index, record.time_ns, record.body);
         }
         const std::optional<fsm::Event> event = history::event_of(record);
         return event && redo.add(*event);
     };
+    // From a later version on, records that don't fit are no sign of damage.
+    const auto is_newer = [&state = backup->state] {
+        return state.version() > fsm::latest_version;
+    };
+    const auto take = [&](const history::Record& record) {
+        return is_newer() || apply(record) || is_newer();
+    };
     if (!visit_backup_records(directory, base.last.index, index, take)) {
         return std::nullopt;
     }
     const fsm::Index applied = backup->state.applied_index();
-    if (!redo.finish()) {
+    if (!redo.finish() || is_newer()) {
         directory.reject(directory.changes_after({applied - 1}).value_or(base),
-                         fmt::format("entry {} doesn't fit the state before it", applied));
+                         is_newer()
+                             ? fsm::newer_version_text(backup->state.version())
+                             : fmt::format("entry {} doesn't fit the state before it", applied));
         return std::nullopt;
     }
     backup->meta.last_included_index = applied;

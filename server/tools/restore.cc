@@ -147,9 +147,10 @@ std::optional<LoadedSnapshot> read_backup(raft::FileSystem& files, const std::st
 std::uint64_t restored_cluster_id(const InitialCluster& founders, const raft::SnapshotMeta& meta,
                                   const raft::SnapshotContent& content, bool has_tokens) {
     std::string text = has_tokens ? "restored with tokens " : "restored ";
+    // Releases restore to their own cluster version, so their results must not form one cluster.
     for (const std::uint64_t number :
-         {meta.cluster_id, meta.last_included_index, meta.last_included_term, content.bytes,
-          std::uint64_t{content.crc}}) {
+         {std::uint64_t{fsm::latest_version}, meta.cluster_id, meta.last_included_index,
+          meta.last_included_term, content.bytes, std::uint64_t{content.crc}}) {
         for (int shift = 0; shift < 64; shift += 8) {
             text += static_cast<char>(number >> shift);
         }
@@ -180,6 +181,7 @@ std::string restore_backup(raft::FileSystem& files, const std::string& directory
     }
     backup.state.remove_stores(
         [&stores](const fsm::StoreEntry& store) { return !stores.contains(store.id); });
+    backup.state.raise_to_latest_version();
     backup.state.set_store_name("");
     // A store's tokens lack the cluster's administrators, and must not gain their rights.
     if (backup.state.tokens()->is_of_store()) {

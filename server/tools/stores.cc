@@ -29,28 +29,14 @@ std::string content_in_head(std::string_view head) {
 
 std::optional<fsm::Catalog> catalog_in_head(std::string_view head) {
     namespace format = fsm::snapshot;
-    std::string content = content_in_head(head);
-    std::size_t at = 0;
-    // Missing bytes read as zeros.
-    const auto take = [&](std::size_t bytes) {
-        at += bytes;
-        content.resize(std::max(content.size(), at));
-        return std::string_view(content).substr(at - bytes, bytes);
-    };
+    const std::string content = content_in_head(head);
     format::Header header;
-    if (!format::decode_header(take(format::header_bytes), header) ||
+    if (content.size() < format::header_bytes || !format::decode_header(content, header) ||
         header.version < fsm::stores_version) {
         return fsm::Catalog();
     }
-    const std::size_t periods = format::decode_periods_head(take(format::periods_head_bytes));
-    take(std::min(periods * format::period_bytes, backup_head_bytes) + format::limits_bytes);
-    take(format::decode_fields_head(take(format::fields_head_bytes)));
-    const std::string_view record = take(format::catalog_head_bytes);
-    const std::size_t bytes = format::decode_catalog_head(record);
-    if (record[0] != format::catalog_tag || bytes > fsm::catalog_bytes_max) {
-        return std::nullopt;
-    }
-    return fsm::Catalog::decode(take(bytes));
+    const std::optional<format::Head> parts = format::split_head(content);
+    return parts ? fsm::Catalog::decode(parts->catalog) : std::nullopt;
 }
 
 std::vector<std::string> store_names(const fsm::Catalog& catalog) {

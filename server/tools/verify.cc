@@ -547,7 +547,15 @@ std::optional<VerifyResult> verify_data_directory(raft::FileSystem& files,
     if (!refusal.empty()) {
         return std::nullopt;
     }
-    return Verifier(files, directory).run();
+    VerifyResult result = Verifier(files, directory).run();
+    // The files of a later release can't be judged, and must not be called corrupt.
+    for (const auto& damage : result.report["damage"]) {
+        if (std::string what = damage.value("what", ""); what.ends_with(fsm::upgrade_advice)) {
+            refusal = std::move(what);
+            return std::nullopt;
+        }
+    }
+    return result;
 }
 
 std::optional<LoadedSnapshot> load_snapshot(

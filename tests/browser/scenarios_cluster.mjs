@@ -225,3 +225,17 @@ longScenario("an open page transfers less than 10 MB an hour, and nothing while 
   equal(bytes, 0, "bytes while it is hidden");
   await close();
 });
+
+scenario("an upgrade shows until when one can go back, and the command that finishes it", async (browser) => {
+  const cluster = await startCluster(1);
+  const { page, close } = await open(browser, cluster, "", { timezoneId: "UTC" });
+  const status = await clusterOf(cluster.base);
+  await page.getByText(`cluster version ${status.cluster_version}`).waitFor();
+  let upgrade = { next_version: 21, older_members: [2], silent_members: [] };
+  await page.route(({ pathname }) => pathname === "/v1/cluster", (route) => route.fulfill({ json: { ...status, cluster_version: 20, upgrade } }));
+  await page.getByText("until the upgrade is finished. Node 2 runs an older release.").waitFor();
+  upgrade = { ...upgrade, older_members: [], finishes_at: "2030-01-02T03:04:05Z" };
+  await page.getByText(/until 2 Jan 2030.*03:04:05/).waitFor();
+  await page.getByText("cairn upgrade finish").waitFor();
+  await close();
+});

@@ -20,7 +20,7 @@ BIG_VALUE_BYTES = 1_000_000
 # In a round: more than a segment of the log holds, and less than makes every node take a snapshot by itself and give up
 # the log that streams are held against in the end.
 BIG_VALUES_MAX = 110
-UPGRADE_AFTER = 4  # faults
+FAULTS_PER_STEP = 3  # before each step of an upgrade
 
 
 class Fault:
@@ -61,6 +61,7 @@ FAULTS = (
     Fault("kill -9 after a repair of `default`", "damage_default"),
     Fault("kill -9 after a repair of other stores", "damage_stores", needs="stores"),
 )
+FINISH_UPGRADE = Fault("upgrade finished", "finish_upgrade")
 
 
 class Injected:
@@ -91,15 +92,27 @@ class Torment:
     def possible(self):
         return [f for f in FAULTS if len(self.cluster.nodes) >= f.nodes_min and f.needs not in self.unavailable]
 
-    def run(self, ends, speak):
+    def _upgrade_plan(self):
+        """Up, back if the old program can, up again and finished, with other faults in between."""
+        rolls = [f for f in self.possible() if f.method in ("rolling_upgrade", "rolling_downgrade")]
+        others = [f for f in self.possible() if f not in rolls]
+        steps = [*rolls, *rolls[:-1], FINISH_UPGRADE]
+        self.unavailable.setdefault("downgrade", "the upgrade is finished")
+        return [fault for step in steps for fault in (*self.choose.sample(others, FAULTS_PER_STEP), step)]
+
+    def finish_upgrade(self, _one):
+        def is_finished():
+            answer = self._request(self.choose.choice(self.cluster.nodes), "POST", "/v1/cluster/upgrade")
+            return answer is not None and answer.status == 200
+        harness.wait_until(is_finished, 30.0 * harness.slowness, "the upgrade is finished")
+
+    def run(self, ends, upgrades, speak):
         """Each possible fault once, in some order, and then any, until it is time. One that has begun is ended.
 
-        A cluster that can't go back to its old program is upgraded early, so that there is time for faults after it."""
-        ahead = []
-        if "downgrade" in self.unavailable:
-            upgrade = next(fault for fault in FAULTS if fault.method == "rolling_upgrade")
-            ahead = [upgrade, *self.choose.sample([f for f in self.possible() if f is not upgrade], UPGRADE_AFTER)]
-        while time.monotonic() < ends:
+        If it `upgrades` from another release, all steps of that and some faults after them come first, whatever the time."""
+        ahead = self._upgrade_plan()[::-1] if upgrades else []
+        faults_min = len(ahead) + FAULTS_PER_STEP if upgrades else 0
+        while time.monotonic() < ends or len(self.injected) < faults_min:
             if not ahead:
                 ahead = self.possible()
                 self.choose.shuffle(ahead)

@@ -31,6 +31,7 @@ import log_model  # noqa: E402
 import machine  # noqa: E402
 import network as networks  # noqa: E402
 import observer as observers  # noqa: E402
+import old_release  # noqa: E402
 import report as reports  # noqa: E402
 import workload as workloads  # noqa: E402
 from results import Results  # noqa: E402
@@ -79,8 +80,7 @@ class Round:
         if why:
             unavailable["disk"] = run.unavailable["disk"] = why
         for node in cluster.nodes:
-            # Both programs from the beginning, if the newer one can be left again.
-            node.is_old = "downgrade" in unavailable or choose.random() < 0.5
+            node.is_old = run.old_version is not None or choose.random() < 0.5
         if self.size == 5:
             cluster.patient = choose.choice(cluster.nodes)
             cluster.patient.options = ["--election-timeout-ms", str(PATIENCE_MS)]
@@ -89,7 +89,7 @@ class Round:
         torment = faults.Torment(cluster, observer, load, self.seed, unavailable)
         observer.watch()
         harness.wait_until(observer.leader, REST_SECONDS * harness.slowness, "there is a leader")
-        if "downgrade" not in unavailable:  # otherwise the old program may not know tokens
+        if "stores" not in unavailable:  # otherwise the old program may not know tokens
             cluster.require_tokens()
         if "stores" not in unavailable:
             cluster.add_stores()
@@ -109,7 +109,7 @@ class Round:
 
     def _torment(self, cluster, load, torment):
         """Returns what streams received, for the checker."""
-        torment.run(time.monotonic() + self.seconds,
+        torment.run(time.monotonic() + self.seconds, self.run.old_version is not None,
                     lambda text: self.run.verbose and print(f"    {text}", flush=True))
         over = time.monotonic()
         load.stop_clients()
@@ -203,15 +203,17 @@ class Run:
         if self.clocks.unavailable:
             self.unavailable["clock"] = self.clocks.unavailable
         other = self.old_binary = arguments.old_binary
+        self.old_version = None  # None: both programs are the same
         if other is None:
             other = shutil.copy(harness.binary, os.path.join(directory, "cairn-copy"))
             self.notes.append("upgrades and downgrades were between two copies of the same build")
         else:
             version = subprocess.run([other, "--version"], capture_output=True, text=True, check=True).stdout.strip()
             self.notes.append(f"the clusters began with {other} ({version}) and were upgraded")
-            self.unavailable["downgrade"] = "the cluster may use what the old program doesn't know"
-            if b"--keep-tokens" not in subprocess.run([other, "store", "restore", "--help"], capture_output=True,
-                                                      check=False).stdout:
+            self.old_version = old_release.cluster_version_of(other)
+            if self.old_version < 20:
+                self.unavailable["downgrade"] = "cluster versions up to 20 rise at once"
+            if self.old_version < 14:
                 self.unavailable["stores"] = "the old program has no stores"
         self.programs = (harness.binary, os.path.abspath(other))
 

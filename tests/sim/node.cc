@@ -234,6 +234,7 @@ server::NodeOptions SimNode::replica_options() {
     options.lineage.founding_id = random_.stream("founding", starts_).next() | 1;
     options.save_interval_ns = 500 * ms;
     options.erase_pause_ns = 2000 * ms;
+    options.upgrade_delay_ns = 2000 * ms;
     options.snapshot_files = storage_options().snapshots;
     options.log_disk_bytes_max = 4 * swarm.segment_bytes;
     options.stores_max = 5;

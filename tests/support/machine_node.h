@@ -76,6 +76,7 @@ class MachineNode : public Backend {
     static void carry_out(Asked<ListLeases>& /*list*/) {}
     static void carry_out(Asked<ListChanges>& /*list*/) {}
     static void carry_out(Asked<ReadHistory>& /*read*/) {}
+    static void carry_out(Asked<FinishUpgrade>& /*asked*/) {}
     static void carry_out(Asked<ListStores>& /*asked*/) {}
     static void carry_out(Asked<CreateStore>& /*asked*/) {}
     static void carry_out(Asked<ChangeStore>& /*asked*/) {}

@@ -64,6 +64,22 @@ HttpQuestion RemoveMember::http() const {
     return {.method = "DELETE", .target = "/v1/cluster/members/" + std::to_string(id)};
 }
 
+bool RaisedVersion::read(const Json& json) {
+    version = number_of(json, "cluster_version");
+    is_changed = member_of(json, "changed") == true;
+    return version != 0;
+}
+
+HttpQuestion RaiseClusterVersion::http() const {
+    return {.method = "POST", .target = "/v1/cluster/upgrade"};
+}
+
+void RaiseClusterVersion::explain(Asked& asked) const {
+    if (asked.verdict.exit_status == exit_not_found) {
+        mark_too_old(asked, "finish an upgrade");
+    }
+}
+
 HttpQuestion MoveLeader::http() const {
     return json_request("POST", "/v1/cluster/leader", {{"id", id}});
 }

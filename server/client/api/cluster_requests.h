@@ -65,6 +65,21 @@ struct RemoveMember {
     server::HttpQuestion http() const;
 };
 
+struct RaisedVersion {
+    std::uint64_t version = 0;
+    bool is_changed = false;
+
+    bool read(const Json& json);
+};
+
+struct RaiseClusterVersion {
+    using Result = RaisedVersion;
+    static constexpr Repeat repeat = Repeat::harmless;
+
+    server::HttpQuestion http() const;
+    void explain(Asked& asked) const;
+};
+
 struct MoveLeader {
     using Result = ChangedMember;
     static constexpr Repeat repeat = Repeat::unsafe;

@@ -168,6 +168,7 @@ BackupAttempt StoreFollower::ask_each_node(const Ask& ask) {
 BackupAttempt StoreFollower::fetch_changes() {
     const std::int64_t began_ns = server::system_clock().steady_ns();
     server::HttpQuestion question{.target = "/v1/cluster/history?after=" + seen_.place.format()};
+    question.headers.emplace_back("Cairn-Max-Version", std::to_string(fsm::default_backup_version));
     add_deadline(server_deadline(endpoints_.attempt()), question);
     const server::HttpReply reply = endpoints_.client().ask(endpoints_.current(), question,
                                                             {.timeout = endpoints_.attempt(),

@@ -22,6 +22,7 @@ command_files = [
   'status',
   'top',
   'members',
+  'upgrade',
   'token',
   'store',
   'context',

@@ -139,7 +139,8 @@ class RevertCommand final : public ClusterCommand {
                      ", now or at that moment");
             return exit_not_found;
         }
-        return reversal.apply("run the command again for the rest, with --to " + moment_);
+        return reversal.apply("run the command again for the rest, with --to " + moment_,
+                              has_names);
     }
 
     // Reads the value that has exactly this name. Returns the exit status.

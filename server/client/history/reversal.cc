@@ -142,8 +142,8 @@ BatchOperation Reversal::operation_at(std::size_t position) {
             .growth_bytes = head.growth_bytes};
 }
 
-int Reversal::apply(std::string rest_advice) {
-    if (spool_.size_bytes() == 0 && untouched_.left_out > 0) {
+int Reversal::apply(std::string rest_advice, bool is_folder) {
+    if (!is_folder && spool_.size_bytes() == 0 && untouched_.left_out > 0) {
         if (session_.json) {
             print_summary(session_, options_.dry_run, counts_, untouched_, {});
         }

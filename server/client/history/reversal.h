@@ -46,7 +46,8 @@ class Reversal {
 
     // Writes, unless it is a dry run, and prints the summary. `rest_advice` says what to do if only
     // a part is applied. Returns the exit status.
-    int apply(std::string rest_advice);
+    // It fails if all differences are left out, except in a folder, where locks come and go.
+    int apply(std::string rest_advice, bool is_folder = false);
 
  private:
     void plan(const BatchOperation& operation);

@@ -8,6 +8,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/types.h"
 #include "server/base/byte_size.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
@@ -37,6 +38,30 @@ std::string versions_text(const Json& members) {
                             nodes.size() == 1 ? "all members" : node + ids);
     }
     return text;
+}
+
+// Lines of the status; none if the node doesn't report the cluster version.
+std::string upgrade_text(const Json& cluster) {
+    const std::string version = shown(cluster, "cluster_version");
+    const Json& upgrade = member_of(cluster, "upgrade");
+    if (!upgrade.is_object()) {
+        return version.empty() ? ""
+                               : "upgrade  none in progress; cluster version " + version + "\n";
+    }
+    std::string text =
+        fmt::format("upgrade  from cluster version {} to {}; you can go back until {}\n", version,
+                    shown(upgrade, "next_version"),
+                    upgrade.contains("finishes_at") ? shown(upgrade, "finishes_at")
+                    : number_of(cluster, "cluster_version") < fsm::last_undelayed_version
+                        ? "all members are upgraded"
+                        : "it is finished");
+    for (const auto& [field, why] : {std::pair("older_members", "runs an older release"),
+                                     std::pair("silent_members", "doesn't respond")}) {
+        for (const Json& member : member_of(upgrade, field)) {
+            text += fmt::format("         it waits for node {}, which {}\n", member.dump(), why);
+        }
+    }
+    return text + "         once all members run the new release, cairn upgrade finish ends it\n";
 }
 
 // Which member can be restarted without an outage: the oldest version first, the leader last.
@@ -279,7 +304,7 @@ std::string status_text(const Json& cluster) {
                "seen by  node {} ({}, {})\n{}"
                "log      last index {}, committed {}, applied {}\n{}"
                "version  {}\n"
-               "restart  {}\n\n",
+               "restart  {}\n{}\n",
                cluster_label(cluster),
                founding_id.empty() ? "" : ", founding " + shown(cluster, "founding_id"),
                store.empty() ? "" : "store    " + store + "\n",
@@ -288,7 +313,8 @@ std::string status_text(const Json& cluster) {
                member_of(cluster, "ready") == true ? "ready" : "not ready", problems_text(cluster),
                shown(cluster, "last_index"), shown(cluster, "commit_index"),
                shown(cluster, "applied_index"), data_text(cluster) + backup_age_text(cluster),
-               versions_text(member_of(cluster, "members")), restart_text(cluster)) +
+               versions_text(member_of(cluster, "members")), restart_text(cluster),
+               upgrade_text(cluster)) +
            members_text(cluster) + (stores.is_array() ? "\n" + stores_text(stores) : "");
 }
 

@@ -4,6 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
 #include "server/base/version.h"
@@ -59,6 +60,16 @@ Json member_json(const MemberStatus& member) {
     return json;
 }
 
+Json upgrade_json(const UpgradeStatus& upgrade, std::int64_t now_utc_ns) {
+    Json json = {{"next_version", upgrade.next_version},
+                 {"older_members", upgrade.older_members},
+                 {"silent_members", upgrade.silent_members}};
+    if (upgrade.left_ns) {
+        json["finishes_at"] = rfc3339_text((now_utc_ns + *upgrade.left_ns) / ns_per_s * ns_per_s);
+    }
+    return json;
+}
+
 }  // namespace
 
 Json cluster_json(const ClusterStatus& status) {
@@ -82,6 +93,12 @@ Json cluster_json(const ClusterStatus& status) {
         json["not_ready_reason"] = status.not_ready_reason;
     }
     json["version"] = program_version;
+    if (status.cluster_version != 0) {
+        json["cluster_version"] = status.cluster_version;
+    }
+    if (status.upgrade) {
+        json["upgrade"] = upgrade_json(*status.upgrade, status.now_utc_ns);
+    }
     json["started_at"] = rfc3339_text(status.started_utc_ns);
     if (status.leader_since_utc_ns != 0) {
         json["leader_since"] = rfc3339_text(status.leader_since_utc_ns);

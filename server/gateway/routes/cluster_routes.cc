@@ -15,6 +15,7 @@
 #include "server/connections/http/gzip.h"
 #include "server/connections/http/json_body.h"
 #include "server/gateway/formats/cluster_json.h"
+#include "server/gateway/routes/backup_version.h"
 #include "server/gateway/routes/route.h"
 #include "server/service/cluster_calls.h"
 #include "server/settings/initial_cluster.h"
@@ -237,6 +238,15 @@ Awaitable<HttpResponse> delete_member(ApiRequest& request) {
     co_return json_response({{"id", *id}, {"cluster", cluster_json(changed->cluster)}});
 }
 
+Awaitable<HttpResponse> post_upgrade(ApiRequest& request) {
+    const Result<FinishUpgrade::Answer> finished = co_await request.call(FinishUpgrade{});
+    if (!finished) {
+        co_return finished.error();
+    }
+    co_return json_response(
+        {{"cluster_version", finished->version}, {"changed", finished->is_changed}});
+}
+
 // ---- snapshots and backups
 
 Awaitable<HttpResponse> post_snapshot(ApiRequest& request) {
@@ -248,8 +258,12 @@ Awaitable<HttpResponse> post_snapshot(ApiRequest& request) {
 }
 
 Awaitable<HttpResponse> get_backup(ApiRequest& request) {
+    const Result<fsm::Version> version = backup_version_for(request);
+    if (!version) {
+        co_return version.error();
+    }
     const Result<CreateBackup::Answer> backup =
-        co_await request.call(CreateBackup{request.parameters.read});
+        co_await request.call(CreateBackup{request.parameters.read, *version});
     if (!backup) {
         co_return backup.error();
     }
@@ -275,6 +289,7 @@ std::span<const Route> cluster_routes() {
         {"/v1/cluster/leader", "POST", Input::timeout | Input::body, post_leader},
         {"/v1/cluster/members", "POST", Input::timeout | Input::body, post_member},
         {"/v1/cluster/members/{id}", "DELETE", Input::timeout, delete_member},
+        {"/v1/cluster/upgrade", "POST", Input::timeout, post_upgrade},
         {"/metrics", "GET, HEAD", Input::timeout | Input::metric_names, get_metrics},
         {"/livez", "GET, HEAD", 0, get_livez, true},
         {"/readyz", "GET, HEAD", Input::timeout, get_readyz, true},

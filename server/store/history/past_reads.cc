@@ -8,6 +8,7 @@
 
 #include "fsm/list.h"
 #include "server/base/rfc3339.h"
+#include "server/history/part_downgrade.h"
 #include "server/store/history/moment_search.h"
 #include "server/store/read/stream_part.h"
 
@@ -248,15 +249,21 @@ class BackupPartRead final : public RequestRead<Asked<ReadHistory>> {
     BackupPartRead(const AskedPointer<ReadHistory>& read, std::uint64_t founding_id)
         : RequestRead(read),
           after_(read->query.after),
+          version_max_(read->query.version_max),
           served_(read->served),
           founding_id_(founding_id) {}
 
-    ScanProgress step(const fsm::StateMachine& /*state_machine*/,
-                      std::size_t& /*work_left*/) override {
+    ScanProgress step(const fsm::StateMachine& state_machine, std::size_t& /*work_left*/) override {
         if (after_ > fsm::Cursor{served_.index}) {
             return refuse_future(served_.index);
         }
+        if (needs_newer_client_) {
+            return refuse(
+                "The next change needs a newer format. Upgrade the client, or continue "
+                "with a new full backup.");
+        }
         if (message_.empty()) {
+            tokens_ = state_machine.tokens();
             return ScanProgress::needs_disk;
         }
         request_->answer.message = std::move(message_);
@@ -268,6 +275,8 @@ class BackupPartRead final : public RequestRead<Asked<ReadHistory>> {
         const Progress progress =
             history::read_part(archive, after_, archive.end().place, part_bytes, part);
         if (progress == Progress::done) {
+            needs_newer_client_ = version_max_ < fsm::latest_version &&
+                                  !history::downgrade_part(version_max_, *tokens_, part);
             const bool is_newest =
                 history::decode_place(part.last()).place >= fsm::Cursor{served_.index};
             if (is_newest && served_.consistency != Consistency::local) {
@@ -283,8 +292,11 @@ class BackupPartRead final : public RequestRead<Asked<ReadHistory>> {
 
  private:
     const fsm::Cursor after_;
+    const fsm::Version version_max_;
     const Served served_;
     const std::uint64_t founding_id_;
+    fsm::SharedTokens tokens_;
+    bool needs_newer_client_ = false;
     std::string message_;
 };
 

@@ -5,10 +5,8 @@
 
 #include <spdlog/spdlog.h>
 
-#include "raft/base/crc32c.h"
 #include "server/base/clock.h"
 #include "server/base/duration.h"
-#include "server/store/snapshot/state_loader.h"
 
 namespace cairn::server {
 
@@ -68,10 +66,10 @@ Procedure<std::optional<BackupService::Taken>> BackupService::next_snapshot(
 Procedure<bool> BackupService::check(Backup& backup) {
     const std::shared_ptr<File> file = backup.file;
     const std::uint64_t count = limits_.pieces_per_check;
-    for (std::uint64_t first = 0;
-         backup.creating && (first == 0 || first < file->reader->piece_count()); first += count) {
+    while (backup.creating && !(file->reader && file->reader->is_prepared())) {
+        const fsm::Version version = backup.creating->query.version_max;
         co_await procedures_.offload(
-            runner_, [=](raft::SnapshotStore& store) { file->check(store, first, count); });
+            runner_, [=](raft::SnapshotStore& store) { file->check(store, version, count); });
         if (!file->error.empty()) {
             snapshots_.on_damaged(file->error);
             co_return false;
@@ -81,26 +79,26 @@ Procedure<bool> BackupService::check(Backup& backup) {
     co_return backup.creating != nullptr;
 }
 
-void BackupService::File::check(raft::SnapshotStore& store, std::uint64_t first_piece,
-                                std::uint64_t count) {
-    if (first_piece == 0) {
+void BackupService::File::check(raft::SnapshotStore& store, fsm::Version version_max,
+                                std::size_t steps) {
+    if (!reader) {
         raft::SnapshotFailure failure;
-        reader = store.open_latest(failure);
+        reader = std::make_unique<BackupDownload>(store.open_latest(failure), version_max);
         error = failure.detail;
-        crc = 0;
     }
-    for (std::uint64_t number = first_piece;
-         error.empty() && number < std::min(first_piece + count, reader->piece_count()); ++number) {
-        error = error_text(reader->read_piece(number, piece), *reader);
-        crc = raft::crc32c(piece, crc);
+    for (; steps > 0 && error.empty() && !reader->is_prepared(); --steps) {
+        error = reader->prepare();
+    }
+    if (!error.empty()) {
+        reader.reset();
     }
 }
 
 void BackupService::hand_out(Backup& backup) const {
-    const raft::SnapshotReader& reader = *backup.file->reader;
-    const raft::Index index = backup.creating->served.index = reader.meta().last_included_index;
-    backup.creating->answer = std::make_shared<Download>(cluster_id_, index, reader.file_bytes(),
-                                                         backup.file->crc, reader.piece_count());
+    const BackupDownload& reader = *backup.file->reader;
+    backup.creating->served.index = reader.index();
+    backup.creating->answer = std::make_shared<Download>(
+        cluster_id_, reader.index(), reader.bytes(), reader.crc(), reader.piece_count());
     backup.download = backup.creating->answer;
     answer(backup.creating);
 }
@@ -112,7 +110,7 @@ Procedure<> BackupService::send(Backup& backup) {
     }) && backup.reading) {
         const std::uint64_t number = backup.reading->query.number;
         co_await procedures_.offload(runner_, [file, number](raft::SnapshotStore&) {
-            file->error = error_text(file->reader->read_piece(number, file->piece), *file->reader);
+            file->error = file->reader->read_piece(number, file->piece);
         });
         if (!file->error.empty()) {
             snapshots_.on_damaged(file->error);

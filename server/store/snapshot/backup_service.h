@@ -1,5 +1,5 @@
 // Backups that clients download. A backup is a snapshot file that is taken on request and sent
-// unchanged.
+// in a format that the client can read.
 //
 // Owned by the replica, on the Raft thread; the snapshot thread reads the file. The whole file is
 // verified before the download starts. Then the client fetches one piece at a time, so only one
@@ -15,6 +15,7 @@
 
 #include "server/store/backend.h"
 #include "server/store/procedure.h"
+#include "server/store/snapshot/backup_download.h"
 #include "server/store/snapshot/snapshot_service.h"
 
 namespace cairn::server {
@@ -47,10 +48,9 @@ class BackupService {
  private:
     // While a job is running, this belongs to it.
     struct File {
-        void check(raft::SnapshotStore& store, std::uint64_t first_piece, std::uint64_t count);
+        void check(raft::SnapshotStore& store, fsm::Version version_max, std::size_t steps);
 
-        std::unique_ptr<raft::SnapshotReader> reader;
-        std::uint32_t crc = 0;
+        std::unique_ptr<BackupDownload> reader;  // null before the first check, and after an error
         std::string piece;
         std::string error;
     };

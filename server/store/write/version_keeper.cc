@@ -50,8 +50,13 @@ constexpr std::string_view no_large_txn_yet =
     "Transactions of more than 128 operations are not available yet: every member must run a "
     "version of Cairn that supports them, and must have connected to the leader once.";
 
+constexpr std::string_view upgrade_is_unfinished =
+    "This feature is not available until the upgrade is finished. When every member runs the new "
+    "release, wait for --upgrade-delay or run cairn upgrade finish.";
+
 std::string_view not_available_before(fsm::Version needed) {
-    return needed >= fsm::large_txn_version        ? no_large_txn_yet
+    return needed > fsm::last_undelayed_version    ? upgrade_is_unfinished
+           : needed >= fsm::large_txn_version      ? no_large_txn_yet
            : needed >= fsm::cluster_backup_version ? no_cluster_backup_yet
            : needed >= fsm::stores_version         ? no_stores_yet
            : needed >= fsm::history_version        ? no_forgetting_yet
@@ -132,7 +137,7 @@ fsm::Version VersionKeeper::assumed_version(raft::NodeId member, bool all_had_ti
 }
 
 // Members that aren't connected count with the version that they had last.
-void VersionKeeper::maybe_raise(bool all_had_time, std::int64_t now_ns) {
+void VersionKeeper::maybe_raise(bool all_had_time, bool is_due, std::int64_t now_ns) {
     const raft::Core& core = node_.core();
     if (state_machine_.version() >= cluster_version_.value_or(supported_) ||
         (!all_had_time && raised_in_term_ == core.term() &&
@@ -142,8 +147,12 @@ void VersionKeeper::maybe_raise(bool all_had_time, std::int64_t now_ns) {
     if (cluster_version_) {
         return propose(*cluster_version_, now_ns);
     }
+    // A new cluster has no earlier release to go back to.
+    const bool is_new =
+        state_machine_.version() == 1 && (began_empty_ || state_machine_.size() == 0);
+    fsm::Version version =
+        is_due || is_new ? supported_ : std::min(supported_, fsm::last_undelayed_version);
     const std::vector<raft::PeerStatus> peers = transport_.peers();
-    fsm::Version version = supported_;
     for (const raft::NodeId member : core.configuration().members()) {
         const auto peer = std::ranges::find(peers, member, &raft::PeerStatus::id);
         const fsm::Version known = peer == peers.end() ? 0 : peer->supported_version;

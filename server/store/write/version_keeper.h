@@ -29,7 +29,8 @@ class VersionKeeper {
     // happen, it fails as unsupported.
     void submit(AskedPointer<Write> write, bool revokes_operator_token, std::int64_t now_ns);
     // For a leader that may propose. `all_had_time`: members that run have connected by now.
-    void maybe_raise(bool all_had_time, std::int64_t now_ns);
+    // `is_due`: the version may rise beyond fsm::last_undelayed_version.
+    void maybe_raise(bool all_had_time, bool is_due, std::int64_t now_ns);
     // For a leader that may propose.
     void maybe_change_limits(std::int64_t now_ns);
     // What the next commands set; until the first call, the limits stay as they are. Returns

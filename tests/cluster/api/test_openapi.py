@@ -188,9 +188,15 @@ def cairn_store(cluster, operation, path, right, name):
     assert answer.status == 404 and answer.json["reason"] == "no_such_store", (operation["operationId"], answer)
 
 
+def max_version(cluster, _operation, path, _right, _name):
+    target = path + ("?after=1" if path.endswith("history") else "")
+    for version, status in (("14", 200), ("13", 400), ("new", 400)):
+        assert ask(cluster.leader(), "GET", target, None, {"Cairn-Max-Version": version}).status == status
+
+
 def test_headers_of_the_document_are_understood(cluster, name):
     understood = {"If-Match": if_match, "If-None-Match": if_none_match, "Idempotency-Key": idempotency_key,
-                  "Last-Event-ID": last_event_id, "Cairn-Store": cairn_store}
+                  "Last-Event-ID": last_event_id, "Cairn-Store": cairn_store, "Cairn-Max-Version": max_version}
     right = requests(cluster, name)
     seen = set()
     for path, method, operation in operations(document(cluster.leader())):

@@ -361,7 +361,7 @@ def test_words_are_completed_in_bash(cluster, name):
         assert client.put(name + end, "x").status == 201
     cluster.wait_caught_up()
     program = harness.binary
-    assert complete(port, f"{program} up") == ["update"]
+    assert complete(port, f"{program} upd") == ["update"]
     assert complete(port, f"{program} members re") == ["remove"]
     assert complete(port, f"{program} get --cons") == ["--consistency"]
     assert complete(port, f"{program} get --consistency=lo") == ["local"]

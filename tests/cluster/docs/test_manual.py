@@ -245,9 +245,9 @@ def test_maintenance_and_recovery(directory):
             lab.follow(place)
         assert "standard input: intact" in lab.reader.run("cairn backup - | cairn verify -")
         lab.reader.run("if cairn get sessions/1 --token-file web.token; then false; fi")
-        lab.follow("upgrade.md", slice(1))
+        lab.follow("upgrade.md", slice(2))
         lab.follow("configuration.md#Restart the nodes")
-        lab.follow("upgrade.md", slice(1, None))
+        lab.follow("upgrade.md", slice(2, None))
         lab.reader.run("cairn set before rotation")
         lab.run("10.0.0.1", "cd /var/log/cairn && mv audit.log rotated && grep before rotated && "
                             "sed '1,/postrotate/d; /endscript/,$d' /etc/logrotate.d/cairn | sh -e")

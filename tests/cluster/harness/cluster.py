@@ -66,6 +66,11 @@ def nightly(part):
     return _in_tier(lambda _transport: part)
 
 
+def with_old_release(test):
+    """A decorator for a test that runs only with `tests/run --upgrade REVISION`."""
+    return _in_tier(lambda _transport: "upgrade")(test)
+
+
 def store_variant(test):
     """A decorator for a test that, with --long or --filter, runs again on a store other than `default`.
 
@@ -360,7 +365,10 @@ class Cluster:
         """Turns authentication on. From then on all clients of this cluster send an administrator's token."""
         grants = [{"access": "admin"}]
         created = wait_until(lambda: self._create_first_token(grants), 10.0 * slowness, "the cluster supports tokens")
-        self.token = created["token"]
+        return self.use_token(created["token"])
+
+    def use_token(self, token):
+        self.token = token
         with open(self.token_path, "x", encoding="ascii", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
             file.write(self.token)
         return self

@@ -210,6 +210,16 @@ def test_a_write_in_between_is_not_overwritten(cluster, name):
         assert contents(ports, name) == {"a": "theirs"}
 
 
+def test_a_revert_can_be_repeated_beside_a_lock(cluster, name):
+    client, ports = prepare(cluster)
+    then = str(transact(client, put(f"{name}/a", "1")))
+    transact(client, put(f"{name}/a", "2"), put(f"{name}/lock", "x", ttl="1h"))
+    for _ in range(2):
+        assert b"left out" in done(cairn(ports, "revert", f"{name}/", "--to", then))
+        assert contents(ports, name) == {"a": "1", "lock": "x"}
+    done(cairn(ports, "revert", f"{name}/lock", "--to", then), 1)
+
+
 def test_locks_and_leases_are_left_out(cluster, name):
     client, ports = prepare(cluster)
     client.put(f"{name}/released", "x", ttl="1h")

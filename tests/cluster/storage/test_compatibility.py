@@ -1,12 +1,10 @@
 """Nodes of this version go on with what each earlier version wrote: see tests/compatibility/record.py."""
-import functools
 import json
 import os
 import pathlib
 import shutil
 import socket
 import subprocess
-import tarfile
 
 import cluster as harness
 import etcd
@@ -14,44 +12,10 @@ import stores
 from backups import recover
 from client import bearer, wait_until
 from membership import start_all, stop, wait_founded
-from recordings import VERSIONS, recorded, recorded_values, values_of
+from recordings import VERSIONS, recorded, recorded_token, recorded_values, unpack, values_of
 
 PORT = 7080
-ZEROS = bytes(256 << 10)
 assert VERSIONS
-
-
-def recorded_token(version):
-    """None before tokens existed."""
-    if not os.path.exists(recorded(version, "token")):
-        return None
-    with open(recorded(version, "token"), encoding="ascii") as file:
-        return file.read()
-
-
-@functools.cache
-def members_of(path):
-    """Each member of the archive with its pieces by offset, except those that are only zeros: nearly all of a log."""
-    def pieces(file):
-        read = enumerate(iter(lambda: file.read(len(ZEROS)), b""))
-        return {number * len(ZEROS): piece for number, piece in read if piece != ZEROS}
-
-    with tarfile.open(path) as archive:
-        return [(member, pieces(archive.extractfile(member)) if member.isfile() else None) for member in archive]
-
-
-def unpack(path, directory):
-    """Makes sparse files, so that gigabytes of zeros need not be written and synced."""
-    for member, pieces in members_of(path):
-        target = os.path.join(directory, member.name)
-        if member.isdir():
-            os.makedirs(target)
-        else:
-            with open(target, "xb") as file:
-                file.truncate(member.size)
-                for offset, piece in pieces.items():
-                    os.pwrite(file.fileno(), piece, offset)
-        os.chmod(target, member.mode)
 
 
 def open_recorded(make_cluster, version, size=3, serves_etcd=False):
@@ -132,7 +96,8 @@ def check_stores(cluster, version):
 def check_data_directories(make_cluster, versions):
     for version in versions:
         cluster = open_recorded(make_cluster, version, serves_etcd=True)
-        start(cluster, cluster.nodes, "--history", "3650d")  # the recorded changes get older every day
+        # The recorded changes get older every day.
+        start(cluster, cluster.nodes, "--history", "3650d", "--upgrade-delay", "0")
         cluster.wait_ready()
         for node in cluster.nodes:
             assert values_of(node) == recorded_values(version)
@@ -146,7 +111,7 @@ def check_data_directories(make_cluster, versions):
         assert again.headers["Idempotency-Replayed"] == "true", again
         assert client.put("new", "value").status == 201
         if version != VERSIONS[-1]:
-            wait_until(lambda: all("the cluster version is now" in node.log_tail(1000) for node in cluster.nodes),
+            wait_until(lambda: all(node.status()["cluster_version"] == int(VERSIONS[-1]) for node in cluster.nodes),
                        15 * harness.slowness, "every node uses the new cluster version")
         for node in cluster.nodes:  # their snapshots have the new version, too
             node.take_snapshot()

@@ -59,3 +59,83 @@ TEST_CASE("replica: a program that is too old stops at the entry that it can't a
     rig.write(command);
     CHECK(stopped.find("later version of Cairn") != std::string::npos);
 }
+
+namespace {
+
+// A leader with a delay of ten seconds, in a cluster of the last release. Node 2 is a learner.
+struct UpgradeRig : Rig {
+    UpgradeRig() : Rig(members(), delayed(), core_options(), log_of_last_release()) {
+        transport.statuses.emplace_back().id = 2;
+        transport.statuses[0].supported_version = fsm::latest_version;
+    }
+    static raft::Configuration members() {
+        raft::Configuration configuration = raft::configuration_of({1});
+        configuration.learners = {2};
+        return configuration;
+    }
+    static NodeOptions delayed() {
+        NodeOptions node = options({});
+        node.upgrade_delay_ns = 10'000 * ms;
+        return node;
+    }
+    static std::vector<raft::Entry> log_of_last_release() {
+        std::string command;
+        fsm::encode_version(fsm::last_undelayed_version, command);
+        return {{1, 1, 1, raft::EntryKind::command, raft::Payload::copy_of(command)}};
+    }
+    // Node 2 reports once a second.
+    bool rises_within(int seconds, std::int64_t reported_ns = 0) {
+        v1::PeerNote note;
+        note.mutable_upgrade()->set_left_ns(reported_ns);
+        for (int i = 0; i < seconds; ++i) {
+            host.on_application(2, note.SerializeAsString());
+            pass(1000 * ms);
+        }
+        return replica.state_machine().version() == fsm::latest_version;
+    }
+};
+
+}  // namespace
+
+TEST_CASE("upgrade: nothing shortens the delay") {
+    UpgradeRig rig;
+    REQUIRE_FALSE(rig.rises_within(5));
+    SUBCASE("it passes") {
+        CHECK_FALSE(rig.rises_within(4));
+    }
+    SUBCASE("the clocks jump") {
+        rig.clock.pass(86'400'000 * ms);
+        CHECK_FALSE(rig.rises_within(2));
+    }
+    SUBCASE("another member's delay is longer") {
+        CHECK_FALSE(rig.rises_within(30, 1));
+    }
+    SUBCASE("a member is silent") {
+        rig.pass(30'000 * ms);
+        CHECK_FALSE(rig.rises_within(0));
+    }
+    SUBCASE("a member goes back") {
+        rig.transport.statuses[0].supported_version = fsm::last_undelayed_version;
+        CHECK_FALSE(rig.rises_within(30));
+        rig.transport.statuses[0].supported_version = fsm::latest_version;
+        CHECK_FALSE(rig.rises_within(8));
+    }
+    CHECK(rig.rises_within(4));
+}
+
+TEST_CASE("upgrade: a new feature names the command, which names an older member") {
+    UpgradeRig rig;
+    rig.transport.statuses[0].supported_version = fsm::last_undelayed_version;
+    rig.pass(1000 * ms);
+    const auto feature =
+        rig.submit(Write{.command = set_command("n", "v"), .needed_version = fsm::latest_version});
+    const auto refused = rig.submit(FinishUpgrade{});
+    CHECK_FALSE(rig.rises_within(1));
+    CHECK(feature->error.find("cairn upgrade finish") != std::string::npos);
+    CHECK(refused->error.find("older release runs on node 2") != std::string::npos);
+
+    rig.transport.statuses[0].supported_version = fsm::latest_version;
+    const auto finished = rig.submit(FinishUpgrade{});
+    CHECK(rig.rises_within(2, 1));
+    CHECK((rig.is_done(finished) && finished->failure == Failure::none));
+}

@@ -13,7 +13,9 @@
 #include "fsm/etcd/range_scan.h"
 #include "fsm/list.h"
 #include "fsm/redo.h"
+#include "fsm/snapshot_downgrade.h"
 #include "server/history/archive_reads.h"
+#include "server/history/part_downgrade.h"
 #include "server/history/record.h"
 #include "server/store/history/history_keeper.h"
 #include "tests/support/memory_file_system.h"
@@ -188,7 +190,7 @@ class HistoryModel {
     void check_range();
     void check_replay();
     void check_changes();
-    void check_redo();
+    void check_redo(bool has_old_base, bool has_old_changes);
 
     std::map<std::string, int> seen;
 
@@ -502,8 +504,20 @@ void HistoryModel::check_changes() {
     ++seen["changes"];
 }
 
-void HistoryModel::check_redo() {
-    const std::string& snapshot = snapshots_[below(snapshots_.size())];
+std::string downgraded(const std::string& snapshot) {
+    fsm::SnapshotDowngrade downgrade(fsm::stores_version);
+    while (
+        downgrade.feed(snapshot.substr(downgrade.offset(), fsm::SnapshotDowngrade::piece_bytes))) {
+    }
+    REQUIRE(downgrade.error().empty());
+    const auto& [head, body_offset, body_bytes, tail] = downgrade.result();
+    return head + snapshot.substr(body_offset, body_bytes) + tail;
+}
+
+void HistoryModel::check_redo(bool has_old_base, bool has_old_changes) {
+    std::string snapshot = snapshots_[below(snapshots_.size())];
+    snapshot = has_old_base && !snapshot.empty() ? downgraded(snapshot) : snapshot;
+    const std::size_t part_bytes = has_old_changes ? 1U << 20U : 1;
     fsm::StateMachine restored =
         snapshot.empty() ? fsm::StateMachine() : fsm::test::loaded_from(snapshot);
     const Cursor until{std::max(any_index(), restored.applied_index())};
@@ -512,8 +526,12 @@ void HistoryModel::check_redo() {
     v1::HistoryPart part;
     for (Cursor after{restored.applied_index()}; after < until;
          after = history::decode_place(part.last()).place) {
-        if (!node_.on_disk([&](Archive& disk) { return read_part(disk, after, until, 1, part); })) {
+        if (!node_.on_disk(
+                [&](Archive& disk) { return read_part(disk, after, until, part_bytes, part); })) {
             return note_too_old(after);
+        }
+        if (has_old_changes && !history::downgrade_part(fsm::stores_version, {}, part)) {
+            return;
         }
         for (std::string_view rest = part.records(); !rest.empty();) {
             const history::Record record = history::take_record(rest).value_or(history::Record());
@@ -525,7 +543,8 @@ void HistoryModel::check_redo() {
     }
     REQUIRE(redo.finish());
     REQUIRE(text_of(restored) == log_[until.index].state);
-    ++seen["redo"];
+    REQUIRE((!has_old_changes || restored.version() <= fsm::stores_version));
+    ++seen[has_old_changes ? "redo for an old client" : "redo"];
 }
 
 }  // namespace
@@ -546,7 +565,7 @@ TEST_CASE("history on disk: each answer is what was noted then, or too old after
                 model.check_changes();
             }
             if (step % 10 == 0) {
-                model.check_redo();
+                model.check_redo(step % 30 > 0, step % 30 > 10);
             }
         }
         for (const auto& [what, times] : model.seen) {
@@ -555,7 +574,7 @@ TEST_CASE("history on disk: each answer is what was noted then, or too old after
     }
     for (const std::string what :
          {"list from the disk", "list with overdue values", "range", "replay", "changes", "redo",
-          "erased", "too old, forgotten", "too old, damaged"}) {
+          "redo for an old client", "erased", "too old, forgotten", "too old, damaged"}) {
         CAPTURE(what);
         CHECK(seen[what] > 0);
     }

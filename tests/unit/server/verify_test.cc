@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/snapshot_format.h"
 #include "tests/support/sample_data.h"
 
 namespace cairn::server {
@@ -314,6 +315,16 @@ TEST_CASE("verify: a snapshot whose bytes are whole but make no such state") {
     const Json damage = only_damage(*data.files);
     CHECK(damage["file"] == sample_snapshot(8, 4));
     CHECK(damage["what"].get<std::string>().starts_with(expected));
+}
+
+TEST_CASE("verify: a snapshot of a later version needs an upgrade, and is no damage") {
+    SampleData data = sample_data();
+    std::string state;
+    fsm::snapshot::append_header({.version = fsm::latest_version + 1}, state);
+    data.snapshot(raft::test::make_entry(8, 4, "x"), 77, 1, state);
+    std::string refusal;
+    CHECK(!verify_data_directory(*data.files, sample_directory, refusal));
+    CHECK(refusal.find("upgrade") != std::string::npos);
 }
 
 TEST_CASE("verify: terms, votes and stamps that go back, and gaps") {

@@ -17,6 +17,7 @@ import { usePresent, type Present } from "./present";
 import { mayAdminister } from "../connection/rights";
 import { useGrants, useManagesCluster } from "../connection/session";
 import { StoragePanel } from "./storage_panel";
+import { UpgradeNotice } from "./upgrade_notice";
 import { useStore } from "../base/store";
 
 type Asked = { what: "add" | "snapshot" | "backup" } | { what: "lead" | "remove"; member: Member };
@@ -60,6 +61,7 @@ function Headline({ cluster, silent, old_since_ms, managed, onAsk }: HeadlinePro
           {up >= needed && !is_old && `tolerates ${up === needed ? "no failure" : counted(up - needed, "failure")} · `}
           {maxBytes && !is_old && `store ${connection.get().has_stores ? `${cluster.store ?? "default"} ` : ""}${percentText(bytes / maxBytes)} full · `}
           term {cluster.term} · cluster {cluster.cluster_id}
+          {cluster.cluster_version && ` · cluster version ${cluster.cluster_version}`}
         </span>
       </p>
       <span class="spacer" />
@@ -100,6 +102,7 @@ export function ClusterView() {
   return (
     <section aria-label="Cluster" class={is_old ? "old" : ""}>
       <Incidents />
+      {manages_cluster && !is_old && <UpgradeNotice cluster={cluster} />}
       <Headline cluster={cluster} silent={silent} old_since_ms={is_old ? answered_at_ms : null} managed={managed} onAsk={setAsked} />
       <div class="cards">
         {cluster.members.map((member) => (

@@ -44,6 +44,9 @@ export interface Cluster {
   started_by?: "systemd" | "kubernetes" | "container" | "deploy/up" | "other";
   systemd_unit?: string;
   version?: string;
+  cluster_version?: number;
+  /** It is there until the cluster has the version of this node. */
+  upgrade?: { next_version: number; finishes_at?: string; older_members: number[]; silent_members: number[] };
   snapshot_index?: number;
   disk_ms?: number;
   members: Member[];

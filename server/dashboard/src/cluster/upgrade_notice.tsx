@@ -1,0 +1,32 @@
+// Shows an unfinished upgrade: until when the members can go back, and how to finish it.
+import type { JSX } from "preact";
+import type { Cluster } from "../connection/api";
+import { clientLine } from "./commands";
+import { Command } from "./incident_view";
+
+/** The versions up to this one rise as soon as all members support them. */
+const last_undelayed_version = 20;
+
+export function UpgradeNotice({ cluster }: { cluster: Cluster }): JSX.Element | null {
+  const { upgrade, cluster_version = 0 } = cluster;
+  if (!upgrade) return null;
+  const event = cluster_version < last_undelayed_version ? "all members are upgraded" : "the upgrade is finished";
+  const until = upgrade.finishes_at ? new Date(upgrade.finishes_at).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "long" }) : event;
+  return (
+    <div class="incidents">
+      <details class="incident waiting" open>
+        <summary>
+          <span class="incident-title">
+            Upgrade from cluster version {cluster_version} to {upgrade.next_version}
+          </span>
+        </summary>
+        <p class="effect">
+          You can go back to the earlier release until {until}.
+          {upgrade.older_members.map((id) => ` Node ${id} runs an older release.`)}
+          {upgrade.silent_members.map((id) => ` Node ${id} doesn't respond.`)} To finish the upgrade yourself, run:
+        </p>
+        <Command text={clientLine(cluster, "upgrade finish")} />
+      </details>
+    </div>
+  );
+}

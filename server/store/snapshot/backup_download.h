@@ -1,0 +1,55 @@
+// The file that a client downloads as a backup: a snapshot file as it is, or in the format of an
+// earlier cluster version (fsm/snapshot_downgrade.h). That one is computed piece by piece, so it
+// needs no room on the disk.
+//
+// For the snapshot thread; it blocks. Functions that return a string return an empty one, or why
+// the snapshot can't be read.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "fsm/snapshot_downgrade.h"
+#include "raft/disk/snapshot_reader.h"
+
+namespace cairn::server {
+
+class BackupDownload {
+ public:
+    // `version_max` is the newest format that the client reads; at least fsm::stores_version.
+    BackupDownload(std::unique_ptr<raft::SnapshotReader> reader, fsm::Version version_max)
+        : reader_(std::move(reader)), version_max_(version_max) {}
+
+    // Takes one step through the snapshot, of about a megabyte at most. Repeat it until
+    // is_prepared(), when all bytes have been verified.
+    std::string prepare();
+    bool is_prepared() const { return phase_ == Phase::prepared; }
+
+    // The rest needs is_prepared().
+    raft::Index index() const { return reader_->meta().last_included_index; }
+    std::uint64_t bytes() const { return bytes_; }
+    std::uint32_t crc() const { return crc_; }
+    std::uint64_t piece_count() const;
+    std::string read_piece(std::uint64_t number, std::string& out);
+
+ private:
+    enum class Phase : std::uint8_t { choosing_format, downgrading, checking, prepared };
+
+    std::string choose_format();
+    std::string downgrade();
+    std::string check_next_piece();
+    std::string read_downgraded_chunk(std::uint64_t number, std::string& out);
+
+    const std::unique_ptr<raft::SnapshotReader> reader_;
+    const fsm::Version version_max_;
+    Phase phase_ = Phase::choosing_format;
+    std::uint64_t checked_pieces_ = 0;
+    std::uint64_t bytes_ = 0;  // of the checked pieces, like the next one
+    std::uint32_t crc_ = 0;
+    std::unique_ptr<fsm::SnapshotDowngrade> downgrade_;  // null: the file stays as it is
+    raft::SnapshotHeader header_;                        // of the downgraded file, like the footer
+    raft::SnapshotFooter footer_;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,155 @@
+"""Tests with the program of an earlier release, which `tests/run --upgrade REVISION` builds and names in OLD_CAIRN."""
+import os
+import pathlib
+import random
+import unittest
+
+import cluster as harness
+import stores
+from cluster_backups import cairn, following, new_store, restore
+from old_release import cluster_version_of
+from recordings import VERSIONS, values_of
+from stores import Store, eventually, expect
+
+
+def old_program(version_min):
+    if "OLD_CAIRN" not in os.environ:
+        raise unittest.SkipTest("it needs tests/run --upgrade REVISION")
+    if cluster_version_of(os.environ["OLD_CAIRN"]) < version_min:
+        raise unittest.SkipTest(f"the old release is from before cluster version {version_min}")
+    return os.environ["OLD_CAIRN"]
+
+
+def old_cluster(make_cluster, old, *options):
+    cluster = make_cluster(3, options, start=False)
+    for node in cluster.nodes:
+        node.program = old
+    return cluster.start().require_tokens()
+
+
+def roll(cluster, program, loads=()):
+    """Each node crashes or stops, misses writes, and starts with that program. Then the leader crashes."""
+    for node in random.sample(cluster.nodes, len(cluster.nodes)):
+        random.choice((node.kill, node.terminate))()
+        for load in loads:
+            load.wait_for(150)
+        node.program = program
+        node.start()
+        cluster.wait_ready(timeout=60)
+    leader = cluster.leader()
+    leader.kill()
+    leader.start()
+    cluster.wait_ready(timeout=60)
+
+
+@harness.with_old_release
+def test_up_back_and_up_again(make_cluster, directory):
+    old, path = old_program(20), pathlib.Path(directory, "backup")
+    cluster = old_cluster(make_cluster, old, "--snapshot-entries", "100")
+    token = cairn(cluster, "token", "create", "backups", "--backup", "--all-stores").stdout.strip()
+    busy, quiet = [Store(cluster, "default"), new_store(cluster, "shop").with_token()], []
+    loads = [harness.Writers(store, "load", 2) for store in busy]
+    try:
+        for step, program in enumerate((harness.binary, old, harness.binary)):
+            with following(cluster, path, "--all-stores", token=token, program=program):
+                roll(cluster, program, loads)
+                quiet.append(new_store(cluster, f"step-{step}").with_token())
+                eventually(lambda name=quiet[-1].name: any(path.glob(f"stores/{name}/*/*.backup")), "the store is saved")
+            cairn(cluster, "verify", path, program=old)
+        with following(cluster, path, "--all-stores", token=token, program=old):
+            assert "is now" in cairn(cluster, "upgrade", "finish").stdout
+            roll(cluster, harness.binary, loads)
+    finally:
+        records = [load.stop() for load in loads]
+    cairn(cluster, "backup", "--all-stores", path, token=token, program=old)
+    cairn(cluster, "verify", path, program=old)
+    for each in (cluster, restore(make_cluster, cluster, path, "--keep-tokens")):
+        for store, record in zip(busy, records):
+            record.check(Store(each, store.name, store.token))
+        for store in quiet:
+            assert Store(each, store.name, store.token).contents() == {"name": store.name}
+
+
+test_up_back_and_up_again.deadline_seconds = 300
+
+
+@harness.with_old_release
+def test_the_steps_of_the_manual(make_cluster, directory):
+    old, file = old_program(14), pathlib.Path(directory, "before-upgrade.backup")
+    cluster = old_cluster(make_cluster, old)
+    shop = stores.create(cluster, "shop")
+    shop.write("kept", "yes")
+    assert f"cairn backup {file.name}\n" in pathlib.Path(harness.ROOT, "server/docs/upgrade.md").read_text()
+    cairn(cluster, "backup", file, program=old)
+    for saved in (file, f"{file}.stores/shop.backup"):
+        cairn(cluster, "verify", saved, program=old)
+    for node in cluster.nodes:
+        refusal = cairn(cluster, "upgrade", "finish", status=1).stderr
+        assert (f"older release runs on node {node.id}" if node.id > 1 else "too old") in refusal, refusal
+        node.terminate()
+        node.program = harness.binary
+        node.start()
+        cluster.wait_ready()
+    assert f"is now {VERSIONS[-1]}" in cairn(cluster, "upgrade", "finish").stdout
+    assert shop.contents() == {"kept": "yes"}
+
+
+def use_newer_features(cluster, directory):
+    """Each leaves something in snapshots or in the history that cluster version 14 doesn't have."""
+    cairn(cluster, "backup", pathlib.Path(directory, "confirmed"))
+    cairn(cluster, "token", "create", "app", "--read", "", "--certificate", "app", "--store", "shop")
+    cairn(cluster, "store", "restore", "brief", pathlib.Path(directory, "confirmed"))
+    cairn(cluster, "store", "restore", "brief", pathlib.Path(directory, "confirmed"), "--replace")
+    cairn(cluster, "store", "delete", "brief", "--force")
+    for store in (Store(cluster, "default"), Store(cluster, "shop")):
+        store.write("a", "permanent")
+        expect(store.client().request("PATCH", "/v1/values/a", {"ttl": "1h"}), 200)
+        store.write("c", "after a TTL")
+
+
+@harness.with_old_release
+def test_an_old_nightly_backup_saves_every_store(make_cluster, directory):
+    old, file = old_program(14), pathlib.Path(directory, "nightly")
+    cluster = make_cluster().require_tokens()
+    shop = new_store(cluster, "shop").with_token()
+    use_newer_features(cluster, directory)
+    cairn(cluster, "backup", file, program=old)
+    cairn(cluster, "backup", f"{file}.own", token=shop.token, program=old)
+    for saved in (file, f"{file}.own", f"{file}.stores/shop.backup"):
+        cairn(cluster, "verify", saved, program=old)
+    cairn(cluster, "store", "restore", "copy", f"{file}.stores/shop.backup", program=old)
+    assert Store(cluster, "copy").contents() == shop.contents()
+    cairn(cluster, "token", "create", "backups", "--backup", "--all-stores")
+    assert "copy.backup" in cairn(cluster, "backup", file, program=old).stdout
+
+
+@harness.with_old_release
+def test_an_old_continuous_backup_goes_on(make_cluster, directory):
+    old = old_program(14)
+    cluster = old_cluster(make_cluster, old)
+    stores.create(cluster, "shop")
+    paths = {name: pathlib.Path(directory, name) for name in ("default", "shop")}
+    with following(cluster, paths["default"], program=old), following(cluster, paths["shop"], "--store=shop", program=old):
+        eventually(lambda: all(any(path.glob("*.backup")) for path in paths.values()), "both have a full backup")
+        roll(cluster, harness.binary)
+        cairn(cluster, "upgrade", "finish")
+        for name, path in paths.items():
+            for _ in range(36):  # a full backup is due after 64 MiB of old and new values
+                Store(cluster, name).write("large", "x" * 1_000_000)
+            eventually(lambda each=path: len(list(each.glob("*.backup"))) > 1, "another full backup is saved")
+        use_newer_features(cluster, directory)
+    for name, path in paths.items():
+        for number, program in enumerate((old, harness.binary)):
+            cairn(cluster, "verify", path, program=program)
+            cairn(cluster, "store", "restore", f"{name}-{number}", path, program=program)
+            copy = Store(cluster, f"{name}-{number}")
+            assert values_of(copy.nodes[0]) == values_of(Store(cluster, name).nodes[0])
+            assert "expire" in copy.client().get("a").json
+    # Today's command continues the old directory, with changes in a newer format than its full backup.
+    with following(cluster, paths["default"]):
+        new_store(cluster, "later")
+        expect(cluster.nodes[0].client().request("PATCH", "/v1/values/c", {"ttl": "1h"}), 200)
+    cairn(cluster, "verify", paths["default"])
+
+
+test_an_old_continuous_backup_goes_on.deadline_seconds = 300
