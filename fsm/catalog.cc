@@ -80,6 +80,20 @@ bool Catalog::was_name_used(std::string_view name) const {
            std::ranges::binary_search(former_names_, hash_of_store_name(name));
 }
 
+bool Catalog::has_ancestor(std::uint64_t founding_id) const {
+    return std::ranges::binary_search(former_names_, founding_id);
+}
+
+void Catalog::add_ancestor(std::uint64_t founding_id) {
+    if (founding_id == 0 || has_ancestor(founding_id)) {
+        return;
+    }
+    if (former_names_.size() == former_names_max) {
+        former_names_.pop_back();
+    }
+    former_names_.insert(std::ranges::lower_bound(former_names_, founding_id), founding_id);
+}
+
 std::optional<std::int64_t> Catalog::backup_time_ns(StoreId store) const {
     const auto found = backup_times_ns_.find(store);
     return found == backup_times_ns_.end() ? std::nullopt : std::optional(found->second);

@@ -76,6 +76,10 @@ class Catalog {
     const StoreEntry* find(std::string_view name) const;
     // Whether a store with this name may have existed. Its clients may still hold indexes.
     bool was_name_used(std::string_view name) const;
+    // Whether this cluster was restored or recovered from the one with this founding id, in any
+    // number of steps. Ancestors are kept among the former names, which all releases can read.
+    bool has_ancestor(std::uint64_t founding_id) const;
+    void add_ancestor(std::uint64_t founding_id);
     // The member that the stores remove, before the cluster does; 0: none. It stays afterwards.
     std::uint64_t leaving_member() const { return leaving_member_; }
     // By the index of their entries.

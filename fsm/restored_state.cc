@@ -22,6 +22,12 @@ void StateMachine::raise_to_latest_version() {
     Interpreter(*this, time_ns_, none).run(command);
 }
 
+void StateMachine::add_ancestor(std::uint64_t founding_id) {
+    auto next = std::make_shared<Catalog>(*catalog_);
+    next->add_ancestor(founding_id);
+    catalog_ = std::move(next);
+}
+
 void StateMachine::set_tokens(TokenTable tokens) {
     tokens_ = std::make_shared<const TokenTable>(std::move(tokens));
 }

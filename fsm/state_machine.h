@@ -205,6 +205,7 @@ class StateMachine {
     // For a restored cluster, before its first entry: all nodes must do the same.
     void remove_tokens();
     void raise_to_latest_version();
+    void add_ancestor(std::uint64_t founding_id);
     void set_tokens(TokenTable tokens);
     // Does nothing before cluster version 18.
     void set_store_name(std::string name);

@@ -4,12 +4,13 @@
 #include <charconv>
 #include <climits>
 #include <set>
+#include <tuple>
 
 #include <spdlog/fmt/fmt.h>
 
-#include "cairn/server/v1/command.pb.h"
 #include "raft/base/crc32c.h"
 #include "raft/core/little_endian.h"
+#include "raft/disk/snapshot_reader.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/history/record.h"
@@ -36,18 +37,6 @@ raft::IoResult<void> read_changes_file(const std::string& path, std::string& byt
         return make_error_code(boost::system::errc::file_too_large);
     }
     return (*file)->read_at(0, *size, bytes);
-}
-
-std::optional<std::string> created_store_of(const history::Record& record) {
-    if (record.is_event()) {
-        return std::nullopt;
-    }
-    v1::SideEffects effects;
-    v1::Command command;
-    const bool creates =
-        effects.ParseFromArray(record.body.data(), static_cast<int>(record.body.size())) &&
-        command.ParseFromString(effects.command()) && command.store().has_create();
-    return creates ? std::optional(command.store().create().name()) : std::nullopt;
 }
 
 }  // namespace
@@ -95,6 +84,23 @@ std::string BackupFile::name() const {
     return is_base ? fmt::format("{:016x}-{}-{}.backup", founding_id, last.index, time_ns)
                    : fmt::format("{:016x}-{}-{}-{}.changes", founding_id, after.format(),
                                  last.format(), time_ns);
+}
+
+bool supersedes(const BackupFile& file, const BackupFile& other) {
+    return file.after <= other.after &&
+           std::tie(file.last, file.time_ns) >= std::tie(other.last, other.time_ns);
+}
+
+std::vector<BackupFile> outermost_files(const std::vector<BackupFile>& files) {
+    std::vector<BackupFile> outer;
+    for (const BackupFile& file : files) {
+        if (!outer.empty() && supersedes(file, outer.back())) {
+            outer.back() = file;
+        } else if (outer.empty() || !supersedes(outer.back(), file)) {
+            outer.push_back(file);
+        }
+    }
+    return outer;
 }
 
 bool is_valid_part(const v1::HistoryPart& part) {
@@ -186,11 +192,33 @@ std::vector<BackupRange> BackupDirectory::ranges() const {
                 range.end = next->last;
             }
         }
-        if (range.end == idle_.place) {
-            range.last_ns = std::max(range.last_ns, idle_.time_ns);
+        if (const auto idle = idle_until_ns_.find(range.end); idle != idle_until_ns_.end()) {
+            range.last_ns = std::max(range.last_ns, idle->second);
         }
     }
     return found;
+}
+
+bool BackupDirectory::has_index(fsm::Index index) const {
+    return std::ranges::any_of(ranges(), [index](const BackupRange& range) {
+        return range.first_index <= index && index <= range.last_index();
+    });
+}
+
+void BackupDirectory::extend(const fsm::TimedCursor& idle) {
+    std::int64_t& until_ns = idle_until_ns_[idle.place];
+    until_ns = std::max(until_ns, idle.time_ns);
+}
+
+std::uint64_t BackupDirectory::read_cluster_id() const {
+    for (const BackupFile& base : bases_) {
+        raft::SnapshotFailure failure;
+        if (const auto reader =
+                raft::SnapshotReader::open(raft::posix_file_system(), path_of(base), failure)) {
+            return reader->meta().cluster_id;
+        }
+    }
+    return 0;
 }
 
 std::optional<BackupFile> BackupDirectory::changes_after(const fsm::Cursor& place) const {
@@ -209,9 +237,6 @@ std::optional<LoadedSnapshot> BackupDirectory::read_base(BackupFile file) {
     std::optional<LoadedSnapshot> base = read_backup(raft::posix_file_system(), path, error);
     if (base && BackupFile::of(*base) == file) {
         origin_ = BackupOrigin::of(*base);
-        for (const auto& [id, store] : base->state.catalog()->stores()) {
-            store_names_.insert(store.name);
-        }
         return base;
     }
     if (error.starts_with(path + ": ")) {
@@ -259,9 +284,6 @@ void BackupDirectory::read_all_changes() {
 void BackupDirectory::add_clock_steps(const v1::HistoryPart& part) {
     std::string_view rest = part.records();
     while (const std::optional<history::Record> record = history::take_record(rest)) {
-        if (std::optional<std::string> name = created_store_of(*record)) {
-            store_names_.insert(*std::move(name));
-        }
         if (record->end > last_record_.place) {
             last_record_ = {record->end, record->time_ns};
         }

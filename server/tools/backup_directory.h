@@ -12,7 +12,6 @@
 #include <cstdint>
 #include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -49,6 +48,11 @@ struct BackupFile {
 
     friend auto operator<=>(const BackupFile&, const BackupFile&) = default;
 };
+
+// Whether the changes of `file` include those of `other`.
+bool supersedes(const BackupFile& file, const BackupFile& other);
+// Returns the files that no other supersedes. Both lists are sorted.
+std::vector<BackupFile> outermost_files(const std::vector<BackupFile>& files);
 
 // Moments that can all be restored.
 struct BackupRange {
@@ -87,12 +91,15 @@ class BackupDirectory {
     const std::vector<BackupFile>& bases() const { return bases_; }
     const std::vector<BackupFile>& changes() const { return changes_; }
     std::vector<BackupRange> ranges() const;
+    bool has_index(fsm::Index index) const;
     // The file that reaches furthest of those that have the record after `place`.
     std::optional<BackupFile> changes_after(const fsm::Cursor& place) const;
 
     // These check the whole file. If they return none, they have called reject().
     std::optional<LoadedSnapshot> read_base(BackupFile file);
     std::optional<v1::HistoryPart> read_changes(BackupFile file);
+    // Reads only the header of a base. Returns 0 if there is no such header.
+    std::uint64_t read_cluster_id() const;
     // Calls read_changes() for every file.
     void read_all_changes();
 
@@ -103,15 +110,14 @@ class BackupDirectory {
     const fsm::TimedCursor& last_record() const { return last_record_; }
     // Returns what the last base that was read says about itself.
     const BackupOrigin& origin() const { return origin_; }
-    // Returns the other stores that the files which were read mention.
-    const std::set<std::string>& store_names() const { return store_names_; }
 
     // Lists the directory again, and counts the file as damaged if it is still there.
     void reject(BackupFile file, std::string what);
     // Adds a file that was just written, without a new listing. It may replace a damaged one.
     void accept(const BackupFile& file);
     // Extends the range that ends at this place: nothing had followed by that time.
-    void extend(const fsm::TimedCursor& idle) { idle_ = idle; }
+    void extend(const fsm::TimedCursor& idle);
+    void forget_extensions() { idle_until_ns_.clear(); }
     // The damaged files, each with a text that says what is wrong with it.
     const std::map<BackupFile, std::string>& damage() const { return damage_; }
 
@@ -124,9 +130,8 @@ class BackupDirectory {
     std::map<BackupFile, std::string> damage_;
     history::Timeline timeline_;
     fsm::TimedCursor last_record_;
-    fsm::TimedCursor idle_;
+    std::map<fsm::Cursor, std::int64_t> idle_until_ns_;
     BackupOrigin origin_;
-    std::set<std::string> store_names_;
 };
 
 // Whether it is a directory with such files.

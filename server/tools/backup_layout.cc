@@ -70,6 +70,14 @@ std::string checkpoint_path(const std::string& root, std::uint64_t number) {
     return fmt::format("{}/checkpoints/{}.checkpoint", root, number);
 }
 
+std::string since_path(const std::string& root, std::uint64_t utc_ns) {
+    return fmt::format("{}/{}.since", root, utc_ns);
+}
+
+std::string copy_state_path(const std::string& root) {
+    return root + "/.copy-to";
+}
+
 std::string store_backup_path(const std::string& root, const std::string& store) {
     return root + "/stores/" + store;
 }
@@ -80,6 +88,10 @@ std::string generation_path(const std::string& store_path, std::uint64_t generat
 
 std::vector<std::uint64_t> list_checkpoints(const std::string& root) {
     return numbered_entries_of(root + "/checkpoints", "", ".checkpoint");
+}
+
+std::vector<std::uint64_t> list_since_times(const std::string& root) {
+    return numbered_entries_of(root, "", ".since");
 }
 
 std::vector<std::string> list_saved_stores(const std::string& root) {

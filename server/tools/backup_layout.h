@@ -3,6 +3,8 @@
 //   DIR/  DIR/generation-N/            the backup of one store
 //   DIR/stores/NAME/generation-N/      the backup of all stores,
 //   DIR/checkpoints/N.checkpoint       and how far each of them had come
+//   DIR/TIME.since                     empty; --follow should have every moment since then (ns)
+//   DIR/.copy-to/                      the state of --copy-to, which is no part of the backup
 //
 // A generation (backup_directory.h) has one unbroken history. A store gets the next one when it is
 // replaced or goes back to an earlier state. Numbers only grow, and no file ever changes. Readers
@@ -36,12 +38,15 @@ std::string encode_checkpoint(const Checkpoint& checkpoint);
 std::optional<Checkpoint> read_checkpoint(const std::string& path);
 
 std::string checkpoint_path(const std::string& root, std::uint64_t number);
+std::string since_path(const std::string& root, std::uint64_t utc_ns);
+std::string copy_state_path(const std::string& root);
 std::string store_backup_path(const std::string& root, const std::string& store);
 // Generation 0 is the store's directory itself.
 std::string generation_path(const std::string& store_path, std::uint64_t generation);
 
 // These are sorted, and empty if the directory can't be listed.
 std::vector<std::uint64_t> list_checkpoints(const std::string& root);
+std::vector<std::uint64_t> list_since_times(const std::string& root);
 std::vector<std::string> list_saved_stores(const std::string& root);
 // Leaves out generations without files.
 std::vector<std::uint64_t> list_generations(const std::string& store_path);

@@ -7,11 +7,14 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "raft/base/crc32c.h"
+#include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/base/progress_line.h"
 
 namespace cairn::server {
 namespace {
+
+constexpr std::size_t read_checkpoints_max = 10'000;  // more than are written in an hour
 
 // The history has no record of an expiry, and the state's time is that of its last change.
 void drop_expired_tokens(LoadedSnapshot& backup, std::int64_t utc_ns) {
@@ -45,12 +48,9 @@ std::string BackupReader::open(const std::string& path) {
             stores_[name].emplace(number, std::move(directory));
         }
     }
+    read_idle_times(checkpoints);
+    leave_out_forks();
     choose_checkpoint(checkpoints);
-    for (const auto& [name, mark] : checkpoint_) {
-        if (reaches(name, mark)) {
-            stores_.at(name).at(mark.generation).extend({{mark.index}, mark.time_ns});
-        }
-    }
     for (const auto& [name, generations] : stores_) {
         const std::vector<BackupRange> ranges = generations.rbegin()->second.ranges();
         end_ns_ = std::max(end_ns_, ranges.empty() ? 0 : ranges.back().last_ns);
@@ -63,10 +63,69 @@ std::string BackupReader::open(const std::string& path) {
 bool BackupReader::reaches(const std::string& store, const StoreMark& mark) const {
     const auto found = stores_.find(store);
     return found != stores_.end() && found->second.contains(mark.generation) &&
-           std::ranges::any_of(
-               found->second.at(mark.generation).ranges(), [&mark](const BackupRange& range) {
-                   return range.first_index <= mark.index && mark.index <= range.last_index();
-               });
+           found->second.at(mark.generation).has_index(mark.index);
+}
+
+// Every checkpoint counts, so that a later one whose files are missing takes no moment away.
+void BackupReader::read_idle_times(const std::vector<std::uint64_t>& numbers) {
+    for (const std::uint64_t number :
+         numbers | std::views::reverse | std::views::take(read_checkpoints_max)) {
+        for (const auto& [name, mark] :
+             read_checkpoint(checkpoint_path(path_, number)).value_or(Checkpoint())) {
+            if (!stores_.contains(name) || !stores_.at(name).contains(mark.generation)) {
+                continue;
+            }
+            BackupDirectory& generation = stores_.at(name).at(mark.generation);
+            generation.extend({{mark.index}, mark.time_ns});
+            if (name == fsm::default_store_name) {
+                // The number is the time on the backup's machine, so one wrong clock does no harm.
+                const auto written_ms = static_cast<std::int64_t>(
+                    std::min<std::uint64_t>(number, INT64_MAX / ns_per_ms));
+                std::int64_t& seen_ns = clusters_[generation.founding_id()].last_seen_ns;
+                seen_ns = std::max(seen_ns, std::min(mark.time_ns, written_ms * ns_per_ms));
+            }
+        }
+    }
+}
+
+void BackupReader::leave_out_forks() {
+    const auto defaults = stores_.find(std::string(fsm::default_store_name));
+    if (defaults == stores_.end()) {
+        return;
+    }
+    std::uint64_t current_number = 0;
+    std::map<std::uint64_t, bool> is_kept;  // by cluster id
+    for (const auto& [number, generation] : defaults->second) {
+        SavedCluster& cluster = clusters_[generation.founding_id()];
+        cluster.cluster_id = generation.read_cluster_id();
+        cluster.is_fork =
+            current_cluster_ != 0 && current_cluster_ != generation.founding_id() &&
+            std::cmp_greater(clusters_.at(current_cluster_).last_seen_ns / ns_per_ms, number);
+        is_kept[cluster.cluster_id] |= !cluster.is_fork;
+        if (!cluster.is_fork) {
+            current_cluster_ = generation.founding_id();
+            current_number = number;
+            continue;
+        }
+        fork_generations_.insert(number);
+        warnings_.push_back(
+            fmt::format("cluster {:016x} is ignored, because its backup began while the original "
+                        "cluster was still running; to restore it, copy the backup, and remove the "
+                        "default store's generations before {}",
+                        cluster.cluster_id, generation.path()));
+    }
+    std::erase_if(defaults->second,
+                  [this](const auto& each) { return fork_generations_.contains(each.first); });
+    for (auto& [name, generations] : stores_) {
+        // An unknown cluster is one whose default store hasn't arrived, or has expired.
+        std::erase_if(generations, [&](const auto& each) {
+            const std::uint64_t id = each.second.read_cluster_id();
+            return id != 0 &&
+                   (is_kept.contains(id) ? !is_kept.at(id)
+                                         : !is_kept.contains(0) && each.first > current_number);
+        });
+    }
+    std::erase_if(stores_, [](const auto& each) { return each.second.empty(); });
 }
 
 bool BackupReader::has_hole_before(const std::string& store, const StoreMark& mark) const {
@@ -77,14 +136,17 @@ bool BackupReader::has_hole_before(const std::string& store, const StoreMark& ma
 
 // A copy can have checkpoints that were written after it had passed the directory of some store.
 void BackupReader::choose_checkpoint(const std::vector<std::uint64_t>& numbers) {
-    constexpr std::size_t tries_max = 10'000;  // more than are written in an hour
     std::string lacking;
-    for (const std::uint64_t number : numbers | std::views::reverse | std::views::take(tries_max)) {
+    for (const std::uint64_t number :
+         numbers | std::views::reverse | std::views::take(read_checkpoints_max)) {
         const std::optional<Checkpoint> read = read_checkpoint(checkpoint_path(path_, number));
         if (!read) {
             damaged_checkpoints_.push_back(checkpoint_path(path_, number));
             warnings_.push_back(damaged_checkpoints_.back() +
                                 ": can't be read, so an older one is used");
+            continue;
+        }
+        if (fork_generations_.contains(read->at(std::string(fsm::default_store_name)).generation)) {
             continue;
         }
         const auto missing = std::ranges::find_if(*read, [this](const auto& each) {
@@ -109,6 +171,7 @@ void BackupReader::choose_checkpoint(const std::vector<std::uint64_t>& numbers) 
                             time_of(*read), time_of(checkpoint_), lacking));
         }
         checkpoint_ = *read;
+        complete_checkpoint_ = number;
         return;
     }
 }

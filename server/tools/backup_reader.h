@@ -5,6 +5,7 @@
 
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -15,6 +16,15 @@ namespace cairn::server {
 
 struct RestoredCluster : ReadBackup {
     std::map<fsm::StoreId, LoadedSnapshot> stores;  // besides `backup`, which is the default one
+};
+
+// One of the clusters that a backup of all stores has followed.
+struct SavedCluster {
+    std::uint64_t cluster_id = 0;
+    std::int64_t last_seen_ns = 0;  // UTC, according to the checkpoints
+    // Its backup began while that of an earlier cluster went on, as in a restore drill. The reader
+    // ignores its files.
+    bool is_fork = false;
 };
 
 class BackupReader {
@@ -30,6 +40,14 @@ class BackupReader {
     std::map<std::string, Generations>& stores() { return stores_; }
     // The newest one whose files are all there, or else the newest. Empty if none is intact.
     const Checkpoint& checkpoint() const { return checkpoint_; }
+    // The number of checkpoint() if all its files are there, otherwise 0.
+    std::uint64_t complete_checkpoint() const { return complete_checkpoint_; }
+    // The next three use the founding id of the default store; 0: there is none.
+    const std::map<std::uint64_t, SavedCluster>& clusters() const { return clusters_; }
+    std::uint64_t current_cluster() const { return current_cluster_; }
+    bool is_fork(std::uint64_t id) const {
+        return clusters_.contains(id) && clusters_.at(id).is_fork;
+    }
     const std::vector<std::string>& damaged_checkpoints() const { return damaged_checkpoints_; }
     // Whether the names of the files show that the mark can be restored.
     bool reaches(const std::string& store, const StoreMark& mark) const;
@@ -47,6 +65,8 @@ class BackupReader {
  private:
     // For a mark that isn't reached: whether there are files that end at or after it.
     bool has_hole_before(const std::string& store, const StoreMark& mark) const;
+    void read_idle_times(const std::vector<std::uint64_t>& numbers);
+    void leave_out_forks();
     void choose_checkpoint(const std::vector<std::uint64_t>& numbers);
     ReadBackup read_generation(BackupDirectory& directory, const std::optional<Moment>& to);
     ReadBackup read_marked(const std::string& store);
@@ -54,7 +74,11 @@ class BackupReader {
     std::string path_;
     bool has_all_stores_ = false;
     std::map<std::string, Generations> stores_;
+    std::map<std::uint64_t, SavedCluster> clusters_;
+    std::uint64_t current_cluster_ = 0;
+    std::set<std::uint64_t> fork_generations_;  // of the default store
     Checkpoint checkpoint_;
+    std::uint64_t complete_checkpoint_ = 0;
     std::int64_t end_ns_ = 0;  // UTC
     std::vector<std::string> damaged_checkpoints_;
     std::vector<std::string> warnings_;

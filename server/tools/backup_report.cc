@@ -1,23 +1,26 @@
 #include "server/tools/backup_report.h"
 
 #include <algorithm>
-#include <set>
 #include <vector>
 
 #include <spdlog/fmt/fmt.h>
 
 #include "fsm/snapshot.h"
+#include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/base/progress_line.h"
+#include "server/base/rfc3339.h"
+#include "server/tools/cluster_periods.h"
 
 namespace cairn::server {
 namespace {
 
 // The report of the newest generation, with the ranges and problems of all.
-nlohmann::ordered_json verify_generations(BackupReader::Generations& generations) {
+nlohmann::ordered_json verify_generations(BackupReader::Generations& generations,
+                                          std::int64_t since_ns, StoreLifetimes& lifetimes) {
     nlohmann::ordered_json all;
     for (auto& [number, directory] : generations) {
-        nlohmann::ordered_json one = verify_backup_directory(directory);
+        nlohmann::ordered_json one = verify_backup_directory(directory, since_ns, lifetimes);
         one["cluster_id"] = hexadecimal(directory.origin().cluster_id);
         one["store"] = directory.origin().store;
         if (!all.is_null()) {
@@ -50,25 +53,52 @@ std::vector<std::string> checkpoint_problems(const BackupReader& reader) {
     return problems;
 }
 
-// Finds stores that the catalog had, but that have no files. That is no damage: --keep may have
-// removed them, or the store was deleted before its first backup.
-std::vector<std::string> missing_store_warnings(BackupReader& reader) {
-    std::set<std::string> names;
-    if (const auto found = reader.stores().find(std::string(fsm::default_store_name));
-        found != reader.stores().end()) {
-        for (const auto& [number, directory] : found->second) {
-            names.insert(directory.store_names().begin(), directory.store_names().end());
+// What concerns all stores together.
+struct ClusterReport {
+    nlohmann::ordered_json ranges = nlohmann::ordered_json::array();
+    std::vector<std::string> problems;
+    std::vector<std::string> warnings;
+    std::string text;
+};
+
+ClusterReport report_cluster(BackupReader& reader, std::int64_t since_ns,
+                             const StoreLifetimes& lifetimes) {
+    ClusterReport report{.problems = checkpoint_problems(reader), .warnings = reader.warnings()};
+    const ClusterPeriods periods = find_cluster_periods(reader, lifetimes);
+    for (const auto& [first_ns, last_ns] : periods.restorable) {
+        // --to reads a time as the end of its last unit, where another store may have begun.
+        const std::int64_t from_ns = (first_ns / ns_per_ms + 1) * ns_per_ms;
+        const std::int64_t to_ns = (last_ns / ns_per_ms - 1) * ns_per_ms;
+        if (from_ns <= to_ns) {
+            report.ranges.push_back({{"first", {{"time", rfc3339_text(from_ns)}}},
+                                     {"last", {{"time", rfc3339_text(to_ns)}}}});
+            report.text += fmt::format("the whole cluster can be restored from {} to {}\n",
+                                       rfc3339_text(from_ns), rfc3339_text(to_ns));
         }
     }
-    std::vector<std::string> warnings;
-    for (const std::string& name : names) {
-        if (!reader.stores().contains(name)) {
-            warnings.push_back(
-                "the store " + name +
+    for (const auto& [store, period] : periods.missing) {
+        // Single backups promise no moments between them.
+        if (period.last_ns - unnoticed_ns_max > since_ns) {
+            (since_ns == 0 ? report.warnings : report.problems)
+                .push_back(fmt::format("the store {} is missing from {} to {}", store,
+                                       local_time_text(period.first_ns),
+                                       local_time_text(period.last_ns)));
+        }
+    }
+    for (const auto& [store, lives] : lifetimes) {
+        if (!reader.stores().contains(store)) {
+            report.warnings.push_back(
+                "the store " + store +
                 " has no files, so the whole cluster can't be restored to a time when it existed");
         }
     }
-    return warnings;
+    for (const std::string& problem : report.problems) {
+        report.text += "problem: " + printable(problem) + "\n";
+    }
+    for (const std::string& warning : report.warnings) {
+        report.text += "warning: " + printable(warning) + "\n";
+    }
+    return report;
 }
 
 std::string backup_verdict(const std::string& path, bool is_sound, bool is_damaged, bool is_newer) {
@@ -82,12 +112,15 @@ std::string backup_verdict(const std::string& path, bool is_sound, bool is_damag
 
 nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text) {
     nlohmann::ordered_json stores = nlohmann::ordered_json::array();
+    const std::vector<std::uint64_t> times = list_since_times(reader.path());
+    const auto since_ns = static_cast<std::int64_t>(times.empty() ? 0 : times.back());
+    StoreLifetimes lifetimes;
     bool is_sound = true;
     bool is_newer = false;
     bool is_damaged = !reader.damaged_checkpoints().empty();
     for (auto& [name, generations] : reader.stores()) {
         const ProgressLine progress("checking store", stores.size() + 1, reader.stores().size());
-        nlohmann::ordered_json report = verify_generations(generations);
+        nlohmann::ordered_json report = verify_generations(generations, since_ns, lifetimes);
         is_sound = is_sound && report["sound"] == true;
         for (const nlohmann::ordered_json& damage : report["damage"]) {
             (damage["what"].get<std::string>().ends_with(fsm::upgrade_advice) ? is_newer
@@ -108,22 +141,16 @@ nlohmann::ordered_json verify_backups(BackupReader& reader, std::string& text) {
                             backup_report_text(report, "  "));
         stores.push_back(std::move(report));
     }
-    const std::vector<std::string> problems = checkpoint_problems(reader);
-    for (const std::string& problem : problems) {
-        text += "problem: " + printable(problem) + "\n";
-    }
-    std::vector<std::string> warnings = missing_store_warnings(reader);
-    warnings.insert(warnings.end(), reader.warnings().begin(), reader.warnings().end());
-    for (const std::string& warning : warnings) {
-        text += "warning: " + printable(warning) + "\n";
-    }
-    is_sound = is_sound && problems.empty();
+    const ClusterReport cluster = report_cluster(reader, since_ns, lifetimes);
+    is_sound = is_sound && cluster.problems.empty();
+    text += cluster.text;
     text += backup_verdict(reader.path(), is_sound, is_damaged, is_newer);
     return {{"directory", reader.path()},
             {"sound", is_sound},
             {"stores", stores},
-            {"problems", problems},
-            {"warnings", warnings}};
+            {"ranges", cluster.ranges},
+            {"problems", cluster.problems},
+            {"warnings", cluster.warnings}};
 }
 
 }  // namespace cairn::server

@@ -34,6 +34,7 @@ class BoltReader {
     // Visits the bucket from its last key to its first, until `visit` returns an error. Call it
     // only once for each bucket.
     std::string read_backward(const std::string& bucket, const Visitor& visit);
+    bool has_bucket(const std::string& bucket) const { return buckets_.contains(bucket); }
 
  private:
     struct Walk {

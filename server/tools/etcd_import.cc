@@ -1,5 +1,6 @@
 #include "server/tools/etcd_import.h"
 
+#include <algorithm>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -11,6 +12,7 @@
 #include "fsm/text.h"
 #include "fsm/write_engine.h"
 #include "mvccpb/kv.pb.h"
+#include "server/base/printable.h"
 
 namespace cairn::server {
 
@@ -25,8 +27,22 @@ EtcdKey EtcdKey::of(const mvccpb::KeyValue& message) {
 
 bool EtcdKey::has_possible_revisions(fsm::Index revision) const {
     return create_revision > 0 && create_revision <= mod_revision &&
-           std::cmp_less_equal(mod_revision, revision) &&
-           version >= (create_revision < mod_revision ? 2 : 1);
+           std::cmp_less_equal(mod_revision, revision) && version >= 1;
+}
+
+std::string lost_users_warning(std::vector<std::string> names) {
+    constexpr std::size_t names_max = 50;
+    std::ranges::sort(names);
+    std::string list = names.empty() ? "see etcdctl user list" : "";
+    for (std::size_t i = 0; i < std::min(names.size(), names_max); ++i) {
+        list += (i == 0 ? "" : ", ") + in_quotes(names[i]);
+    }
+    return fmt::format(
+        "etcd's users and their roles are left out: {}{}. A cluster without tokens serves "
+        "everybody, so "
+        "start the nodes with --admin-token-file, and replace each user with cairn token create",
+        list,
+        names.size() > names_max ? fmt::format(" and {} more", names.size() - names_max) : "");
 }
 
 std::string EtcdImport::begin(std::int64_t revision) {
@@ -73,7 +89,9 @@ std::string EtcdImport::add_key(const EtcdKey& found) {
     fsm::Value value{fsm::Bytes(found.value), static_cast<fsm::Index>(found.mod_revision)};
     if (found.create_revision < found.mod_revision) {
         value.first_index = static_cast<fsm::Index>(found.create_revision);
-        value.overwrites = static_cast<std::uint64_t>(found.version - 1);
+        // `etcdctl migrate` gives every key version 1, which in Cairn means that it is unchanged.
+        value.overwrites = static_cast<std::uint64_t>(std::max<std::int64_t>(found.version - 1, 1));
+        keys_with_raised_version += found.version == 1 ? 1 : 0;
     }
     if (found.lease != 0) {
         value.lease = fsm::Bytes(fsm::lease_name(found.lease));

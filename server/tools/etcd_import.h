@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "fsm/etcd/leases.h"
 #include "fsm/state_machine.h"
@@ -30,6 +31,9 @@ struct EtcdKey {
     fsm::LeaseId lease = 0;
 };
 
+// Returns the warning that etcd's users are left out. Without `names`, they are unknown.
+std::string lost_users_warning(std::vector<std::string> names);
+
 struct EtcdImport {
     // Call this first. The revision becomes the applied index.
     std::string begin(std::int64_t revision);
@@ -43,6 +47,7 @@ struct EtcdImport {
     fsm::StateMachine machine;
     std::uint64_t keys = 0;
     std::uint64_t leases = 0;
+    std::uint64_t keys_with_raised_version = 0;  // from 1 to 2, because they had been modified
 };
 
 }  // namespace cairn::server

@@ -5,6 +5,7 @@ tools_sources = files(
   'backup_report.cc',
   'bolt_file.cc',
   'certs.cc',
+  'cluster_periods.cc',
   'dump.cc',
   'dump_reader.cc',
   'etcd_import.cc',

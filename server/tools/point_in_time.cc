@@ -1,6 +1,7 @@
 #include "server/tools/point_in_time.h"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 #include <vector>
 
@@ -12,6 +13,7 @@
 #include "server/base/printable.h"
 #include "server/base/rfc3339.h"
 #include "server/history/record.h"
+#include "server/tools/stores.h"
 
 namespace cairn::server {
 namespace {
@@ -43,9 +45,12 @@ bool visit_backup_records(BackupDirectory& directory, fsm::Index after, fsm::Ind
     return true;
 }
 
+// Gets the first catalog and each later one, with the time from which it holds.
+using CatalogVisitor = std::function<void(const fsm::Catalog&, std::int64_t utc_ns)>;
+
 // The state after entry `index`. None if a file has been rejected.
 std::optional<LoadedSnapshot> replay_from_base(BackupDirectory& directory, BackupFile base,
-                                               fsm::Index index) {
+                                               fsm::Index index, const CatalogVisitor& visit = {}) {
     std::optional<LoadedSnapshot> backup = directory.read_base(base);
     if (!backup) {
         return std::nullopt;
@@ -62,8 +67,19 @@ std::optional<LoadedSnapshot> replay_from_base(BackupDirectory& directory, Backu
     const auto is_newer = [&state = backup->state] {
         return state.version() > fsm::latest_version;
     };
+    // An entry's command runs when the next entry begins.
+    auto end_entry = [&, &state = backup->state, seen = fsm::SharedCatalog(),
+                      entry_ns = base.time_ns](std::int64_t next_ns) mutable {
+        if (visit && seen != state.catalog()) {
+            seen = state.catalog();
+            visit(*seen, entry_ns);
+        }
+        entry_ns = next_ns;
+    };
     const auto take = [&](const history::Record& record) {
-        return is_newer() || apply(record) || is_newer();
+        const bool fits = is_newer() || apply(record) || is_newer();
+        end_entry(record.time_ns);
+        return fits;
     };
     if (!visit_backup_records(directory, base.last.index, index, take)) {
         return std::nullopt;
@@ -76,6 +92,7 @@ std::optional<LoadedSnapshot> replay_from_base(BackupDirectory& directory, Backu
                              : fmt::format("entry {} doesn't fit the state before it", applied));
         return std::nullopt;
     }
+    end_entry(0);
     backup->meta.last_included_index = applied;
     backup->meta.last_included_stamp_ns = backup->state.time_ns();
     return backup;
@@ -171,7 +188,8 @@ std::string backup_moment_text(const nlohmann::ordered_json& moment, std::int64_
 }
 
 // The ranges, the holes and the damage that is known so far.
-nlohmann::ordered_json describe_backup_directory(const BackupDirectory& directory) {
+nlohmann::ordered_json describe_backup_directory(const BackupDirectory& directory,
+                                                 std::int64_t since_ns = 0) {
     using Report = nlohmann::ordered_json;
     Report ranges = Report::array();
     Report holes = Report::array();
@@ -179,20 +197,31 @@ nlohmann::ordered_json describe_backup_directory(const BackupDirectory& director
     const std::vector<BackupRange> found = directory.ranges();
     for (const BackupRange& range : found) {
         const Report first = backup_moment_json(range.first_index, range.first_ns);
-        if (!ranges.empty()) {
+        if (!ranges.empty() && range.first_ns > since_ns) {
             holes.push_back({{"after", ranges.back()["last"]}, {"before", first}});
         }
         ranges.push_back(
             {{"first", first}, {"last", backup_moment_json(range.last_index(), range.last_ns)}});
     }
-    if (!found.empty() && found.back().end < directory.newest()) {
+    const std::vector<BackupFile>& changes = directory.changes();
+    const bool has_expired =
+        since_ns != 0 && std::ranges::all_of(changes, [since_ns](const BackupFile& file) {
+            return file.time_ns <= since_ns;
+        });
+    if (since_ns != 0 && !found.empty() && found.front().first_ns > since_ns && !changes.empty() &&
+        changes.front().after.index < found.front().first_index) {  // their base is missing
+        const std::int64_t from_ns = std::min(changes.front().time_ns, found.front().first_ns);
+        holes.push_back({{"after", backup_moment_json(changes.front().after.index, from_ns)},
+                         {"before", ranges.front()["first"]}});
+    }
+    if (!found.empty() && found.back().end < directory.newest() && !has_expired) {
         holes.emplace_back()["after"] = ranges.back()["last"];
     }
     for (const auto& [file, what] : directory.damage()) {
         damage.push_back({{"file", directory.path_of(file)}, {"what", what}});
     }
     return {{"directory", directory.path()},
-            {"sound", !ranges.empty() && holes.empty() && damage.empty()},
+            {"sound", (!ranges.empty() || has_expired) && holes.empty() && damage.empty()},
             {"founding_id", hexadecimal(directory.founding_id())},
             {"ranges", ranges},
             {"holes", holes},
@@ -232,6 +261,27 @@ ReadBackup refuse_backup_moment(const BackupDirectory& directory,
             .is_damaged = !is_outside};
 }
 
+void verify_from_base(BackupDirectory& directory, const BackupFile& base,
+                      StoreLifetimes& lifetimes) {
+    std::map<std::string, std::int64_t> began_ns;  // the stores that exist
+    const auto on_catalog = [&](const fsm::Catalog& catalog, std::int64_t utc_ns) {
+        std::map<std::string, std::int64_t> ended = std::exchange(began_ns, {});
+        for (const std::string& name : store_names(catalog)) {
+            const auto earlier = ended.extract(name);
+            began_ns[name] = earlier ? earlier.mapped() : utc_ns;
+        }
+        for (const auto& [name, first_ns] : ended) {
+            lifetimes[name].push_back({first_ns, utc_ns});
+        }
+    };
+    replay_from_base(directory, base, last_index_of_base(directory, base), on_catalog);
+    const BackupRange range =
+        backup_range_with(directory, {base.last.index}).value_or(BackupRange());
+    const auto next = std::ranges::upper_bound(directory.bases(), base);
+    const bool is_last = next == directory.bases().end() || next->last > range.end;
+    on_catalog({}, is_last ? range.last_ns : next->time_ns);
+}
+
 }  // namespace
 
 ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& moment) {
@@ -260,14 +310,15 @@ ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& 
     }
 }
 
-nlohmann::ordered_json verify_backup_directory(BackupDirectory& directory) {
+nlohmann::ordered_json verify_backup_directory(BackupDirectory& directory, std::int64_t since_ns,
+                                               StoreLifetimes& lifetimes) {
     directory.read_all_changes();
     // An older base has to reach further if a newer one is damaged.
     const std::vector<BackupFile> bases = directory.bases();
     for (auto base = bases.rbegin(); base != bases.rend(); ++base) {
-        replay_from_base(directory, *base, last_index_of_base(directory, *base));
+        verify_from_base(directory, *base, lifetimes);
     }
-    return describe_backup_directory(directory);
+    return describe_backup_directory(directory, since_ns);
 }
 
 std::string backup_report_text(const nlohmann::ordered_json& report, const std::string& indent) {
@@ -275,7 +326,7 @@ std::string backup_report_text(const nlohmann::ordered_json& report, const std::
     for (const nlohmann::ordered_json& range : report["ranges"]) {
         text += indent + "can restore " + backup_range_text(range) + "\n";
     }
-    if (report["ranges"].empty()) {
+    if (report["ranges"].empty() && report["sound"] == false) {
         text += indent + "problem: there is no intact .backup file, so nothing can be restored\n";
     }
     for (const nlohmann::ordered_json& hole : report["holes"]) {

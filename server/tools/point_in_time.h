@@ -3,8 +3,10 @@
 // For one thread; blocks. The directory has been listed. Needs memory for one state.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include <nlohmann/json.hpp>
 
@@ -24,9 +26,19 @@ struct ReadBackup {
 // no others replace them.
 ReadBackup read_moment(BackupDirectory& directory, const std::optional<Moment>& moment);
 
+// Both times are UTC, and included.
+struct BackupPeriod {
+    std::int64_t first_ns = 0;
+    std::int64_t last_ns = 0;
+};
+// When each store was in the catalog, by name.
+using StoreLifetimes = std::map<std::string, std::vector<BackupPeriod>>;
+
 // Reads all files and replays their changes. The result is what `cairn verify --json` prints;
-// "sound" is false if there are holes or damage.
-nlohmann::ordered_json verify_backup_directory(BackupDirectory& directory);
+// "sound" is false if there are holes or damage. Holes before `since_ns` are left by an unfinished
+// deletion, and don't count; 0: that time is unknown. It adds to `lifetimes`.
+nlohmann::ordered_json verify_backup_directory(BackupDirectory& directory, std::int64_t since_ns,
+                                               StoreLifetimes& lifetimes);
 // Its ranges and problems for people, a line each.
 std::string backup_report_text(const nlohmann::ordered_json& report,
                                const std::string& indent = "");

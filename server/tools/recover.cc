@@ -298,6 +298,7 @@ ClusterBeginning Recovery::beginning_of(fsm::StoreId id, const VerifiedStore& st
 
 // Writes the first snapshot of each store that remains.
 std::vector<ClusterBeginning> Recovery::prepare_stores() {
+    old_.state.add_ancestor(old_.configuration.founding_id);
     old_.state.remove_stores(
         [this](const fsm::StoreEntry& store) { return !old_.has_data_of(store.id); });
     const std::string directory = aside_ + "/new-stores";

@@ -75,7 +75,7 @@ class BackupBeforeTrailer final : public OneFileSystem {
 
 // What a file is that can't be read as a backup, if its first bytes say so; otherwise empty.
 std::string other_kind_of(raft::FileSystem& files, const std::string& path) {
-    constexpr std::uint64_t magic_bytes = 4;
+    constexpr std::uint64_t magic_bytes = 262;  // up to the end of tar's
     const auto file = files.open(path, raft::FileSystem::OpenMode::read);
     if (!file) {
         return {};
@@ -85,11 +85,19 @@ std::string other_kind_of(raft::FileSystem& files, const std::string& path) {
     if (!size || !(*file)->read_at(0, std::min(*size, magic_bytes), head)) {
         return {};
     }
-    // gzip, zstd, xz and bzip2
-    for (const std::string_view magic : {"\x1f\x8b", "\x28\xb5\x2f\xfd", "\xfd\x37zX", "BZh"}) {
+    for (const auto& [magic, tool] : {std::pair("\x1f\x8b", "gunzip"),
+                                      {"\x28\xb5\x2f\xfd", "unzstd"},
+                                      {"\xfd\x37zX", "unxz"},
+                                      {"BZh", "bunzip2"},
+                                      {"PK\x03\x04", "unzip"},
+                                      {"\x04\x22\x4d\x18", "unlz4"},
+                                      {"7z\xbc\xaf", "7z x"}}) {
         if (head.starts_with(magic)) {
-            return "the file is compressed; decompress it first";
+            return fmt::format("the file is compressed; decompress it first, with {}", tool);
         }
+    }
+    if (head.size() == magic_bytes && head.ends_with("ustar")) {
+        return "the file is an archive; unpack it first, with tar -xf";
     }
     if (head.starts_with('{')) {
         return "the file has JSON, such as an error or the output of cairn export, and is no "
@@ -182,6 +190,7 @@ std::string restore_backup(raft::FileSystem& files, const std::string& directory
     backup.state.remove_stores(
         [&stores](const fsm::StoreEntry& store) { return !stores.contains(store.id); });
     backup.state.raise_to_latest_version();
+    backup.state.add_ancestor(backup.meta.configuration.founding_id);
     backup.state.set_store_name("");
     // A store's tokens lack the cluster's administrators, and must not gain their rights.
     if (backup.state.tokens()->is_of_store()) {

@@ -70,6 +70,8 @@ backup:
   enabled: false
   keep: 7d
   uploadInterval: 1m
+  # Continues the backup with a cluster that wasn't restored from it. Turn it off again afterwards.
+  acceptNewCluster: false
   # A secret whose key `token` has the output of `cairn token create NAME --backup --all-stores`.
   # By default, the backup uses the administrator's token.
   tokenSecret: ""

@@ -422,6 +422,7 @@ Downloaded download_backup(const GetBackup& request, int file, Session& session)
     }
     if (const std::optional<fsm::Catalog> catalog = server::catalog_in_head(head)) {
         got.stores = server::store_names(*catalog);
+        got.catalog = *catalog;
     }
     if (file >= 0) {
         check_content(crc, got.asked.reply);

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "fsm/catalog.h"
 #include "fsm/state_machine.h"
 #include "raft/disk/file_system.h"
 #include "server/base/endpoint.h"
@@ -30,6 +31,7 @@ struct Downloaded {
     int write_error = 0;  // errno
     // The other stores of the cluster, if this is the default one. None: they can't be read.
     std::optional<std::vector<std::string>> stores = {};
+    fsm::Catalog catalog = {};
 };
 
 // One attempt at the current node, which writes to the descriptor `file`. With -1, it reads only as

@@ -16,28 +16,6 @@ namespace cairn::client {
 
 using server::BackupFile;
 
-namespace {
-
-bool supersedes(const BackupFile& file, const BackupFile& other) {
-    return file.after <= other.after &&
-           std::tie(file.last, file.time_ns) >= std::tie(other.last, other.time_ns);
-}
-
-// Returns the files that no other supersedes. Both lists are sorted.
-std::vector<BackupFile> outermost_files(const std::vector<BackupFile>& files) {
-    std::vector<BackupFile> outer;
-    for (const BackupFile& file : files) {
-        if (!outer.empty() && supersedes(file, outer.back())) {
-            outer.back() = file;
-        } else if (outer.empty() || !supersedes(outer.back(), file)) {
-            outer.push_back(file);
-        }
-    }
-    return outer;
-}
-
-}  // namespace
-
 std::string BackupStore::open() {
     raft::FileSystem& files = raft::posix_file_system();
     const std::string& path = directory_.path();
@@ -118,7 +96,7 @@ std::string BackupStore::tidy() {
     // Deleting comes first, because the disk may be full.
     error = error.empty() ? prune() : error;
     error = error.empty() ? remove_merged() : error;
-    error = error.empty() ? merge() : error;
+    error = error.empty() ? merge(16) : error;
     warn_of_damage();
     return error;
 }
@@ -128,27 +106,33 @@ std::string BackupStore::remove_merged() {
     std::erase_if(old, [this](const BackupFile& file) {
         return !is_seen_by_all_copies(directory_.path_of(file));
     });
-    std::vector<BackupFile> superseded;
+    std::string error;
     for (const BackupFile& outer : outermost_files(old)) {
-        const std::size_t before = superseded.size();
+        std::vector<BackupFile> superseded;
         for (auto file = std::ranges::lower_bound(old, outer.after, {}, &BackupFile::after);
              file != old.end() && file->after <= outer.last; ++file) {
             if (*file != outer && supersedes(outer, *file)) {
                 superseded.push_back(*file);
             }
         }
-        if (superseded.size() > before && !directory_.read_changes(outer)) {
-            superseded.resize(before);
+        for (const auto& [file, what] : directory_.damage()) {
+            if (!file.is_base && supersedes(outer, file)) {
+                superseded.push_back(file);
+            }
+        }
+        if (error.empty() && !superseded.empty() && directory_.read_changes(outer)) {
+            error = remove(superseded, directory_.path_of(outer));
         }
     }
-    return superseded.empty() ? "" : remove(superseded);
+    return error;
 }
 
-std::string BackupStore::remove(const std::vector<BackupFile>& files) {
+std::string BackupStore::remove(const std::vector<BackupFile>& files,
+                                const std::string& replacement) {
     for (const BackupFile& file : files) {
-        const std::string path = directory_.path_of(file);
-        if (::unlink(path.c_str()) != 0 && errno != ENOENT) {
-            return system_error(path);
+        if (std::string error = remover_.remove(directory_.path_of(file), replacement);
+            !error.empty()) {
+            return error;
         }
     }
     return directory_.list();
@@ -157,7 +141,6 @@ std::string BackupStore::remove(const std::vector<BackupFile>& files) {
 // A file takes part only if the newer ones together are as large, so a record is rewritten about
 // once for each doubling of its file. No merged file spans a base, so that prune() can delete it.
 std::vector<BackupFile> BackupStore::files_to_merge() const {
-    constexpr std::size_t files_min = 16;
     constexpr std::uint64_t small_bytes = std::uint64_t{16} << 10U;
     constexpr std::uint64_t merged_bytes_max = std::uint64_t{32} << 20U;
     const std::vector<BackupFile> changes = outermost_files(directory_.changes());
@@ -175,12 +158,12 @@ std::vector<BackupFile> BackupStore::files_to_merge() const {
         total_bytes += bytes;
     }
     std::ranges::reverse(run);
-    return run.size() < files_min ? std::vector<BackupFile>() : run;
+    return run;
 }
 
-std::string BackupStore::merge() {
+std::string BackupStore::merge(std::size_t files_min) {
     const std::vector<BackupFile> files = files_to_merge();
-    if (files.empty()) {
+    if (files.size() < files_min) {
         return {};
     }
     server::v1::HistoryPart merged;
@@ -235,7 +218,8 @@ std::string BackupStore::remove_all_if(const std::function<bool(std::int64_t)>& 
     std::ranges::sort(files, std::greater(),
                       [](const BackupFile& file) { return std::tie(file.last, file.time_ns); });
     if (!files.empty() && has_expired(files.front().time_ns)) {
-        error = remove(files);
+        error = remover_.give_up_before(files.front().time_ns);
+        error = error.empty() ? remove(files, remover_.since_path()) : error;
         ::rmdir(directory_.path().c_str());  // it stays if it has other files
     }
     return error;
@@ -260,8 +244,17 @@ std::string BackupStore::prune() {
             }
         }
     }
+    for (const auto& [file, what] : directory_.damage()) {
+        if (file.last < needed.last) {
+            expired.push_back(file);
+        }
+    }
     // The older files are the only substitute for a base that has been damaged since.
-    return expired.empty() || !directory_.read_base(needed) ? "" : remove(expired);
+    if (expired.empty() || !directory_.read_base(needed)) {
+        return {};
+    }
+    const std::string error = remover_.give_up_before(needed.time_ns);
+    return error.empty() ? remove(expired, directory_.path_of(needed)) : error;
 }
 
 // 0 for a file that is gone. The next listing notices that.

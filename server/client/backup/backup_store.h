@@ -14,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/client/backup/file_remover.h"
 #include "server/tools/backup_directory.h"
 
 namespace cairn::client {
@@ -21,8 +22,8 @@ namespace cairn::client {
 class BackupStore {
  public:
     // Without `keep_ns`, it keeps all moments.
-    BackupStore(std::string path, std::optional<std::int64_t> keep_ns)
-        : directory_(std::move(path)), keep_ns_(keep_ns) {}
+    BackupStore(std::string path, std::optional<std::int64_t> keep_ns, FileRemover& remover)
+        : directory_(std::move(path)), keep_ns_(keep_ns), remover_(remover) {}
 
     // Checks the files that the newest moment needs. The caller has locked the backup.
     // With `keep_ns` it reads all changes, because their clock steps decide what has expired.
@@ -43,15 +44,20 @@ class BackupStore {
     // Notices files that are gone, merges small ones, and removes those that have
     // expired or were merged an hour ago. Its cost grows with the number of files.
     std::string tidy();
+    // Merges the newest small files, if there are at least that many.
+    std::string merge(std::size_t files_min);
     // Deletes the generation if `has_expired` accepts its last time. It needs no open().
     std::string remove_all_if(const std::function<bool(std::int64_t)>& has_expired);
     // See BackupDirectory::extend().
-    void extend(const fsm::TimedCursor& idle) { directory_.extend(idle); }
+    void extend(const fsm::TimedCursor& idle) {
+        directory_.forget_extensions();
+        directory_.extend(idle);
+    }
 
  private:
-    std::string remove(const std::vector<server::BackupFile>& files);
+    std::string remove(const std::vector<server::BackupFile>& files,
+                       const std::string& replacement);
     std::vector<server::BackupFile> files_to_merge() const;
-    std::string merge();
     std::string prune();
     std::string remove_merged();
     std::int64_t age_ns(const server::BackupFile& base) const;
@@ -60,6 +66,7 @@ class BackupStore {
 
     server::BackupDirectory directory_;
     const std::optional<std::int64_t> keep_ns_;
+    FileRemover& remover_;
     std::set<server::BackupFile> reported_;
 };
 

@@ -31,6 +31,7 @@ class EtcdSource {
 
     bool read(EtcdState& state) { return sign_in() && begin(state) && read_all(state); }
     const std::string& error() const { return error_; }
+    void warn_of_users();
 
  private:
     bool call(std::string_view path, const google::protobuf::Message& request,
@@ -115,6 +116,22 @@ bool EtcdSource::sign_in() {
     token_ = response.token();
     return std::ranges::all_of(token_, [](char c) { return c > ' ' && c < '\x7f'; }) ||
            fail("the token that it gave out can't be sent");
+}
+
+void EtcdSource::warn_of_users() {
+    server::HttpQuestion question{.method = "POST", .target = "/v3/auth/user/list"};
+    question.body = "{}";
+    if (!token_.empty()) {
+        question.headers.emplace_back("Authorization", token_);
+    }
+    const Json list = parse_json(client_.ask(endpoint_, question, {.timeout = timeout_}).body);
+    std::vector<std::string> users;
+    for (const Json& user : member_of(list, "users")) {
+        users.push_back(user.is_string() ? user.get<std::string>() : "");
+    }
+    if (!users.empty() || !token_.empty()) {
+        complain("warning: " + server::lost_users_warning(std::move(users)));
+    }
 }
 
 bool EtcdSource::read_revision(etcdserverpb::ResponseHeader& header) {
@@ -220,6 +237,7 @@ server::ParseResult<EtcdState> read_etcd(const server::Endpoint& etcd,
                            revision)
                    .c_str(),
                stderr);
+    source.warn_of_users();
     if (state.later_revision != revision) {
         complain(
             fmt::format("warning: etcd has gone on to revision {}; the backup lacks those "

@@ -5,6 +5,7 @@
 #include <csignal>
 #include <map>
 #include <ranges>
+#include <sstream>
 #include <thread>
 #include <utility>
 
@@ -19,9 +20,11 @@
 #include "server/base/progress_line.h"
 #include "server/base/rfc3339.h"
 #include "server/client/api/call.h"
-#include "server/client/backup/after_command.h"
 #include "server/client/backup/backup.h"
 #include "server/client/backup/backup_files.h"
+#include "server/client/backup/cluster_check.h"
+#include "server/client/backup/copy_scheduler.h"
+#include "server/client/backup/retention.h"
 #include "server/client/backup/store_follower.h"
 #include "server/client/files/descriptor.h"
 #include "server/client/terminal/output.h"
@@ -44,9 +47,18 @@ class BackupFollower {
     using Positions = std::map<std::string, StoreFollower::Position>;
 
     std::string open();
+    void fetch();
+    void load_stores();
+    void save_last_changes();
+    void copy_last_changes();
+    bool admits(const Positions& positions);
     bool goes_on() const {
         return state_.error.empty() && !endpoints_.stop().stop_requested() &&
                Clock::now() < end_at_;
+    }
+    bool has_files() const {
+        return std::ranges::any_of(stores_,
+                                   [](const auto& each) { return each.second.mark().index != 0; });
     }
     void follow();
     void save_once();
@@ -55,7 +67,6 @@ class BackupFollower {
     bool step(const std::string& name, const StoreFollower::Position& position);
     void write_checkpoint(bool is_last);
     void remove_expired();
-    void remove_generations(const StoreFollower& reference);
     SavedTimes saved_times() const;
     void copy_directory();
     void confirm(bool is_urgent);
@@ -65,29 +76,24 @@ class BackupFollower {
     Session& session_;
     Endpoints& endpoints_;
     Descriptor lock_;
-    FollowerState state_;
+    FollowerState state_{FileRemover(options_), options_.accepts_new_cluster};
+    ClusterCheck cluster_{options_, session_, state_};
+    CopyScheduler copies_{options_, state_};
     std::map<std::string, StoreFollower> stores_;
+    Retention retention_{options_, state_, cluster_, stores_};
     std::vector<std::string> failures_;  // of the last round
     bool is_list_failing_ = false;
-    bool has_warned_ = false;  // that stores are left out
+    bool is_check_failing_ = false;
+    std::size_t refusals_ = 0;  // nodes in a row that belong to another cluster
+    bool has_warned_ = false;   // that stores are left out
     bool shows_progress_ = true;
     Clock::time_point end_at_ = Clock::time_point::max();
-    Clock::time_point next_removal_at_;
 
     server::Checkpoint checkpoint_;
     std::uint64_t checkpoint_number_ = 0;
+    bool has_own_checkpoint_ = false;  // since the stores were loaded
     Clock::time_point checkpoint_at_;
     Clock::time_point changed_at_ = Clock::now();
-
-    // What the directory had when a run of the command began.
-    struct Copy {
-        std::optional<std::uint64_t> written_files;
-        SavedTimes times;
-    };
-    AfterCommand after_;
-    Copy copying_;
-    Copy copied_;
-    Clock::time_point next_copy_at_;
 
     SavedTimes confirmed_;
     Clock::time_point next_confirmation_at_;
@@ -96,8 +102,10 @@ class BackupFollower {
 
 int BackupFollower::run() {
     state_.fail_unless_empty(open());
+    fetch();
     options_.follows ? follow() : save_once();
     write_checkpoint(true);
+    copy_last_changes();
     confirm(true);
     if (!state_.error.empty()) {
         complain(server::printable(state_.error));
@@ -132,40 +140,81 @@ std::string BackupFollower::open() {
     if (!server::list_generations(path).empty()) {
         return path + ": has the backup of one store; use a new directory for --all-stores";
     }
-    if (const std::vector<std::uint64_t> numbers = server::list_checkpoints(path);
-        !numbers.empty()) {
-        checkpoint_number_ = numbers.back();
-        // The next round replaces a damaged one.
-        checkpoint_ = server::read_checkpoint(server::checkpoint_path(path, numbers.back()))
-                          .value_or(server::Checkpoint());
+    return {};
+}
+
+// Without the remote's files, an empty or harmed directory would begin again, with any cluster. So
+// it waits for them; the nodes keep the changes meanwhile.
+void BackupFollower::fetch() {
+    const auto is_complete = [this] {
+        server::BackupReader reader;
+        return reader.open(options_.directory).empty() && reader.complete_checkpoint() != 0;
+    };
+    stores_.clear();
+    for (std::chrono::seconds pause{1};
+         state_.error.empty() && !copies_.fetch(endpoints_.stop()) && !is_complete();
+         pause = std::min(2 * pause, std::chrono::seconds(30))) {
+        if (options_.follows && state_.error.empty()) {
+            complain("warning: --copy-to: nothing is saved until the remote can be read");
+            endpoints_.pause(pause);
+        }
+        if (!options_.follows || !goes_on()) {
+            state_.fail_unless_empty(
+                "--copy-to: nothing was saved, because the remote can't be read");
+        }
     }
+    state_.needs_fetch = false;
+    if (options_.all_stores && state_.error.empty()) {
+        load_stores();
+    }
+}
+
+void BackupFollower::load_stores() {
+    server::BackupReader reader;
+    if (server::is_cluster_backup(options_.directory)) {
+        state_.fail_unless_empty(reader.open(options_.directory));
+    }
+    for (const std::uint64_t number : server::list_checkpoints(options_.directory)) {
+        state_.checkpoint_number = std::max(state_.checkpoint_number, number);
+    }
+    checkpoint_ = reader.checkpoint();
+    checkpoint_number_ = reader.complete_checkpoint();
+    has_own_checkpoint_ = false;
+    cluster_.reset();
     for (const auto& [name, mark] : checkpoint_) {
         const server::ProgressLine progress("checking store", stores_.size() + 1,
                                             checkpoint_.size());
         stores_.try_emplace(name, options_, session_, state_, name, mark);
     }
-    return {};
 }
 
 void BackupFollower::follow() {
     while (goes_on()) {
         const Clock::time_point next_at = Clock::now() + std::chrono::seconds(1);
-        const bool has_copied = after_.take_success();
-        copied_ = has_copied ? copying_ : copied_;
-        state_.may_delete = !after_.is_running();
+        const bool has_copied = copies_.poll();
+        if (state_.needs_fetch) {
+            fetch();
+        }
+        state_.may_delete = copies_.allows_deletion();
         state_.may_renew_base = true;
         const bool is_behind = run_round();
         shows_progress_ = is_behind && shows_progress_;
         write_checkpoint(false);
         remove_expired();
-        copy_directory();
+        if (goes_on() && copies_.is_due()) {
+            copy_directory();
+        }
         confirm(has_copied);
         warn_of_stores();
         if (!is_behind && goes_on()) {
             endpoints_.pause(next_at - Clock::now());
         }
     }
-    // Fetches the last changes, so that a planned stop loses none.
+    save_last_changes();
+}
+
+// A planned stop must lose no change.
+void BackupFollower::save_last_changes() {
     constexpr std::chrono::seconds time_max{3};
     end_at_ = Clock::now() + time_max;
     endpoints_ = endpoints_.copy(time_max, {});
@@ -174,6 +223,40 @@ void BackupFollower::follow() {
     }
     if (!options_.all_stores && !stores_.empty()) {
         stores_.begin()->second.flush();
+    }
+}
+
+void BackupFollower::copy_last_changes() {
+    // systemd waits 90 seconds for a service that it stops.
+    const Clock::time_point deadline =
+        Clock::now() + (options_.follows ? std::chrono::minutes(1) : std::chrono::days(7));
+    if (!copies_.is_enabled() || (!has_files() && !state_.needs_fetch)) {
+        return;
+    }
+    copies_.finish(Clock::now() + std::chrono::seconds(10));
+    if (!state_.error.empty()) {
+        // If the nodes have returned empty, the directory has the only copy of their last changes.
+        if (!options_.copy_to.empty() && !copies_.is_current() && !cluster_.has_refused_fork()) {
+            copies_.start(checkpoint_number_, {});
+            copies_.finish(deadline);
+        }
+        return;
+    }
+    if (!copies_.is_current() && !state_.needs_fetch) {
+        copy_directory();
+        copies_.finish(deadline, endpoints_.stop());
+    }
+    if (!copies_.is_current() && state_.needs_fetch && Clock::now() < deadline) {
+        end_at_ = Clock::now();  // so that fetch() tries only once
+        fetch();
+        save_last_changes();
+        write_checkpoint(true);
+        copy_directory();
+        copies_.finish(deadline);
+    }
+    if (!copies_.is_current()) {
+        state_.fail_unless_empty("the last changes were not uploaded; they are only in " +
+                                 options_.directory);
     }
 }
 
@@ -205,7 +288,7 @@ bool BackupFollower::run_round() {
     failures_.clear();
     const std::optional<Positions> positions =
         options_.all_stores ? list_stores() : Positions{{"", {}}};
-    if (!positions) {
+    if (!positions || !state_.error.empty() || (options_.all_stores && !admits(*positions))) {
         return false;
     }
     for (auto store = stores_.begin(); store != stores_.end();) {
@@ -237,6 +320,27 @@ bool BackupFollower::run_round() {
     return is_behind;
 }
 
+// One node of another cluster among the endpoints doesn't end the backup.
+bool BackupFollower::admits(const Positions& positions) {
+    const BackupAttempt attempt =
+        cluster_.admit(positions.at(std::string(fsm::default_store_name)));
+    if (attempt.kind == BackupAttempt::Kind::done) {
+        refusals_ = 0;
+        is_check_failing_ = false;
+        return true;
+    }
+    failures_.push_back(endpoints_.current().text() + ": " + attempt.reason);
+    if (attempt.kind == BackupAttempt::Kind::refused && ++refusals_ >= endpoints_.size()) {
+        state_.fail_unless_empty(attempt.reason);
+    } else if (options_.follows && !std::exchange(is_check_failing_, true)) {
+        complain("warning: the backup is waiting for a node: " + failures_.back());
+    }
+    Asked ignored;
+    endpoints_.begin();
+    endpoints_.next(ignored);
+    return false;
+}
+
 std::optional<BackupFollower::Positions> BackupFollower::list_stores() {
     const std::int64_t began_ns = server::system_clock().steady_ns();
     endpoints_.client().choose_store("");
@@ -249,9 +353,12 @@ std::optional<BackupFollower::Positions> BackupFollower::list_stores() {
     }
     Positions positions;
     for (const Json& store : list->stores) {
-        positions[string_of(store, "name")] = {
+        StoreFollower::Position& position = positions[string_of(store, "name")] = {
             string_of(store, "position"),
             server::parse_rfc3339(string_of(store, "time")).value_or(0), began_ns};
+        char separator = 0;
+        std::istringstream(position.text) >> std::hex >> position.founding_id >> separator >>
+            std::dec >> position.index;
     }
     if (list && (!positions.contains(std::string(fsm::default_store_name)) ||
                  !std::ranges::all_of(positions | std::views::keys, fsm::is_store_name))) {
@@ -298,7 +405,7 @@ bool BackupFollower::step(const std::string& name, const StoreFollower::Position
 
 // While only time passes, the pause between checkpoints doubles, up to a minute.
 void BackupFollower::write_checkpoint(bool is_last) {
-    if (!options_.all_stores || !state_.error.empty()) {
+    if (!cluster_.has_admitted() || state_.needs_fetch || !state_.error.empty()) {
         return;
     }
     server::Checkpoint next;
@@ -312,61 +419,32 @@ void BackupFollower::write_checkpoint(bool is_last) {
     const Clock::time_point now = Clock::now();
     const auto pause =
         std::min<Clock::duration>(checkpoint_at_ - changed_at_, std::chrono::minutes(1));
-    if (next == checkpoint_ || (is_idle && !is_last && now < checkpoint_at_ + pause)) {
+    if (std::exchange(has_own_checkpoint_, true) &&
+        (next == checkpoint_ || (is_idle && !is_last && now < checkpoint_at_ + pause))) {
         return;
     }
     changed_at_ = is_idle ? changed_at_ : now;
     checkpoint_at_ = now;
     checkpoint_ = std::move(next);
-    checkpoint_number_ = next_backup_number(checkpoint_number_);
+    checkpoint_number_ = state_.checkpoint_number = next_backup_number(state_.checkpoint_number);
     const std::string path = server::checkpoint_path(options_.directory, checkpoint_number_);
     const auto made = raft::posix_file_system().create_directories(path.substr(0, path.rfind('/')));
     state_.fail_unless_empty(made
                                  ? publish_backup_file(path, server::encode_checkpoint(checkpoint_))
                                  : path + ": " + made.error().message());
     ++state_.written_files;
+    if (options_.follows && server::list_since_times(options_.directory).empty()) {
+        std::int64_t since_ns = 0;
+        for (const auto& [name, store] : stores_) {
+            since_ns = std::max(since_ns, store.oldest_ns());
+        }
+        state_.fail_unless_empty(state_.remover.give_up_before(since_ns));
+    }
 }
 
 void BackupFollower::remove_expired() {
-    if (!goes_on() || !state_.may_delete || Clock::now() < next_removal_at_) {
-        return;
-    }
-    next_removal_at_ =
-        Clock::now() + std::chrono::nanoseconds(
-                           std::min(options_.keep_ns.value_or(INT64_MAX), 60 * server::ns_per_s));
-    const std::string& root = options_.directory;
-    const std::vector<std::uint64_t> numbers = server::list_checkpoints(root);
-    for (std::size_t next = 1; next < numbers.size() &&
-                               is_seen_by_all_copies(server::checkpoint_path(root, numbers[next]));
-         ++next) {
-        if (const std::string path = server::checkpoint_path(root, numbers[next - 1]);
-            ::unlink(path.c_str()) != 0) {
-            state_.fail_unless_empty(system_error(path));
-        }
-    }
-    const auto reference =
-        stores_.find(options_.all_stores ? std::string(fsm::default_store_name) : "");
-    if (options_.keep_ns && reference != stores_.end()) {
-        remove_generations(reference->second);
-    }
-}
-
-// A generation that has ended expires when `reference` has covered --keep since then.
-void BackupFollower::remove_generations(const StoreFollower& reference) {
-    const std::string& root = options_.directory;
-    for (const std::string& name :
-         options_.all_stores ? server::list_saved_stores(root) : std::vector<std::string>(1)) {
-        const std::string path = name.empty() ? root : server::store_backup_path(root, name);
-        std::vector<std::uint64_t> ended = server::list_generations(path);
-        if (stores_.contains(name) && !ended.empty()) {
-            ended.pop_back();
-        }
-        for (const std::uint64_t generation : ended) {
-            BackupStore old(server::generation_path(path, generation), {});
-            state_.fail_unless_empty(old.remove_all_if([&](std::int64_t end_ns) {
-                return reference.covered_ns(end_ns) >= options_.keep_ns;
-            }));
-        }
+    if (goes_on() && state_.may_delete && (!options_.all_stores || has_own_checkpoint_)) {
+        retention_.remove_expired(checkpoint_number_);
     }
 }
 
@@ -379,24 +457,22 @@ SavedTimes BackupFollower::saved_times() const {
 }
 
 void BackupFollower::copy_directory() {
-    if (options_.after.empty() || !goes_on() || after_.is_running() ||
-        copied_.written_files == state_.written_files || Clock::now() < next_copy_at_) {
+    // With --after, syncing a directory that is still empty would erase the copy.
+    if (!state_.error.empty() || state_.needs_fetch || !has_files()) {
         return;
     }
-    copying_ = {state_.written_files, saved_times()};
-    // Syncing a directory that is still empty would erase the copy.
-    if (std::ranges::any_of(stores_,
-                            [](const auto& each) { return each.second.mark().index != 0; })) {
-        next_copy_at_ = Clock::now() + std::chrono::nanoseconds(options_.after_interval_ns);
-        after_.start(options_.after);
+    if (!options_.copy_to.empty()) {
+        for (auto& [name, store] : stores_) {
+            store.prepare_upload();
+        }
+        write_checkpoint(true);  // the confirmed time must be one that can be restored
     }
+    copies_.start(checkpoint_number_, saved_times());
 }
 
 // Each confirmation is a write in the default store, so there are few.
 void BackupFollower::confirm(bool is_urgent) {
-    const bool is_all_safe =
-        options_.after.empty() || copied_.written_files == state_.written_files;
-    const SavedTimes times = is_all_safe ? saved_times() : copied_.times;
+    const SavedTimes times = copies_.is_current() ? saved_times() : copies_.copied_times();
     const bool has_new_store =
         !is_confirmation_failing_ &&
         !std::ranges::includes(confirmed_ | std::views::keys, times | std::views::keys);

@@ -14,8 +14,10 @@ struct FollowOptions {
     std::optional<std::int64_t> keep_ns;  // none: nothing is deleted
     bool follows = false;                 // otherwise it ends once the directory is up to date
     bool all_stores = false;
-    std::string after;  // a shell command that copies the directory; empty: none
-    std::int64_t after_interval_ns = 60'000'000'000;
+    bool accepts_new_cluster = false;
+    std::string copy_to;  // a path of rclone; empty: none
+    std::string after;    // a shell command that copies the directory; empty: none
+    std::int64_t after_interval_ns = 60'000'000'000;  // for both
 };
 
 // With `follows`, waits for nodes that are down, however long. Ends at SIGTERM or SIGINT, when the

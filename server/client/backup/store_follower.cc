@@ -53,11 +53,10 @@ StoreFollower::StoreFollower(const FollowOptions& options, Session& session, Fol
     if (generations.empty()) {
         return;
     }
-    generation_ = generations.back();
-    store_ =
-        std::make_unique<BackupStore>(server::generation_path(path_, generation_), options.keep_ns);
-    state_.fail_unless_empty(store_->open());
-    resume_at_files();
+    // With a list of stores, the first step looks for a later generation of the same store.
+    open_generation(!name.empty() && std::ranges::count(generations, mark.generation) > 0
+                        ? mark.generation
+                        : generations.back());
     if (saved_ && mark.generation == generation_ && seen_.place == fsm::Cursor{mark.index}) {
         set_idle_until(mark.time_ns);
     }
@@ -68,6 +67,42 @@ StoreFollower::StoreFollower(const FollowOptions& options, Session& session, Fol
 
 StoreFollower::~StoreFollower() {
     ::unlink(download_path().c_str());
+    if (options_.all_stores) {
+        ::rmdir(path_.c_str());  // it stays unless the store ended before its first backup
+    }
+}
+
+void StoreFollower::open_generation(std::uint64_t number) {
+    generation_ = number;
+    store_ = std::make_unique<BackupStore>(server::generation_path(path_, number), options_.keep_ns,
+                                           state_.remover);
+    state_.fail_unless_empty(store_->open());
+    resume_at_files();
+}
+
+// The newest generation can be that of a restore drill, which was fetched from the remote.
+void StoreFollower::choose_generation() {
+    std::uint64_t chosen = generation_;
+    for (const std::uint64_t number : server::list_generations(path_)) {
+        server::BackupDirectory generation(server::generation_path(path_, number));
+        chosen =
+            generation.list().empty() && generation.founding_id() == founding_id_ ? number : chosen;
+    }
+    if (chosen != generation_ && state_.may_resume_earlier) {
+        flush();
+        open_generation(chosen);
+    }
+}
+
+// Otherwise the generation has ended, and ClusterCheck decides whether it may expire.
+bool StoreFollower::has_current_store() const {
+    return store_ && (!options_.all_stores || store_->directory().founding_id() == founding_id_);
+}
+
+void StoreFollower::prepare_upload() {
+    if (has_current_store()) {
+        state_.fail_unless_empty(store_->merge(2));
+    }
 }
 
 void StoreFollower::resume_at_files() {
@@ -84,7 +119,13 @@ void StoreFollower::set_idle_until(std::int64_t utc_ns) {
 }
 
 BackupAttempt StoreFollower::step(const Position& position) {
+    if (std::exchange(founding_id_, position.founding_id) != position.founding_id) {
+        choose_generation();
+    }
     tidy();
+    if (state_.needs_fetch) {
+        return {Kind::unavailable, ""};
+    }
     if (!position_.empty() && position_ == position.text) {
         set_idle_until(position.utc_ns);
         saved_steady_ns_ = position.steady_ns;
@@ -93,6 +134,7 @@ BackupAttempt StoreFollower::step(const Position& position) {
         is_behind_ = false;
         return attempt;
     }
+    state_.accepts_new_cluster = false;
     position_ = is_behind_ ? "" : position.text;
     if (state_.error.empty()) {
         renew_base();
@@ -101,7 +143,7 @@ BackupAttempt StoreFollower::step(const Position& position) {
 }
 
 void StoreFollower::tidy() {
-    if (!store_ || !state_.may_delete || Clock::now() < next_tidy_at_) {
+    if (!has_current_store() || !state_.may_delete || Clock::now() < next_tidy_at_) {
         return;
     }
     // The random part keeps the stores from doing this in the same round.
@@ -112,6 +154,7 @@ void StoreFollower::tidy() {
     state_.fail_unless_empty(store_->tidy());
     const std::optional<server::BackupRange> range = store_->newest_range();
     if (!range || !saved_ || range->end != saved_->place) {
+        state_.needs_fetch = state_.needs_fetch || (saved_ && !options_.copy_to.empty());
         resume_at_files();
     }
 }
@@ -285,17 +328,22 @@ BackupAttempt StoreFollower::fetch_base() {
 }
 
 BackupAttempt StoreFollower::check_cluster(std::uint64_t founding_id) const {
-    const std::uint64_t known =
-        store_ && !options_.all_stores ? store_->directory().founding_id() : 0;
+    const std::uint64_t known = store_ && !options_.all_stores && !state_.accepts_new_cluster
+                                    ? store_->directory().founding_id()
+                                    : 0;
     if (founding_id == 0) {
         return {Kind::unavailable, "the cluster is still starting"};
+    }
+    // Only the list says whether the cluster may be followed.
+    if (options_.all_stores && founding_id != founding_id_) {
+        return {Kind::unavailable, "the store has just been replaced"};
     }
     if (known != 0 && known != founding_id) {
         return {
             Kind::refused,
             server::in_quotes(options_.directory, 1000) +
                 " has the backup of another cluster or store; check --endpoint and --store, or use "
-                "a new directory after a restore or recovery"};
+                "a new directory or --accept-new-cluster after a restore or recovery"};
     }
     return {};
 }
@@ -322,13 +370,16 @@ BackupAttempt StoreFollower::start_range(bool has_diverged) {
             backup_place_text({base.last, base.time_ns})));
     }
     flush();
-    if (has_diverged || options_.all_stores) {
-        generation_ = next_backup_number(generation_);
+    // Within a generation, `cairn verify` reports the hole. Between single backups, it is none.
+    if (has_diverged || (options_.all_stores && !(saved_ && options_.follows))) {
+        const std::vector<std::uint64_t> numbers = server::list_generations(path_);
+        generation_ = next_backup_number(std::max(
+            {generation_, state_.checkpoint_number, numbers.empty() ? 0 : numbers.back()}));
         store_.reset();
     }
     if (!store_) {
         store_ = std::make_unique<BackupStore>(server::generation_path(path_, generation_),
-                                               options_.keep_ns);
+                                               options_.keep_ns, state_.remover);
     }
     save_base();
     resume_at_files();

@@ -33,7 +33,14 @@ struct BackupAttempt {
 struct FollowerState {
     void fail_unless_empty(const std::string& failure) { error = error.empty() ? failure : error; }
 
-    std::string error;  // ends the backup
+    FileRemover remover;
+    bool accepts_new_cluster = false;     // the flag counts only for the first cluster
+    std::string error = {};               // ends the backup
+    std::uint64_t checkpoint_number = 0;  // the highest so far
+    bool needs_fetch = false;             // --copy-to may have files that the directory lacks
+    bool may_resume_earlier = true;       // a store may continue another generation than its mark's
+    // Until then, another backup can show that it still uses the remote (cluster_check.h).
+    std::chrono::steady_clock::time_point first_upload_at = {};
     std::uint64_t written_files = 0;
     bool may_delete = true;
     bool may_renew_base = true;  // cleared by the store that does, so that others wait for only one
@@ -54,17 +61,27 @@ class StoreFollower {
         std::string text;  // empty: there is no list
         std::int64_t utc_ns = 0;
         std::int64_t steady_ns = 0;  // before the list was requested
+        // These two are parts of the text; 0: unknown.
+        std::uint64_t founding_id = 0;
+        fsm::Index index = 0;
     };
 
     // Saves a full backup if that is needed, and the next changes.
     BackupAttempt step(const Position& position);
     // Writes a file that shows how long the store has been idle.
     void flush();
+    // Merges the newest files, because each one is a step of the next upload.
+    void prepare_upload();
     // Prints one line when an outage begins, and one when it ends.
     void report(const BackupAttempt& attempt);
 
     bool is_behind() const { return is_behind_; }
+    std::uint64_t generation() const { return generation_; }
     server::StoreMark mark() const;
+    // The first time of the current generation; 0: it has none.
+    std::int64_t oldest_ns() const {
+        return saved_ ? store_->directory().bases().front().time_ns : 0;
+    }
     void add_saved_time(SavedTimes& times) const;
     // How much time the current generation covers after this time of day.
     std::int64_t covered_ns(std::int64_t since_ns) const;
@@ -85,6 +102,9 @@ class StoreFollower {
     void renew_base();
     void save_base();
     void save_changes(server::v1::HistoryPart part);
+    void open_generation(std::uint64_t number);
+    void choose_generation();
+    bool has_current_store() const;
     void resume_at_files();
     void set_idle_until(std::int64_t utc_ns);
     void tidy();
@@ -97,6 +117,7 @@ class StoreFollower {
     const std::string path_;
     const std::string subject_;  // for messages
     std::uint64_t generation_ = 0;
+    std::uint64_t founding_id_ = 0;                // from the last Position
     std::unique_ptr<BackupStore> store_;           // null until there is a generation
     std::optional<fsm::TimedCursor> saved_;        // where the files end; none: a base is needed
     fsm::TimedCursor seen_;                        // there is no record between `saved_` and this

@@ -2,6 +2,7 @@
 #include "server/client/backup/backup.h"
 
 #include <cstdint>
+#include <filesystem>
 
 #include "server/base/duration.h"
 #include "server/base/endpoint.h"
@@ -28,6 +29,27 @@ server::ParseResult<std::string> parse_after_command(const std::string& text) {
         return server::parse_error("the command is empty");
     }
     return server::ParseResult<std::string>(text);
+}
+
+server::ParseResult<std::string> parse_remote(const std::string& text) {
+    if (text.empty() || text.starts_with('-')) {
+        return server::parse_error(server::in_quotes(text) +
+                                   " is not a path of rclone, such as offsite:cairn");
+    }
+    return server::ParseResult<std::string>(text);
+}
+
+// Whether the remote is a local path in the directory, or the directory itself.
+bool is_within(const std::string& remote, const std::string& directory) {
+    const auto resolved = [](const std::string& path) {
+        std::error_code unknown;  // the backup reports a path that it can't use
+        return (std::filesystem::weakly_canonical(std::filesystem::absolute(path, unknown),
+                                                  unknown) /
+                "")
+            .string();
+    };
+    return !remote.empty() && remote.find(':') == std::string::npos &&
+           !resolved(directory).empty() && resolved(remote).starts_with(resolved(directory));
 }
 
 class BackupCommand final : public ClusterCommand {
@@ -68,20 +90,37 @@ class BackupCommand final : public ClusterCommand {
                      "Save every store with its quota and tokens in the directory, which\nkeeps "
                      "its earlier moments")
             ->excludes("--from-etcd", "--consistency", "--min-index", "--curl");
+        app.add_flag("--accept-new-cluster", directory_.accepts_new_cluster,
+                     "Continue the directory with this cluster, although it wasn't restored\n"
+                     "or recovered from the one in there. Pass it only once");
+        add_option(app, "--copy-to", "REMOTE", directory_.copy_to, parse_remote,
+                   "Keep a copy in this path of rclone, and fetch from it what the\n"
+                   "directory lacks. The age of the backup then counts only the copy")
+            .needs("--all-stores");
         add_option(app, "--after", "COMMAND", directory_.after, parse_after_command,
                    "Run this shell command when the directory has changed, one at a time.\nThe age "
                    "of the backup then counts only what was there when a\nsuccessful run began. "
-                   "Stopping the backup stops the command")
-            .needs("--follow");
+                   "It runs once more when the backup stops")
+            .needs("--follow")
+            ->excludes("--copy-to");
         add_option(app, "--after-interval", "DURATION", directory_.after_interval_ns,
                    parse_backup_duration,
-                   "Shortest time between two starts of that command\n[default 1m]")
-            .needs("--after");
+                   "Shortest time between two starts of --copy-to or --after\n[default 1m]");
     }
 
     void check(const CLI::App& app) override {
         if (directory_.all_stores && app.count("--store") > 0) {
             throw CLI::ValidationError("--all-stores excludes --store");
+        }
+        if (app.count("--after-interval") > 0 && directory_.after.empty() &&
+            directory_.copy_to.empty()) {
+            throw CLI::ValidationError("--after-interval requires --after or --copy-to");
+        }
+        if (directory_.accepts_new_cluster && !directory_.follows && !directory_.all_stores) {
+            throw CLI::ValidationError("--accept-new-cluster requires --follow or --all-stores");
+        }
+        if (is_within(directory_.copy_to, options_.output)) {
+            throw CLI::ValidationError("--copy-to must be outside of the directory");
         }
         directory_.directory = options_.output;
     }

@@ -11,6 +11,8 @@ namespace cairn::server {
 namespace {
 
 constexpr std::size_t slice_bytes = 256U << 10;
+constexpr std::int64_t year_2026_ns = 1'767'225'600'000'000'000;
+constexpr std::int64_t ns_per_index = 5'000;
 
 raft::WalAppend first_append(const ClusterBeginning& beginning) {
     const raft::CommittedEntry inherited = inherited_entry(beginning.last);
@@ -45,8 +47,6 @@ std::string write_log(raft::FileSystem& files, const std::string& directory,
 }  // namespace
 
 raft::Index leap_index(raft::Index inherited_index, std::int64_t utc_ns) {
-    constexpr std::int64_t year_2026_ns = 1'767'225'600'000'000'000;
-    constexpr std::int64_t ns_per_index = 5'000;
     // Leaves room for the writes, and for many restores with a wrong clock.
     constexpr raft::Index time_max = (raft::Index{1} << 53U) - 1000 * index_leap;
     const auto microseconds = static_cast<raft::Index>(std::max<std::int64_t>(utc_ns, 0) / 1000);
@@ -55,6 +55,12 @@ raft::Index leap_index(raft::Index inherited_index, std::int64_t utc_ns) {
     const raft::Index time = inherited_index < 1000 * index_leap ? since_2026 : microseconds;
     const bool is_plausible = time > std::max(inherited_index, index_leap) && time < time_max;
     return is_plausible ? time : inherited_index + index_leap + microseconds % index_leap;
+}
+
+std::int64_t latest_leap_ns(raft::Index index) {
+    return index < 1000 * index_leap
+               ? year_2026_ns + static_cast<std::int64_t>(index) * ns_per_index
+               : INT64_MAX;
 }
 
 // A snapshot includes at least one entry.

@@ -36,6 +36,9 @@ inline constexpr raft::Index index_leap = 1'000'000'000'000;
 // Releases before cluster version 11 took the microseconds since 1970. A state with such an index
 // keeps that clock, which stays below 2^53 until the year 2255.
 raft::Index leap_index(raft::Index inherited_index, std::int64_t utc_ns);
+// Returns a time (UTC) by which a restored cluster with this index had begun, if its clock was
+// right.
+std::int64_t latest_leap_ns(raft::Index index);
 
 struct ClusterBeginning {
     std::uint64_t cluster_id = 0;

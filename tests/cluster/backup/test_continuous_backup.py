@@ -15,7 +15,7 @@ from disks import BIG, small_disk
 from program import content, refused, run
 from stand_in import StandIn, proxy
 
-# For tests that compare exact indexes: confirming a backup would add log entries.
+# For tests that compare exact indexes: confirming a backup would add log entries. Such a follower exits with 1.
 UNCONFIRMED = ("--after", "false")
 
 
@@ -102,7 +102,7 @@ def test_every_moment_is_restored_exactly(make_cluster, directory):
         ok(client.request("DELETE", "/v1/values?prefix=large/"))  # an entry of several parts
         ok(client.delete("lease"))
         remember()
-        follower.stop()
+        follower.stop(1)
 
     assert {file.stat().st_mode & 0o777 for file in follower.path.iterdir()} == {0o600}
     [whole] = verify(follower.path)["ranges"]
@@ -166,7 +166,7 @@ def test_holes_and_damage_are_reported(make_cluster, directory):
         second = write(node, "a", "2")
         follower.wait_for(second)
         third = write(node, "a", "3")
-        follower.stop()
+        follower.stop(1)
     newest = restored(directory, follower.path)
 
     copy = shutil.copytree(follower.path, pathlib.Path(directory, "copy"))

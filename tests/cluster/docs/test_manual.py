@@ -158,10 +158,11 @@ def renew_certificates(lab):
 
 
 def schedule_backups(lab):
-    """Leaves out the bucket, so that rclone isn't needed. test_manual_backup.py has both."""
-    for machine in (READER, TOOLS):
-        lab.run(machine, "ln -sf /bin/true /usr/local/bin/rclone")
-    lab.run(READER, "touch rclone.conf")
+    """A directory stands in for the bucket. test_manual_backup.py has a real one."""
+    needs("rclone")
+    lab.run(READER, "ln -sf /bin/true /usr/local/bin/rclone")
+    lab.run(READER, r"printf '[offsite]\ntype = alias\nremote = /srv/bucket\n' > rclone.conf")
+    lab.run(TOOLS, "mkdir -pm 777 /srv/bucket")
     lab.follow("backup.md#Schedule backups", slice(-1))
 
 
@@ -174,7 +175,7 @@ def write_and_wait_for_backup(lab, value):
 def restore_scheduled_backup(lab):
     write_and_wait_for_backup(lab, "just before the restore")
     before = voters(lab)
-    lab.follow("backup.md#Restore a backup")
+    lab.follow("backup.md#Restore a backup", slice(1, None))
     assert voters(lab) == before and lab.reader.run("cairn get last") == "just before the restore"
     write_and_wait_for_backup(lab, "after the restore")
 

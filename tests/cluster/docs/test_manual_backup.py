@@ -100,7 +100,7 @@ def writes_to_all_stores(lab):
 
 
 def with_frequent_uploads(script):
-    return script.replace("--after ", "--after-interval 2s --after ")
+    return script.replace("--copy-to ", "--after-interval 2s --copy-to ")
 
 
 def start_prometheus(lab):
@@ -171,8 +171,9 @@ def check_emptied_directory_spares_the_bucket(lab):
     lab.run(TOOLS, f"systemctl stop cairn-backup && rm -r {BACKUPS} /run/units/cairn-backup.log")
     before = bucket_files(lab)
     lab.run(TOOLS, "systemctl start cairn-backup")
-    wait_for(lambda: ".fetched: No such file" in lab.run(TOOLS, "journalctl -u cairn-backup"), "the upload is refused")
+    wait_for(lambda: bucket_files(lab) - before, "the backup goes on")
     assert bucket_files(lab) >= before
+    lab.run(TOOLS, f"cairn verify {BACKUPS}")
 
 
 def restore_on_new_machines(lab, moment, state):

@@ -192,6 +192,27 @@ def test_the_empty_change_of_a_bumped_revision_is_no_damage(directory):
     assert "1 key and 0 leases at revision 3," in cairn("verify", file).stdout
 
 
+def test_migrated_keys_users_and_archives(make_cluster, directory):
+    """Imitates `etcdctl migrate`, which gives version 1 to keys that were modified."""
+    file = pathlib.Path(directory, "snapshot")
+    with etcd.Reference() as reference, etcd.Json(reference.etcd_port) as client:
+        for value in ("old", "new"):
+            client.put("migrated", value)
+        assert client.request("POST", "/v3/auth/user/add", '{"name":"deployer","password":"x"}')[0] == 200
+        save(reference, file)
+        assert '"deployer"' in cairn("backup", f"{file}.live", "--from-etcd", f"http://{reference.etcd_address}").stderr
+    file.write_bytes(file.read_bytes()[:-32].replace(b"migrated\x10\2\x18\3\x20\2", b"migrated\x10\2\x18\3\x20\1"))
+    cluster = make_cluster(1, start=False, etcd=True)
+    node = cluster.nodes[0]
+    warnings = cairn("restore", file, "--data-dir", node.data_dir, "--raft", node.raft_address).stderr
+    assert all(text in warnings for text in ('"deployer"', "cairn token create", "etcdctl migrate")), warnings
+    with etcd.client(cluster.start().nodes[0]) as client:
+        assert client.get("migrated").items() >= {"value": b"new", "create_revision": 2, "mod_revision": 3}.items()
+    for kind, tool in (("zip", "unzip"), ("tar", "tar -xf")):
+        error = cairn("verify", shutil.make_archive(str(file), kind, directory, file.name), status=1).stderr
+        assert tool in error and "corrupt" not in error, error
+
+
 def test_a_refused_conversion_keeps_the_earlier_file(make_cluster, directory):
     snapshot, backup = os.path.join(directory, "snapshot"), pathlib.Path(directory, "backup")
     cluster = make_cluster(size=1, etcd=True)

@@ -91,9 +91,9 @@ class Follower:
         self.process.kill()
         self.process.wait()
 
-    def stop(self):
+    def stop(self, status=0):
         self.process.terminate()
-        assert self.process.wait(20 * harness.slowness) == 0, self.log.read_text()
+        assert self.process.wait(20 * harness.slowness) == status, self.log.read_text()
 
     def wait_for(self, index):
         def has_index():

@@ -102,7 +102,8 @@ spec:
   {{- include "cairn.spread" . | nindent 2 }}
   {{- if .Values.restore.enabled }}
   initContainers:
-    {{- include "cairn.copyShellAndRclone" . | nindent 4 }}
+    {{- include "cairn.copyShell" . | nindent 4 }}
+    {{- include "cairn.copyRclone" . | nindent 4 }}
     {{- include "cairn.restoreContainer" . | nindent 4 }}
   {{- end }}
   containers:

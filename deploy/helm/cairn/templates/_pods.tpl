@@ -33,8 +33,7 @@ securityContext:
   volumeMounts: [{name: tools, mountPath: /tools}]
 {{- end }}
 
-{{- define "cairn.copyShellAndRclone" -}}
-{{ include "cairn.copyShell" . }}
+{{- define "cairn.copyRclone" -}}
 - name: copy-rclone
   {{- include "cairn.container" (list . .Values.bucket.image) | nindent 2 }}
   command: [cp, -f, /usr/local/bin/rclone, /etc/ssl/certs/ca-certificates.crt, /tools]

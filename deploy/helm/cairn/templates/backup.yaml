@@ -18,15 +18,13 @@ spec:
     spec:
       {{- include "cairn.podSettings" . | nindent 6 }}
       {{- if $uploads }}
+      terminationGracePeriodSeconds: 90  # for the last upload
       initContainers:
-        {{- include "cairn.copyShellAndRclone" . | nindent 8 }}
+        {{- include "cairn.copyRclone" . | nindent 8 }}
       {{- end }}
       containers:
         - name: backup
           {{- include "cairn.container" (list . .Values.image .Values.backup.resources) | nindent 10 }}
-          {{- if $uploads }}
-          command: [/bin/sh, -c, {{ .Files.Get "files/backup.sh" | quote }}, backup.sh]
-          {{- end }}
           args:
             - backup
             - /var/lib/cairn/backup
@@ -35,7 +33,11 @@ spec:
             - --keep={{ .Values.backup.keep }}
             - --token-file=/etc/cairn/token
             {{- if $uploads }}
+            - {{ print "--copy-to=" .Values.bucket.remote | quote }}
             - --after-interval={{ .Values.backup.uploadInterval }}
+            {{- end }}
+            {{- if .Values.backup.acceptNewCluster }}
+            - --accept-new-cluster
             {{- end }}
           env:
             {{- include "cairn.clientEnv" . | nindent 12 }}

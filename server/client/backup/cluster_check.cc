@@ -1,0 +1,146 @@
+#include "server/client/backup/cluster_check.h"
+
+#include <algorithm>
+#include <fstream>
+#include <ranges>
+
+#include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
+#include <sys/stat.h>
+
+#include "server/base/clock.h"
+#include "server/base/duration.h"
+#include "server/client/backup/backup.h"
+#include "server/client/backup/backup_files.h"
+#include "server/client/terminal/output.h"
+#include "server/store/snapshot/new_cluster.h"
+
+namespace cairn::client {
+
+BackupAttempt ClusterCheck::admit(const StoreFollower::Position& position) {
+    if (position.founding_id == 0) {
+        return {BackupAttempt::Kind::unavailable, "the store default has no leader"};
+    }
+    if (position.founding_id == admitted_) {
+        return {};
+    }
+    server::BackupReader reader;
+    if (server::is_cluster_backup(options_.directory)) {
+        if (std::string error = reader.open(options_.directory); !error.empty()) {
+            return {BackupAttempt::Kind::refused, std::move(error)};
+        }
+    }
+    std::ifstream record(record_path());
+    for (std::uint64_t cluster = 0; record >> cluster;) {
+        own_.insert(cluster);
+    }
+    const std::size_t recorded = own_.size();
+    if (std::exchange(state_.accepts_new_cluster, false)) {
+        for (const std::uint64_t cluster : reader.clusters() | std::views::keys) {
+            own_.insert(cluster);
+        }
+    } else if (BackupAttempt checked = check(position, reader);
+               checked.kind != BackupAttempt::Kind::done) {
+        return checked;
+    }
+    admitted_ = position.founding_id;
+    own_.insert(admitted_);
+    // Only a new generation shows that a fork has taken over.
+    state_.may_resume_earlier = !reader.is_fork(admitted_);
+    foreign_cluster_ids_.clear();
+    for (const auto& [cluster, saved] : reader.clusters()) {
+        if (!is_own(cluster)) {
+            foreign_cluster_ids_.insert(saved.cluster_id);
+        }
+    }
+    if (reader.clusters().contains(admitted_)) {
+        foreign_cluster_ids_.erase(reader.clusters().at(admitted_).cluster_id);
+    }
+    if (!options_.copy_to.empty() && (own_.size() > recorded || !record.is_open())) {
+        state_.fail_unless_empty(
+            publish_backup_file(record_path(), fmt::format("{}\n", fmt::join(own_, "\n"))));
+    }
+    return {};
+}
+
+BackupAttempt ClusterCheck::check(const StoreFollower::Position& position,
+                                  const server::BackupReader& reader) {
+    const std::string is_second =
+        "has the backup of a cluster that was still running after this one had been restored";
+    const std::uint64_t current = reader.current_cluster();
+    if (current == 0 || current == position.founding_id) {
+        return {};
+    }
+    if (reader.is_fork(position.founding_id)) {
+        has_refused_fork_ = true;
+        return refuse(is_second);
+    }
+    if (reader.clusters().contains(position.founding_id)) {
+        // Production goes on if a drill has used the remote during a pause of its backup.
+        return is_own(current) ? refuse("has gone on with a successor of this cluster")
+                               : BackupAttempt();
+    }
+    const Downloaded got = download_backup({}, -1, session_);
+    if (got.asked.verdict.exit_status != exit_done) {
+        return {BackupAttempt::Kind::unavailable, got.asked.verdict.reason};
+    }
+    if (std::ranges::none_of(reader.clusters() | std::views::keys, [&got](std::uint64_t cluster) {
+            return got.catalog.has_ancestor(cluster);
+        })) {
+        return refuse(
+            "has the backup of another cluster, from which this one was neither restored nor "
+            "recovered");
+    }
+    if (is_own(current)) {
+        return {};
+    }
+    const std::int64_t last_seen_ns = reader.clusters().at(current).last_seen_ns;
+    if (last_seen_ns > server::latest_leap_ns(position.index)) {
+        return refuse(is_second);
+    }
+    delay_first_upload(last_seen_ns);
+    return {};
+}
+
+// A backup that is between two uploads looks like one that has ended.
+void ClusterCheck::delay_first_upload(std::int64_t last_seen_ns) {
+    const std::int64_t pause_ns =
+        std::min(options_.after_interval_ns, 120 * server::ns_per_s) / 2 * 3;
+    const std::int64_t left_ns =
+        std::min(pause_ns, last_seen_ns - server::system_clock().utc_ns() + pause_ns);
+    if (options_.follows && left_ns > 0) {
+        state_.first_upload_at =
+            std::chrono::steady_clock::now() + std::chrono::nanoseconds(left_ns);
+        complain(
+            fmt::format("--copy-to: the first upload waits {}s, because another backup has just "
+                        "used the remote",
+                        left_ns / server::ns_per_s + 1));
+    }
+}
+
+BackupAttempt ClusterCheck::refuse(const std::string& reason) const {
+    return {
+        BackupAttempt::Kind::refused,
+        fmt::format("{} {}. If the nodes have lost their data, restore it. Otherwise use another "
+                    "directory{}. With --accept-new-cluster, this cluster takes over the backup, "
+                    "and the other one's data expires",
+                    options_.directory, reason, options_.copy_to.empty() ? "" : " and remote")};
+}
+
+bool ClusterCheck::may_expire(const std::string& generation_path) const {
+    if (foreign_cluster_ids_.empty()) {
+        return true;
+    }
+    server::BackupDirectory generation(generation_path);
+    const std::uint64_t id = generation.list().empty() ? generation.read_cluster_id() : 0;
+    return id != 0 && !foreign_cluster_ids_.contains(id);
+}
+
+std::string ClusterCheck::record_path() const {
+    const std::string folder = server::copy_state_path(options_.directory);
+    struct stat status{};
+    ::stat(folder.c_str(), &status);  // without the folder, there is no record under any name
+    return fmt::format("{}/followed-{}", folder, status.st_ino);
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,54 @@
+// Decides which cluster a backup of all stores may follow, and whose files it may delete. Clusters
+// are known by the founding id of their default store.
+//
+// With --copy-to, the directory can have clusters that another backup still follows: a restore
+// drill looks just like a real restore. So the directory records which clusters its own backup has
+// followed. That record isn't uploaded, and is void in a copy of the directory.
+//
+// For one thread; blocks.
+#pragma once
+
+#include <cstdint>
+#include <set>
+#include <string>
+
+#include "server/client/backup/store_follower.h"
+#include "server/tools/backup_reader.h"
+
+namespace cairn::client {
+
+class ClusterCheck {
+ public:
+    ClusterCheck(const FollowOptions& options, Session& session, FollowerState& state)
+        : options_(options), session_(session), state_(state) {}
+
+    // `position` is that of the default store, which the session's client has chosen.
+    BackupAttempt admit(const StoreFollower::Position& position);
+    bool has_admitted() const { return admitted_ != 0; }
+    // Whether the directory has files of a drill, which don't belong in the remote.
+    bool has_refused_fork() const { return has_refused_fork_; }
+    // Makes admit() look at the directory again, after files were fetched.
+    void reset() { admitted_ = 0; }
+    // Whether --keep applies to the generation at this path.
+    bool may_expire(const std::string& generation_path) const;
+
+ private:
+    BackupAttempt check(const StoreFollower::Position& position,
+                        const server::BackupReader& reader);
+    void delay_first_upload(std::int64_t last_seen_ns);
+    BackupAttempt refuse(const std::string& reason) const;
+    bool is_own(std::uint64_t cluster) const {
+        return options_.copy_to.empty() || own_.contains(cluster);
+    }
+    std::string record_path() const;
+
+    const FollowOptions& options_;
+    Session& session_;
+    FollowerState& state_;
+    std::uint64_t admitted_ = 0;
+    bool has_refused_fork_ = false;
+    std::set<std::uint64_t> own_;
+    std::set<std::uint64_t> foreign_cluster_ids_;  // the files of all stores have a cluster id
+};
+
+}  // namespace cairn::client

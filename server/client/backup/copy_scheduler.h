@@ -1,0 +1,72 @@
+// Runs --copy-to or --after on another thread whenever the directory has changed, one run at a
+// time, and knows what the copy has.
+//
+// For the thread of the backup. Failures get a warning; a final one goes to FollowerState::error.
+#pragma once
+
+#include <chrono>
+#include <future>
+#include <optional>
+#include <stop_token>
+
+#include "server/client/backup/offsite_copy.h"
+#include "server/client/backup/store_follower.h"
+
+namespace cairn::client {
+
+class CopyScheduler {
+ public:
+    using Clock = std::chrono::steady_clock;
+
+    CopyScheduler(const FollowOptions& options, FollowerState& state);
+    ~CopyScheduler() { stop_.request_stop(); }
+    CopyScheduler(const CopyScheduler&) = delete;
+    CopyScheduler& operator=(const CopyScheduler&) = delete;
+
+    bool is_enabled() const { return offsite_ || !options_.after.empty(); }
+    // Whether the copy has all that the directory has. It is true if there is no copy.
+    bool is_current() const {
+        return !is_enabled() || copied_.written_files == state_.written_files;
+    }
+    const SavedTimes& copied_times() const { return copied_.times; }
+    // A run fails if a file that it needs is deleted.
+    bool allows_deletion() const;
+
+    // Whether start() should be called now.
+    bool is_due() const;
+    // `times` says what the directory has up to that checkpoint.
+    void start(std::uint64_t checkpoint_number, SavedTimes times);
+    // Returns true once for each run that has succeeded. It doesn't wait.
+    bool poll();
+    // Waits for the current run, and ends it at the deadline or on a stop request.
+    void finish(Clock::time_point deadline, const std::stop_token& stop = {});
+    // Ends the current run, and calls OffsiteCopy::fetch(). Returns whether that has succeeded.
+    bool fetch(std::stop_token stop);
+
+ private:
+    // What the directory had when a run began.
+    struct Contents {
+        std::optional<std::uint64_t> written_files;
+        SavedTimes times;
+    };
+
+    CopyResult run_after_command(const std::stop_token& stop);
+    bool report(const CopyResult& result);
+    const char* flag() const { return offsite_ ? "--copy-to" : "--after"; }
+
+    const FollowOptions& options_;
+    FollowerState& state_;
+    const std::chrono::seconds slow_time_;  // a run that takes longer is reported
+    // These two belong to the other thread during a run.
+    std::optional<OffsiteCopy> offsite_;
+    std::chrono::seconds after_time_limit_;
+    Contents copying_;
+    Contents copied_;
+    std::optional<Clock::time_point> started_at_;
+    bool is_slow_ = false;
+    bool is_failing_ = false;
+    std::stop_source stop_;
+    std::future<CopyResult> running_;  // the last member, because its destructor waits for the run
+};
+
+}  // namespace cairn::client

@@ -1,0 +1,82 @@
+#include "server/client/backup/external_command.h"
+
+#include <csignal>
+#include <thread>
+
+#include <fcntl.h>
+#include <spdlog/fmt/fmt.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+
+#include "server/client/terminal/output.h"
+
+namespace cairn::client {
+namespace {
+
+constexpr std::chrono::milliseconds external_poll_interval{10};
+
+[[noreturn]] void exec_external(char* const* arguments, int output) {
+    ::setpgid(0, 0);
+    ::prctl(PR_SET_PDEATHSIG, SIGTERM);
+    sigset_t none;
+    ::sigemptyset(&none);
+    ::pthread_sigmask(SIG_SETMASK, &none, nullptr);
+    std::signal(SIGPIPE, SIG_DFL);
+    std::signal(SIGXFSZ, SIG_DFL);
+    ::dup2(::open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO);
+    ::dup2(output, STDOUT_FILENO);
+    ::execvp(arguments[0], arguments);
+    ::_exit(127);
+}
+
+void end_external(pid_t pid) {
+    ::kill(-pid, SIGTERM);
+    // Tools such as restic need a moment to remove their locks.
+    constexpr int gentle_waits = 450;
+    for (int waits = 0; waits < gentle_waits + 50; ++waits) {
+        ::waitpid(-pid, nullptr, WNOHANG);
+        if (::kill(-pid, waits == gentle_waits ? SIGKILL : 0) != 0) {
+            return;
+        }
+        std::this_thread::sleep_for(external_poll_interval);
+    }
+}
+
+}  // namespace
+
+ExternalCommand::Result ExternalCommand::run(const std::stop_token& stop) const {
+    std::vector<std::string> copies = words;
+    std::vector<char*> arguments(words.size() + 1);
+    for (std::size_t i = 0; i < words.size(); ++i) {
+        arguments[i] = copies[i].data();
+    }
+    std::signal(SIGCHLD, SIG_DFL);  // if it is ignored, the exit status is lost
+    const pid_t pid = ::fork();
+    if (pid < 0) {
+        return {.failure = system_error("can't be started")};
+    }
+    if (pid == 0) {
+        exec_external(arguments.data(), output);
+    }
+    ::setpgid(pid, pid);
+    const auto end_at = std::chrono::steady_clock::now() + time_limit;
+    int status = -1;
+    while (::waitpid(pid, &status, WNOHANG) == 0) {
+        const bool is_timed_out = std::chrono::steady_clock::now() >= end_at;
+        if (is_timed_out || stop.stop_requested()) {
+            end_external(pid);
+            return {.failure = is_timed_out ? fmt::format("timed out after {}s, and was ended",
+                                                          time_limit.count())
+                                            : "was interrupted",
+                    .is_timed_out = is_timed_out};
+        }
+        std::this_thread::sleep_for(external_poll_interval);
+    }
+    if (!WIFEXITED(status)) {
+        return {.failure = fmt::format("ended with signal {}", WTERMSIG(status))};
+    }
+    return {WEXITSTATUS(status),
+            status == 0 ? "" : fmt::format("ended with status {}", WEXITSTATUS(status))};
+}
+
+}  // namespace cairn::client

@@ -1,0 +1,29 @@
+// Runs the programs that copy a backup: rclone, and the command of --after. For any thread; blocks.
+#pragma once
+
+#include <chrono>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+#include <unistd.h>
+
+namespace cairn::client {
+
+struct ExternalCommand {
+    struct Result {
+        int status = -1;      // the exit status; -1 if it didn't exit by itself
+        std::string failure;  // such as "ended with status 1"; empty after a success
+        bool is_timed_out = false;
+    };
+
+    // After the time limit or a stop request, it ends the command with its process group, which
+    // takes up to 5 seconds.
+    Result run(const std::stop_token& stop) const;
+
+    std::vector<std::string> words;  // the first is looked up in PATH
+    std::chrono::seconds time_limit{};
+    int output = STDERR_FILENO;  // gets its standard output
+};
+
+}  // namespace cairn::client

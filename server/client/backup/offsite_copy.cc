@@ -1,0 +1,269 @@
+#include "server/client/backup/offsite_copy.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+#include <ranges>
+#include <utility>
+
+#include <fcntl.h>
+#include <spdlog/fmt/fmt.h>
+#include <sys/stat.h>
+
+#include "server/client/backup/backup_files.h"
+#include "server/client/files/descriptor.h"
+#include "server/client/terminal/output.h"
+
+namespace cairn::client {
+namespace {
+
+// Returns the founding ids of the clusters that the files are from.
+std::set<std::uint64_t> clusters_among(const FileSizes& files) {
+    std::set<std::uint64_t> ids;
+    for (const std::string& name : files | std::views::keys) {
+        if (const auto path = BackupPath::parse(name);
+            path && path->store == fsm::default_store_name) {
+            ids.insert(path->file.founding_id);
+        }
+    }
+    return ids;
+}
+
+CopyResult harmed_directory() {
+    return {.error = "files are missing or damaged, or have expired during the upload",
+            .needs_fetch = true};
+}
+
+}  // namespace
+
+OffsiteCopy::OffsiteCopy(const FollowOptions& options, std::chrono::seconds time_limit)
+    : root_(options.directory.starts_with('/') ? options.directory : "./" + options.directory),
+      work_directory_(server::copy_state_path(root_)),
+      rclone_(options.copy_to, work_directory_, time_limit) {
+    std::ifstream file(work_directory_ + "/retired");
+    for (std::string name, replacement; file >> name >> replacement;) {
+        retired_[name] = replacement;
+    }
+}
+
+// A file that is forgotten here is fetched and retired again.
+void OffsiteCopy::add_retired(RetiredFiles files) {
+    constexpr std::size_t unlisted_max = 200'000;
+    if (retired_.size() < remote_.size() + unlisted_max) {
+        files.merge(retired_);
+        retired_ = std::move(files);
+    }
+}
+
+std::string OffsiteCopy::list_remote() {
+    std::string error = rclone_.list(remote_);
+    std::erase_if(remote_, [](const auto& each) { return !BackupPath::parse(each.first); });
+    return error;
+}
+
+CopyResult OffsiteCopy::list_both() {
+    local_ = list_backup_files(root_);
+    if (const auto made = raft::posix_file_system().create_directories(work_directory_); !made) {
+        return {work_directory_ + ": " + made.error().message()};
+    }
+    if (std::string error = list_remote(); !error.empty()) {
+        return {std::move(error), rclone_.is_missing()};
+    }
+    const std::set<std::uint64_t> own = clusters_among(local_);
+    const std::set<std::uint64_t> theirs = clusters_among(remote_);
+    if (!own.empty() && !theirs.empty() && std::ranges::find_first_of(own, theirs) == own.end()) {
+        return {
+            "the remote has the backup of another cluster than the directory; choose another "
+            "remote, or an empty directory",
+            true};
+    }
+    return {update_retired()};
+}
+
+// Keeps the retired files that the remote still has, each with the replacement that exists now.
+std::string OffsiteCopy::update_retired() {
+    RetiredFiles remaining;
+    std::string lines;
+    for (const std::string& name : remote_ | std::views::keys) {
+        std::string replacement = name;
+        for (std::size_t steps = 0; steps <= retired_.size() && retired_.contains(replacement) &&
+                                    !local_.contains(replacement);
+             ++steps) {
+            replacement = retired_.at(replacement);
+        }
+        if (replacement != name && !retired_.contains(replacement) &&
+            (local_.contains(replacement) || remote_.contains(replacement))) {
+            lines += fmt::format("{} {}\n", name, replacement);
+            remaining[name] = std::move(replacement);
+        }
+    }
+    return std::exchange(retired_, remaining).empty()
+               ? ""
+               : publish_backup_file(work_directory_ + "/retired", lines);
+}
+
+CopyResult OffsiteCopy::fetch(std::stop_token stop) {
+    rclone_.set_stop_token(std::move(stop));
+    if (CopyResult listed = list_both(); !listed.error.empty()) {
+        return listed;
+    }
+    damaged_local_.clear();
+    damaged_remote_.clear();
+    for (const std::string& name : local_ | std::views::keys) {
+        if (!is_intact_backup_file(root_, name)) {
+            damaged_local_.insert(name);
+        }
+    }
+    FileSizes wanted;
+    for (const auto& [name, bytes] : remote_) {
+        if (local_.contains(name) && !damaged_local_.contains(name) && bytes < local_.at(name)) {
+            damaged_remote_.insert(name);  // some remotes keep what a broken upload has written
+        } else if (!is_in_both(name) && !retired_.contains(name)) {
+            wanted[name] = bytes;
+        }
+    }
+    if (!wanted.empty()) {
+        complain(fmt::format("--copy-to: fetching {} missing or damaged file{}", wanted.size(),
+                             wanted.size() == 1 ? "" : "s"));
+    }
+    const std::string downloads = work_directory_ + "/downloads";
+    std::string error = rclone_.download(wanted, downloads);
+    const bool is_whole = error.empty();
+    for (const std::string& name : wanted | std::views::keys) {
+        const std::string failure = take_downloaded(name, is_whole);
+        error = error.empty() ? failure : error;
+    }
+    std::error_code ignored;  // the next fetch checks and removes what stays
+    std::filesystem::remove_all(downloads, ignored);
+    return {error};
+}
+
+// A damaged file is taken only for a missing one, so that it can expire.
+std::string OffsiteCopy::take_downloaded(const std::string& name, bool is_whole) {
+    const std::string downloads = work_directory_ + "/downloads";
+    const std::string from = downloads + "/" + name;
+    const Descriptor file(::open(from.c_str(), O_RDONLY | O_CLOEXEC));
+    if (is_intact_backup_file(downloads, name)) {
+        damaged_local_.erase(name);
+    } else if (!is_whole || !file.is_open()) {
+        return is_whole ? "rclone didn't download " + name : "";
+    } else {
+        complain("warning: --copy-to: the remote's file " + name + " is damaged");
+        damaged_remote_.insert(name);
+        if (local_.contains(name)) {
+            return {};
+        }
+        damaged_local_.insert(name);
+    }
+    const std::filesystem::path to = root_ + "/" + name;
+    if (const auto made = raft::posix_file_system().create_directories(to.parent_path()); !made) {
+        return to.string() + ": " + made.error().message();
+    }
+    const bool is_moved = ::fchmod(file.get(), 0600) == 0 &&
+                          ::rename(from.c_str(), to.c_str()) == 0 &&
+                          raft::give_to_owner_of_parent(to);
+    return is_moved ? "" : system_error(to);
+}
+
+bool OffsiteCopy::is_in_both(const std::string& name) const {
+    return local_.contains(name) && remote_.contains(name) && local_.at(name) == remote_.at(name) &&
+           !damaged_local_.contains(name) && !damaged_remote_.contains(name);
+}
+
+CopyResult OffsiteCopy::upload(std::uint64_t checkpoint_number, std::stop_token stop) {
+    rclone_.set_stop_token(std::move(stop));
+    const auto checkpoint =
+        server::read_checkpoint(server::checkpoint_path(root_, checkpoint_number));
+    if (CopyResult listed = list_both(); !listed.error.empty()) {
+        return listed;
+    }
+    std::erase_if(damaged_local_,
+                  [this](const auto& name) { return is_intact_backup_file(root_, name); });
+    FileSizes usable = local_;
+    std::erase_if(usable, [this](const auto& each) { return damaged_local_.contains(each.first); });
+    FileSizes present;
+    FileSizes repairs;
+    bool lacks_files = false;
+    for (const auto& [name, bytes] : remote_) {
+        if (!local_.contains(name)) {
+            lacks_files = lacks_files || !retired_.contains(name);
+        } else if (is_in_both(name)) {
+            present[name] = bytes;
+        } else if (!damaged_remote_.contains(name)) {
+            return harmed_directory();
+        } else if (usable.contains(name)) {
+            present[name] = repairs[name] = usable.at(name);
+        }
+    }
+    auto steps =
+        checkpoint ? plan_upload(usable, present, checkpoint_number, *checkpoint) : std::nullopt;
+    if (!steps) {
+        return harmed_directory();
+    }
+    if (lacks_files && !std::ranges::includes(clusters_among(remote_), clusters_among(local_))) {
+        return {.error = "another backup writes to the remote", .needs_fetch = true};
+    }
+    steps->insert(steps->begin(), std::move(repairs));
+    for (const FileSizes& step : *steps) {
+        if (CopyResult uploaded = upload_step(step); !uploaded.error.empty()) {
+            return uploaded;
+        }
+    }
+    if (std::string error = list_remote(); !error.empty()) {
+        return {std::move(error)};
+    }
+    for (const std::string& name : *steps | std::views::join | std::views::keys) {
+        if (!is_in_both(name)) {
+            return {"the remote lacks " + name + " after its upload"};
+        }
+    }
+    delete_retired();
+    return {.needs_fetch = lacks_files};
+}
+
+// The files are either all new, or all damaged in the remote.
+CopyResult OffsiteCopy::upload_step(const FileSizes& files) {
+    const auto are_intact = [&] {
+        return std::ranges::all_of(
+            files, [this](const auto& each) { return is_intact_backup_file(root_, each.first); });
+    };
+    if (!are_intact()) {
+        return harmed_directory();
+    }
+    const bool replaces = !files.empty() && damaged_remote_.contains(files.begin()->first);
+    if (std::string error = rclone_.upload(files, root_, replaces); !error.empty()) {
+        return {std::move(error)};
+    }
+    std::erase_if(damaged_remote_, [&files](const auto& name) { return files.contains(name); });
+    return are_intact() ? CopyResult() : harmed_directory();
+}
+
+// A failure leaves the backup safe. The key may lack the right on purpose, so attempts get rarer.
+void OffsiteCopy::delete_retired() {
+    constexpr std::size_t files_max = 5'000;
+    FileSizes files;
+    bool has_base = false;
+    for (const auto& [name, replacement] : retired_) {
+        // The remote gets only some of the checkpoints, and has just got a later one.
+        const bool is_replaced = is_in_both(replacement) || name.ends_with(".checkpoint");
+        if (is_replaced && files.size() < files_max) {
+            files[name] = 0;
+            has_base = has_base || name.ends_with(".backup");
+        }
+    }
+    const auto now = std::chrono::steady_clock::now();
+    if (files.empty() || now < next_deletion_at_) {
+        return;
+    }
+    std::string error = rclone_.remove(files);
+    if (error.empty() && (has_base || failed_deletions_ > 0)) {
+        error = rclone_.remove_empty_folders("stores");
+    }
+    if (!error.empty() && failed_deletions_ == 0) {
+        complain("warning: --copy-to: old files stay in the remote, because " + error);
+    }
+    failed_deletions_ = error.empty() ? 0 : std::min(failed_deletions_ + 1, 16);
+    next_deletion_at_ = now + std::chrono::seconds((1 << failed_deletions_) - 1);
+}
+
+}  // namespace cairn::client

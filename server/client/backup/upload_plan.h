@@ -1,0 +1,38 @@
+// The names of the files in a backup of all stores (server/tools/backup_layout.h), and the order in
+// which they can be uploaded. For any thread; the functions with a `root` block.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/client/backup/rclone.h"
+#include "server/tools/backup_directory.h"
+#include "server/tools/backup_layout.h"
+
+namespace cairn::client {
+
+struct BackupPath {
+    enum class Kind : std::uint8_t { store_file, checkpoint, since };
+
+    // Returns nullopt for anything that a backup doesn't write.
+    static std::optional<BackupPath> parse(const std::string& path);
+
+    Kind kind = Kind::store_file;
+    std::uint64_t number = 0;  // for a store's file, its generation
+    std::string store = {};
+    server::BackupFile file = {};
+};
+
+FileSizes list_backup_files(const std::string& root);
+// Checks the file's checksums. BackupPath::parse() accepts `path`.
+bool is_intact_backup_file(const std::string& root, const std::string& path);
+
+// Returns the steps that bring `remote` up to the checkpoint with this number. The remote has no
+// new hole after any part of a step, so the files of a step can be uploaded together.
+// Returns nullopt if `local` lacks files that the checkpoint needs.
+std::optional<std::vector<FileSizes>> plan_upload(const FileSizes& local, const FileSizes& remote,
+                                                  std::uint64_t number,
+                                                  const server::Checkpoint& checkpoint);
+
+}  // namespace cairn::client

@@ -1,0 +1,98 @@
+#include "server/tools/cluster_periods.h"
+
+#include <algorithm>
+#include <map>
+
+namespace cairn::server {
+namespace {
+
+using BackupPeriods = std::vector<BackupPeriod>;
+
+BackupPeriods united_periods(BackupPeriods periods) {
+    std::ranges::sort(periods, {}, &BackupPeriod::first_ns);
+    BackupPeriods united;
+    for (const BackupPeriod& period : periods) {
+        if (!united.empty() && period.first_ns - 1 <= united.back().last_ns) {
+            united.back().last_ns = std::max(united.back().last_ns, period.last_ns);
+        } else if (period.first_ns <= period.last_ns) {  // unless a clock was set back
+            united.push_back(period);
+        }
+    }
+    return united;
+}
+
+BackupPeriods periods_without(const BackupPeriods& periods, const BackupPeriods& removed) {
+    const BackupPeriods cuts = united_periods(removed);
+    BackupPeriods rest;
+    for (BackupPeriod period : united_periods(periods)) {
+        for (const BackupPeriod& cut : cuts) {
+            if (cut.first_ns <= period.last_ns && cut.last_ns >= period.first_ns) {
+                rest.push_back({period.first_ns, cut.first_ns - 1});
+                period.first_ns = std::min(cut.last_ns, INT64_MAX - 1) + 1;
+            }
+        }
+        rest.push_back(period);
+    }
+    return united_periods(std::move(rest));
+}
+
+BackupPeriods saved_periods(BackupReader& reader, const std::string& store) {
+    BackupPeriods periods;
+    if (const auto found = reader.stores().find(store); found != reader.stores().end()) {
+        for (const auto& [number, generation] : found->second) {
+            for (const BackupRange& range : generation.ranges()) {
+                periods.push_back({range.first_ns, range.last_ns});
+            }
+        }
+    }
+    return united_periods(std::move(periods));
+}
+
+// Each cluster has existed from its first to its last saved moment.
+BackupPeriods cluster_lifetimes(const BackupReader::Generations& generations) {
+    BackupPeriods lifetimes;
+    std::uint64_t cluster = 0;
+    for (const auto& [number, generation] : generations) {
+        for (const BackupRange& range : generation.ranges()) {
+            if (std::exchange(cluster, generation.founding_id()) != generation.founding_id() ||
+                lifetimes.empty()) {
+                lifetimes.push_back({range.first_ns, range.last_ns});
+            }
+            lifetimes.back().last_ns = range.last_ns;
+        }
+    }
+    return lifetimes;
+}
+
+}  // namespace
+
+ClusterPeriods find_cluster_periods(BackupReader& reader, const StoreLifetimes& lifetimes) {
+    const std::string default_name(fsm::default_store_name);
+    if (!reader.stores().contains(default_name)) {
+        return {};
+    }
+    const BackupPeriods clusters = cluster_lifetimes(reader.stores().at(default_name));
+    StoreLifetimes all = lifetimes;
+    all[default_name] = clusters;
+    ClusterPeriods found;
+    BackupPeriods gaps;
+    for (const auto& [store, lives] : all) {
+        const BackupPeriods saved = saved_periods(reader, store);
+        for (const BackupPeriod& gap : periods_without(lives, saved)) {
+            const bool is_saved_next = std::ranges::any_of(saved, [&gap](const BackupPeriod& each) {
+                return each.first_ns - 1 == gap.last_ns;
+            });
+            const bool is_ragged_end = std::ranges::any_of(clusters, [&](const BackupPeriod& each) {
+                return gap.first_ns == each.first_ns ? is_saved_next : gap.last_ns == each.last_ns;
+            });
+            gaps.push_back(gap);
+            if (!is_ragged_end && gap.last_ns - gap.first_ns > unnoticed_ns_max) {
+                found.missing.push_back({store, gap});
+            }
+        }
+    }
+    found.restorable = periods_without(clusters, gaps);
+    return found;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,30 @@
+// Works out when the whole cluster can be restored: that needs the default store, and every store
+// that existed then. Plain functions, for any thread.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "server/tools/backup_reader.h"
+
+namespace cairn::server {
+
+// How long a running backup may take to notice a new or deleted store.
+inline constexpr std::int64_t unnoticed_ns_max = 5'000'000'000;
+
+struct MissingPeriod {
+    std::string store;
+    BackupPeriod period;
+};
+
+struct ClusterPeriods {
+    std::vector<BackupPeriod> restorable;
+    // It leaves out what no backup can have: the ragged ends of a cluster's backup, and periods up
+    // to unnoticed_ns_max.
+    std::vector<MissingPeriod> missing;
+};
+
+// `lifetimes` come from verifying all generations of the default store.
+ClusterPeriods find_cluster_periods(BackupReader& reader, const StoreLifetimes& lifetimes);
+
+}  // namespace cairn::server
