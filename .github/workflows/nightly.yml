@@ -23,7 +23,7 @@ jobs:
           - --nightly memory
           - --nightly kubernetes
           - --nightly etcd-programs
-          - --nightly arm64
+          - --nightly packages
           - --sim 30m
           - --nemesis 30m
           - --fuzz 30m

@@ -315,7 +315,7 @@ def main():
              if arguments.topic in (None, topics()[name]) and wanted_tests(name, arguments.filter)]
     files.sort(key=lambda name: LONGEST.index(name) if name in LONGEST else len(LONGEST))
     gc.freeze()  # or the collector of each forked process would visit, and so copy, all imported modules
-    with tmpfs.for_clusters(), standstill.Watch() as watch:
+    with tmpfs.for_clusters(wants_disk=arguments.long), standstill.Watch() as watch:
         results = run_files([name for name in files if name not in ALONE], LANES, arguments.filter, watch)
         results += run_files([name for name in files if name in ALONE], 1, arguments.filter, watch)
     print(results, flush=True)

@@ -25,7 +25,7 @@ def emulated_program(directory):
     return script
 
 
-@harness.nightly("arm64")
+@harness.nightly("packages")
 def test_mixed_cluster(make_cluster, directory):
     """Both architectures form one cluster and read each other's data directories, so their checksums agree."""
     skip_with_shared_libraries()

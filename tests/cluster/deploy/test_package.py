@@ -220,7 +220,7 @@ def test_backup_unit(directory):
         assert system.run("stat", "-c", "%U", "/var/lib/cairn-backup/kept") == "root\n"
 
 
-@harness.long
+@harness.nightly("packages")
 def test_lintian(directory):
     subprocess.run([os.path.join(DEPLOY, "install-packages"), "release"], check=True)
     package = make_package(directory, compressor="gzip")
@@ -265,7 +265,7 @@ STAND_INS = {
     "sysroot": 'mkdir -p "$2/root"; ln -sf /usr/bin/env "$2/run"; ln -sf /lib /lib64 /usr "$2/root"'}
 
 
-@harness.long
+@harness.nightly("packages")
 def test_release(directory):
     """deploy/release builds each architecture once, and makes the files that the manual lists."""
     skip_with_shared_libraries()

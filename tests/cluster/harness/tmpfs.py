@@ -23,12 +23,12 @@ def is_usable(path: str) -> bool:
 
 
 @contextlib.contextmanager
-def for_clusters() -> Iterator[None]:
-    """Clusters that are made in this block use the tmpfs, unless it is unusable or this is a long run.
+def for_clusters(wants_disk: bool = False) -> Iterator[None]:
+    """Clusters that are made in this block use the tmpfs, unless it is unusable or the caller wants the disk.
 
     The end of the block also frees the memory that killed tests have left.
     """
-    if harness.is_long_run or not is_usable(PATH):
+    if wants_disk or not is_usable(PATH):
         yield
         return
     with tempfile.TemporaryDirectory(prefix="cairn-tests-", dir=PATH) as directory:

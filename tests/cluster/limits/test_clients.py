@@ -251,7 +251,7 @@ LOADS = {
 }
 
 
-@harness.long
+@harness.nightly("memory")
 def test_a_small_node_survives_clients_that_do_not_read(make_cluster):
     node = small_node(make_cluster, "--gateway-threads", "1")
     heavy, light = two_tokens(node)

@@ -133,12 +133,9 @@ def nightly(test):
     return harness.nightly("memory")(test)
 
 
-@harness.long
+@nightly
 def test_large_values_in_256_mib(make_cluster):
     with_large_values(Machines(make_cluster, SMALL))
-
-
-test_large_values_in_256_mib.deadline_seconds = 600
 
 
 @nightly

@@ -53,7 +53,7 @@ def test_a_burst_of_tls_clients_keeps_its_first_one(make_cluster, directory):
                 assert tls.recv(12) == b"HTTP/1.1 200"
 
 
-@harness.long
+@harness.nightly("kubernetes")
 def test_api_servers_come_back_after_restarts(make_cluster, directory):
     planes = ControlPlanes(make_cluster, directory, 30)
     with planes.api_servers() as servers:

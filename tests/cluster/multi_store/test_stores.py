@@ -367,7 +367,7 @@ def test_failover_restart_and_spreading_of_leaders(make_cluster):
         assert store.contents() == {"own": store.name, "after": "the crash"}
 
 
-@harness.long
+@harness.nightly("memory")
 def test_the_largest_number_of_stores(make_cluster):
     """Nodes with less than 4 GiB of memory have fewer."""
     cluster, count = make_cluster(), 0
