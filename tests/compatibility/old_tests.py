@@ -7,6 +7,7 @@ why it can't. Ends with a line "N passed, N failed, N skipped".
 import argparse
 import re
 import shlex
+import signal
 import subprocess
 import sys
 import tomllib
@@ -22,6 +23,7 @@ CLUSTER_TESTS = ("test_(.*backup|arguments|cli|client|client_.*|command_processe
                  "store_commands|sync|top)")
 # Whatever opens a node's data directory belongs to the node's release.
 OLD_CLIENT = """#!/bin/bash
+[[ $1 == verify && -d $2/wal ]] && exec {new} "$@"
 case "$1 $*" in
     serve\\ * | dump\\ * | recover\\ * | verify\\ *--data-dir*) exec {new} "$@" ;;
 esac
@@ -56,9 +58,15 @@ def commands_for(client: str, options: argparse.Namespace) -> list[list[str]]:
     return [[*command, "--slowness", str(options.slowness)] for command in (cluster, browser)]
 
 
-def run_tests(client: str, command: list[str], again: list[str]) -> Results:
-    differences = tomllib.loads((HERE / "differences.toml").read_text())
-    reasons = {**differences["both"], **differences[client]}
+def known_differences(old_tree: Path, client: str) -> dict[str, str]:
+    """Maps the name of each test that may fail to the reason."""
+    commit = subprocess.check_output(["git", "-C", old_tree, "rev-parse", "HEAD"], text=True)
+    listed = tomllib.loads((HERE / "differences.toml").read_text())["difference"]
+    return {test: each["reason"] for each in listed for test in each["tests"]
+            if commit[:7] in each["releases"] and client in each["clients"]}
+
+
+def run_tests(client: str, command: list[str], again: list[str], reasons: dict[str, str]) -> Results:
     results, line = Results(), ""
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace") as runner:
         for line in runner.stdout or ():
@@ -89,8 +97,9 @@ def main() -> int:
     options = parser.parse_args()
     again = [sys.argv[0], "--binary", str(options.binary), "--old-tree", str(options.old_tree)]
     clients = [options.client] if options.client else ["old", "new"]
-    results = sum((run_tests(client, command, again) for client in clients for command in commands_for(client, options)),
-                  Results())
+    signal.signal(signal.SIGHUP, signal.SIG_DFL)  # under nohup, an old test would wait for this signal in vain
+    results = sum((run_tests(client, command, again, known_differences(options.old_tree, client))
+                   for client in clients for command in commands_for(client, options)), Results())
     print(results)
     return 0 if results.good else 1
 
