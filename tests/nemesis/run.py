@@ -244,7 +244,7 @@ class Run:
         skipped = len(missing)
         missing += [f"not drawn in this run: {f.name}" for f in faults.FAULTS
                     if f.name not in self.rows and f.needs not in self.unavailable]
-        rows = [self.rows[f.name] for f in faults.FAULTS if f.name in self.rows]
+        rows = [self.rows[f.name] for f in (*faults.FAULTS, faults.FINISH_UPGRADE) if f.name in self.rows]
         notes = [f"partitions by {self.network.name}"] + self.notes + missing + [
             "what is seen is counted until the next fault begins; in brackets: no majority was left"]
         print("\n" + reports.text(rows, notes), flush=True)

@@ -108,6 +108,7 @@ std::vector<Example> examples() {
             {"snapshot-entries", "10", "10"},
             {"max-value-bytes", "2048", "2_048"},
             {"max-data-bytes", "50MB", "\"50MB\""},
+            {"upgrade-delay", "never", R"("never")"},
             {"history", "2h", R"("2h")"},
             {"history-bytes", "60MB", R"("60MB")"},
             {"gateway-threads", "5", "5"},
@@ -154,6 +155,7 @@ ServeOptions expected_of_examples() {
     options.snapshot_entries = 10;
     options.max_value_bytes = 2048;
     options.max_data_bytes = 50'000'000;
+    options.upgrade_delay_ns.reset();
     options.history_ns = 7'200'000'000'000;
     options.history_bytes = 60'000'000;
     options.gateway_threads = 5;

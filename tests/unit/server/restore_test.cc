@@ -97,15 +97,15 @@ TEST_CASE("restore: every founder begins with the same state, later by the leap"
     CHECK(digests[1] == digests[2]);
 }
 
-TEST_CASE("restore: the cluster's id depends on the file and the list, and on nothing else") {
+TEST_CASE("restore: the cluster's id depends only on the file, the list and the version") {
     raft::SnapshotMeta meta;
     meta.cluster_id = 77;
     meta.last_included_index = 5;
     meta.last_included_term = 4;
     const raft::SnapshotContent content{1000, 17};
     const std::uint64_t id = restored_cluster_id(founders_of(three), meta, content, false);
-    // For ever: it is in data directories.
-    CHECK(id == 0xa94d665e41b402e4U);
+    // All builds of one cluster version must agree, because each node is restored separately.
+    CHECK(id == 0xef25f6304207ce32U);
     CHECK(id != cluster_id_of(founders_of(three)));
     CHECK(id == restored_cluster_id(founders_of("3=10.0.0.3:70,2=10.0.0.2:70,1=10.0.0.1:70"), meta,
                                     content, false));
@@ -152,7 +152,7 @@ TEST_CASE("restore: access tokens stay behind without --keep-tokens") {
         REQUIRE(verified.has_value());
         CHECK(verified->is_sound());
         CHECK((verified->state.tokens()->find(token.id) != nullptr) == keep);
-        CHECK(verified->state.version() == fsm::tokens_version);
+        CHECK(verified->state.version() == fsm::latest_version);
     }
     fs::remove_all(directory);
 }
