@@ -280,6 +280,7 @@ void BackupFollower::save_once() {
     if (endpoints_.stop().stop_requested()) {
         failures_ = {"it was interrupted"};
     }
+    write_checkpoint(true);  // it replaces those that expire
     remove_expired();
 }
 
