@@ -210,7 +210,7 @@ def replace_ca(lab):
 
 @harness.long
 @manual.covers("install.md#Download the package", "install.md#Set up a cluster", "monitoring.md", "proxy.md",
-               "membership.md", "certificates.md", "configuration.md", "backup.md#Restore a backup")
+               "membership.md", "certificates.md", "configuration.md")
 def test_production_cluster(directory):
     needs("nginx", "prometheus", "promtool", "systemd-analyze")
     with installed(directory, PROXY, TOOLS) as lab:

@@ -77,7 +77,8 @@ class Service:
             assert self.process.poll() is None, self.log.read_text()
             newest = max((where or self.remote).glob("checkpoints/*.checkpoint"), default=None)
             marks = newest.read_text().splitlines()[1:] if newest else []
-            return marks and all(int(mark.split()[3]) > goal_ns for mark in marks)
+            # A fault may have cut the file short.
+            return marks and all(len(words) > 3 and int(words[3]) > goal_ns for words in map(str.split, marks))
 
         eventually(lambda: is_saved() or time.sleep(0.05), "all writes are saved", 60)
 
