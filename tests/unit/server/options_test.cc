@@ -589,14 +589,11 @@ TEST_CASE("a list in the file may be empty, or one string") {
 }
 
 TEST_CASE("threads for HTTP by the number of cores") {
-    CHECK(default_gateway_threads(0) == 0);
-    CHECK(default_gateway_threads(1) == 0);
-    CHECK(default_gateway_threads(2) == 0);
-    CHECK(default_gateway_threads(3) == 1);
-    CHECK(default_gateway_threads(4) == 1);
-    CHECK(default_gateway_threads(8) == 5);
-    CHECK(default_gateway_threads(19) == 16);
-    CHECK(default_gateway_threads(256) == 16);
+    const std::map<unsigned, unsigned> threads{{0, 0}, {1, 0}, {2, 0},   {3, 1},
+                                               {4, 1}, {8, 5}, {19, 16}, {256, 16}};
+    for (const auto& [cores, expected] : threads) {
+        CHECK(default_gateway_threads(cores) == expected);
+    }
     CHECK(serve({}, {}, 8).gateway_threads == 5);
     CHECK(serve({"--gateway-threads", "0"}, {}, 8).gateway_threads == 0);
 }
