@@ -23,6 +23,12 @@ def cairn(cluster, *arguments, status=0, token=None, wrapper=(), program=None):
     return result
 
 
+def holds_lock(pid):
+    """Other columns of /proc/locks can equal the pid: the harness locks the bytes at the numbers of its ports."""
+    return any(line.split()[1:5] == ["FLOCK", "ADVISORY", "WRITE", str(pid)]
+               for line in pathlib.Path("/proc/locks").read_text().splitlines())
+
+
 @contextlib.contextmanager
 def following(cluster, path, *options, token=None, program=None):
     """Yields the follower's log. At the end, the follower saves the last changes."""
@@ -31,7 +37,7 @@ def following(cluster, path, *options, token=None, program=None):
             harness.dying_with_parent([program or harness.binary, "backup", "--follow", str(path), *options]),
             env=environment_of(cluster, token), stdout=output, stderr=output) as process:
         try:
-            eventually(lambda: f" {process.pid} " in pathlib.Path("/proc/locks").read_text(), "the follower runs")
+            eventually(lambda: holds_lock(process.pid), "the follower runs")
             yield log
         finally:
             process.terminate()
