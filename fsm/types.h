@@ -47,7 +47,8 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //  18  grants for backups of all stores; the times of backups, and a store's own name (catalog.h)
 //  19  configurations count the nodes that rejoined, and removed ids can return
 //  20  the catalog has the members' client addresses; larger etcd transactions (etcd/txn.h)
-//  21  the first that rises only after --upgrade-delay (server/node/upgrade_keeper.h)
+//  21  the first that rises only after --upgrade-delay (server/node/upgrade_keeper.h); a node
+//      records deleted stores in its identity
 using Version = std::uint32_t;
 constexpr Version latest_version = 21;
 constexpr Version tokens_version = 4;
@@ -70,6 +71,7 @@ constexpr Version cluster_backup_version = 18;
 constexpr Version rejoin_version = 19;
 constexpr Version client_addresses_version = 20;
 constexpr Version large_txn_version = 20;
+constexpr Version tombstones_version = 21;
 // The versions up to this one rise as soon as all members support them.
 constexpr Version last_undelayed_version = 20;
 // The format of backups, unless a client asks for another. It stays behind latest_version, so that

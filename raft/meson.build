@@ -39,6 +39,7 @@ raft_io_library = static_library(
     'disk/snapshot_thread.cc',
     'disk/wal.cc',
     'disk/wal_batch.cc',
+    'disk/wal_entry_reader.cc',
     'disk/wal_format.cc',
     'disk/wal_reader.cc',
     'disk/wal_record_writer.cc',

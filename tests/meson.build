@@ -88,6 +88,7 @@ test_files = {
     'unit/raft/tls_test.cc',
     'unit/raft/transport_members_test.cc',
     'unit/raft/transport_tls_test.cc',
+    'unit/raft/wal_entry_reader_test.cc',
     'unit/raft/wal_format_test.cc',
     'unit/raft/wal_full_disk_test.cc',
     'unit/raft/wal_repair_test.cc',
@@ -133,8 +134,9 @@ test_files = {
     'unit/server/initial_cluster_test.cc',
     'unit/server/join_test.cc',
     'unit/server/json_body_test.cc',
+    'unit/server/leader_balancer_test.cc',
     'unit/server/link_probe_test.cc',
-    'unit/server/log_room_test.cc',
+    'unit/server/log_memory_test.cc',
     'unit/server/logging_test.cc',
     'unit/server/machine_test.cc',
     'unit/server/members_api_test.cc',
@@ -296,6 +298,7 @@ executable(
 shared_library('shifted_clock', 'nemesis/shifted_clock.cc')
 # For tests of file systems that don't count their space.
 shared_library('odd_statvfs', 'support/odd_statvfs.cc')
+shared_library('slow_sync', 'bench/slow_sync.cc', build_by_default: false)
 
 subdir('checker')
 subdir('sim')

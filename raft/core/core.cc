@@ -269,10 +269,11 @@ void Core::peer_unreachable(NodeId peer) {
         election_elapsed_ = std::max(election_elapsed_, options_.election_timeout_ticks);
         campaign_soon();
     }
-    Progress* progress = member(peer);
-    if (progress != nullptr && progress->state == Progress::State::replicate &&
-        peer != options_.id) {
-        progress->become(Progress::State::probe);
+    if (Progress* progress = member(peer); progress != nullptr && peer != options_.id) {
+        progress->is_unreachable = true;
+        if (progress->state == Progress::State::replicate) {
+            progress->become(Progress::State::probe);
+        }
     }
 }
 

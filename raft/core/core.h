@@ -160,9 +160,14 @@ class Core {
     void resign();
     // The batch `sequence` and all before it are durable.
     void persisted(Sequence sequence);
-    // A durable snapshot includes everything up to `index`: drops the log before it. Returns the
-    // first index that is kept.
-    Index compact(Index index);
+    // A durable snapshot includes everything up to `index`: drops the log before it from memory.
+    // Members can still get the entries from `first_stored` on, see wanted_from_disk(). Returns the
+    // first index that the disk must keep.
+    Index compact(Index index, Index first_stored = index_max);
+    // The compacted entries that the member's next append needs, unless its window is full.
+    std::optional<EntryRange> wanted_from_disk(const Progress& progress) const;
+    // Sends the first one or more of those. Does nothing if the member needs others by now.
+    void send_from_disk(NodeId to, std::vector<Entry> entries);
     // A snapshot from the leader is durable: the log continues after it. The state machine must
     // have its state before anything else is applied. False, without effect, when this node is as
     // far already or leads. `log_replaced` says whether the log's entries were dropped because they
@@ -327,6 +332,9 @@ class Core {
     void append_as_leader(EntryKind kind, Payload payload);
     void send_appends(Leader& leader);
     bool send_append(Leader& leader, Progress& progress, bool even_if_empty);
+    std::vector<Entry> entries_for(const Progress& progress) const;
+    void send_entries(const Leader& leader, Progress& progress, const LogPosition& previous,
+                      std::vector<Entry> entries);
     void maybe_commit();
     void commit_to(Index index);
     bool accept_leader(NodeId from);

@@ -24,10 +24,12 @@ void Core::send_appends(Leader& leading) {
         }
         while (send_append(leading, progress, false)) {
         }
-        // A read round or a new commit index doesn't wait for the heartbeat.
+        // A read round or a new commit index doesn't wait for the heartbeat. A member that is
+        // behind learns of commits with its next entries.
         const bool round_waits = !leading.reads.empty() && progress.sent_read_id < leading.round;
-        const bool commit_waits = progress.state == Progress::State::replicate &&
-                                  progress.sent_commit_index < commit_index_;
+        const bool commit_waits =
+            progress.state == Progress::State::replicate &&
+            progress.sent_commit_index < std::min(commit_index_, progress.next_index - 1);
         if (round_waits || commit_waits) {
             send_append(leading, progress, true);
         }
@@ -47,52 +49,112 @@ bool Core::send_append(Leader& leading, Progress& progress, bool even_if_empty) 
     if (held_back && !even_if_empty) {
         return false;
     }
-    if (progress.state != Progress::State::snapshot && progress.next_index < log_.first_index()) {
+    const bool is_compacted = progress.next_index < log_.first_index();
+    if (progress.state != Progress::State::snapshot && is_compacted &&
+        progress.first_needed() < log_.first_stored_index()) {
         want_snapshot(progress);
     }
-    const bool probing = progress.state == Progress::State::probe;
-    const bool gets_snapshot = progress.state == Progress::State::snapshot;
-    AppendEntries append;
-    append.prev_log_index = gets_snapshot ? log_.base().index : progress.next_index - 1;
-    const LogPosition previous = log_.position_at(append.prev_log_index);
-    append.prev_log_term = previous.term;
-    append.prev_log_stamp_ns = previous.stamp_ns;
-    std::size_t bytes = 0;
-    if (!held_back && !gets_snapshot) {
-        append.entries.reserve(std::min<std::size_t>(log_.last_index() - append.prev_log_index,
-                                                     options_.append_entries_max));
-        for (Index index = progress.next_index; index <= log_.last_index(); ++index) {
-            const Entry& entry = log_.at(index);
-            const bool fits = bytes + entry.payload.size() <= options_.append_bytes_max;
-            if (append.entries.size() >= options_.append_entries_max ||
-                (!fits && !append.entries.empty())) {
-                break;
-            }
-            bytes += entry.payload.size();
-            append.entries.push_back(entry);
+    if (progress.state == Progress::State::snapshot ||
+        (is_compacted && !progress.knows_previous())) {
+        if (even_if_empty) {
+            send_entries(leading, progress, log_.base(), {});
         }
-    }
-    // An empty probe is sent once: its reply says where to begin.
-    if (append.entries.empty() && !even_if_empty && !probing) {
         return false;
     }
-    append.header = header_for(progress.id);
-    append.leader_commit = commit_index_;
-    append.read_id = leading.round;
-    append.leader_clock_ns = clock_ns_;
+    const bool probing = progress.state == Progress::State::probe;
+    std::vector<Entry> entries =
+        held_back || is_compacted ? std::vector<Entry>() : entries_for(progress);
+    const bool has_entries = !entries.empty();
+    // An empty probe is sent once: its reply says where to begin.
+    if (!has_entries && !even_if_empty && !probing) {
+        return false;
+    }
+    progress.probe_sent = probing;
+    send_entries(leading, progress,
+                 is_compacted ? progress.sent_position : log_.position_at(progress.next_index - 1),
+                 std::move(entries));
+    return has_entries && !probing;
+}
+
+std::vector<Entry> Core::entries_for(const Progress& progress) const {
+    std::vector<Entry> entries;
+    entries.reserve(std::min<std::size_t>(log_.last_index() + 1 - progress.next_index,
+                                          options_.append_entries_max));
+    std::size_t bytes = 0;
+    for (Index index = progress.next_index; index <= log_.last_index(); ++index) {
+        const Entry& entry = log_.at(index);
+        const bool fits = bytes + entry.payload.size() <= options_.append_bytes_max;
+        if (entries.size() >= options_.append_entries_max || (!fits && !entries.empty())) {
+            break;
+        }
+        bytes += entry.payload.size();
+        entries.push_back(entry);
+    }
+    return entries;
+}
+
+void Core::send_entries(const Leader& leading, Progress& progress, const LogPosition& previous,
+                        std::vector<Entry> entries) {
     progress.sent_read_id = leading.round;
-    const std::size_t count = append.entries.size();
-    if (!gets_snapshot) {
+    if (progress.state != Progress::State::snapshot) {
         progress.sent_commit_index = commit_index_;
     }
-    if (probing) {
-        progress.probe_sent = true;
-    } else if (count > 0) {
-        progress.next_index += count;
-        progress.sent(progress.next_index - 1, bytes);
+    if (progress.state == Progress::State::replicate && !entries.empty()) {
+        std::size_t bytes = 0;
+        for (const Entry& entry : entries) {
+            bytes += entry.payload.size();
+        }
+        const Entry& last = entries.back();
+        progress.sent_position = {last.index, last.term, last.stamp_ns};
+        progress.next_index = last.index + 1;
+        progress.sent(last.index, bytes);
     }
-    send(std::move(append));
-    return count > 0 && !probing;
+    send(AppendEntries{.header = header_for(progress.id),
+                       .prev_log_index = previous.index,
+                       .prev_log_term = previous.term,
+                       .leader_commit = commit_index_,
+                       .read_id = leading.round,
+                       .leader_clock_ns = clock_ns_,
+                       .entries = std::move(entries),
+                       .prev_log_stamp_ns = previous.stamp_ns});
+}
+
+// A probe gets no entries from the disk, because the member may be down.
+std::optional<EntryRange> Core::wanted_from_disk(const Progress& progress) const {
+    const Index first = progress.first_needed();
+    if (progress.next_index >= log_.first_index() || first < log_.first_stored_index() ||
+        progress.state == Progress::State::snapshot) {
+        return std::nullopt;
+    }
+    const EntryRange stored = log_.stored_term_of(first);
+    if (!progress.knows_previous()) {
+        return EntryRange{first, first, stored.term};
+    }
+    if (progress.state == Progress::State::probe || progress.window_full(options_)) {
+        return std::nullopt;
+    }
+    return EntryRange{first, std::min(stored.last, first + options_.append_entries_max - 1),
+                      stored.term};
+}
+
+void Core::send_from_disk(NodeId to, std::vector<Entry> entries) {
+    Progress* const progress = member(to);
+    const std::optional<EntryRange> wanted =
+        progress == nullptr ? std::nullopt : wanted_from_disk(*progress);
+    if (!wanted || entries.empty() || entries.front().index != wanted->first) {
+        return;
+    }
+    Index index = wanted->first;
+    for (const Entry& entry : entries) {
+        RAFT_ASSERT(entry.index == index && entry.term == wanted->term);
+        ++index;
+    }
+    if (progress->knows_previous()) {
+        send_entries(*leader(), *progress, LogPosition{progress->sent_position},
+                     std::move(entries));
+    } else {
+        progress->sent_position = {wanted->first, wanted->term, entries.front().stamp_ns};
+    }
 }
 
 // Only entries of the current term are committed by counting, and earlier ones with them (§5.4.2).
@@ -276,6 +338,7 @@ void Core::on(const AppendEntriesReply& message) {
         return;
     }
     progress->silent_ticks = 0;
+    progress->is_unreachable = false;
     progress->heard_disk_id = message.disk_id;
     progress->has_joined = message.joined;
     if (!is_of_member(*progress, message)) {
@@ -322,9 +385,13 @@ void Core::on_append_rejected(Progress& progress, const AppendEntriesReply& mess
         return;
     }
     Index next = std::min(message.hint_index, probed - 1);
-    // Entries before the log can't be compared; the next append then requests a snapshot.
+    // Entries before the log on disk can't be compared; the next append then requests a snapshot.
     if (next >= log_.base().index) {
         next = log_.last_index_with_term_at_most(next, message.hint_term);
+    }
+    while (next <= log_.base().index && next >= log_.first_stored_index() &&
+           log_.stored_term_of(next).term > message.hint_term) {
+        next = log_.stored_term_of(next).first - 1;
     }
     ++next;
     if (progress.state == Progress::State::replicate) {

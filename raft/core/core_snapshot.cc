@@ -8,14 +8,14 @@
 
 namespace cairn::raft {
 
-Index Core::compact(Index index) {
+Index Core::compact(Index index, Index first_stored) {
     // Drops only applied and durable entries.
     const Index last = std::min({index, handed_out_commit_, log_.stable_index()});
     if (last > log_.base().index) {
-        log_.compact(last);
         configurations_.compact(last);
     }
-    return log_.first_index();
+    log_.compact(last, first_stored);
+    return log_.first_stored_index();
 }
 
 bool Core::installed(const LogPosition& last_included, const Configuration& configuration,
@@ -67,6 +67,7 @@ bool Core::send_snapshot_chunk(NodeId to, InstallSnapshot chunk) {
         return false;
     }
     progress->snapshot_index = chunk.last_included.index;
+    progress->sent_position = chunk.last_included;
     chunk.header = header_for(to);
     chunk.leader_clock_ns = clock_ns_;
     send(std::move(chunk));
@@ -86,7 +87,7 @@ void Core::leave_snapshot(Progress& progress) {
     if (progress.match_index >= log_.base().index) {
         progress.become(Progress::State::replicate);
     } else if (progress.snapshot_index != 0 && progress.match_index >= progress.snapshot_index) {
-        // It has the snapshot, but the log begins later by now: it needs a newer one.
+        // It has the snapshot, but the log in memory begins later by now.
         progress.become(Progress::State::probe);
     }
 }

@@ -93,16 +93,33 @@ void Log::truncate_from(Index index) {
     handed_out_index_ = std::min(handed_out_index_, index - 1);
 }
 
-void Log::compact(Index index) {
+void Log::compact(Index index, Index first_stored) {
     RAFT_ASSERT(index <= stable_index_);
     while (base_.index < index) {
         base_ = position_at(base_.index + 1);
         totals_.pop_front();
         entries_.pop_front();
+        if (stored_terms_.empty() || stored_terms_.rbegin()->second != base_.term) {
+            stored_terms_[base_.index] = base_.term;
+        }
+    }
+    if (first_stored > base_.index) {
+        stored_terms_.clear();
+    } else if (first_stored > first_stored_index()) {
+        const auto kept = stored_terms_.emplace(first_stored, stored_term_of(first_stored).term);
+        stored_terms_.erase(stored_terms_.begin(), kept.first);
     }
 }
 
+EntryRange Log::stored_term_of(Index index) const {
+    RAFT_ASSERT(index >= first_stored_index() && index <= base_.index);
+    const auto next = stored_terms_.upper_bound(index);
+    const auto [first, term] = *std::prev(next);
+    return {first, next == stored_terms_.end() ? base_.index : next->first - 1, term};
+}
+
 void Log::reset(const LogPosition& base) {
+    stored_terms_.clear();
     base_ = base;
     entries_.clear();
     totals_ = {0};

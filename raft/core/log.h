@@ -1,8 +1,10 @@
 // The log in memory: consecutive entries after a base. It knows which of them are durable, and
-// which have been handed to the disk. Owned by the core.
+// which have been handed to the disk. Of compacted entries that the disk still has, it knows
+// the terms. Owned by the core.
 #pragma once
 
 #include <deque>
+#include <map>
 #include <optional>
 #include <span>
 #include <vector>
@@ -51,8 +53,15 @@ class Log {
     // Removes the entries at `index` and above.
     void truncate_from(Index index);
 
-    // Drops the entries up to `index`, which must be durable.
-    void compact(Index index);
+    // Drops the entries up to `index`, which must be durable. The disk keeps those from
+    // `first_stored` on, as far as it has them.
+    void compact(Index index, Index first_stored = index_max);
+    // The entries from here up to the base are only on disk. first_index() if there are none.
+    Index first_stored_index() const {
+        return stored_terms_.empty() ? first_index() : stored_terms_.begin()->first;
+    }
+    // The entries on disk with the same term as the one at `index`, which must be among them.
+    EntryRange stored_term_of(Index index) const;
     // Drops everything and continues after `base`.
     void reset(const LogPosition& base);
 
@@ -67,6 +76,7 @@ class Log {
     std::uint64_t total_at(Index index) const;
 
     LogPosition base_;
+    std::map<Index, Term> stored_terms_;  // by the first index of each, up to the base
     std::deque<Entry> entries_;
     // The running total of payload bytes at the base and at each entry.
     std::deque<std::uint64_t> totals_{0};

@@ -104,7 +104,12 @@ class Node {
     void resign() { core_.resign(); }
     void campaign_now() { core_.campaign_now(); }
     void set_leap_index(Index index) { core_.set_leap_index(index); }
-    Index compact(Index index) { return core_.compact(index); }
+    Index compact(Index index, Index first_stored = index_max) {
+        return core_.compact(index, first_stored);
+    }
+    void send_from_disk(NodeId to, std::vector<Entry> entries) {
+        core_.send_from_disk(to, std::move(entries));
+    }
     bool installed(const LogPosition& last_included, const Configuration& configuration,
                    bool& log_replaced) {
         return core_.installed(last_included, configuration, log_replaced);

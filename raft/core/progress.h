@@ -32,6 +32,9 @@ struct Progress {
     ReadId sent_read_id = 0;              // newest round sent to it
     Index sent_commit_index = 0;          // newest commit index sent to it
     Index snapshot_index = 0;             // snapshot: last index of the one being sent; 0: none yet
+    // The last entry that it was sent, also in a snapshot. The log in memory may no longer have it.
+    LogPosition sent_position;
+    bool is_unreachable = false;  // its connection broke, and it hasn't replied since
     // Learners: the end of the log when the current round began, and the age of that round. 0: no
     // round.
     Index catch_up_target = 0;
@@ -39,6 +42,10 @@ struct Progress {
 
     // Forgets what is in flight.
     void become(State next);
+
+    bool knows_previous() const { return next_index > 1 && sent_position.index == next_index - 1; }
+    // The first entry that the leader needs for its next append.
+    Index first_needed() const { return knows_previous() ? next_index : next_index - 1; }
 
     bool window_full(const CoreOptions& options) const {
         return inflight_.size() >= options.inflight_messages_max ||

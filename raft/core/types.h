@@ -121,6 +121,13 @@ struct LogPosition {
     friend bool operator==(const LogPosition&, const LogPosition&) = default;
 };
 
+// Consecutive entries of one term. An index and a term identify an entry (paper §5.3).
+struct EntryRange {
+    Index first = 0;
+    Index last = 0;
+    Term term = 0;
+};
+
 // The last entry of a log. The greater of two is the more up-to-date (paper §5.4.1).
 struct LogEnd {
     Term term = 0;

@@ -21,6 +21,7 @@ constexpr std::string_view format_version = "2";
 constexpr std::string_view format_version_with_commit = "3";
 constexpr std::string_view format_version_with_groups = "4";
 constexpr std::string_view format_version_with_rejoins = "5";
+constexpr std::string_view format_version_with_tombstones = "6";
 constexpr GroupId first_group = 1;
 constexpr std::string_view crc_word = "crc32c ";
 constexpr std::size_t crc_digits = 8;
@@ -85,6 +86,9 @@ void append_positions(std::string_view word, const std::map<GroupId, Position>& 
 
 // The oldest format that can hold it, so that an upgrade can be undone for as long as possible.
 std::string_view format_of(const Identity& identity) {
+    if (!identity.tombstones.empty()) {
+        return format_version_with_tombstones;
+    }
     if (identity.rejoins != 0) {
         return format_version_with_rejoins;
     }
@@ -123,6 +127,10 @@ bool parse_line(std::string_view line, Identity& identity) {
     if (word == "committed" || word == "lost") {
         return word == "lost" ? parse_position(line, identity.lost)
                               : parse_position(line, identity.committed);
+    }
+    if (GroupId group = 0; word == "tombstone") {
+        return parse_number(take_until(line, ' '), group) &&
+               parse_number(line, identity.tombstones[group]);
     }
     if (word == "founder") {
         return parse_address(line, identity.founders);
@@ -169,6 +177,9 @@ std::string encode_identity(const Identity& identity) {
     }
     append_positions("committed", identity.committed, text);
     append_positions("lost", identity.lost, text);
+    for (const auto& [group, index] : identity.tombstones) {
+        text += fmt::format("tombstone {} {}\n", group, index);
+    }
     for (const auto& [id, address] : identity.founders) {
         text += "founder " + std::to_string(id) + " " + address + "\n";
     }
@@ -192,7 +203,8 @@ std::optional<Identity> decode_identity(std::string_view bytes, std::string& err
         return std::nullopt;
     }
     if (first_line != format_version && first_line != format_version_with_commit &&
-        first_line != format_version_with_groups && first_line != format_version_with_rejoins) {
+        first_line != format_version_with_groups && first_line != format_version_with_rejoins &&
+        first_line != format_version_with_tombstones) {
         error = fmt::format("unsupported format version {}; use the version of Cairn that wrote it",
                             first_line);
         return std::nullopt;
@@ -378,7 +390,8 @@ std::string DataDirectory::note_members(std::vector<std::pair<NodeId, std::strin
 }
 
 std::string DataDirectory::note_logs(const std::map<GroupId, CommittedEntry>& committed,
-                                     std::map<GroupId, LogEnd> lost) {
+                                     std::map<GroupId, LogEnd> lost,
+                                     std::map<GroupId, Index> tombstones) {
     Identity identity = *identity_;
     std::erase_if(identity.committed,
                   [&](const auto& old) { return !committed.contains(old.first); });
@@ -388,6 +401,7 @@ std::string DataDirectory::note_logs(const std::map<GroupId, CommittedEntry>& co
         }
     }
     identity.lost = std::move(lost);
+    identity.tombstones = std::move(tombstones);
     return identity == *identity_ ? std::string() : write(identity);
 }
 
@@ -450,6 +464,7 @@ std::string DataDirectory::start_afresh(std::uint64_t disk_id) {
     identity.has_log = false;
     identity.committed = {};
     identity.lost = {};
+    identity.tombstones = {};
     if (std::string error = write(identity); !error.empty()) {
         return error;
     }

@@ -46,6 +46,9 @@ struct Identity {
     std::vector<std::pair<NodeId, std::string>> members;
     // Configuration::rejoins when the cluster admitted this directory; 0: it did not rejoin.
     std::uint64_t rejoins = 0;
+    // The groups that were deleted after the first group's snapshot, each with the index by which
+    // that happened. Releases before cluster version 21 can't read a file that has any.
+    std::map<GroupId, Index> tombstones = {};
     friend bool operator==(const Identity&, const Identity&) = default;
 };
 
@@ -90,10 +93,10 @@ class DataDirectory {
     std::string initialise(const Identity& identity);
     // Writes down who the members are now. Returns an empty string, or one line saying why not.
     std::string note_members(std::vector<std::pair<NodeId, std::string>> members);
-    // Replaces these two fields of the identity; a committed entry with index 0 keeps the old one.
+    // Replaces these fields of the identity; a committed entry with index 0 keeps the old one.
     // Returns an empty string, or one line saying why not.
     std::string note_logs(const std::map<GroupId, CommittedEntry>& committed,
-                          std::map<GroupId, LogEnd> lost);
+                          std::map<GroupId, LogEnd> lost, std::map<GroupId, Index> tombstones = {});
     // Writes down that there is a log now. Returns an empty string, or one line saying why not.
     std::string note_log();
     // There was one, and not a single segment is left of it.

@@ -41,18 +41,24 @@ void CatalogFollower::turn() {
     show();
 }
 
-void CatalogFollower::tick(std::int64_t steady_ns) {
+void CatalogFollower::tick() {
     if (has_missing_) {
         open_missing();
     }
-    stores_.remove_closed(metadata_.snapshot_index(), steady_ns);
 }
 
 void CatalogFollower::close_deleted() {
     for (auto next = stores_.all().begin(); next != stores_.all().end();) {
         if (HostedStore& store = *next++->second; metadata_.was_deleted(store.id())) {
             stores_.close(store, index_);
-            metadata_.take_snapshot();
+            // A snapshot costs as much as the data of `default`, so tombstones spare the large
+            // ones.
+            constexpr std::size_t tombstones_max = 1000;
+            if (version_ < fsm::tombstones_version ||
+                metadata_.state_bytes() <= options_.snapshots.slice_bytes ||
+                stores_.tombstones().size() > tombstones_max) {
+                metadata_.take_snapshot();
+            }
         }
     }
 }
@@ -61,7 +67,8 @@ void CatalogFollower::open_missing() {
     has_missing_ = false;
     const raft::DataDirectory* const directory = options_.disk.directory;
     for (const auto& [id, entry] : catalog_->stores()) {
-        if (directory == nullptr || stores_.replica_of(id) != nullptr) {
+        if (directory == nullptr || stores_.replica_of(id) != nullptr ||
+            stores_.tombstones().contains(id)) {
             continue;
         }
         HostedStore& store = stores_.all().contains(id) ? *stores_.find(id) : stores_.add(id);

@@ -17,7 +17,7 @@ class CatalogFollower {
     // Right after the turns of the stores.
     void turn();
     // With each heartbeat.
-    void tick(std::int64_t steady_ns);
+    void tick();
 
  private:
     void close_deleted();

@@ -75,7 +75,12 @@ class ClusterMetadata {
     bool propose(const v1::StoreCommand& command, std::int64_t steady_ns);
     // A restart begins with the metadata as it was at snapshot_index().
     fsm::Index snapshot_index() const { return replica_.snapshots().last_index(); }
-    void take_snapshot() { replica_.snapshots().release_log_until(index()); }
+    // About the size of the next snapshot.
+    std::uint64_t state_bytes() const {
+        const fsm::StateMachine& state = replica_.state_machine();
+        return state.usage().bytes + state.history_bytes() + state.totals().event_bytes;
+    }
+    void take_snapshot() { replica_.snapshots().take_including(index()); }
 
  private:
     Replica& replica_;

@@ -7,8 +7,9 @@ namespace cairn::server {
 void CommitSaver::tick(std::int64_t steady_ns) {
     bool has_news = has_failed_;
     const fsm::ClientAddresses& addresses = metadata_.catalog()->client_addresses();
-    // A restart would miss a member's address or a leader, or couldn't authenticate anybody.
-    bool is_urgent = addresses != saved_addresses_;
+    // A restart would miss a member's address or a leader, or couldn't authenticate anybody. The
+    // files of a deleted store wait for its tombstone.
+    bool is_urgent = addresses != saved_addresses_ || tombstones() != saved_.tombstones;
     std::uint64_t index_sum = 0;
     stores_.for_each([&](const Replica& replica) {
         const raft::CommittedEntry now = committed_of(replica);
@@ -34,6 +35,7 @@ void CommitSaver::tick(std::int64_t steady_ns) {
             *is_saved = positions.save(*directory);
         },
         [this, is_saved] {
+            saved_tombstones_ = *is_saved ? saved_.tombstones : saved_tombstones_;
             is_saving_ = false;
             has_failed_ = !*is_saved;
         });
@@ -51,8 +53,20 @@ raft::CommittedEntry CommitSaver::committed_of(const Replica& replica) const {
     return is_readable ? replica.lineage().committed() : raft::CommittedEntry();
 }
 
+// The deletion must be in this node's log, because the tools compare the catalog with the files.
+StoreSet::Tombstones CommitSaver::tombstones() const {
+    StoreSet::Tombstones tombstones = stores_.tombstones();
+    std::erase_if(tombstones, [this](const auto& each) {
+        return !saved_tombstones_.contains(each.first) &&
+               (metadata_.version() < fsm::tombstones_version ||
+                each.second > metadata_.core().log().stable_index());
+    });
+    return tombstones;
+}
+
 CommitSaver::Positions CommitSaver::collect() const {
     Positions positions;
+    positions.tombstones = tombstones();
     for (const Replica* const replica : stores_.on_disk()) {
         positions.committed[replica->id()] = committed_of(*replica);
         const auto [index, term] = replica->lineage().committed();
@@ -64,7 +78,8 @@ CommitSaver::Positions CommitSaver::collect() const {
 }
 
 bool CommitSaver::Positions::save(raft::DataDirectory& directory) const {
-    if (const std::string error = directory.note_logs(committed, lost); !error.empty()) {
+    if (const std::string error = directory.note_logs(committed, lost, tombstones);
+        !error.empty()) {
         spdlog::warn("can't save the commit index in the data directory: {}", error);
         return false;
     }

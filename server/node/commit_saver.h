@@ -14,12 +14,18 @@ class CommitSaver {
  public:
     CommitSaver(const StoreSet& stores, const ClusterMetadata& metadata, const NodeOptions& options,
                 JobRunner& runner)
-        : stores_(stores), metadata_(metadata), options_(options), runner_(runner) {}
+        : stores_(stores),
+          metadata_(metadata),
+          options_(options),
+          runner_(runner),
+          saved_tombstones_(stores.tombstones()) {}
 
     // With each heartbeat.
     void tick(std::int64_t steady_ns);
     // Blocks. For the end of the process, once the snapshot thread has stopped.
     void save_now() const { collect().save(*options_.disk.directory); }
+    // Those that a restart would find.
+    const StoreSet::Tombstones& saved_tombstones() const { return saved_tombstones_; }
 
  private:
     struct Positions {
@@ -27,15 +33,18 @@ class CommitSaver {
 
         std::map<raft::GroupId, raft::CommittedEntry> committed;
         std::map<raft::GroupId, raft::LogEnd> lost;
+        StoreSet::Tombstones tombstones;
     };
 
     raft::CommittedEntry committed_of(const Replica& replica) const;
+    StoreSet::Tombstones tombstones() const;
     Positions collect() const;
 
     const StoreSet& stores_;
     const ClusterMetadata& metadata_;
     const NodeOptions& options_;
     JobRunner& runner_;
+    StoreSet::Tombstones saved_tombstones_;
     Positions saved_;
     fsm::ClientAddresses saved_addresses_;  // as they are at these positions
     std::int64_t saved_ns_ = 0;

@@ -22,12 +22,13 @@ constexpr std::uint64_t unlimited_disk_bytes = UINT64_MAX / 4;
 
 // Snapshots also hold old versions and idempotency results. Only a few are written at a time, and
 // about as many replaced ones wait for their deletion.
-std::uint64_t snapshot_extra_bytes(const StoreSet& stores) {
+std::uint64_t snapshot_reserve_bytes(const StoreSet& stores) {
     std::uint64_t sum = 0;
     std::uint64_t largest = 0;
     stores.for_each([&](const Replica& each) {
         const fsm::StateMachine& state = each.state_machine();
-        const std::uint64_t bytes = state.history_bytes() + state.totals().outcome_bytes;
+        const std::uint64_t bytes =
+            state.usage().bytes + state.history_bytes() + state.totals().outcome_bytes;
         sum += bytes;
         largest = std::max(largest, bytes);
     });
@@ -65,13 +66,25 @@ void HistorySpace::tick(std::int64_t steady_ns, std::uint64_t upload_bytes) {
                 });
 }
 
+// The log must be able to grow, and each store to take a snapshot.
+DiskCapacity HistorySpace::capacity() const {
+    return {options_.disk_history.log_bytes + snapshot_reserve_bytes(stores_), bytes_};
+}
+
+std::optional<std::uint64_t> HistorySpace::spare_bytes() const {
+    if (bytes_ == 0 || budget_bytes_ == 0) {
+        return std::nullopt;
+    }
+    const DiskCapacity disk = capacity();
+    return free_bytes_ - std::min(free_bytes_, disk.reserve_bytes) + disk.borrowed_bytes_max();
+}
+
 void HistorySpace::set_budget(std::uint64_t used_bytes, std::uint64_t free_bytes,
                               bool is_disk_full) {
     const DiskHistoryOptions& history = options_.disk_history;
-    // The log must be able to grow, each store to take a snapshot, and uploads to continue.
-    const std::uint64_t reserve_bytes = history.log_bytes + state_.used.data_bytes +
-                                        snapshot_extra_bytes(stores_) +
-                                        std::min(upload_bytes_, history.log_bytes);
+    // Uploads must be able to continue.
+    const std::uint64_t reserve_bytes =
+        capacity().reserve_bytes + std::min(upload_bytes_, history.log_bytes);
     std::uint64_t budget = std::max(used_bytes + free_bytes, reserve_bytes) - reserve_bytes;
     // The space of large files becomes free gradually. The same shortage must not count twice.
     if (std::exchange(free_bytes_, free_bytes) <= free_bytes && now_ns_ < freed_ns_) {

@@ -5,10 +5,20 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 
 #include "server/node/store_set.h"
 
 namespace cairn::server {
+
+// What a restore may take of this node's disk.
+struct DiskCapacity {
+    std::uint64_t reserve_bytes = 0;  // must stay free, or histories are deleted
+    std::uint64_t history_bytes = 0;  // of all stores
+
+    // Large histories fill the disk up to the reserve, and must not prevent every restore.
+    std::uint64_t borrowed_bytes_max() const { return history_bytes / 8; }
+};
 
 class HistorySpace {
  public:
@@ -18,8 +28,9 @@ class HistorySpace {
 
     // `upload_bytes`: the size of the backups that clients are sending to this node.
     void tick(std::int64_t steady_ns, std::uint64_t upload_bytes);
-    // The size of all histories on disk, at the last tick.
-    std::uint64_t bytes() const { return bytes_; }
+    DiskCapacity capacity() const;
+    // How much a new store may take, at the last measurement. None if no history could be lost.
+    std::optional<std::uint64_t> spare_bytes() const;
 
  private:
     void set_budget(std::uint64_t used_bytes, std::uint64_t free_bytes, bool is_disk_full);

@@ -5,7 +5,7 @@
 namespace cairn::server {
 
 void LinkProbe::tick(const std::vector<raft::NodeId>& members, raft::Index stable_index,
-                     std::int64_t now_ns) {
+                     std::int64_t now_ns, std::optional<std::uint64_t> spare_disk_bytes) {
     if (!is_due(now_ns)) {
         return;
     }
@@ -20,6 +20,10 @@ void LinkProbe::tick(const std::vector<raft::NodeId>& members, raft::Index stabl
         Link& link = links_[member];
         link.pinged_ns = now_ns;
         link.number = ++next_number_;
+        note_.Clear();
+        if (spare_disk_bytes) {
+            note_.mutable_ping()->set_spare_disk_bytes(*spare_disk_bytes);
+        }
         note_.mutable_ping()->set_number(link.number);
         note_.mutable_ping()->set_hears_you(hears(link, now_ns));
         note_.mutable_ping()->set_stable_index(stable_index);
@@ -38,6 +42,8 @@ void LinkProbe::on_ping(raft::NodeId from, const v1::Ping& ping, std::int64_t no
     link.heard_ns = now_ns;
     link.told_ns = now_ns;
     link.hears_us = ping.hears_you();
+    link.spare_disk_bytes =
+        ping.has_spare_disk_bytes() ? std::optional(ping.spare_disk_bytes()) : std::nullopt;
     if (ping.has_stable_index()) {
         link.stable_index = ping.stable_index();
     }

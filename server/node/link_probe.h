@@ -1,5 +1,5 @@
 // Monitors the connections to the other members: round-trip times, whether messages arrive in both
-// directions, and how much of the log each member has. Only for people; Raft doesn't use it.
+// directions, and how much of the log each member has. Raft doesn't use it.
 //
 // Owned by the node, on the Raft thread; it is told the time. Every second each member gets a
 // ping, which also says whether this node receives the member's pings.
@@ -25,7 +25,8 @@ class LinkProbe {
         std::int64_t pinged_ns = 0;  // when the ping without an answer was sent
         std::uint64_t number = 0;    // of that ping; 0: none
         std::optional<std::int64_t> rtt_ns;
-        std::optional<raft::Index> stable_index;  // last index on the member's disk
+        std::optional<raft::Index> stable_index;        // last index on the member's disk
+        std::optional<std::uint64_t> spare_disk_bytes;  // see HistorySpace::spare_bytes()
     };
 
     static constexpr std::int64_t interval_ns = 1'000'000'000;
@@ -37,7 +38,7 @@ class LinkProbe {
 
     // `members` include this node; `stable_index` is the last index on its disk.
     void tick(const std::vector<raft::NodeId>& members, raft::Index stable_index,
-              std::int64_t now_ns);
+              std::int64_t now_ns, std::optional<std::uint64_t> spare_disk_bytes = {});
     bool is_due(std::int64_t now_ns) const { return now_ns - last_round_ns_ >= interval_ns; }
     // `now_ns` is the exact time of arrival. Messages from other nodes than members are ignored.
     void on_ping(raft::NodeId from, const v1::Ping& ping, std::int64_t now_ns);

@@ -46,22 +46,6 @@ bool MemberDisks::lacks_room() const {
            });
 }
 
-bool MemberDisks::is_dispensable(raft::NodeId member) const {
-    return !is_healthy(member) &&
-           raft::has_quorum(node_.core().configuration(),
-                            [this](raft::NodeId id) { return is_healthy(id) && is_reachable(id); });
-}
-
-std::vector<raft::NodeId> MemberDisks::dispensable() const {
-    std::vector<raft::NodeId> members;
-    for (const auto& [member, problem] : problems_) {
-        if (is_dispensable(member)) {
-            members.push_back(member);
-        }
-    }
-    return members;
-}
-
 std::vector<raft::NodeId> MemberDisks::unhealthy() const {
     std::vector<raft::NodeId> members;
     members.reserve(problems_.size());

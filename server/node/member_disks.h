@@ -38,9 +38,6 @@ class MemberDisks {
     // Whether a disk is full and the reachable voters with room are no quorum. What is left of the
     // log is then kept for deletes.
     bool lacks_room() const;
-    // Whether the member's disk has a problem, and the reachable healthy voters are a quorum.
-    bool is_dispensable(raft::NodeId member) const;
-    std::vector<raft::NodeId> dispensable() const;
     std::vector<raft::NodeId> unhealthy() const;
 
  private:

@@ -75,8 +75,8 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
       catalog_(stores_, metadata_, heartbeat_, health_, procedures_),
       access_(parts_, heartbeat_, node_.clock),
       admin_(parts_),
-      uploads_(options_, node_.runner, state_, node_.request_turn),
-      creator_(parts_, uploads_, node_.runner, options_, state_) {
+      uploads_(options_, node_.runner, history_space_, node_.request_turn),
+      creator_(parts_, uploads_, history_space_, links_, node_.runner, options_, state_) {
     procedures_.turn(steady_ns_);
     state_.answer_status = std::bind_front(&NodeHost::answer_status, this);
     membership_.leaves_stores = std::bind_front(&NodeHost::leaves_stores, this);
@@ -91,8 +91,8 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
 // ---- requests
 
 void NodeHost::submit(AnyRequest request, ReplyChannel& channel) {
-    if (const Request* const access = data_access_of(request)) {
-        contention_.record(access->store, steady_ns_);
+    if (Request* const access = data_access_of(request)) {
+        access->neighbors_per_s = static_cast<float>(neighbors_.record(access->store));
     }
     std::visit([&](auto& some) { route(std::move(some), channel); }, request);
 }
@@ -195,13 +195,10 @@ void NodeHost::watch_disks() {
     state_.is_disk_stalled = disk_.is_stalled();
     state_.lacks_disk_room = disks_.lacks_room();
     state_.unhealthy = disks_.unhealthy();
-    state_.dispensable = disks_.dispensable();
 }
 
 void NodeHost::tick() {
     steady_ns_ = node_.clock.steady_ns();
-    node_.view.is_contended.store(contention_.has_several_active(steady_ns_),
-                                  std::memory_order_relaxed);
     disk_.tick(steady_ns_);
     history_space_.tick(steady_ns_, uploads_.bytes());
     watch_disks();
@@ -210,7 +207,8 @@ void NodeHost::tick() {
     state_.is_upgrade_due = state_.have_peers_had_time && upgrade_.tick(steady_ns_);
     if (state_.have_peers_had_time) {
         links_.tick(metadata_.core().configuration().members(),
-                    metadata_.core().log().stable_index(), steady_ns_);
+                    metadata_.core().log().stable_index(), steady_ns_,
+                    history_space_.spare_bytes());
         limits_.tell_all();
         note_addresses();
         report_lineages();
@@ -230,8 +228,10 @@ void NodeHost::tend_stores() {
     have_stores_caught_up_ = have_stores_caught_up_ || health_.have_all_caught_up();
     leads_any_ = std::ranges::any_of(
         stores_.running(), [](const HostedStore* store) { return store->replica()->leads(); });
+    neighbors_.tick(steady_ns_);
     eraser_.tick();  // it must see a deleted store before the next line removes it
-    follower_.tick(steady_ns_);
+    stores_.remove_closed(metadata_.snapshot_index(), commits_.saved_tombstones(), steady_ns_);
+    follower_.tick();
     memory_.tick();
     commits_.tick(steady_ns_);
     health_.tick(steady_ns_);
@@ -239,10 +239,9 @@ void NodeHost::tend_stores() {
     admin_.tick();
     if (leads_any_) {
         follow_members(stores_, metadata_, steady_ns_);
-        balance_leaders(stores_, metadata_, [this](raft::NodeId member) {
-            return heartbeat_.wants_leaderships(member);
-        });
     }
+    balancer_.tick(steady_ns_);
+    state_.on_probation = balancer_.on_probation();
 }
 
 void NodeHost::on_persisted(raft::GroupId group, raft::Sequence sequence) {
@@ -345,7 +344,7 @@ void NodeHost::on_message(raft::Message message) {
         store->disowned_by =
             std::holds_alternative<raft::AppendEntries>(message) ? 0 : store->disowned_by;
         if (serves_client(message, metadata_)) {
-            contention_.record(store->id(), steady_ns_);
+            neighbors_.record(store->id());
         }
         store->replica()->on_message(std::move(message));
         stores_.note_due(*store);
@@ -364,7 +363,7 @@ void NodeHost::on_application(raft::NodeId from, std::string_view bytes) {
     }
     if (store != nullptr && store->replica() != nullptr) {
         if (!note_.forward_requests().empty()) {
-            contention_.record(store->id(), steady_ns_);
+            neighbors_.record(store->id());
         }
         store->replica()->on_note(from, note_);
         stores_.note_due(*store);

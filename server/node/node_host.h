@@ -16,12 +16,12 @@
 #include "server/node/commit_saver.h"
 #include "server/node/file_eraser.h"
 #include "server/node/history_space.h"
-#include "server/node/link_probe.h"
+#include "server/node/leader_balancer.h"
 #include "server/node/member_disks.h"
 #include "server/node/member_limits.h"
+#include "server/node/neighbor_rate.h"
 #include "server/node/recent_peak.h"
 #include "server/node/store_admin.h"
-#include "server/node/store_contention.h"
 #include "server/node/store_creator.h"
 #include "server/node/store_memory.h"
 #include "server/node/upgrade_keeper.h"
@@ -107,9 +107,7 @@ class NodeHost final : public raft::TransportReceiver {
     void start(const AskedPointer<Write>& asked) {
         catalog_.serve(asked, access_.run(*asked), Failure::interrupted);
     }
-    void start(AskedPointer<UploadPiece> asked) {
-        uploads_.submit(std::move(asked), history_space_.bytes(), steady_ns_);
-    }
+    void start(AskedPointer<UploadPiece> asked) { uploads_.submit(std::move(asked), steady_ns_); }
 
     bool on_node_note(raft::NodeId from);
     void watch_disks();
@@ -149,6 +147,7 @@ class NodeHost final : public raft::TransportReceiver {
     MemberDisks disks_;
     LinkProbe links_;
     SharedHeartbeat heartbeat_;
+    LeaderBalancer balancer_{stores_, metadata_, heartbeat_, links_};
     StoreHealth health_;
     Procedures procedures_;
     CatalogClient catalog_;
@@ -160,7 +159,7 @@ class NodeHost final : public raft::TransportReceiver {
     FileEraser eraser_{stores_, procedures_, uploads_, options_, node_, state_};
     UpgradeKeeper upgrade_{parts_, node_.transport, options_, steady_ns_};
     RecentPeak data_peak_;
-    StoreContention contention_;
+    NeighborRate neighbors_;
 
     std::vector<ReplyChannel*> channels_;
     v1::PeerNote note_;

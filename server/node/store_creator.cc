@@ -5,6 +5,7 @@
 #include <spdlog/spdlog.h>
 
 #include "raft/core/quorum.h"
+#include "server/base/byte_size.h"
 #include "server/base/duration.h"
 #include "server/node/store_members.h"
 
@@ -51,6 +52,7 @@ Procedure<bool> StoreCreator::run(Asked<CreateStore>& asked) {
         creations_.end(), {{asked, asked.answer, query.name, query.sender}, query});
     if (query.upload != 0) {
         asked.deadline_ns = node_.procedures.now_ns() + restore_ns_max;
+        creation->upload_bytes = uploads_.bytes_of(query.upload);
         creation->upload_path = uploads_.take(query.upload).value_or("");
     }
     const bool is_created = co_await create(*creation);
@@ -122,7 +124,7 @@ Procedure<bool> StoreCreator::load_backup(Creation& creation) {
                  node_.metadata.limits_of(creation.entry).data_bytes_max);
     const auto load = [&files = options_.disk.directory->files(), path = creation.upload_path,
                        bytes_max](FirstState& first) { return first.load(files, path, bytes_max); };
-    co_return co_await run_steps(creation, load) &&
+    co_return co_await run_steps(creation, load) && fits_disks(creation) &&
         (!creation.query.keeps_tokens || may_keep(creation, *creation.first->state().tokens()));
 }
 
@@ -317,6 +319,29 @@ Procedure<bool> StoreCreator::run_steps(Creation& creation, std::function<bool(F
             "The store can't be written: " + error.message() + ".");
     }
     co_return !first->refusal() || creation.refuse(*first->refusal());
+}
+
+// Each member needs space for the first snapshot, and keeps a reserve for the next one.
+bool StoreCreator::fits_disks(Creation& creation) const {
+    const std::uint64_t needed_bytes =
+        creation.upload_bytes + creation.first->state().usage().bytes;
+    for (const raft::NodeId member : node_.metadata.core().configuration().members()) {
+        const LinkProbe::Link* const link = links_.link(member);
+        const bool is_heard = link != nullptr && LinkProbe::hears(*link, node_.procedures.now_ns());
+        const std::optional<std::uint64_t> spare_bytes = member == node_.metadata.self()
+                                                             ? space_.spare_bytes()
+                                                         : is_heard ? link->spare_disk_bytes
+                                                                    : std::nullopt;
+        if (spare_bytes && *spare_bytes < needed_bytes) {
+            return creation.check(
+                Failure::disk_full,
+                fmt::format("The disk of node {} needs {} more free space, or the restore would "
+                            "delete the history of other stores. "
+                            "Nothing was changed. Free some space or enlarge the disk.",
+                            member, byte_size_text(needed_bytes - *spare_bytes)));
+        }
+    }
+    return true;
 }
 
 // A token or certificate must lead to one store.

@@ -11,6 +11,7 @@
 
 #include "server/node/catalog_client.h"
 #include "server/node/first_state.h"
+#include "server/node/link_probe.h"
 #include "server/node/uploads.h"
 
 namespace cairn::server {
@@ -20,10 +21,13 @@ class StoreCreator {
     // For a restore and its wait, whatever the request's timeout.
     static constexpr std::int64_t restore_ns_max = 600 * ns_per_s;
 
-    StoreCreator(const NodeParts& node, Uploads& uploads, JobRunner& runner,
-                 const NodeOptions& options, const NodeState& state)
+    StoreCreator(const NodeParts& node, Uploads& uploads, const HistorySpace& space,
+                 const LinkProbe& links, JobRunner& runner, const NodeOptions& options,
+                 const NodeState& state)
         : node_(node),
           uploads_(uploads),
+          space_(space),
+          links_(links),
           runner_(runner),
           options_(options),
           state_(state),
@@ -38,6 +42,7 @@ class StoreCreator {
     struct Creation : StoreChange {
         const CreateStore& query;
         std::string upload_path = {};  // empty: it is no restore
+        std::uint64_t upload_bytes = 0;
         fsm::StoreEntry entry = {};
         // While a job is running, this belongs to it.
         std::shared_ptr<FirstState> first = std::make_shared<FirstState>();
@@ -64,6 +69,7 @@ class StoreCreator {
     Procedure<bool> wait(Creation& creation, std::function<bool()> condition);
     Procedure<bool> run_steps(Creation& creation, std::function<bool(FirstState&)> step);
 
+    bool fits_disks(Creation& creation) const;
     bool may_keep(Creation& creation, const fsm::TokenTable& tokens) const;
     std::optional<raft::Configuration> first_configuration() const;
     bool is_abandoned(const fsm::StoreEntry& entry) const;
@@ -71,6 +77,8 @@ class StoreCreator {
 
     const NodeParts node_;
     Uploads& uploads_;
+    const HistorySpace& space_;
+    const LinkProbe& links_;
     JobRunner& runner_;
     const NodeOptions& options_;
     const NodeState& state_;

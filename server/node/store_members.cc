@@ -1,7 +1,6 @@
 #include "server/node/store_members.h"
 
 #include <algorithm>
-#include <map>
 
 #include "raft/core/configuration_change.h"
 
@@ -42,13 +41,6 @@ std::vector<HostedStore*> following(const StoreSet& stores) {
     std::erase_if(all,
                   [](const HostedStore* each) { return each->id() == ClusterMetadata::group(); });
     return all;
-}
-
-bool can_take_over(const raft::Core& core, raft::NodeId member) {
-    const auto found = std::ranges::find(core.progress(), member, &raft::Progress::id);
-    return found != core.progress().end() && core.configuration().may_campaign(member) &&
-           found->state == raft::Progress::State::replicate &&
-           found->match_index >= core.commit_index();
 }
 
 }  // namespace
@@ -152,42 +144,6 @@ bool has_left_stores(const StoreSet& stores, const ClusterMetadata& metadata, ra
                replica->core().committed_configuration().was_removed(member) &&
                !replica->core().committed_configuration().contains(member);
     });
-}
-
-void balance_leaders(StoreSet& stores, const ClusterMetadata& metadata,
-                     const std::function<bool(raft::NodeId)>& is_willing) {
-    std::map<raft::NodeId, int> counts;
-    for (const HostedStore* const store : following(stores)) {
-        const raft::Core& core = store->replica()->core();
-        if (core.is_transferring()) {
-            return;
-        }
-        counts[core.leader_id()] += store->visible ? 1 : 0;
-    }
-    const raft::Core& cluster = metadata.core();
-    raft::NodeId target = cluster.id();
-    for (const raft::NodeId voter : cluster.configuration().voters) {
-        if (counts[voter] < counts[target] && voter != metadata.catalog()->leaving_member() &&
-            is_willing(voter)) {
-            target = voter;
-        }
-    }
-    if (counts[cluster.id()] - counts[target] < 2) {
-        return;
-    }
-    // The one that has been here longest, and not one that an operator has just moved.
-    Replica* moved = nullptr;
-    for (const HostedStore* const store : following(stores)) {
-        Replica& replica = *store->replica();
-        if (store->visible && can_take_over(replica.core(), target) &&
-            (moved == nullptr ||
-             replica.leadership().since_utc_ns() < moved->leadership().since_utc_ns())) {
-            moved = &replica;
-        }
-    }
-    if (moved != nullptr && moved->node().transfer_leadership(target)) {
-        moved->request_turn();
-    }
 }
 
 }  // namespace cairn::server

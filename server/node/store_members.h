@@ -1,4 +1,4 @@
-// Makes the members of the stores follow those of the cluster, and spreads their leaders.
+// Makes the members of the stores follow those of the cluster.
 //
 // Plain functions for the Raft thread, to be called with each heartbeat. They keep nothing, so a
 // change goes on after a crash. This node may lag behind in the metadata. So a store adds only
@@ -7,7 +7,6 @@
 // a leader that knows a lower count changes nothing.
 #pragma once
 
-#include <functional>
 #include <optional>
 
 #include "server/node/store_set.h"
@@ -29,10 +28,5 @@ bool has_applied_rejoins(const ClusterMetadata& metadata);
 void follow_members(StoreSet& stores, const ClusterMetadata& metadata, std::int64_t now_ns);
 // Whether all stores have committed the member's removal, as far as this node knows.
 bool has_left_stores(const StoreSet& stores, const ClusterMetadata& metadata, raft::NodeId member);
-
-// Hands one store to the willing voter that leads the fewest, if that leads two fewer than this
-// node.
-void balance_leaders(StoreSet& stores, const ClusterMetadata& metadata,
-                     const std::function<bool(raft::NodeId)>& is_willing);
 
 }  // namespace cairn::server

@@ -109,21 +109,22 @@ void StoreMemory::tick() {
 }
 
 // Each store watches its own log. Together they can still fill the memory, or keep old segments.
+// A single store keeps those only for a member, and needs no new snapshot to give them up.
 void StoreMemory::shorten_logs() {
-    if (stores_.running().size() == 1) {
-        return;
-    }
+    const bool is_alone = stores_.running().size() == 1;
     const raft::OldEntries old = storage_.old_entries();
     // Snapshots of all the data must not cost more than the log that they free.
     if (old.log_bytes > std::max(options_.log_disk_bytes_max, state_.used.data_bytes)) {
         for (const auto& [group, last_index] : old.last_index) {
             if (Replica* const replica = stores_.replica_of(group)) {
-                replica->snapshots().release_log_until(last_index);
+                SnapshotService& snapshots = replica->snapshots();
+                snapshots.release_log_until(is_alone ? std::min(last_index, snapshots.last_index())
+                                                     : last_index);
             }
         }
     }
     const std::size_t due_bytes = options_.snapshots.log_memory_bytes_max / 8 * 3;
-    if (state_.used.log_bytes <= due_bytes) {
+    if (is_alone || state_.used.log_bytes <= due_bytes) {
         return;
     }
     std::vector<std::pair<std::size_t, Replica*>> logs;  // what a snapshot would free
@@ -141,7 +142,7 @@ void StoreMemory::shorten_logs() {
                       [](const auto& each) { return std::pair(each.first, each.second->id()); });
     for (auto next = logs.begin(); next != logs.end() && bytes > due_bytes;
          bytes -= next++->first) {
-        next->second->snapshots().release_log_until(next->second->core().handed_out_commit());
+        next->second->snapshots().take_including(next->second->core().handed_out_commit());
     }
 }
 

@@ -24,6 +24,7 @@ StoreSet::StoreSet(const raft::CoreOptions& core, StoredData data, const NodeOpt
     for (const fsm::StoreId id : data.deleted_stores) {
         deleted_[id] = nullptr;
     }
+    tombstones_ = std::move(data.tombstones);
 }
 
 HostedStore* StoreSet::find(fsm::StoreId id) const {
@@ -55,7 +56,7 @@ void StoreSet::start(HostedStore& store, raft::CoreStart log, fsm::StateMachine 
 }
 
 void StoreSet::close(HostedStore& store, fsm::Index catalog_index) {
-    store.deleted_at = catalog_index;
+    store.deleted_at = tombstones_[store.id()] = catalog_index;
     std::erase(due_, &store);
     std::erase(joining_, &store);
     std::erase(running_, &store);
@@ -119,10 +120,12 @@ void StoreSet::take_turn(HostedStore& store) {
 
 // ---- the disk
 
-void StoreSet::remove_closed(fsm::Index snapshot_index, std::int64_t steady_ns) {
+void StoreSet::remove_closed(fsm::Index snapshot_index, const Tombstones& saved,
+                             std::int64_t steady_ns) {
+    std::erase_if(tombstones_, [&](const auto& each) { return each.second <= snapshot_index; });
     for (auto next = deleted_.begin(); next != deleted_.end();) {
         const auto& [id, store] = *next;
-        if (store ? store->deleted_at > snapshot_index || store->has_jobs()
+        if (store ? (store->deleted_at > snapshot_index && !saved.contains(id)) || store->has_jobs()
                   : steady_ns < retry_removal_ns_) {
             ++next;
             continue;

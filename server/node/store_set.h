@@ -17,6 +17,7 @@ namespace cairn::server {
 class StoreSet final : private StoreScheduler {
  public:
     using Stores = std::map<fsm::StoreId, std::unique_ptr<HostedStore>>;
+    using Tombstones = std::map<fsm::StoreId, fsm::Index>;
 
     // Starts the stores in `data`. The last three arguments outlive it.
     StoreSet(const raft::CoreOptions& core, StoredData data, const NodeOptions& options,
@@ -47,9 +48,12 @@ class StoreSet final : private StoreScheduler {
     void start(HostedStore& store, raft::CoreStart log, fsm::StateMachine state);
     // For a store that the catalog lacks at this index.
     void close(HostedStore& store, fsm::Index catalog_index);
-    // Deletes the files of the stores that were closed up to the catalog's snapshot. Any earlier, a
-    // restart would open them again, without their entries and votes.
-    void remove_closed(fsm::Index snapshot_index, std::int64_t steady_ns);
+    // The stores that were closed since the catalog's snapshot, also before a restart, each with
+    // that index.
+    const Tombstones& tombstones() const { return tombstones_; }
+    // Deletes the files of the stores that the catalog's snapshot lacks, or whose tombstones are
+    // `saved`. Any earlier, a restart would open them again, without their entries and votes.
+    void remove_closed(fsm::Index snapshot_index, const Tombstones& saved, std::int64_t steady_ns);
 
     // It needs a turn, and the caller will ask for one.
     void note_due(HostedStore& store);
@@ -78,6 +82,7 @@ class StoreSet final : private StoreScheduler {
     std::size_t waiting_in_turn_ = 0;
     Stores stores_;
     Stores deleted_;  // until their files are gone; null: the store isn't loaded
+    Tombstones tombstones_;
     std::vector<HostedStore*> running_;
     bool has_changed_ = true;
     std::int64_t retry_removal_ns_ = 0;  // when files that couldn't be deleted are tried again

@@ -132,8 +132,10 @@ class Opener {
         if (failure) {
             return failure;
         }
+        data_.tombstones = directory_.identity()->tombstones;
         // A repair replaces the files that tell where a log ended, so that is saved first.
-        std::string error = directory_.note_logs(directory_.identity()->committed, lost_);
+        std::string error =
+            directory_.note_logs(directory_.identity()->committed, lost_, data_.tombstones);
         error = error.empty() ? directory_.note_log() : error;
         return error.empty() ? OpenResult() : open_failure(error);
     }
@@ -203,7 +205,8 @@ class Opener {
 
     bool was_deleted(fsm::StoreId id) const {
         const fsm::StateMachine& metadata = data_.metadata().state;
-        return id <= metadata.applied_index() && metadata.catalog()->find(id) == nullptr;
+        return directory_.identity()->tombstones.contains(id) ||
+               (id <= metadata.applied_index() && metadata.catalog()->find(id) == nullptr);
     }
 
     OpenResult load_store(fsm::StoreId id, OpenResult failure) {

@@ -37,9 +37,10 @@ struct StoredData {
 
     std::unique_ptr<raft::Wal> wal;
     std::map<fsm::StoreId, StoreData> stores;
-    // The catalog's snapshot shows that these were deleted, but files or entries are left.
+    // These were deleted, but files or entries are left.
     std::vector<fsm::StoreId> deleted_stores;
-    bool was_damaged = false;  // all earlier data was moved aside
+    std::map<fsm::StoreId, fsm::Index> tombstones;  // see raft::Identity
+    bool was_damaged = false;                       // all earlier data was moved aside
 };
 
 struct StorageOptions {

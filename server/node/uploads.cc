@@ -30,6 +30,13 @@ raft::IoResult<void> write_piece(raft::FileSystem& files, const std::string& pat
     return (*file)->write_at(piece.offset, {&bytes, 1});
 }
 
+void refuse_for_disk(AskedPointer<UploadPiece>& asked) {
+    asked->error =
+        "The disk of this node has too little free space for the backup. Nothing was changed. Free "
+        "some space or enlarge the disk; a restore needs about three times the size of the backup.";
+    answer(asked, Failure::disk_full);
+}
+
 }  // namespace
 
 StoreOutcome missing_upload() {
@@ -38,11 +45,13 @@ StoreOutcome missing_upload() {
             "whole file to one node, from offset 0."};
 }
 
-void Uploads::submit(AskedPointer<UploadPiece> asked, std::uint64_t history_bytes,
-                     std::int64_t now_ns) {
+void Uploads::submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns) {
     const UploadPiece& piece = asked->query;
     const auto found = uploads_.find(piece.upload);
     const bool is_new = found == uploads_.end();
+    if (is_new && piece.offset > 0 && piece.upload == refused_id_) {
+        return refuse_for_disk(asked);
+    }
     if (piece.offset > (is_new ? 0 : found->second.bytes)) {
         asked->answer = missing_upload();
         return answer(asked);
@@ -57,31 +66,34 @@ void Uploads::submit(AskedPointer<UploadPiece> asked, std::uint64_t history_byte
                : found->second;
     upload.bytes = std::max(upload.bytes, piece.offset + piece.bytes.size());
     upload.used_ns = now_ns;
-    // Large histories fill the disk up to the same reserve. They give way as the uploads grow.
+    // It stops before HistorySpace would delete more than may be borrowed.
+    const DiskCapacity disk = space_.capacity();
+    const std::uint64_t all_bytes = bytes() + piece.bytes.size();
     const std::uint64_t log_bytes = options_.disk_history.log_bytes;
-    const bool may_borrow = history_bytes > 2 * (bytes() + piece.bytes.size());
-    const std::uint64_t spare_bytes =
-        may_borrow ? log_bytes / 4 : log_bytes + node_.used.data_bytes;
+    const std::uint64_t spare_bytes = 2 * all_bytes <= disk.borrowed_bytes_max()
+                                          ? log_bytes / 4
+                                          : disk.reserve_bytes + std::min(all_bytes, log_bytes);
     const auto written = std::make_shared<raft::IoResult<void>>();
     const auto write = [&files = options_.disk.directory->files(), path = upload.path, asked,
                         written, spare_bytes] {
         *written = write_piece(files, path, asked->query, spare_bytes);
     };
-    const auto on_written = [this, asked, written, history_bytes, now_ns,
-                             removals = idle_removals_]() mutable {
+    const auto on_written = [this, asked, written, now_ns, removals = idle_removals_]() mutable {
         request_turn_();
         if (raft::is_disk_full(written->error()) &&
             (remove_idle_since(now_ns - abandoned_ns) || removals != idle_removals_)) {
-            return submit(std::move(asked), history_bytes, now_ns);
+            return submit(std::move(asked), now_ns);
         }
         if (!*written) {
             discard(asked->query.upload);
         }
+        if (raft::is_disk_full(written->error())) {
+            refused_id_ = asked->query.upload;
+            return refuse_for_disk(asked);
+        }
         asked->error =
             *written ? "" : "The upload can't be written: " + written->error().message() + ".";
-        answer(asked, *written                               ? Failure::none
-                      : raft::is_disk_full(written->error()) ? Failure::disk_full
-                                                             : Failure::disk_error);
+        answer(asked, *written ? Failure::none : Failure::disk_error);
     };
     if (runner_.run(write, on_written)) {
         uploads_[piece.upload] = std::move(upload);

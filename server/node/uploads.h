@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "server/base/duration.h"
-#include "server/node/node_options.h"
+#include "server/node/history_space.h"
 
 namespace cairn::server {
 
@@ -22,12 +22,18 @@ class Uploads {
     // An upload that has been idle this long gives way to one that would be refused.
     static constexpr std::int64_t abandoned_ns = 10 * ns_per_s;
 
-    Uploads(const NodeOptions& options, JobRunner& runner, const NodeState& node,
+    Uploads(const NodeOptions& options, JobRunner& runner, const HistorySpace& space,
             std::function<void()> request_turn)
-        : options_(options), runner_(runner), node_(node), request_turn_(std::move(request_turn)) {}
+        : options_(options),
+          runner_(runner),
+          space_(space),
+          request_turn_(std::move(request_turn)) {}
 
-    // `history_bytes`: the size of all histories on the disk.
-    void submit(AskedPointer<UploadPiece> asked, std::uint64_t history_bytes, std::int64_t now_ns);
+    void submit(AskedPointer<UploadPiece> asked, std::int64_t now_ns);
+    // 0 if there is no such upload.
+    std::uint64_t bytes_of(std::uint64_t id) const {
+        return uploads_.contains(id) ? uploads_.at(id).bytes : 0;
+    }
     // The path of the file, which the caller then passes to remove(). None if there is no such
     // upload.
     std::optional<std::string> take(std::uint64_t id);
@@ -52,12 +58,13 @@ class Uploads {
 
     const NodeOptions& options_;
     JobRunner& runner_;
-    const NodeState& node_;
+    const HistorySpace& space_;
     std::function<void()> request_turn_;
     std::map<std::uint64_t, Upload> uploads_;
     std::vector<std::string> unremoved_;  // paths; the snapshot thread's queue was full
     std::uint64_t file_count_ = 0;
     std::uint64_t idle_removals_ = 0;
+    std::uint64_t refused_id_ = 0;  // for the disk; its client retries, and needs the same reason
     bool expires_early_ = false;
 };
 

@@ -15,10 +15,10 @@
 namespace cairn::server {
 namespace {
 
-// The gateway's event loop does other work after events or results of this size. A small answer
-// counts as much as the events that take the same time.
+// The gateway's event loop does other work after events or results of this size. Small answers
+// go out in portions, so that the next requests are under way while the rest is sent.
 constexpr std::size_t bytes_per_turn = std::size_t{1} << 20;
-constexpr std::size_t answer_cost_bytes_min = 4096;
+constexpr std::size_t answer_cost_bytes_min = bytes_per_turn / 64;
 constexpr std::size_t overtaking_bytes_max = 16U << 10;  // of a small result
 // Delivered in one step. An event can concern hundreds of prefixes.
 constexpr std::size_t part_events_max = 8;
@@ -100,7 +100,7 @@ GatewayPort::GatewayPort(boost::asio::io_context& gateway_context,
       tick_timer_(gateway_context) {}
 
 void GatewayPort::submit(AnyRequest request) {
-    windows_.submit(std::move(request), view_.is_contended.load(std::memory_order_relaxed));
+    windows_.submit(std::move(request));
     schedule_tick();
 }
 
@@ -108,11 +108,11 @@ void GatewayPort::schedule_tick() {
     if (!windows_.has_waiting() || std::exchange(is_tick_scheduled_, true)) {
         return;
     }
-    tick_timer_.expires_after(std::chrono::nanoseconds(StoreWindows::slot_ns_max / 4));
+    tick_timer_.expires_after(std::chrono::nanoseconds(StoreWindows::interval_ns));
     tick_timer_.async_wait([this](const boost::system::error_code& cancelled) {
         if (!cancelled) {
             is_tick_scheduled_ = false;
-            windows_.tick(view_.is_contended.load(std::memory_order_relaxed));
+            windows_.tick();
             schedule_tick();
         }
     });
@@ -213,7 +213,7 @@ void GatewayPort::flush() {
         return;
     }
     if (same_thread_ && !is_delivering()) {
-        std::swap(taken_answers_, outgoing_);
+        enqueue(outgoing_);
         deliver_some();
     } else if (answers_.put_all(outgoing_) && !same_thread_) {  // else deliver_some() takes them
         boost::asio::post(gateway_context_, [this] { take_answers(); });
@@ -222,9 +222,16 @@ void GatewayPort::flush() {
 
 void GatewayPort::take_answers() {
     if (!is_delivering()) {  // otherwise deliver_some() takes them later
-        answers_.take_all(taken_answers_);
         deliver_some();
     }
+}
+
+void GatewayPort::enqueue(std::vector<Answer>& answers) {
+    for (Answer& answer : answers) {
+        const fsm::StoreId store = std::visit([](auto& some) { return some->store; }, answer);
+        ready_[store].push_back(std::move(answer));
+    }
+    answers.clear();
 }
 
 void GatewayPort::deliver_some() {
@@ -238,8 +245,12 @@ void GatewayPort::deliver_some() {
         }
     };
     deliver_bulk();
-    for (std::size_t bytes = 0; delivered_ < taken_answers_.size() && bytes < bytes_per_turn;) {
-        Answer next = std::move(taken_answers_[delivered_++]);
+    answers_.take_all(taken_answers_);
+    enqueue(taken_answers_);
+    for (std::size_t bytes = 0; bytes < bytes_per_turn && !ready_.empty();) {
+        std::deque<Answer>& queue = ready_.next();
+        Answer next = std::move(queue.front());
+        queue.pop_front();
         const auto* const request = std::get_if<std::shared_ptr<Request>>(&next);
         if (request != nullptr && is_small_result(**request)) {
             windows_.finish(**request);
@@ -249,11 +260,6 @@ void GatewayPort::deliver_some() {
             bulk_[store].answers.push_back(std::move(next));
             deliver_bulk();
         }
-    }
-    if (delivered_ == taken_answers_.size()) {
-        delivered_ = 0;
-        taken_answers_.clear();
-        answers_.take_all(taken_answers_);
     }
     if (is_delivering()) {
         boost::asio::post(gateway_context_, [this] { deliver_some(); });

@@ -6,8 +6,8 @@
 // burst. A gateway thread that falls behind doesn't collect events in its mailbox: it gets them
 // from the node's history once it has taken the others, like a slow client. Its streams only get
 // them later. Small answers overtake large results and events that take more than one turn to
-// deliver; among those, the stores take turns. Large answers are dropped while their user has too
-// many that aren't formatted yet.
+// deliver. Within both kinds, the stores take turns. Large answers are dropped while their user has
+// too many that aren't formatted yet.
 #pragma once
 
 #include <atomic>
@@ -78,7 +78,8 @@ class GatewayPort final : public Backend, public ReplyChannel {
     void send_huge(const std::shared_ptr<const EventBatch>& batch);
     void send(std::shared_ptr<const EventBatch> batch);
     void take_answers();
-    bool is_delivering() { return !taken_answers_.empty() || !bulk_.empty(); }
+    bool is_delivering() { return !ready_.empty() || !bulk_.empty(); }
+    void enqueue(std::vector<Answer>& answers);
     void deliver_some();
     // Delivers an answer or a part of a batch, so that the gateway can do other work between the
     // parts. Returns its size.
@@ -101,9 +102,9 @@ class GatewayPort final : public Backend, public ReplyChannel {
     fsm::StoreId last_resent_ = 0;             // raft thread: the stores take turns
     std::atomic<std::size_t> untaken_bytes_{0};
     Mailbox<Answer> answers_;
-    std::vector<Answer> taken_answers_;    // gateway thread
-    std::size_t delivered_ = 0;            // gateway thread: of those
-    RoundRobin<fsm::StoreId, Bulk> bulk_;  // gateway thread
+    std::vector<Answer> taken_answers_;                   // gateway thread
+    RoundRobin<fsm::StoreId, std::deque<Answer>> ready_;  // gateway thread
+    RoundRobin<fsm::StoreId, Bulk> bulk_;                 // gateway thread
 };
 
 }  // namespace cairn::server

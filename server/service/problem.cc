@@ -3,6 +3,8 @@
 #include <cstddef>
 #include <iterator>
 
+#include "server/base/byte_size.h"
+
 namespace cairn::server {
 namespace {
 
@@ -36,6 +38,8 @@ constexpr CauseNames cause_names[] = {
 };
 static_assert(std::size(cause_names) == static_cast<std::size_t>(Cause::internal) + 1);
 
+constexpr std::string_view store_is_full = "The store is full.";
+
 // Until somebody frees space, or the next snapshot does.
 constexpr int disk_full_retry_after_s = 10;
 
@@ -65,11 +69,14 @@ Problem failure_problem(Failure failure, std::string_view error) {
             return passing(Cause::unavailable, "This node is shutting down; use another node.",
                            Reason::shutting_down);
         case Failure::disk_full:
-            return {.cause = Cause::disk_full,
-                    .detail =
-                        "A disk is full. Reads and deletes still work; writes need a majority of "
-                        "nodes with free space.",
-                    .retry_after_s = disk_full_retry_after_s};
+            return {
+                .cause = Cause::disk_full,
+                .detail =
+                    !error.empty()
+                        ? std::string(error)
+                        : "A disk is full. Reads and deletes still work; writes need a majority of "
+                          "nodes with free space.",
+                .retry_after_s = disk_full_retry_after_s};
         case Failure::unknown:
             return {Cause::timeout, "The request timed out."};
         case Failure::unsupported:
@@ -158,6 +165,25 @@ Problem problem_of(Failure failure, std::string_view error, std::uint64_t leader
     return problem;
 }
 
+void name_reached_limit(Problem& problem, std::uint64_t quota_bytes, bool has_stores) {
+    if (problem.detail != store_is_full) {
+        return;
+    }
+    if (quota_bytes == 0 && has_stores) {
+        problem.detail =
+            "The cluster is full. All stores together have reached --max-data-bytes. An "
+            "administrator "
+            "can raise that limit or free some memory; cairn store list shows the size of each "
+            "store.";
+        return;
+    }
+    problem.detail += quota_bytes == 0
+                          ? " It has reached --max-data-bytes. Delete values, or raise that limit;"
+                          : " It has reached its quota of " + byte_size_text(quota_bytes) +
+                                ". Delete values, or ask an administrator for a higher quota;";
+    problem.detail += " cairn usage and GET /v1/usage show what fills the store.";
+}
+
 Problem problem_of(const fsm::Output& output, std::string_view idempotency_key) {
     switch (output.status) {
         case fsm::Status::idempotency_mismatch:
@@ -171,11 +197,7 @@ Problem problem_of(const fsm::Output& output, std::string_view idempotency_key) 
         case fsm::Status::forbidden:
             return {Cause::forbidden, "Your token doesn't allow this."};
         case fsm::Status::store_full:
-            return {
-                Cause::quota_exceeded,
-                "The store is full. It has reached its quota, or all stores together have reached "
-                "--max-data-bytes; cairn status shows an administrator which. Delete values, or "
-                "raise that limit; cairn usage and GET /v1/usage show what fills the store."};
+            return {Cause::quota_exceeded, std::string(store_is_full)};
         case fsm::Status::grant_full:
             return {Cause::quota_exceeded,
                     "The write would exceed the max_bytes of your token's grant.",

@@ -82,6 +82,10 @@ int status_of(Cause cause);
 // Never Reason::none.
 Reason reason_of(const Problem& problem);
 
+// Completes the problem of fsm::Status::store_full, and leaves all others as they are.
+// `quota_bytes` is StoreView::nearer_quota_bytes. `has_stores`: `default` isn't the only store.
+void name_reached_limit(Problem& problem, std::uint64_t quota_bytes, bool has_stores);
+
 // At most 64 bytes of what a client sent, in quotes, for a detail.
 std::string shown(std::string_view text);
 

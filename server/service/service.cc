@@ -265,6 +265,12 @@ std::optional<Problem> Service::conclude(NodeWait& wait, const Claim& claim) con
     return std::nullopt;
 }
 
+Problem Service::with_reached_limit(Problem problem, const Context& context) const {
+    name_reached_limit(problem, view(context).nearer_quota_bytes,
+                       view_.tokens.state()->stores.size() > 1);
+    return problem;
+}
+
 Awaitable<Result<std::unique_ptr<Subscription>>> Service::subscribe(Context& context,
                                                                     StreamRequest request) {
     context.receipt = {};

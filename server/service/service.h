@@ -174,6 +174,7 @@ class Service : public std::enable_shared_from_this<Service> {
     static Problem no_room(bool may_be_applied);
     // What stands in the way of a result after the wait.
     std::optional<Problem> conclude(NodeWait& wait, const Claim& claim) const;
+    Problem with_reached_limit(Problem problem, const Context& context) const;
     void end_poll(NodeWait& wait, Failure failure);
     void end_polls(Failure failure, const std::function<bool(Caller&)>& is_ended);
 
@@ -236,6 +237,11 @@ Awaitable<ResultOf<Call>> Service::call(Context& context, Call call) {
     ResultOf<Call> result =
         problem ? ResultOf<Call>(std::move(*problem)) : result_of(call, asked->answer, context);
     const int status = result ? success_status(*result) : status_of(result.error().cause);
+    if constexpr (std::is_same_v<Query, Write>) {
+        if (status == 507) {
+            result = with_reached_limit(result.error(), context);
+        }
+    }
     count(context, claim, status);
     if (auditor_.is_due(claim, status)) {
         if (result) {

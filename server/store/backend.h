@@ -93,6 +93,11 @@ struct Request {
     bool is_dropped = false;
     std::shared_ptr<void> memory;  // keeps copied_bytes() counted
 
+    // For StoreWindows: the steady time at which it passed one, and NeighborRate::record().
+    std::int64_t started_ns = 0;
+    bool is_write = false;
+    float neighbors_per_s = 0;
+
     // For the node: where the answer goes, and the steady time when it is due.
     ReplyChannel* channel = nullptr;
     std::int64_t deadline_ns = 0;

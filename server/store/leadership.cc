@@ -59,8 +59,9 @@ void Leadership::watch_disk(std::int64_t now_ns) {
 }
 
 raft::NodeId Leadership::successor(raft::NodeId avoided) const {
-    return hand_over_target(node_.core(), avoided,
-                            [this](raft::NodeId id) { return host_.is_healthy(id); });
+    return hand_over_target(node_.core(), avoided, [this](raft::NodeId id) {
+        return !host_.is_healthy(id) ? 0 : std::ranges::count(host_.on_probation, id) > 0 ? 1 : 2;
+    });
 }
 
 raft::NodeId Leadership::hand_over(raft::NodeId avoided) {
@@ -95,6 +96,9 @@ Procedure<> Leadership::transfer(AskedPointer<TransferLeadership> asked) {
     const auto is_leaderless = [this] {
         return leaderless_ns(transfers_.now_ns()) > leaderless_ns_max_;
     };
+    if (node_.core().leader_id() == asked->query.member) {
+        request_transfer(asked->query);  // so that it stays
+    }
     bool has_begun = false;  // so it may still happen after a failure
     while (node_.core().leader_id() != asked->query.member) {
         has_begun = request_transfer(asked->query) || has_begun;
@@ -111,12 +115,36 @@ Procedure<> Leadership::transfer(AskedPointer<TransferLeadership> asked) {
     answer(asked);
 }
 
+void Leadership::choose(raft::NodeId target) {
+    const raft::Core& core = node_.core();
+    const bool stays = core.is_leader() && target == core.id();
+    if ((!stays && !node_.transfer_leadership(target)) || !core.options().shares_heartbeat) {
+        return;  // nothing else moves the leader of `default`
+    }
+    choice_.set_balanced_leader(balanced_leader());
+    choice_.set_leader(target);
+    choice_.set_term(core.term() + (stays ? 0 : 1));
+    v1::PeerNote note;
+    *note.mutable_leader_choice() = choice_;
+    for (const raft::NodeId member : core.configuration().members()) {
+        if (member != core.id()) {
+            transport_.send_application(member, note.SerializeAsString());
+        }
+    }
+}
+
+bool Leadership::is_chosen() const {
+    const raft::Core& core = node_.core();
+    return choice_.term() == core.term() &&
+           (core.leader_id() == choice_.leader() || core.leader_id() == 0);
+}
+
 // Only the leader can hand over; other nodes ask it to. Returns whether it may have got the
 // request.
 bool Leadership::request_transfer(const TransferLeadership& query) {
     const raft::Core& core = node_.core();
     if (core.is_leader()) {
-        node_.transfer_leadership(query.member);
+        choose(query.member);
         return true;
     }
     v1::PeerNote note;
@@ -127,10 +155,10 @@ bool Leadership::request_transfer(const TransferLeadership& query) {
 }
 
 raft::NodeId hand_over_target(const raft::Core& core, raft::NodeId avoided,
-                              const std::function<bool(raft::NodeId)>& is_healthy) {
+                              const std::function<int(raft::NodeId)>& health) {
     const raft::Progress* best = nullptr;
     const auto merit = [&](const raft::Progress& progress) {
-        return std::tuple(!is_healthy || is_healthy(progress.id), progress.id != avoided,
+        return std::tuple(health ? health(progress.id) : 0, progress.id != avoided,
                           progress.match_index);
     };
     for (const raft::Progress& progress : core.progress()) {

@@ -7,6 +7,7 @@
 #include <functional>
 #include <string>
 
+#include "cairn/server/v1/command.pb.h"
 #include "raft/core/node.h"
 #include "server/base/clock.h"
 #include "server/store/backend.h"
@@ -29,6 +30,15 @@ class Leadership {
                const std::function<void()>& request_turn);
 
     void submit(AskedPointer<TransferLeadership> asked);
+    // If this node leads, makes `target` the leader for an operator.
+    void choose(raft::NodeId target);
+    void on_choice(const v1::LeaderChoice& choice) { choice_ = choice; }
+    // Whether an operator has chosen the leader of this term.
+    bool is_chosen() const;
+    // The leader without the operator's choice; 0: none.
+    raft::NodeId balanced_leader() const {
+        return is_chosen() ? choice_.balanced_leader() : node_.core().leader_id();
+    }
     // If this node leads, hands leadership to hand_over_target(). Returns the new leader, or 0.
     raft::NodeId hand_over(raft::NodeId avoided = 0);
     void watch_disk(std::int64_t now_ns);
@@ -68,15 +78,16 @@ class Leadership {
     std::int64_t since_utc_ns_ = 0;
     std::int64_t leaderless_since_ns_;
     std::uint64_t changes_ = 0;
+    v1::LeaderChoice choice_;
     Procedures transfers_;
 };
 
 std::string_view role_text(raft::RoleName role);
 
 // The best voter to hand leadership to: it was heard recently, keeps up and has the longest log.
-// One with a healthy disk comes first, then one that isn't `avoided`. 0: none, or this node doesn't
-// lead.
+// One with a higher `health` comes first, then one that isn't `avoided`. 0: none, or this node
+// doesn't lead.
 raft::NodeId hand_over_target(const raft::Core& core, raft::NodeId avoided = 0,
-                              const std::function<bool(raft::NodeId)>& is_healthy = {});
+                              const std::function<int(raft::NodeId)>& health = {});
 
 }  // namespace cairn::server

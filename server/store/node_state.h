@@ -31,6 +31,16 @@ struct NodeState {
     bool is_healthy(raft::NodeId member) const {
         return std::ranges::find(unhealthy, member) == unhealthy.end();
     }
+    // For fsm::StateMachine::limit_memory() of the store that uses `own`. Each snapshot that the
+    // node takes may keep old values in the memory that the data leaves.
+    std::optional<std::uint64_t> state_bytes_max(const MemoryUse& own) const {
+        return data_bytes_max == fsm::Limits::none
+                   ? std::nullopt
+                   : std::optional(own.data_bytes + free_data_bytes() / NodePermits::snapshots_max);
+    }
+    std::uint64_t free_data_bytes() const {
+        return data_bytes_max - std::min(used.data_bytes, data_bytes_max);
+    }
 
     MemoryUse used;  // by all stores
     // For the data of all stores together. None while there is only one, whose own limit is exact.
@@ -42,7 +52,7 @@ struct NodeState {
     bool is_disk_stalled = false;
     bool lacks_disk_room = false;
     std::vector<raft::NodeId> unhealthy;
-    std::vector<raft::NodeId> dispensable;
+    std::vector<raft::NodeId> on_probation;  // see server/node/leader_balancer.h
 
     bool have_peers_had_time = false;  // in this tick: members that run have connected by now
     bool is_upgrade_due = false;       // in this tick: every member's --upgrade-delay has passed

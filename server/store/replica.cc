@@ -34,8 +34,9 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
       request_turn_(std::move(surroundings.request_turn)),
       state_machine_(std::move(state)),
       node_(std::move(core), storage_, transport_, *this, clock_.steady_ns()),
-      log_room_(node_.core(), transport_, options.snapshots.log_memory_bytes_max),
-      writes_(node_, transport_, state_machine_, log_room_, options.writes,
+      admission_(node_.core(), transport_, state_machine_, options.writes,
+                 options.snapshots.log_memory_bytes_max),
+      writes_(node_, transport_, state_machine_, admission_, options.writes,
               options.random_seed >> 2U),
       history_keeper_(state_machine_, options.disk_history, clock_, request_turn_),
       history_reads_(state_machine_, history_keeper_, host_.permits),
@@ -51,6 +52,8 @@ Replica::Replica(raft::Core core, fsm::StateMachine state, const ReplicaOptions&
       snapshots_(node_, storage_, state_machine_, surroundings.runner, options.snapshots,
                  options.cluster_id, std::bind_front(&Replica::install, this), request_turn_,
                  host_.permits),
+      log_sender_(node_, surroundings.runner, options.log_files, host_.permits.log_reads,
+                  snapshots_.log_prefix, request_turn_),
       backups_(snapshots_, surroundings.runner, options.backups, options.cluster_id, request_turn_,
                host_.permits),
       lineage_(node_, transport_, options.lineage, clock_.steady_ns()),
@@ -176,13 +179,17 @@ void Replica::turn() {
     steady_ns_ = clock_.steady_ns();
     lender_.turn();
     clock_keeper_.turn(may_propose(), history_keeper_.awaits_clock(), steady_ns_);
-    take_share();
+    history_keeper_.set_share(host_.used.backlog_bytes - reported_.backlog_bytes);
+    state_machine_.limit_memory(host_.state_bytes_max(reported_));
+    admission_.start_turn(steady_ns_, host_, reported_);
+    writes_.start_turn(steady_ns_, host_.lacks_disk_room);
     // Not the turn's time: a lease is valid only for reads that came before.
     reads_.start_turn(clock_.steady_ns());
     const bool more = apply_committed();
     history_keeper_.turn(steady_ns_, node_.core().configuration().inherited_index);
 
     snapshots_.turn(steady_ns_, !lender_.is_busy());
+    log_sender_.turn(steady_ns_);
     lineage_.turn(state_machine_.version(), steady_ns_);
 
     if (versions_.turn(steady_ns_)) {
@@ -205,7 +212,7 @@ void Replica::turn() {
 bool Replica::apply_committed() {
     const bool has_more = node_.process(
         applier_.has_long_result() ||
-        (!state_machine_.is_dropped() && log_room_.may_apply() && history_keeper_.may_apply()));
+        (!state_machine_.is_dropped() && admission_.may_apply() && history_keeper_.may_apply()));
     RAFT_ASSERT(!applier_.has_long_result());
     const std::size_t event_bytes = applier_.end_turn();
     auto events = reads_.publish(applier_.events(), steady_ns_);
@@ -214,27 +221,6 @@ bool Replica::apply_committed() {
     }
     history_keeper_.append(std::move(events), event_bytes);
     return has_more;
-}
-
-// Tells its parts what the other stores leave of the node's limits, and proposes what fits.
-void Replica::take_share() {
-    const MemoryUse& used = host_.used;
-    const std::size_t others_log_bytes = used.log_bytes - reported_.log_bytes;
-    snapshots_.set_share(others_log_bytes);
-    history_keeper_.set_share(used.backlog_bytes - reported_.backlog_bytes);
-    writes_.set_share(used.write_bytes - reported_.write_bytes);
-    // Each snapshot that the node takes may keep old values in the room that the data leaves.
-    const std::uint64_t room_bytes =
-        host_.data_bytes_max - std::min(used.data_bytes, host_.data_bytes_max);
-    state_machine_.limit_memory(
-        host_.data_bytes_max == fsm::Limits::none
-            ? std::nullopt
-            : std::optional(reported_.data_bytes + room_bytes / NodePermits::snapshots_max));
-    log_room_.start_turn(steady_ns_, state_machine_.excess_bytes(), others_log_bytes,
-                         host_.largest_log_bytes);
-    const std::uint64_t taken_bytes =
-        std::min(used.data_bytes + used.unapplied_bytes, host_.data_bytes_max);
-    writes_.start_turn(steady_ns_, host_.lacks_disk_room, host_.data_bytes_max - taken_bytes);
 }
 
 void Replica::report_use(const MemoryUse& use) {
@@ -259,6 +245,11 @@ void Replica::show_state() {
                 .event_bytes = state_machine_.totals().event_bytes,
                 .backlog_bytes = history_keeper_.backlog_bytes(),
                 .token_bytes = state_machine_.tokens()->memory_bytes()});
+    const std::uint64_t quota_bytes = state_machine_.limits().data_bytes_max;
+    const bool is_quota_nearer = host_.data_bytes_max != fsm::Limits::none &&
+                                 quota_bytes < host_.data_bytes_max &&
+                                 quota_bytes <= reported_.data_bytes + host_.free_data_bytes();
+    view_.nearer_quota_bytes.store(is_quota_nearer ? quota_bytes : 0, std::memory_order_relaxed);
     has_caught_up_ = has_caught_up();
     if (is_damaged_ && has_caught_up_) {
         is_damaged_ = false;
@@ -277,8 +268,8 @@ bool Replica::has_caught_up() const {
 // The steady time at which it needs a turn although nothing has happened.
 std::int64_t Replica::next_turn_ns() {
     const bool is_idle = lender_.is_idle() && writes_.idle() && writes_.reply_bytes() == 0 &&
-                         snapshots_.is_idle() && backups_.is_idle() && history_reads_.is_idle() &&
-                         leadership_.is_idle() && tokens_.are_known();
+                         snapshots_.is_idle() && log_sender_.is_idle() && backups_.is_idle() &&
+                         history_reads_.is_idle() && leadership_.is_idle() && tokens_.are_known();
     const std::int64_t deadline_ns = leads() ? state_machine_.next_deadline_ns() : 0;
     const std::int64_t left_ns =
         deadline_ns == 0
@@ -313,7 +304,6 @@ void Replica::request_next_turn(bool has_more) {
 void Replica::tick(std::int64_t steady_ns, std::int64_t utc_ns) {
     steady_ns_ = steady_ns;
     if (!host_.unhealthy.empty() || steady_ns >= idle_until_ns_) {
-        snapshots_.set_dispensable(host_.dispensable);
         leadership_.watch_disk(steady_ns);
     }
     if (lineage_.tick(steady_ns, utc_ns)) {
@@ -445,10 +435,10 @@ void Replica::on_message(raft::Message message) {
     steady_ns_ = clock_.steady_ns();
     // Like a lost message. Heartbeats still arrive, and the leader then sends the entries again.
     const auto* const append = std::get_if<raft::AppendEntries>(&message);
-    if (append != nullptr && !append->entries.empty() && log_room_.is_full()) {
+    if (append != nullptr && !append->entries.empty() && admission_.is_log_full()) {
         // Beside other stores, its own log may be too short to cause a snapshot.
         if (host_.used.log_bytes > reported_.log_bytes) {
-            snapshots_.release_log_until(node_.core().handed_out_commit());
+            snapshots_.take_including(node_.core().handed_out_commit());
         }
         return;
     }
@@ -463,9 +453,11 @@ void Replica::on_note(raft::NodeId from, v1::PeerNote& note) {
         writes_.on_forward_reply(from, reply, steady_ns_);
     }
     if (note.has_transfer_request() && tokens_.may_administrate(note.transfer_request().sender())) {
-        node_.transfer_leadership(note.transfer_request().target());
-    } else if (note.has_log_room() && std::ranges::count(host_.dispensable, from) == 0) {
-        log_room_.on_told(from, note.log_room(), steady_ns_);
+        leadership_.choose(note.transfer_request().target());
+    } else if (note.has_leader_choice()) {
+        leadership_.on_choice(note.leader_choice());
+    } else if (note.has_log_room()) {
+        admission_.on_report(from, note.log_room(), steady_ns_);
     } else if (note.has_history_request() && !stopped_) {
         history_copier_.on_request(from, note.history_request(), steady_ns_);
     } else if (note.has_history_part()) {
@@ -506,6 +498,7 @@ void Replica::stop() {
 void Replica::close() {
     stop();
     snapshots_.close();
+    log_sender_.close();
     report_use({});
 }
 

@@ -30,10 +30,11 @@
 #include "server/store/node_state.h"
 #include "server/store/read/read_service.h"
 #include "server/store/snapshot/backup_service.h"
+#include "server/store/snapshot/log_sender.h"
 #include "server/store/snapshot/snapshot_service.h"
 #include "server/store/token_keeper.h"
+#include "server/store/write/admission.h"
 #include "server/store/write/clock_keeper.h"
-#include "server/store/write/log_room.h"
 #include "server/store/write/version_keeper.h"
 #include "server/store/write/write_queue.h"
 
@@ -51,6 +52,7 @@ struct ReplicaOptions {
     DiskHistoryOptions disk_history;
     LongJobOptions long_jobs;
     SnapshotLimits snapshots;
+    LogFiles log_files;
     BackupLimits backups;
     std::size_t token_bytes_max = std::size_t{64} << 20U;  // for the tokens of all stores
     // Limit for the log entries of one turn: an entry counts 1, an event 1, and every 4 KiB of its
@@ -202,7 +204,6 @@ class Replica final : public raft::NodeHandler {
 
     // Returns whether more entries wait for the next turn.
     bool apply_committed();
-    void take_share();
     bool has_memory_for(const Write& write) const;
     void report_use(const MemoryUse& use);
     void show_state();
@@ -225,13 +226,14 @@ class Replica final : public raft::NodeHandler {
     fsm::StateMachine state_machine_;
     StateLender lender_{state_machine_, options_.long_jobs, request_turn_};
     raft::Node node_;
-    LogRoom log_room_;
+    Admission admission_;
     WriteQueue writes_;
     HistoryKeeper history_keeper_;
     HistoryReads history_reads_;
     HistoryCopier history_copier_;
     ReadService reads_;
     SnapshotService snapshots_;
+    LogSender log_sender_;
     BackupService backups_;
     Lineage lineage_;
     VersionKeeper versions_;

@@ -67,6 +67,7 @@ struct NodePermits {
     Semaphore ranges{8};                 // see etcd_reads.h
     Semaphore large_range{1};
     Semaphore history_reads{9};
+    Semaphore log_reads{8};  // for members that are behind
     Semaphore backups{16};   // each has an open file, and a piece of it in memory
     Semaphore installs{16};  // of snapshots from the leader; each has an open file
 

@@ -29,6 +29,8 @@ struct StoreView {
     // Tells this store from all others, whose indexes mean something else. 0: not known yet. It
     // changes only from 0.
     std::atomic<std::uint64_t> founding_id{0};
+    // Its quota if that leaves less capacity than the limit for all stores; otherwise 0.
+    std::atomic<std::uint64_t> nearer_quota_bytes{0};
     // For streams, see freshness.h. The time is steady.
     std::atomic<bool> is_cut_off{false};
     std::atomic<std::int64_t> current_until_ns{INT64_MAX};
@@ -121,8 +123,7 @@ struct NodeView : StoreView {
     std::atomic<std::uint64_t> all_data_bytes{0};  // of all stores
     std::atomic<std::uint64_t> freed_bytes{0};     // what the data has shrunk by in the last minute
     std::atomic<bool> draining{false};
-    std::atomic<bool> is_contended{false};  // several stores are active
-    MemberAddresses http_addresses;         // of the members, as far as known
+    MemberAddresses http_addresses;  // of the members, as far as known
     TokenView tokens{unowned<StoreView>(*this)};
 };
 

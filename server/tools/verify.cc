@@ -421,7 +421,8 @@ Json Verifier::check_stores(const fsm::SharedCatalog& catalog, raft::Index snaps
     for (const fsm::StoreId id : ids) {
         const std::string directory = store_directory_of(shared_.directory, id);
         const fsm::StoreEntry* const earlier = catalog ? catalog->find(id) : nullptr;
-        if (catalog && id <= snapshot_index && earlier == nullptr) {
+        if ((shared_.identity && shared_.identity->tombstones.contains(id)) ||
+            (catalog && id <= snapshot_index && earlier == nullptr)) {
             if (on_disk.contains(id)) {
                 shared_.notes.push_back(directory + ": deleted store; the next start removes it");
             }

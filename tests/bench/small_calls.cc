@@ -2,6 +2,7 @@
 // as much CPU time as the nodes. It has as much of HTTP/2, HPACK and protobuf as they need.
 //
 //   small_calls put|get IN_FLIGHT KEYS
+//   small_calls put IN_FLIGHT KEYS 1 VALUE_BYTES
 //   small_calls update IN_FLIGHT KEYS PREFIXES        100 watchers are spread over the prefixes
 //
 // For each line "PORT SECONDS" on standard input, it keeps IN_FLIGHT calls in flight over 4
@@ -135,21 +136,20 @@ class Connection {
 
     int socket() const { return socket_; }
     std::size_t open_calls() const { return calls_.size(); }
-    bool has_room(std::size_t bytes) const { return bytes + 5 <= window_bytes_; }
 
-    // The request must fit into one frame. `key` comes back with each response.
+    // `key` comes back with each response.
     void start(const std::string& request, std::size_t key) {
         append_frame(headers, end_headers, next_stream_, headers_);
         headers_ = "\xc3\xc2\xc1\xc0\xbf\xbe";  // their positions in the server's table
-        append_head(request.size() + 5, data, end_stream, next_stream_);
-        append_big_endian(output_, request.size(), 5);
-        output_ += request;
-        window_bytes_ -= request.size() + 5;
+        std::string& body = unsent_.emplace_back(next_stream_).bytes;
+        append_big_endian(body, request.size(), 5);
+        body += request;
         calls_[next_stream_].key = key;
         next_stream_ += 2;
     }
 
     void flush() {
+        std::erase_if(unsent_, [this](Body& body) { return append_body(body); });
         require(output_.empty() || ::send(socket_, output_.data(), output_.size(), MSG_NOSIGNAL) ==
                                        static_cast<ssize_t>(output_.size()),
                 "can't send");
@@ -185,7 +185,31 @@ class Connection {
         std::size_t key = 0;
         bool has_response = false;
         std::string partial;
+        std::size_t granted_bytes = 0;  // beyond the initial window
     };
+    struct Body {
+        std::uint32_t stream = 0;
+        std::string bytes = {};
+        std::size_t sent_bytes = 0;
+    };
+
+    // Appends as much as the server's windows allow. Returns whether that was all.
+    bool append_body(Body& body) {
+        constexpr std::size_t frame_bytes_max = 16'384;
+        const std::size_t end =
+            std::min({body.bytes.size(), body.sent_bytes + window_bytes_,
+                      stream_window_bytes_ + calls_.at(body.stream).granted_bytes});
+        while (body.sent_bytes < end) {
+            const std::string_view part =
+                std::string_view(body.bytes)
+                    .substr(body.sent_bytes, std::min(end - body.sent_bytes, frame_bytes_max));
+            body.sent_bytes += part.size();
+            window_bytes_ -= part.size();
+            append_frame(data, body.sent_bytes == body.bytes.size() ? end_stream : 0, body.stream,
+                         part);
+        }
+        return body.sent_bytes == body.bytes.size();
+    }
 
     void append_head(std::size_t size, char type, char flags, std::uint32_t stream) {
         append_big_endian(output_, size, 3);
@@ -230,7 +254,14 @@ class Connection {
             calls_.erase(stream);
         } else if (type == window_update && stream == 0) {
             window_bytes_ += big_endian(payload);
+        } else if (type == window_update && calls_.contains(stream)) {
+            calls_[stream].granted_bytes += big_endian(payload);
         } else if ((type == settings || type == ping) && (flags & ack) == 0) {
+            for (std::size_t at = 0; type == settings && at < payload.size(); at += 6) {
+                if (big_endian(payload.substr(at, 2)) == 4) {
+                    stream_window_bytes_ = big_endian(payload.substr(at + 2, 4));
+                }
+            }
             append_frame(type, ack, 0, type == ping ? payload : "");
         }
     }
@@ -241,6 +272,8 @@ class Connection {
     std::string input_ = std::string(1 << 18, '\0');
     std::size_t filled_ = 0;
     std::size_t window_bytes_ = 65'535;
+    std::size_t stream_window_bytes_ = 65'535;
+    std::vector<Body> unsent_;
     std::size_t ungranted_bytes_ = 0;
     std::uint32_t next_stream_ = 1;
     std::unordered_map<std::uint32_t, Call> calls_;
@@ -248,10 +281,11 @@ class Connection {
 
 class Load {
  public:
-    Load(std::string kind, std::size_t in_flight, std::size_t key_count, std::size_t prefix_count)
+    Load(std::string kind, std::size_t in_flight, std::size_t key_count, std::size_t prefix_count,
+         std::size_t value_bytes)
         : kind_(std::move(kind)), in_flight_(in_flight), prefix_count_(prefix_count) {
         std::mt19937 random(1);
-        std::string value(kind_ == "update" ? 2048 : 64, '\0');
+        std::string value(kind_ == "update" ? 2048 : value_bytes, '\0');
         std::ranges::generate(value, [&] { return static_cast<char>(random()); });
         for (std::size_t number = 0; number < key_count; ++number) {
             const std::string name = prefix(number) + "/default/object-" + std::to_string(number);
@@ -332,8 +366,7 @@ class Load {
                 [this](std::size_t key, std::string_view response) { finish(key, response); });
         }
         while (!has_watches && started_ < goal && started_ - answered_ < in_flight_ &&
-               connection.open_calls() * connection_count < in_flight_ &&
-               connection.has_room(4096)) {
+               connection.open_calls() * connection_count < in_flight_) {
             start(connection);
         }
         connection.flush();
@@ -379,10 +412,10 @@ class Load {
 }  // namespace
 
 int main(int count, char** arguments) {
-    require(count == 4 || count == 5,
-            "usage: small_calls put|get|update IN_FLIGHT KEYS [PREFIXES]");
+    require(count >= 4 && count <= 6,
+            "usage: small_calls put|get|update IN_FLIGHT KEYS [PREFIXES [VALUE_BYTES]]");
     Load load(arguments[1], std::stoul(arguments[2]), std::stoul(arguments[3]),
-              count == 5 ? std::stoul(arguments[4]) : 1);
+              count > 4 ? std::stoul(arguments[4]) : 1, count > 5 ? std::stoul(arguments[5]) : 64);
     std::uint16_t port = 0;
     for (double seconds = 0; std::cin >> port >> seconds;) {
         std::cout << load.run(port, seconds) << '\n' << std::flush;

@@ -243,8 +243,10 @@ void Faults::clog() {
     }
     const std::int64_t delay_ns = random_.around(100 * ms);
     world_.network.set_extra_delay(a->id(), b->id(), delay_ns);
+    world_.network.set_rate(a->id(), b->id(), delay_ns % 2 == 0 ? 0 : 100'000);
     world_.queue.after(some_while(), [this, from = a->id(), to = b->id()] {
         world_.network.set_extra_delay(from, to, 0);
+        world_.network.set_rate(from, to, 0);
     });
 }
 

@@ -27,6 +27,7 @@ sim_library = static_library(
     'node_stores.cc',
     'observer.cc',
     'observers.cc',
+    'pace.cc',
     'reading_check.cc',
     'reference.cc',
     'reference_origin.cc',

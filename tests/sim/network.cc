@@ -60,7 +60,12 @@ std::size_t Network::send(ConnectionId id, HostId from, std::string_view bytes) 
     if (cut > 0) {
         put(id, side, {Kind::bytes, std::string(bytes.substr(0, cut))});
     }
-    put(id, side, {Kind::bytes, std::string(bytes.substr(cut, taken - cut))});
+    const std::size_t packet_bytes =
+        rates_[{from, found->second.ends[1 - side]}] != 0 ? 1500 : taken;
+    for (std::size_t at = cut; at < taken; at += packet_bytes) {
+        put(id, side,
+            {Kind::bytes, std::string(bytes.substr(at, std::min(packet_bytes, taken - at)))});
+    }
     return taken;
 }
 
@@ -87,6 +92,9 @@ void Network::put(ConnectionId id, int side, Item item) {
     const HostId from = connection.ends[side];
     const HostId to = connection.ends[1 - side];
     stream.last_arrival_ns = std::max(stream.last_arrival_ns, queue_.now_ns() + delay(from, to));
+    if (const std::int64_t rate = rates_[{from, to}]; rate != 0) {
+        stream.last_arrival_ns += std::ssize(stream.in_flight.back().bytes) * second / rate;
+    }
     queue_.after(stream.last_arrival_ns - queue_.now_ns(), [this, id, side] { arrive(id, side); });
 }
 
@@ -224,6 +232,7 @@ void Network::unblock_all() {
         release(from, to);
     }
     extra_delay_ns_.clear();
+    rates_.clear();
 }
 
 // What waited goes on, in order.

@@ -56,6 +56,10 @@ class Network {
     void unblock(HostId from, HostId to);
     void unblock_all();
     void set_extra_delay(HostId from, HostId to, std::int64_t delay_ns);
+    // 0: no limit.
+    void set_rate(HostId from, HostId to, std::int64_t bytes_per_s) {
+        rates_[{from, to}] = bytes_per_s;
+    }
     // Connections between these two break.
     void reset(HostId a, HostId b);
     bool is_blocked(HostId from, HostId to) const { return blocked_.contains({from, to}); }
@@ -101,6 +105,7 @@ class Network {
     ConnectionId last_id_ = 0;
     std::set<std::pair<HostId, HostId>> blocked_;
     std::map<std::pair<HostId, HostId>, std::int64_t> extra_delay_ns_;
+    std::map<std::pair<HostId, HostId>, std::int64_t> rates_;  // bytes per second
 };
 
 }  // namespace cairn::sim

@@ -227,7 +227,8 @@ SimNode::Files SimNode::examine_files() const {
                                 store <= data.metadata().state.applied_index() &&
                                 data.metadata().state.catalog()->find(store) == nullptr;
         const server::StoreData& stored = data.stores[store];
-        return is_deleted || !stored.damage.empty() || has_all_of(durable, stored.log.start);
+        return is_deleted || data.tombstones.contains(store) || !stored.damage.empty() ||
+               has_all_of(durable, stored.log.start);
     });
     if (!has_all) {
         return Files::incomplete;

@@ -122,6 +122,11 @@ void SimNode::on_send(const raft::Message& message) {
     in_store(store, [&] {
         require(replica_of(store) != nullptr, "node ", id_, " sends a message after the deletion");
         world_.observers.of(store).on_send(id_, replica_of(store)->core(), message);
+        if (const auto* append = std::get_if<raft::AppendEntries>(&message);
+            append != nullptr && !append->entries.empty() &&
+            append->prev_log_index < replica_of(store)->core().log().base().index) {
+            world_.trace.sometimes("entries sent from the disk");
+        }
     });
 }
 

@@ -16,6 +16,7 @@
 
 #include "tests/checker/history_html.h"
 #include "tests/sim/mistakes.h"
+#include "tests/sim/pace.h"
 #include "tests/sim/world.h"
 
 namespace {
@@ -146,6 +147,9 @@ bool run_one(std::uint64_t seed, const Options& options, Totals& totals) {
     Report report = run(seed, overrides);
     if (report.violation.empty()) {
         report.violation = run_mistake(seed);
+    }
+    if (report.violation.empty() && seed % 2 == 0) {  // it takes as long as the rest
+        report.violation = run_sick_member(seed / 2);
     }
     ++totals.runs;
     totals.events += report.events;

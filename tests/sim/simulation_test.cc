@@ -158,7 +158,8 @@ TEST_CASE("sim: fixed seeds pass, and use the history and stores in every way") 
           "folder reverted", "revert left a value out", "restored across a failover",
           "forgotten past refused", "read at the forgotten moment",
           "forget checked on a node that was down", "store created", "store deleted",
-          "store abandoned", "store's name used again", "store replaced from a backup"}) {
+          "store abandoned", "store's name used again", "store replaced from a backup",
+          "entries sent from the disk"}) {
         CAPTURE(what);
         CHECK(seen.contains(what));
     }

@@ -56,6 +56,7 @@ struct Swarm {
     std::size_t snapshot_chunk_bytes = 4096;
     std::uint64_t snapshot_window_bytes = 1U << 20;
     std::uint64_t segment_bytes = 64U << 10;
+    std::uint64_t log_segments_max = 4;
     std::uint64_t record_bytes_max = 16U << 10;
     std::size_t history_events_max = 1000;
     std::int64_t history_ns = 0;  // on disk; 0: only in memory

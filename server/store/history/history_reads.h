@@ -18,7 +18,7 @@
 #include "server/store/backend.h"
 #include "server/store/history/history_keeper.h"
 #include "server/store/semaphore.h"
-#include "server/store/write/write_budget.h"
+#include "server/store/write/shared_limit.h"
 
 namespace cairn::server {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <limits>
 
-#include "server/store/write/log_room.h"
+#include "server/store/write/admission.h"
 
 namespace cairn::server {
 
@@ -14,13 +14,12 @@ SnapshotLimits fitted_to_memory(SnapshotLimits limits) {
     limits.kept_bytes_max = std::min(limits.kept_bytes_max, bytes / 32);
     limits.entries_kept =
         std::min<std::uint64_t>(limits.entries_kept, bytes / 32 / entry_memory_bytes);
-    limits.kept_for_member_bytes_max = std::min(limits.kept_for_member_bytes_max, bytes / 16 * 15);
     return limits;
 }
 
-// Where the log can begin if no member needs more than what is always kept.
+// Where the log can begin in memory.
 raft::Index free_target(const raft::Log& log, const SnapshotLimits& limits,
-                        raft::Index snapshot_index, std::size_t bytes_max = SIZE_MAX) {
+                        raft::Index snapshot_index, std::size_t bytes_max) {
     const raft::Index covered = std::clamp(snapshot_index, log.base().index, log.last_index());
     return std::max(
         covered - std::min({covered, limits.entries_kept, bytes_max / 2 / entry_memory_bytes}),
@@ -31,10 +30,7 @@ raft::Index free_target(const raft::Log& log, const SnapshotLimits& limits,
 
 LogTrimmer::LogTrimmer(raft::Node& node, raft::Storage& storage, const SnapshotLimits& limits,
                        raft::Index snapshot_index)
-    : node_(node),
-      storage_(storage),
-      limits_(fitted_to_memory(limits)),
-      log_bytes_due_(limits.log_bytes_max) {
+    : node_(node), storage_(storage), limits_(fitted_to_memory(limits)) {
     // The disk may still have entries from before the snapshot, which every start would read.
     // A base that may still move down must not be released.
     if (snapshot_index != 0 && !node.core().may_leap()) {
@@ -45,32 +41,32 @@ LogTrimmer::LogTrimmer(raft::Node& node, raft::Storage& storage, const SnapshotL
     }
 }
 
-void LogTrimmer::plan(raft::Index snapshot_index, raft::Index sent_index, std::int64_t now_ns,
-                      std::size_t kept_bytes_max) {
+void LogTrimmer::plan(raft::Index snapshot_index, std::size_t kept_bytes_max) {
     if (snapshot_index >= node_.core().log().base().index) {
-        trim_to_ = target(snapshot_index, sent_index, now_ns, kept_bytes_max);
+        trim_to_ = free_target(node_.core().log(), limits_, snapshot_index, kept_bytes_max);
     }
+}
+
+void LogTrimmer::release_until(raft::Index index) {
+    released_index_ = std::max(released_index_, index);
+    node_.compact(0, index + 1);
+    storage_.release(node_.core().options().group, index + 1);
 }
 
 bool LogTrimmer::turn(raft::Index snapshot_index, raft::Index sent_index, std::int64_t now_ns) {
     const raft::Log& log = node_.core().log();
-    if (log_memory_bytes(log) + others_bytes_ <= limits_.log_memory_bytes_max / 2) {
-        tight_since_ns_.reset();
-    } else if (!tight_since_ns_) {
-        tight_since_ns_ = now_ns;
+    kept_since_ns_ = keeps_on_disk_ ? kept_since_ns_ : now_ns;
+    if (keeps_on_disk_ && !trim_to_ && now_ns >= next_release_ns_ &&
+        snapshot_index >= log.base().index) {
+        next_release_ns_ = now_ns + limits_.resend_ns;
+        trim_to_ = log.base().index;
     }
-    // A tight log slows writers, so what members no longer need doesn't wait for the next snapshot.
-    if (is_tight() && !trim_to_) {
-        const raft::Index base = log.base().index;
-        const raft::Index last = std::max(target(snapshot_index, sent_index, now_ns), base);
-        if (last == free_target(log, limits_, snapshot_index)) {
-            tight_since_ns_ = now_ns;  // only time that is due to a member counts against it
-        }
-        if (std::min(last, log.stable_index()) > base) {
-            trim_to_ = last;
-        }
+    // Entries that this node's own disk didn't have at the last trim must not slow down writers.
+    if (!trim_to_ && log_memory_bytes(log, 0, std::min(snapshot_index, log.stable_index())) >
+                         limits_.log_memory_bytes_max / 8) {
+        plan(snapshot_index);
     }
-    if (trim_to_ && trim()) {
+    if (trim_to_ && trim(first_needed(*trim_to_, sent_index, now_ns))) {
         return true;
     }
     if (shed_until_ != 0) {
@@ -90,64 +86,57 @@ double LogTrimmer::fill(raft::Index snapshot_index) const {
     // A snapshot frees only what is applied, and the next has to wait for its end.
     const raft::Log& log = core.log();
     const raft::Index applied = core.handed_out_commit();
-    const std::size_t bytes = log.bytes() - log.bytes_after(applied);
+    const std::size_t bytes =
+        log.bytes_after(std::clamp(snapshot_index, log.base().index, applied)) -
+        log.bytes_after(applied);
     const std::size_t memory_bytes = log_memory_bytes(log, snapshot_index, applied);
-    return std::max(static_cast<double>(bytes) / static_cast<double>(log_bytes_due_),
+    return std::max(static_cast<double>(bytes) / static_cast<double>(limits_.log_bytes_max),
                     static_cast<double>(memory_bytes) * 8 / 3 /
                         static_cast<double>(limits_.log_memory_bytes_max));
 }
 
-raft::Index LogTrimmer::target(raft::Index snapshot_index, raft::Index sent_index,
-                               std::int64_t now_ns, std::size_t kept_bytes_max) const {
-    const raft::Log& log = node_.core().log();
-    raft::Index last = free_target(log, limits_, snapshot_index, kept_bytes_max);
-    if (log_memory_bytes(log) + others_bytes_ > limits_.kept_for_member_bytes_max ||
-        now_ns - tight_since_ns_.value_or(now_ns) >= LogRoom::patience_ns) {
-        return last;
+raft::Index LogTrimmer::first_needed(raft::Index trimmed_index, raft::Index sent_index,
+                                     std::int64_t now_ns) const {
+    const raft::Core& core = node_.core();
+    const raft::Index first_stored = std::max(core.log().first_stored_index(), released_index_ + 1);
+    raft::Index first = raft::index_max;
+    // The member's last entry stays, too, because an append names the one before its own.
+    const auto keep_after = [&](raft::Index index) {
+        if (index < std::max(trimmed_index, core.log().base().index) && index + 1 >= first_stored) {
+            first = std::min(first, std::max(index, first_stored));
+        }
+    };
+    keep_after(sent_index);
+    for (const raft::Progress& member : core.progress()) {
+        if (member.state != raft::Progress::State::snapshot && waits_for(member, now_ns)) {
+            keep_after(member.state == raft::Progress::State::probe ? member.next_index - 1
+                                                                    : member.match_index);
+        }
     }
-    for (const raft::Progress& member : node_.core().progress()) {
-        last = needs_log(member, now_ns) ? std::min(last, member.match_index) : last;
-    }
-    return std::min(last, sent_index);
+    return storage_.is_full() ? raft::index_max : first;
 }
 
-bool LogTrimmer::needs_log(const raft::Progress& member, std::int64_t now_ns) const {
-    if (gives_up_on(member.id)) {
-        return false;
-    }
-    if (member.state == raft::Progress::State::replicate) {
-        return is_heard(member.id, limits_.keep_log_ns, now_ns);
-    }
-    // A member whose log is full ignores entries, and is probed again and again.
-    return member.state == raft::Progress::State::probe &&
-           member.match_index >= node_.core().log().first_index() &&
-           is_heard(member.id, limits_.resend_ns, now_ns);
-}
-
-bool LogTrimmer::gives_up_on(raft::NodeId member) const {
-    return is_tight() && std::ranges::find(dispensable_, member) != dispensable_.end();
-}
-
-bool LogTrimmer::is_heard(raft::NodeId member, std::int64_t within_ns, std::int64_t now_ns) const {
-    const std::int64_t heard_ns = node_.last_heard_ns(member);
-    return heard_ns != 0 && now_ns - heard_ns < within_ns;
+// One that is catching up from the disk or a snapshot would lose much work by a short outage.
+bool LogTrimmer::waits_for(const raft::Progress& member, std::int64_t now_ns) const {
+    const std::int64_t heard_ns = node_.last_heard_ns(member.id);
+    const bool is_catching_up = heard_ns > kept_since_ns_ && keeps_on_disk_;
+    return heard_ns != 0 &&
+           (is_catching_up ? now_ns - heard_ns < limits_.give_up_ns
+                           : !member.is_unreachable && now_ns - heard_ns < limits_.keep_log_ns);
 }
 
 // Freeing many entries takes long, so each turn frees some. Returns whether more are left.
-bool LogTrimmer::trim() {
+bool LogTrimmer::trim(raft::Index first_needed) {
     const raft::Log& log = node_.core().log();
     const raft::Index before = log.base().index;
     const raft::Index first_kept =
-        node_.compact(std::min(*trim_to_, before + limits_.trimmed_per_turn_max));
+        node_.compact(std::min(*trim_to_, before + limits_.trimmed_per_turn_max), first_needed);
+    keeps_on_disk_ = first_kept < log.first_index();
     const bool has_more = log.base().index > before && log.base().index < *trim_to_;
     if (!has_more) {
         trim_to_.reset();
         storage_.release(node_.core().options().group, first_kept);
     }
-    // If entries are kept, their size must not trigger the next snapshot right away.
-    const std::size_t growth =
-        limits_.log_bytes_max - std::min(limits_.log_bytes_max, limits_.kept_bytes_max);
-    log_bytes_due_ = std::max(limits_.log_bytes_max, log.bytes() + growth);
     return has_more;
 }
 

@@ -1,4 +1,5 @@
-// Frees the entries that a snapshot includes, except some for members that lag.
+// Frees the entries that a snapshot includes. The disk keeps those that a member still needs
+// (log_sender.h), until the node needs the space (server/node/store_memory.h).
 //
 // Owned by the snapshot service, on the Raft thread; it is told the time. A log that is too large
 // at the start is freed as it is applied: it may have been written with more memory, and may not
@@ -8,7 +9,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
-#include <vector>
 
 #include "raft/core/node.h"
 #include "raft/core/storage.h"
@@ -22,11 +22,11 @@ class LogTrimmer {
     LogTrimmer(raft::Node& node, raft::Storage& storage, const SnapshotLimits& limits,
                raft::Index snapshot_index);
 
-    // `sent_index`: the log must continue a snapshot that is being sent; at most `snapshot_index`.
-    // It keeps at most about `kept_bytes_max` of memory that no member needs now.
-    void plan(raft::Index snapshot_index, raft::Index sent_index, std::int64_t now_ns,
-              std::size_t kept_bytes_max = SIZE_MAX);
-    // Returns whether another turn is needed.
+    // Keeps at most about `kept_bytes_max` of memory before the snapshot.
+    void plan(raft::Index snapshot_index, std::size_t kept_bytes_max = SIZE_MAX);
+    // Frees the entries up to here on disk, whoever needs them. A snapshot must include them.
+    void release_until(raft::Index index);
+    // Returns whether another turn is needed. `sent_index` is SnapshotSender::oldest_index().
     [[nodiscard]] bool turn(raft::Index snapshot_index, raft::Index sent_index,
                             std::int64_t now_ns);
 
@@ -34,31 +34,23 @@ class LogTrimmer {
     double fill(raft::Index snapshot_index) const;
     // False while only the disk has some entries after the snapshot.
     bool continues(raft::Index snapshot_index) const { return snapshot_index >= shed_index_; }
-    // See server/store/write/log_room.h.
-    bool is_tight() const { return tight_since_ns_.has_value(); }
-    // The logs of the node's other stores count, too.
-    void set_share(std::size_t others_bytes) { others_bytes_ = others_bytes; }
-    // Members with a bad disk, which the quorum doesn't need.
-    void set_dispensable(std::vector<raft::NodeId> members) { dispensable_ = std::move(members); }
-    // Whether keeping entries for this member would slow the writers for nothing.
-    bool gives_up_on(raft::NodeId member) const;
-    bool is_heard(raft::NodeId member, std::int64_t within_ns, std::int64_t now_ns) const;
+    // Whether the log is kept for the member. That needs a recent sign of life.
+    bool waits_for(const raft::Progress& member, std::int64_t now_ns) const;
 
  private:
-    raft::Index target(raft::Index snapshot_index, raft::Index sent_index, std::int64_t now_ns,
-                       std::size_t kept_bytes_max = SIZE_MAX) const;
-    bool needs_log(const raft::Progress& member, std::int64_t now_ns) const;
+    raft::Index first_needed(raft::Index trimmed_index, raft::Index sent_index,
+                             std::int64_t now_ns) const;
     void shed();
-    bool trim();
+    bool trim(raft::Index first_needed);
 
     raft::Node& node_;
     raft::Storage& storage_;
     const SnapshotLimits limits_;
-    std::size_t others_bytes_ = 0;
-    std::size_t log_bytes_due_;  // size of the log that triggers the next snapshot
-    std::vector<raft::NodeId> dispensable_;
     std::optional<raft::Index> trim_to_;
-    std::optional<std::int64_t> tight_since_ns_;
+    raft::Index released_index_ = 0;  // by release_until()
+    bool keeps_on_disk_ = false;      // entries that aren't in memory
+    std::int64_t kept_since_ns_ = 0;
+    std::int64_t next_release_ns_ = 0;
     raft::Index shed_until_ = 0;  // the end of the log at the start; 0: nothing is left to shed
     raft::Index shed_index_ = 0;  // the last entry that was freed without a snapshot
 };

@@ -27,11 +27,8 @@ struct SnapshotLimits {
     std::int64_t give_up_ns = 30'000'000'000;
     // After everything was sent: the member loads a large state without reporting progress.
     std::int64_t install_ns = 300'000'000'000;
-    // The log is kept for a member that received a part of a snapshot within this time, or that was
-    // heard within this time and lacks entries.
+    // The disk keeps the entries that a member lacks if it was heard within this time.
     std::int64_t keep_log_ns = 5'000'000'000;
-    // But not if the log needs more memory than this: a slow member may take hours.
-    std::size_t kept_for_member_bytes_max = 512U << 20;
     std::int64_t retry_ns = 10'000'000'000;  // after a snapshot that failed
 };
 

@@ -10,17 +10,14 @@
 namespace cairn::server {
 
 raft::Index SnapshotSender::oldest_index() const {
-    raft::Index oldest = source_.last_index;
+    raft::Index oldest = raft::index_max;
+    const std::span<const raft::Progress> members = node_.core().progress();
     for (const std::shared_ptr<Sending>& sending : sending_) {
-        // Writers must not be slowed for a member that has stopped. A snapshot that fits the window
-        // is all sent even to a member that is down, and takes no time to install.
-        const bool is_installing =
-            sending->sent_all && sending->furthest_offset > 0 &&
-            (!source_.trimmer.is_tight() ||
-             source_.trimmer.is_heard(sending->peer, limits_.keep_log_ns, now_ns_));
-        if (sending->is_opened && !source_.trimmer.gives_up_on(sending->peer) &&
-            now_ns_ - sending->progress_ns <
-                (is_installing ? limits_.install_ns : limits_.keep_log_ns)) {
+        const auto member = std::ranges::find(members, sending->peer, &raft::Progress::id);
+        const bool is_continued =
+            sending->meta.last_included_index + 1 >= node_.core().log().first_stored_index();
+        if (is_continued && member != members.end() &&
+            source_.trimmer.waits_for(*member, now_ns_)) {
             oldest = std::min(oldest, sending->meta.last_included_index);
         }
     }
@@ -91,7 +88,14 @@ void SnapshotSender::pump(const std::shared_ptr<Sending>& sending) {
             sending->sent_offset >= sending->buffer_offset + sending->buffer.size()) {
             return read_ahead(sending);
         }
-        send_chunk(*sending);
+        const std::string_view data =
+            std::string_view(sending->buffer)
+                .substr(sending->sent_offset - sending->buffer_offset, limits_.chunk_bytes);
+        if (send_chunk(*sending, sending->sent_offset, data)) {
+            sending->first_bytes[sending->sent_offset] = data.front();
+            sending->sent_offset += data.size();
+            sending->sent_all = sending->sent_all || sending->sent_offset == sending->content.bytes;
+        }
     }
 }
 
@@ -121,25 +125,21 @@ void SnapshotSender::read_ahead(const std::shared_ptr<Sending>& sending) {
         });
 }
 
-void SnapshotSender::send_chunk(Sending& sending) {
-    const std::string_view data =
-        std::string_view(sending.buffer)
-            .substr(sending.sent_offset - sending.buffer_offset, limits_.chunk_bytes);
+bool SnapshotSender::send_chunk(Sending& sending, std::uint64_t offset, std::string_view data) {
     raft::InstallSnapshot chunk;
     chunk.last_included = {sending.meta.last_included_index, sending.meta.last_included_term,
                            sending.meta.last_included_stamp_ns};
     chunk.configuration = sending.meta.configuration;
     chunk.content_bytes = sending.content.bytes;
     chunk.content_crc = sending.content.crc;
-    chunk.offset = sending.sent_offset;
+    chunk.offset = offset;
     chunk.data = raft::Payload::copy_of(data);
     if (!node_.send_snapshot_chunk(sending.peer, std::move(chunk))) {
         sending.failed = true;  // it isn't needed any more
-        return;
+        return false;
     }
-    sending.sent_offset += data.size();
-    sending.sent_all = sending.sent_all || sending.sent_offset == sending.content.bytes;
     source_.request_turn();  // flushes
+    return true;
 }
 
 void SnapshotSender::on_reply(const raft::InstallSnapshotReply& reply) {
@@ -157,13 +157,18 @@ void SnapshotSender::on_reply(const raft::InstallSnapshotReply& reply) {
         }
         // The member may have started over.
         sending->sent_all = sending->sent_all && reply.next_offset >= sending->acknowledged_offset;
+        const bool took_probe = reply.next_offset == sending->acknowledged_offset + 1;
         sending->acknowledged_offset = reply.next_offset;
-        sending->sent_offset = std::max(sending->sent_offset, reply.next_offset);
+        sending->sent_offset =
+            took_probe ? reply.next_offset : std::max(sending->sent_offset, reply.next_offset);
+        std::erase_if(sending->first_bytes, [&](const auto& chunk) {
+            return chunk.first < reply.next_offset || chunk.first >= sending->sent_offset;
+        });
         pump(sending);
     }
 }
 
-bool SnapshotSender::turn(std::int64_t now_ns) {
+void SnapshotSender::turn(std::int64_t now_ns) {
     now_ns_ = now_ns;
     for (const std::shared_ptr<Sending>& sending : sending_) {
         if (sending->over) {
@@ -190,21 +195,27 @@ bool SnapshotSender::turn(std::int64_t now_ns) {
         }
         sending->resent_ns = now_ns_;
         // A member that was down would install it, only to need the newest one next.
-        const bool is_outdated = !sending->reading && sending->furthest_offset == 0 &&
-                                 sending->meta.last_included_index <
-                                     std::min(source_.last_index, node_.core().log().base().index);
+        const bool is_outdated =
+            !sending->reading && sending->furthest_offset == 0 &&
+            sending->meta.last_included_index <
+                std::min(source_.last_index, node_.core().log().first_stored_index() - 1);
         if (sending->failed || stuck || is_outdated) {
             sending->over = true;
             node_.snapshot_failed(sending->peer);
             continue;
         }
-        // If everything was sent, the last chunk or its reply may be lost.
+        if (const auto probe = sending->first_bytes.find(sending->acknowledged_offset);
+            probe != sending->first_bytes.end()) {
+            send_chunk(*sending, probe->first, {&probe->second, 1});
+            continue;
+        }
+        // The member has started over, or continues an earlier transfer.
         const std::uint64_t last_byte =
             sending->content.bytes - std::min<std::uint64_t>(sending->content.bytes, 1);
         sending->sent_offset = std::min(sending->acknowledged_offset, last_byte);
         pump(sending);
     }
-    return remove_ended();
+    remove_ended();
 }
 
 void SnapshotSender::close() {
@@ -214,7 +225,7 @@ void SnapshotSender::close() {
     remove_ended();
 }
 
-bool SnapshotSender::remove_ended() {
+void SnapshotSender::remove_ended() {
     const auto has_ended = [this](const std::shared_ptr<Sending>& sending) {
         if (sending->over) {
             sending->permit.reset();
@@ -223,7 +234,7 @@ bool SnapshotSender::remove_ended() {
         }
         return sending->over;
     };
-    return std::erase_if(sending_, has_ended) > 0;
+    std::erase_if(sending_, has_ended);
 }
 
 }  // namespace cairn::server

@@ -1,11 +1,15 @@
 // Sends the newest snapshot to the members that need trimmed entries: in chunks, within a window,
-// and again what seems lost.
+// and again what was lost.
+//
+// A slow link looks like a loss, and duplicates would clog it. So after a silence the member gets
+// only the first byte that it hasn't acknowledged. If it takes that byte, the rest was lost.
 //
 // Owned by the snapshot service, on the Raft thread; the snapshot thread reads the files.
 #pragma once
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -39,16 +43,15 @@ class SnapshotSender {
           permits_(std::move(permits)),
           source_(std::move(source)) {}
 
-    // Resends what seems lost, and ends transfers that are done, stuck or no longer needed. Returns
-    // whether one has ended.
-    bool turn(std::int64_t now_ns);
+    // Resends what seems lost, and ends transfers that are done, stuck or no longer needed.
+    void turn(std::int64_t now_ns);
     void on_wanted(raft::NodeId peer);
     void on_reply(const raft::InstallSnapshotReply& reply);
     // Ends all transfers. Jobs may still be running.
     void close();
 
     bool is_idle() const { return sending_.empty(); }
-    // The index of the oldest snapshot that a member is getting, or else of the newest one.
+    // The index of the oldest snapshot that a member is getting, or else raft::index_max.
     raft::Index oldest_index() const;
 
  private:
@@ -61,7 +64,8 @@ class SnapshotSender {
         std::uint64_t furthest_offset = 0;  // ever acknowledged
         std::int64_t progress_ns = 0;       // when that last grew
         std::int64_t resent_ns = 0;
-        bool sent_all = false;   // since the member last started over
+        std::map<std::uint64_t, char> first_bytes;  // of the unacknowledged chunks, by offset
+        bool sent_all = false;                      // since the member last started over
         bool failed = false;     // given up after a pause, or a bad file would be retried in a loop
         bool is_opened = false;  // it has got its permit
         bool over = false;       // to be removed
@@ -78,8 +82,8 @@ class SnapshotSender {
     void open(const std::shared_ptr<Sending>& sending);
     void pump(const std::shared_ptr<Sending>& sending);
     void read_ahead(const std::shared_ptr<Sending>& sending);
-    void send_chunk(Sending& sending);
-    bool remove_ended();
+    bool send_chunk(Sending& sending, std::uint64_t offset, std::string_view data);
+    void remove_ended();
 
     raft::Node& node_;
     SnapshotRunner& runner_;

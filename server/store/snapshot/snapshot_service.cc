@@ -39,9 +39,8 @@ void SnapshotService::turn(std::int64_t now_ns, bool may_load) {
     if (may_load) {
         start_loading();
     }
-    if (wanted_index_ != 0 && wanted_index_ <= last_index_) {
-        wanted_index_ = 0;
-        storage_.release(node_.core().options().group, last_index_ + 1);
+    if (unreleased_index_ != 0 && unreleased_index_ <= last_index_) {
+        trimmer_.release_until(std::exchange(unreleased_index_, 0));
     }
     if (!state_machine_.is_lent()) {
         maybe_begin();
@@ -49,10 +48,7 @@ void SnapshotService::turn(std::int64_t now_ns, bool may_load) {
     } else if (!taking_) {
         permit_.reset();  // other stores can use it
     }
-    if (sender_.turn(now_ns) &&
-        node_.core().log().base().index + limits_.entries_kept < last_index_) {
-        trimmer_.plan(last_index_, sender_.oldest_index(), now_ns);
-    }
+    sender_.turn(now_ns);
     if (trimmer_.turn(last_index_, sender_.oldest_index(), now_ns)) {
         request_turn_();
     }
@@ -79,6 +75,11 @@ void SnapshotService::release_log_until(raft::Index index) {
         index != 0 && core.log().last_index() == 0 && core.lacks_lost_entries()) {
         return storage_.reset_log(core.options().group, 1);
     }
+    unreleased_index_ = std::max(unreleased_index_, index);
+    take_including(index);
+}
+
+void SnapshotService::take_including(raft::Index index) {
     wanted_index_ = std::max(wanted_index_, index);
     request_turn_();
 }
@@ -271,7 +272,7 @@ void SnapshotService::finish_taking(const std::string& error) {
         statistics_.last_bytes = taking->bytes;
         statistics_.last_duration_ns = now_ns_ - taking->began_ns;
         spdlog::info("{}took a snapshot at index {}", log_prefix, last_index_);
-        trimmer_.plan(last_index_, sender_.oldest_index(), now_ns_);
+        trimmer_.plan(last_index_);
     } else {
         ++statistics_.failed;
         has_failed_ = true;

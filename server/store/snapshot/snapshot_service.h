@@ -3,16 +3,14 @@
 //
 // Owned by the replica, on the Raft thread; the snapshot thread reads and writes the files. A
 // snapshot is taken in slices between turns, while entries are applied. One is taken and one is
-// received at a time. The log is not trimmed beyond a snapshot that is being sent, or the member
-// would need another one afterwards; but the log may not become too large. Slices and windows limit
-// the memory.
+// received at a time. Slices and windows limit the memory.
 //
 // A node has no memory for two states. Once a received snapshot is verified and on disk, the log
 // continues after it, the old state is dropped (fsm::StateMachine::drop), and the new one is
 // loaded. The node is then like one that starts with this file, but it takes entries and votes.
 //
 // If a snapshot can't be written, the log grows until a retry succeeds, or up to its limit
-// (server/store/write/log_room.h). A snapshot that turns out to be damaged is replaced with a new
+// (server/store/write/admission.h). A snapshot that turns out to be damaged is replaced with a new
 // one.
 #pragma once
 
@@ -62,18 +60,18 @@ class SnapshotService {
     using Taken = std::function<void(raft::Index index, const std::string& error)>;
     void take(Taken done);
 
-    // Takes a snapshot that includes this entry, once it is applied, and frees the log on disk up
-    // to there.
+    // Takes a snapshot that includes this entry, once it is applied.
+    void take_including(raft::Index index);
+    // The same, and frees the log on disk up to there, even if a member needs it.
     void release_log_until(raft::Index index);
     // For a store that is deleted: ends all work. Jobs may still be running.
     void close();
     bool is_taking() const { return permit_ != nullptr; }
     // Whether nothing but time or a message gives it work.
     bool is_idle() const { return !is_taking() && sender_.is_idle() && !loading_; }
-    void set_share(std::size_t others_log_bytes) { trimmer_.set_share(others_log_bytes); }
-    // Frees entries before the snapshot, as far as no member needs them, down to about this memory.
+    // Frees entries before the snapshot, down to about this memory.
     void shrink_log(std::size_t kept_bytes) {
-        trimmer_.plan(last_index_, sender_.oldest_index(), now_ns_, kept_bytes);
+        trimmer_.plan(last_index_, kept_bytes);
         request_turn_();
     }
 
@@ -81,9 +79,6 @@ class SnapshotService {
     void on_damaged(const std::string& detail);
     // Whether the last attempt to write a snapshot, own or received, has failed.
     bool is_failing() const { return has_failed_ || now_ns_ < receiving_fails_until_ns_; }
-    void set_dispensable(std::vector<raft::NodeId> members) {
-        trimmer_.set_dispensable(std::move(members));
-    }
 
     void on_wanted(raft::NodeId peer) { sender_.on_wanted(peer); }
     void on_chunk(const raft::InstallSnapshot& chunk);
@@ -165,10 +160,11 @@ class SnapshotService {
 
     std::int64_t now_ns_ = 0;
     std::int64_t retry_at_ns_ = 0;
-    raft::Index last_index_ = 0;    // of the newest snapshot on disk
-    raft::Index wanted_index_ = 0;  // by release_log_until(); 0: done
-    bool is_damaged_ = false;       // the newest snapshot
-    bool has_failed_ = false;       // the last one that was taken
+    raft::Index last_index_ = 0;        // of the newest snapshot on disk
+    raft::Index wanted_index_ = 0;      // by take_including()
+    raft::Index unreleased_index_ = 0;  // by release_log_until(); 0: done
+    bool is_damaged_ = false;           // the newest snapshot
+    bool has_failed_ = false;           // the last one that was taken
     std::int64_t receiving_fails_until_ns_ = 0;
     LogTrimmer trimmer_;
     Statistics statistics_;

@@ -20,7 +20,8 @@ bool HeldReplies::has_room(raft::NodeId peer, fsm::TokenId owner,
         return false;
     }
     const auto held = found->second.bytes_of_others.find({owner, is_large});
-    return held == found->second.bytes_of_others.end() || held->second < limits_.large_bytes_max;
+    return held == found->second.bytes_of_others.end() ||
+           held->second < limits_.large_bytes_max / 3;
 }
 
 void HeldReplies::add(raft::NodeId peer, fsm::TokenId owner, std::string& note,

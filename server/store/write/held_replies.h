@@ -12,7 +12,7 @@
 
 #include "raft/core/transport.h"
 #include "server/budget/fair_queue.h"
-#include "server/store/write/write_budget.h"
+#include "server/store/write/shared_limit.h"
 #include "server/store/write/write_limits.h"
 
 namespace cairn::server {

@@ -8,7 +8,7 @@ namespace cairn::server {
 
 struct WriteLimits {
     // Writes that wait for a leader or for their turn. Users share this limit, the next one and
-    // work_max as server/store/write/write_budget.h describes.
+    // work_max as server/store/write/admission.h describes.
     std::size_t held_max = 16384;
     // Their commands, and those that were forwarded, which are kept in case of a retry.
     std::size_t held_bytes_max = std::size_t{64} << 20U;
@@ -23,14 +23,12 @@ struct WriteLimits {
     std::size_t forwarded_max = 65536;     // at the leader, without an answer
     std::int64_t hold_ns = 1'500'000'000;  // how long a write waits for a leader
     std::int64_t pause_ns = 5'000'000;     // before a node that refused is asked again
-    // Proposed and not replicated, of writes whose command and result have large_bytes_min or more.
+    // Proposed and not applied, of writes whose command and result have large_bytes_min or more.
     // Small commands and replies don't wait for more; they overtake large ones on the way to the
-    // leader and back, too. Also what one user's replies may have while they wait for one follower.
-    std::size_t large_bytes_max = std::size_t{1} << 20U;
+    // leader and back, too. A third of it is what one user's replies may have while they wait for
+    // one follower.
+    std::size_t large_bytes_max = std::size_t{3} << 20U;
     std::size_t large_bytes_min = std::size_t{64} << 10U;
-    // Once a large command is committed, the next waits this long for the remaining members.
-    // Otherwise one of them would fall behind, and reads on it would wait until it has caught up.
-    std::int64_t straggler_ns = 50'000'000;
     // How long to wait for the answer of a leader after another one was elected.
     std::int64_t outlived_ns = 500'000'000;
 

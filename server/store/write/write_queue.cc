@@ -51,15 +51,13 @@ Failure failure_of(v1::ForwardReply::Outcome outcome) {
 }  // namespace
 
 WriteQueue::WriteQueue(raft::Node& node, raft::Transport& transport,
-                       const fsm::StateMachine& machine, LogRoom& log_room,
+                       const fsm::StateMachine& machine, Admission& admission,
                        const WriteLimits& limits, std::uint64_t first_forward_id)
     : node_(node),
       transport_(transport),
       machine_(machine),
       limits_(limits),
-      places_(limits.held_max),
-      held_bytes_(limits.held_bytes_max),
-      pacer_(node.core(), machine, log_room, limits),
+      admission_(admission),
       replies_(transport, limits),
       next_forward_id_(first_forward_id) {}
 
@@ -100,22 +98,13 @@ void WriteQueue::on_forward_request(raft::NodeId from, v1::ForwardRequest& reque
     admit(std::move(write));
 }
 
-void WriteQueue::set_share(std::size_t others_bytes) {
-    const std::size_t whole = limits_.held_bytes_max;
-    const std::size_t bytes = std::min(whole, fair_share(others_bytes, 2 * whole, 3));
-    held_bytes_.set_max(bytes);
-    places_.set_max(bytes == whole ? limits_.held_max : limits_.held_max * bytes / whole);
-}
-
 void WriteQueue::admit(Pending write) {
     const std::size_t bytes = write.bytes().size();
     write.writer = {owner_of(write.bytes()), limits_.is_large(bytes)};
-    if (!places_.admits(write.writer, 1) || !held_bytes_.admits(write.writer, bytes)) {
+    if (!admission_.admit_queued(write.writer, bytes, write.ticket)) {
         finish(write, Failure::overloaded);
         return;
     }
-    write.place = places_.take(write.writer, 1);
-    write.bytes_held = held_bytes_.take(write.writer, bytes);
     queued_.push_back(std::move(write));
 }
 
@@ -128,14 +117,9 @@ fsm::TokenId WriteQueue::owner_of(std::string_view command) {
     return sender == 0 ? 0 : last_owner_.second;
 }
 
-void WriteQueue::start_turn(std::int64_t now_ns, bool disk_full, std::uint64_t data_room_bytes) {
+void WriteQueue::start_turn(std::int64_t now_ns, bool disk_full) {
     now_ns_ = now_ns;
-    data_room_bytes_ = data_room_bytes;
     send_held_replies();
-    // Writes must not time out because of a member that the quorum doesn't need.
-    pacer_.start_turn(now_ns, waiting_.any_first([&](const Pending& write) {
-        return now_ns - write.held_since_ns >= limits_.hold_ns / 2;
-    }));
     const raft::Core& core = node_.core();
     const bool can_propose = core.is_leader() && !core.is_transferring();
     if (gathering_.holds(can_propose ? queued_.size() : 0, last_round(), now_ns) || queued() == 0) {
@@ -194,7 +178,7 @@ void WriteQueue::choose_proposals(bool disk_full) {
     std::erase_if(starting_, [&](Pending& write) {
         // While nobody waits, there is no turn to wait for.
         if (waiting_.empty() && !disk_full &&
-            takes_turn(write, pacer_.cost_of(write.writer.owner, write.bytes()))) {
+            takes_turn(write, admission_.cost_of(write.writer.owner, write.bytes()))) {
             return false;
         }
         const Line line{write.writer, write.origin};
@@ -206,7 +190,7 @@ void WriteQueue::choose_proposals(bool disk_full) {
             finish(write, Failure::disk_full);
             return true;
         }
-        const WritePacer::Cost cost = pacer_.cost_of(write.writer.owner, write.bytes());
+        const Admission::Cost cost = admission_.cost_of(write.writer.owner, write.bytes());
         if (cost.writer.is_large && !line.writer.is_large) {
             waiting_.push({cost.writer, line.origin}, std::move(write));
             return true;
@@ -219,19 +203,13 @@ void WriteQueue::choose_proposals(bool disk_full) {
     });
 }
 
-bool WriteQueue::takes_turn(Pending& write, const WritePacer::Cost& cost) {
+bool WriteQueue::takes_turn(Pending& write, const Admission::Cost& cost) {
     if (!replies_.has_room(write.origin, write.writer.owner, cost.returned_bytes) ||
-        !pacer_.admits(cost, write.bytes())) {
+        !admission_.admits(cost, write.bytes())) {
         return false;
     }
     const raft::Index index = node_.core().log().last_index() + 1 + payloads_.size();
-    write.place = pacer_.take(cost, write.bytes(), index);
-    const std::uint64_t growth_bytes = write.bytes().size() + fsm::value_overhead_bytes;
-    if (growth_bytes > data_room_bytes_) {
-        fsm::append_cluster_full(write.bytes());
-    } else {
-        data_room_bytes_ -= growth_bytes;
-    }
+    write.ticket = admission_.take(cost, write.bytes(), index);
     // From here on the command isn't needed again: it is proposed or refused.
     payloads_.push_back(payload_of(write));
     return true;
@@ -242,14 +220,12 @@ void WriteQueue::propose_chosen() {
     payloads_.resize(node_.core().proposable(payloads_));
     const raft::ProposeResult proposed = node_.propose(payloads_, now_ns_);
     const std::size_t taken = proposed.error == raft::ProposeError::none ? payloads_.size() : 0;
-    pacer_.forget_unproposed();
     for (std::size_t i = 0; i < starting_.size(); ++i) {
         Pending& write = starting_[i];
         if (i >= taken) {
             finish(write, Failure::overloaded);
             continue;
         }
-        write.bytes_held.reset();
         if (write.of_peer) {
             std::string().swap(write.of_peer->command);
         }
@@ -337,7 +313,7 @@ bool WriteQueue::send_forwards(std::span<Pending> writes, raft::NodeId leader) {
     }
     for (Pending& write : writes) {
         write.started_ns = now_ns_;
-        write.place.reset();
+        write.ticket.count.reset();
         write.forward_id = ++next_forward_id_;
         write.leader = leader;
         write.outlived_since_ns = 0;
@@ -362,7 +338,7 @@ void WriteQueue::on_forward_reply(raft::NodeId from, v1::ForwardReply& reply, st
     } else if (reply.outcome() == v1::ForwardReply::NOT_LEADER) {
         // Not applied: retry with the next leader, but not forever.
         write.held_since_ns = std::max(write.held_since_ns, now_ns - limits_.hold_ns / 2);
-        write.place = places_.take(write.writer, 1);
+        admission_.requeue(write.writer, write.ticket);
         queued_.push_back(std::move(write));
         refused_by_ = from;
         ask_again_ns_ = now_ns + limits_.pause_ns;
@@ -470,7 +446,9 @@ void WriteQueue::finish(Pending& write, Failure failure, const fsm::Output* outp
     if (write.is_answered()) {
         return;
     }
-    write.bytes_held.reset();
+    if (write.index == 0) {  // an entry stays in the log after a timeout
+        write.ticket = {};
+    }
     if (write.origin != 0) {
         ++statistics_.for_peers;
         if (on_peers_write) {

@@ -27,11 +27,9 @@
 #include "server/budget/fair_queue.h"
 #include "server/store/backend.h"
 #include "server/store/gathering.h"
+#include "server/store/write/admission.h"
 #include "server/store/write/held_replies.h"
-#include "server/store/write/log_room.h"
-#include "server/store/write/write_budget.h"
 #include "server/store/write/write_limits.h"
-#include "server/store/write/write_pacer.h"
 
 namespace cairn::server {
 
@@ -40,7 +38,7 @@ class WriteQueue {
     // `first_forward_id` must differ between runs of the program, so that a late answer to an
     // earlier run isn't taken for one to this run.
     WriteQueue(raft::Node& node, raft::Transport& transport, const fsm::StateMachine& machine,
-               LogRoom& log_room, const WriteLimits& limits, std::uint64_t first_forward_id);
+               Admission& admission, const WriteLimits& limits, std::uint64_t first_forward_id);
 
     void submit(AskedPointer<Write> asked, std::int64_t now_ns);
     // Proposes a command of the replica itself now, ahead of the queued writes. It has no answer.
@@ -58,9 +56,7 @@ class WriteQueue {
 
     // Proposes or forwards what is queued. With `disk_full` a leader proposes only commands that
     // need no room (fsm::needs_room).
-    // What it proposes beyond `data_room_bytes` may not grow the data.
-    void start_turn(std::int64_t now_ns, bool disk_full = false,
-                    std::uint64_t data_room_bytes = UINT64_MAX);
+    void start_turn(std::int64_t now_ns, bool disk_full = false);
     // At the end of each turn.
     void send_held_replies() { replies_.send(now_ns_); }
     // False if on_committed() would ignore any output, as on a follower.
@@ -79,12 +75,11 @@ class WriteQueue {
     std::size_t queued() const { return queued_.size() + waiting_.size(); }
     std::size_t committing() const { return committing_.size(); }
     std::size_t forwarded() const { return forwarded_.size(); }
-    std::size_t held_bytes() const { return held_bytes_.used(); }
+    std::size_t held_bytes() const { return admission_.queued_bytes(); }
     // The memory of the writes and replies that wait, estimated.
-    std::size_t memory_bytes() const { return held_bytes() + reply_bytes() + 512 * places_.used(); }
-    // The queues of the node's other stores have `others_bytes`. Together they get twice the
-    // limits of one.
-    void set_share(std::size_t others_bytes);
+    std::size_t memory_bytes() const {
+        return held_bytes() + reply_bytes() + 512 * admission_.queued_count();
+    }
     std::size_t reply_bytes() const { return replies_.bytes(); }
     const WriteLimits& limits() const { return limits_; }
 
@@ -119,8 +114,7 @@ class WriteQueue {
         std::int64_t started_ns = 0;  // when it was proposed or forwarded; 0: not yet
         std::int64_t commit_ns = 0;
         Writer writer;  // by the size of its command
-        WriteBudget::Part bytes_held;
-        WriteBudget::Part place;  // in places_ while it is queued, then in the pacer's work
+        Admission::Ticket ticket;
         // Proposed.
         raft::Index index = 0;
         raft::Term term = 0;
@@ -144,7 +138,7 @@ class WriteQueue {
     fsm::TokenId owner_of(std::string_view command);
     Gathering::Round last_round() const;
     void choose_proposals(bool disk_full);
-    bool takes_turn(Pending& write, const WritePacer::Cost& cost);
+    bool takes_turn(Pending& write, const Admission::Cost& cost);
     void propose_chosen();
     raft::Payload payload_of(Pending& write);
     void forward_queued();
@@ -164,13 +158,10 @@ class WriteQueue {
     raft::Transport& transport_;
     const fsm::StateMachine& machine_;
     const WriteLimits limits_;
-    WriteBudget places_;
-    WriteBudget held_bytes_;
-    WritePacer pacer_;
+    Admission& admission_;
     HeldReplies replies_;
     std::pair<fsm::TokenId, fsm::TokenId> last_owner_;  // a sender and its owner
     std::int64_t now_ns_ = 0;                           // of this turn
-    std::uint64_t data_room_bytes_ = UINT64_MAX;        // what is left in this turn
     std::vector<Pending> queued_;                       // since the last proposal
     FairQueue<Line, Pending> waiting_;  // for their turn, or for room on the way to the leader
     bool may_hold_peers_writes_ = false;

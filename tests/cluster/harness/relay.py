@@ -7,7 +7,7 @@ connection from `a` to `b` is the one-way link from `a` to `b`.
 A link that is cut is silent, as on a network that loses packets: connections stay open and nothing passes, new ones get no
 answer. What was under way is late when the link is healed, not lost, as TCP would repeat it.
 
-Where `bytes_per_second` is set, each link carries about so many.
+Where `bytes_per_second` is set, each link carries about so many; with `slow_node`, only the links of that node.
 """
 import select
 import socket
@@ -87,6 +87,8 @@ class Relay:
         self._cut = set()
         self._closed = False
         self.bytes_per_second = None
+        self.slow_node = None
+        self.slow_bytes = 0  # that have passed at that rate
         self._sockets = {}  # to their link, or None before the Hello
         self._ids = [node.id for node in cluster.nodes]
         self._targets = {node.id: node.raft_port for node in cluster.nodes}
@@ -180,13 +182,14 @@ class Relay:
     def _pump(self, link, source, destination):
         try:
             while True:
-                data = source.recv(1 << 16)
+                data = source.recv(1 << 13 if self.slow_node in link else 1 << 16)
                 # Also the end of a connection isn't heard of over a link that is cut.
                 if not self._wait_for(link) or not data:
                     break
                 destination.sendall(data)
-                if self.bytes_per_second:
-                    time.sleep(len(data) / self.bytes_per_second)
+                if (rate := self.bytes_per_second) and self.slow_node in (None, *link):
+                    self.slow_bytes += len(data)
+                    time.sleep(len(data) / rate)
         except (OSError, ValueError):
             pass  # closed
         self._forget(source, destination)

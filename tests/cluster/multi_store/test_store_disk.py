@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import socket
+import time
 
 import cluster as harness
 import metrics
@@ -113,6 +114,67 @@ def test_a_short_history_is_reported_after_a_restart_but_not_after_forget(make_c
     assert metrics.of(node)["cairn_short_histories"].value() == 1
     command(node, "forget", "--store", "busy", "--before", str(store.write("k", "last")))
     eventually(lambda: not short_histories(cluster), "the history has all that it may have")
+
+
+def check_restore_on_small_disk(make_cluster, directory, size):
+    source = stores.Store(make_cluster(size=1), "default")
+    for number in range(48):
+        source.write(f"k{number}", LARGE)
+    path = pathlib.Path(directory, "backup")
+    path.write_bytes(source.backup())
+    cluster = make_cluster(size=size, start=False)
+    node, small = cluster.nodes[0], cluster.nodes[-1]
+    with small_disk(small, "tmpfs", 200) as disk:
+        pathlib.Path(disk.filler).write_bytes(bytes(108 * MEBIBYTE))  # the log takes 32, and 60 stay free
+        other = create(cluster.start(), "other")
+        other.write("k", "first")
+        other.take_snapshot(small)
+        files = eventually(lambda: glob.glob(f"{small.data_dir}/stores/*/history/*"), "the store has a history")
+        time.sleep(2 if size > 1 else 0)  # members report their space every second, and nothing shows that
+        restore = ("store", "restore", "copy", str(path), "--endpoint", f"{node.host}:{node.http_port}")
+        refused = stores.run(*restore, timeout=60)
+        assert refused.returncode != 0 and f"The disk of {'node 3' if size > 1 else ''}" in refused.stderr, refused
+        assert all(map(os.path.exists, files)) and not short_histories(cluster)
+        disk.empty()
+        eventually(lambda: stores.run(*restore, timeout=60).returncode == 0, "it fits")
+
+
+def test_a_restore_that_would_delete_the_histories_is_refused(make_cluster, directory):
+    check_restore_on_small_disk(make_cluster, directory, size=1)
+
+
+@harness.long
+def test_a_restore_is_refused_for_the_disk_of_another_member(make_cluster, directory):
+    check_restore_on_small_disk(make_cluster, directory, size=3)
+
+
+def test_deleting_a_store_takes_no_snapshot_of_another(make_cluster):
+    cluster = make_cluster(size=1)
+    node = cluster.nodes[0]
+    older = create(cluster, "older")
+    stores.Store(cluster, "default").write("large", LARGE)
+    node.take_snapshot()
+    snapshots = os.listdir(f"{node.data_dir}/snapshot")
+    for store in (older, create(cluster, "newer")):
+        store.write("k", "v")
+        store.delete()
+    eventually(lambda: not stores.directories(node), "the files are gone")
+    node.kill()
+    assert stores.run("verify", node.data_dir).returncode == 0
+    cluster.start()
+    assert list(stores.listed(node.client())) == ["default"] and not stores.directories(node)
+    assert os.listdir(f"{node.data_dir}/snapshot") == snapshots and "damaged" not in node.log_tail()
+
+
+def test_a_refused_write_names_the_limit_that_was_reached(make_cluster):
+    cluster = make_cluster(size=1, options=["--max-data-bytes", "2MiB"])
+    small, empty = create(cluster, "small", max_bytes=MEBIBYTE), create(cluster, "empty", max_bytes=MEBIBYTE)
+    small.write("a", LARGE)
+    assert "its quota of 1" in expect(small.client().put("b", LARGE), 507).json["detail"]
+    for name in "ab":
+        stores.Store(cluster, "default").write(name, LARGE)
+    detail = expect(empty.client().put("a", LARGE), 507, "store_full").json["detail"]
+    assert "The cluster is full" in detail and "Delete values" not in detail
 
 
 def test_restores_take_turns(make_cluster, directory):

@@ -80,7 +80,7 @@ TEST_CASE("gateway port: a burst takes one wake-up there and one back, and keeps
     CHECK(raft.poll() == 2);  // the questions, then the turn
     CHECK(rig.turns == 1);
     CHECK(answered.empty());
-    CHECK(gateway.poll() == 1);
+    CHECK(gateway.poll() == 2);  // the wake-up, then the second portion
     REQUIRE(answered.size() == 101);
     CHECK(answered[50] == -1);
     std::erase(answered, -1);

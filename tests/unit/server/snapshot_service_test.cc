@@ -212,11 +212,16 @@ TEST_CASE("snapshots: sent in a window; what gets lost comes again, also after t
     REQUIRE(second.size() == 1);
     CHECK(second[0].offset == 128);
 
-    // Silence: what isn't acknowledged is sent again.
+    // A silence may be a slow link. The rest comes again only if the member lacked the next byte.
     rig.pass(rig.limits.resend_ns + 1);
+    const auto probe = rig.sent_chunks();
+    REQUIRE(probe.size() == 1);
+    CHECK(probe[0].offset == 64);
+    CHECK(probe[0].data.view() == first[1].data.view().substr(0, 1));
+    rig.acknowledge(first[0], 65);
     const auto again = rig.sent_chunks();
     REQUIRE(again.size() == 2);
-    CHECK(again[0].offset == 64);
+    CHECK(again[0].offset == 65);
 
     // Everything has arrived but the installation isn't heard of: the last byte asks for it.
     const std::uint64_t bytes = first[0].content_bytes;
@@ -268,120 +273,45 @@ TEST_CASE("snapshots: a member that begins anew for ever doesn't count as gettin
     CHECK(ended);
 }
 
-TEST_CASE("snapshots: the log is kept for a member that gets one, as long as it isn't too large") {
-    SnapshotLimits limits = small_limits();
-    limits.kept_for_member_bytes_max = 1200;  // five entries, not ten
-    Rig rig({1, 2, 3}, limits);
-    rig.lead_far_ahead();
-    REQUIRE(rig.sent_chunks().size() == 2);
-    rig.write(5, 50);
-    rig.ask();
-    rig.settle();
-    REQUIRE(rig.taken.index == 36);
-    CHECK(rig.node.node.core().log().base().index == 31);
-    rig.write(5, 60);
-    rig.ask();
-    rig.settle();
-    REQUIRE(rig.taken.index == 41);
-    CHECK(rig.node.node.core().log().base().index == 41);
-}
-
-// It checks what it got and makes a state of it, which takes its time where the state is large.
-TEST_CASE("snapshots: the log is kept for a member that was sent all of one and is silent") {
+TEST_CASE("snapshots: only the disk keeps the log for a member that gets one") {
     Rig rig({1, 2, 3}, small_limits());
     rig.lead_far_ahead();
-    std::vector<raft::InstallSnapshot> chunks = rig.sent_chunks();
-    REQUIRE_FALSE(chunks.empty());
-    while (chunks.back().offset + chunks.back().data.size() < chunks.back().content_bytes) {
-        rig.acknowledge(chunks.back(), chunks.back().offset + chunks.back().data.size());
-        chunks = rig.sent_chunks();
-        REQUIRE_FALSE(chunks.empty());
-    }
-    const auto next_snapshot = [&](int number) {
-        rig.write(5, number);
-        rig.ask();
-        rig.settle();
-        return rig.node.node.core().log().base().index;
-    };
-    for (int seconds = 0; seconds < 60; ++seconds) {
-        rig.pass(1'000 * ms);
-    }
-    CHECK(next_snapshot(50) == 31);
-    SUBCASE("for minutes") {
-        rig.pass(rig.limits.install_ns);
-        CHECK(next_snapshot(60) == 41);
-    }
-    SUBCASE("until it begins anew") {
-        rig.acknowledge(chunks.back(), 0);
-        rig.pass(rig.limits.keep_log_ns);
-        CHECK(next_snapshot(60) == 41);
-    }
-}
-
-TEST_CASE("snapshots: the log is not kept for a member that acknowledges nothing of a small one") {
-    SnapshotLimits limits = small_limits();
-    limits.window_bytes = 1U << 20;
-    Rig rig({1, 2, 3}, limits);
-    rig.lead_far_ahead();
-    const std::vector<raft::InstallSnapshot> chunks = rig.sent_chunks();
-    REQUIRE_FALSE(chunks.empty());
-    REQUIRE(chunks.back().offset + chunks.back().data.size() == chunks.back().content_bytes);
-    rig.pass(rig.limits.keep_log_ns);
+    rig.acknowledge(rig.sent_chunks().at(0), 64);
     rig.write(5, 50);
     rig.ask();
     rig.settle();
     CHECK(rig.node.node.core().log().base().index == 36);
+    CHECK(rig.node.storage.released == 32);
+    SUBCASE("until it is silent") {
+        rig.pass(rig.limits.keep_log_ns);
+    }
+    SUBCASE("until the disk is full") {
+        rig.node.storage.full = true;
+        rig.pass(rig.limits.resend_ns);
+    }
+    SUBCASE("until the node needs the space, or has to erase the entries") {
+        rig.service.release_log_until(36);
+        rig.settle();
+    }
+    CHECK(rig.node.storage.released == 37);
 }
 
-TEST_CASE("snapshots: the log is kept for a member that is heard and lacks some of it") {
-    SnapshotLimits limits = small_limits();
-    limits.kept_for_member_bytes_max = 4000;
-    Rig rig({1, 2, 3}, limits);
+TEST_CASE("snapshots: the disk keeps the log for a member that is heard and lacks some of it") {
+    Rig rig({1, 2, 3}, small_limits());
     rig.node.lead();
     rig.write(10);
     raft::AppendEntriesReply reply;
     reply.header = rig.node.from(3, rig.node.node.core().term());
     reply.match_index = 4;
     rig.node.step(reply);
-    const auto base_after = [&rig](raft::Index expected) {
-        rig.ask();
-        rig.settle();
-        REQUIRE(rig.taken.index == expected);
-        return rig.node.node.core().log().base().index;
-    };
-    CHECK(base_after(11) == 4);
-    rig.write(1);
-    rig.now = 1000 * ms + limits.keep_log_ns;  // so long not heard
-    CHECK(base_after(12) == 12);
-    rig.now = 1000 * ms;
-    reply.match_index = 12;
+    rig.ask();
+    rig.settle();
+    CHECK(rig.node.node.core().log().base().index == 11);
+    CHECK(rig.node.storage.released == 4);
+    reply.match_index = 8;
     rig.node.step(reply);
-    rig.write(10);
-    CHECK(base_after(22) == 12);
-    rig.write(20);  // now it is too large
-    CHECK(base_after(42) == 42);
-}
-
-TEST_CASE("snapshots: a log that is kept doesn't make one snapshot follow the other") {
-    SnapshotLimits limits = small_limits();
-    limits.log_bytes_max = 1000;
-    limits.kept_bytes_max = 0;
-    Rig rig({1, 2, 3}, limits);
-    rig.node.lead();
-    raft::AppendEntriesReply reply;
-    reply.header = rig.node.from(3, rig.node.node.core().term());
-    reply.match_index = 1;
-    rig.node.step(reply);
-    rig.write(100);
-    rig.settle();
-    REQUIRE(rig.service.statistics().taken == 1);
-    REQUIRE(rig.node.node.core().log().bytes() > 1000);
-    rig.write(5);
-    rig.settle();
-    CHECK(rig.service.statistics().taken == 1);
-    rig.write(100);
-    rig.settle();
-    CHECK(rig.service.statistics().taken == 2);
+    rig.pass(rig.limits.resend_ns);
+    CHECK(rig.node.storage.released == 8);
 }
 
 TEST_CASE("snapshots: a member that was down gets one that the log continues") {
@@ -447,8 +377,11 @@ TEST_CASE("snapshots: received in any order and twice, installed once, with the 
         if (some && next_offset > 0) {
             leader.acknowledge(*some, next_offset);
         }
-        leader.pass(leader.limits.resend_ns + 1);
         chunks = leader.sent_chunks();
+        if (chunks.empty()) {
+            leader.pass(leader.limits.resend_ns + 1);
+            chunks = leader.sent_chunks();
+        }
     }
     CHECK(rounds > 1);
     REQUIRE(member.installs == 1);

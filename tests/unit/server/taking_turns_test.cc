@@ -6,7 +6,7 @@
 #include <doctest/doctest.h>
 
 #include "server/connections/handshake_queue.h"
-#include "server/node/store_contention.h"
+#include "server/node/neighbor_rate.h"
 #include "server/service/store_windows.h"
 #include "tests/unit/server/replica_rig.h"
 
@@ -16,69 +16,89 @@ using namespace cairn;
 using namespace cairn::server;
 using namespace cairn::server::test;
 
+// 1,000 clients of a node that serves 20 requests in each millisecond, behind a network.
 struct WindowRig {
-    static constexpr std::size_t slots = StoreWindows::slots_max;
-
-    void submit(std::size_t count, fsm::StoreId store, User user = 0, bool is_contended = true) {
+    void submit(std::size_t count, fsm::StoreId store = 1, User user = 0) {
         while (count-- > 0) {
             const auto get = make_asked(Get{});
             get->store = store;
             get->user = user;
-            windows.submit(get, is_contended);
+            windows.submit(get);
         }
+    }
+    // Returns the responses per second.
+    int flood(float neighbors_per_s, std::int64_t network_ns) {
+        submit(1000);
+        int responses = 0;
+        for (int step = 0; step < 9000; ++step) {
+            clock.pass(ms);
+            for (int i = 0; i < 20 && clock.steady - started.front()->started_ns >= network_ns;
+                 ++i, ++responses) {
+                started.front()->neighbors_per_s = neighbors_per_s;
+                latency_ns = clock.steady - started.front()->started_ns;
+                windows.finish(*started.front());
+                started.pop_front();
+                submit(1);
+            }
+            windows.tick();
+        }
+        return responses / 9;
     }
 
     FakeClock clock;
-    std::vector<AskedPointer<Get>> started;
+    std::int64_t latency_ns = 0;  // in the node, which a neighbor would have, too
+    std::deque<AskedPointer<Get>> started;
     StoreWindows windows{clock, [this](const AnyRequest& request) {
                              started.push_back(std::get<AskedPointer<Get>>(request));
                          }};
 };
 
+TEST_CASE_FIXTURE(WindowRig, "turns: a light neighbor costs nothing") {
+    CHECK(flood(2, 10 * ms) > 19'900);
+    CHECK(started.size() == 1000);
+}
+
+TEST_CASE("turns: a busy neighbor finds a short queue, and the network's time isn't counted") {
+    for (const std::int64_t network_ns : {1 * ms, 10 * ms}) {
+        WindowRig rig;
+        CHECK(rig.flood(200, network_ns) > 19'000);
+        CHECK(rig.latency_ns <= 2 * network_ns + ms);
+    }
+}
+
 TEST_CASE_FIXTURE(WindowRig, "turns: a flood holds up no other store, user or long poll") {
-    submit(500, 1);
-    CHECK(started.size() == slots);
+    flood(200, ms);
     submit(1, 2);
     CHECK(started.back()->store == 2);
     const auto poll = make_asked(Get{.wait_ms = 1000});
-    poll->store = 1;
-    windows.submit(poll, true);
+    windows.submit(poll);
     CHECK(started.back() == poll);
     submit(1, 1, 9);
-    windows.finish(*started[0]);
-    windows.finish(*started[1]);
-    CHECK(started.size() == slots + 4);
-    CHECK(started.back()->user == 9);
+    for (std::size_t i = 0; i < 4; ++i) {
+        windows.finish(*started[i]);
+    }
+    CHECK(std::ranges::count(started, User{9}, &Request::user) == 1);
 }
 
-TEST_CASE_FIXTURE(WindowRig, "turns: slow requests lose their slots, and waiting counts as time") {
-    submit(500, 1);
-    windows.tick(true);
-    CHECK(started.size() == slots);
-    clock.pass(ns_per_s);
-    windows.tick(true);
-    windows.finish(*started[0]);
-    CHECK(started.size() == 2 * slots);
-    CHECK(started.back()->timeout_ms == started.front()->timeout_ms - 1000);
-}
-
-TEST_CASE_FIXTURE(WindowRig, "turns: a store that is alone has no window") {
-    submit(500, 1);
-    submit(1, 1, 0, false);
-    CHECK(started.size() == slots);  // it doesn't overtake
-    windows.tick(false);
-    submit(500, 1, 0, false);
-    CHECK(started.size() == 1001);
+TEST_CASE_FIXTURE(WindowRig, "turns: stuck requests lose their slots, and waiting counts as time") {
+    flood(200, ms);
+    for (int step = 0; step < 50; ++step) {
+        clock.pass(StoreWindows::interval_ns);
+        windows.tick();
+    }
     CHECK_FALSE(windows.has_waiting());
+    CHECK(started.back()->timeout_ms < started.front()->timeout_ms - 200);
+}
 
-    StoreContention contention;
-    contention.record(1, 0);
-    CHECK_FALSE(contention.has_several_active(0));
-    contention.record(2, 10);
-    contention.record(1, 20);
-    contention.record(1, 30);
-    CHECK(contention.has_several_active(StoreContention::active_ns + 9));
-    CHECK_FALSE(contention.has_several_active(StoreContention::active_ns + 10));
+TEST_CASE("turns: only recent requests of other stores count as the neighbors'") {
+    NeighborRate rate;
+    for (std::int64_t now_ns = 0; now_ns < 5000 * ms; now_ns += 10 * ms) {
+        rate.tick(now_ns);
+        CHECK(rate.record(1) == 0);
+    }
+    CHECK(rate.record(2) == doctest::Approx(100).epsilon(0.05));
+    rate.tick(10'000 * ms);
+    CHECK(rate.record(2) < 0.1);
 }
 
 struct CountingSender final : Sender {

@@ -82,7 +82,7 @@ struct Rig : WriteRig {
         node.acknowledge_all();
     }
     void turn() {
-        log_room.start_turn(time_ns);
+        admission.start_turn(time_ns, {}, {});
         queue.start_turn(time_ns);
     }
     // What is proposed in one turn is applied.
@@ -125,9 +125,9 @@ WriteLimits small_limits() {
     return {.held_max = 200, .held_bytes_max = 8U << 20U, .work_max = 1024};
 }
 
-TEST_CASE("write budget: a writer leaves room for the next, and parts come back") {
-    WriteBudget budget(1000);
-    std::vector<WriteBudget::Part> parts;
+TEST_CASE("shared limit: a writer leaves room for the next, and parts come back") {
+    SharedLimit budget(1000);
+    std::vector<SharedLimit::Part> parts;
     const auto fill = [&](const Writer& writer) {
         const std::size_t before = budget.used();
         while (budget.admits(writer, 1)) {
@@ -236,7 +236,7 @@ TEST_CASE("write fairness: little of one token's work is ahead of a new write") 
     SUBCASE("large results") {
         rig.flood(update_of("big"));
         rig.turn();
-        CHECK(rig.queue.committing() == 1);
+        CHECK(rig.queue.committing() == small_limits().large_bytes_max / megabyte);
     }
     SUBCASE("results of a value that is still in the log") {
         rig.ask(heavy, set_of("new", megabyte));
@@ -250,7 +250,7 @@ TEST_CASE("write fairness: little of one token's work is ahead of a new write") 
 }
 
 TEST_CASE("write fairness: a write that waits at the leader is refused before its deadline") {
-    Rig rig;
+    Rig rig({.large_bytes_max = megabyte});
     rig.ask(heavy, set_of("a", megabyte));
     rig.ask(heavy, set_of("a", megabyte));
     rig.turn();
@@ -331,7 +331,7 @@ TEST_CASE("write fairness: a tight log stops the heavy writer, with room left fo
     Rig rig(small_limits(), log_bytes_max);
     // No snapshot ever makes room.
     for (int i = 0; i < 100; ++i) {
-        rig.time_ns += LogRoom::period_ns / 5;
+        rig.time_ns += Admission::period_ns / 5;
         rig.ask(heavy, set_of("a", megabyte));
         rig.round();
     }
@@ -352,14 +352,15 @@ TEST_CASE("write fairness: a tight log stops the heavy writer, with room left fo
     CHECK(rig.is_applied(removal));
 }
 
-TEST_CASE("write fairness: a follower's tight log slows the heavy writer, but not for ever") {
+TEST_CASE("write fairness: a follower's full log slows the heavy writer only if it is needed") {
     Rig rig;
     v1::LogRoom room;
     room.set_bytes_max(10 * megabyte);
     const auto round = [&] {
-        rig.log_room.on_told(3, room, rig.time_ns);
+        rig.admission.on_report(2, room, rig.time_ns);
         rig.round();
     };
+    round();
     for (int i = 0; i < 3; ++i) {  // a user gets an eighth of the limit
         rig.ask(heavy, set_of("a", megabyte / 2));
     }
@@ -374,28 +375,14 @@ TEST_CASE("write fairness: a follower's tight log slows the heavy writer, but no
         round();
     }
     SUBCASE("it is silent") {
-        rig.time_ns += LogRoom::period_ns;
+        rig.time_ns += Admission::period_ns;
         rig.round();
     }
-    SUBCASE("a snapshot makes some room, which renews the leader's patience") {
-        const auto pass_until = [&](std::int64_t end_ns) {
-            for (; rig.time_ns < end_ns; rig.time_ns += LogRoom::tell_ns) {
-                round();
-            }
-        };
-        pass_until(now + LogRoom::patience_ns / 2);
-        room.set_free_bytes(4 * megabyte);
-        rig.log_room.on_told(3, room, rig.time_ns);
-        room.set_free_bytes(0);
-        pass_until(rig.time_ns + LogRoom::patience_ns);
-        CHECK(rig.queue.queued() == 1);
-        round();
-    }
-    SUBCASE("it never gets room") {
-        for (; rig.time_ns < now + LogRoom::patience_ns; rig.time_ns += LogRoom::tell_ns) {
-            round();
-        }
-        CHECK(rig.queue.queued() == 1);
+    SUBCASE("the other follower catches up") {
+        raft::AppendEntriesReply reply;
+        reply.header = rig.node.from(3, rig.node.node.core().term());
+        reply.match_index = rig.node.node.core().log().last_index();
+        rig.node.step(reply);
         round();
     }
     CHECK(rig.queue.queued() == 0);

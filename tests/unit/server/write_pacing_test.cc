@@ -22,7 +22,8 @@ struct Leader : Rig {
         acknowledge(3);
     }
     void turn(std::int64_t after_ns = 0) {
-        queue.start_turn(time_ns += after_ns);
+        admission.start_turn(time_ns += after_ns, {}, {});
+        queue.start_turn(time_ns);
         node.settle();
     }
     void acknowledge(raft::NodeId follower) {
@@ -63,6 +64,7 @@ TEST_CASE("writes: small ones pass large ones, which wait for each other") {
     CHECK_FALSE(rig.queue.wants_turn());  // when the others are committed
     rig.node.settle();
     CHECK(rig.port.done.size() == 3);
+    rig.admission.start_turn(now, {}, {});
     rig.queue.start_turn(now);
     rig.node.settle();
     REQUIRE(rig.port.done.size() == 4);
@@ -81,41 +83,16 @@ TEST_CASE("writes: nothing asks for turns while writes wait for a new leader") {
     CHECK_FALSE(rig.queue.wants_turn());
 }
 
-TEST_CASE("writes: large ones wait for the slower follower, unless it has fallen behind") {
+TEST_CASE("writes: large ones don't wait for a follower that the majority doesn't need") {
     Leader rig;
     for (int i = 0; i < 4; ++i) {
         rig.submit(std::string(rig.limits.large_bytes_max, 'x'));
     }
-    rig.turn();
-    rig.acknowledge(2);
-    CHECK(rig.port.done.size() == 1);  // the answer doesn't wait
-    CHECK(rig.queue.queued() == 3);
-    rig.acknowledge(3);
-    CHECK(rig.queue.queued() == 2);
-    rig.acknowledge(2);
-    rig.turn(rig.limits.straggler_ns - 1);
-    CHECK(rig.queue.queued() == 2);
-    rig.turn(1);
-    CHECK(rig.queue.queued() == 1);
-    rig.acknowledge(2);
-    CHECK(rig.queue.queued() == 0);
-}
-
-TEST_CASE("writes: none is refused because a follower is always a little slower") {
-    Leader rig;
-    for (int i = 0; i < 50; ++i) {
-        rig.submit(std::string(rig.limits.large_bytes_max, 'x'));
-    }
-    rig.turn();
-    for (int i = 0; i < 50; ++i) {
+    for (std::size_t done = 1; done <= 4; ++done) {
+        rig.turn();
         rig.acknowledge(2);
-        if (rig.queue.committing() == 0) {
-            rig.turn(rig.limits.straggler_ns - 1);
-            rig.acknowledge(3);
-        }
-        rig.queue.sweep(rig.time_ns, 0);
+        CHECK(rig.port.done.size() == done);
     }
-    CHECK(rig.queue.statistics().finished[static_cast<std::size_t>(Failure::none)] == 50);
 }
 
 TEST_CASE("writes: a proposal doesn't wait for the previous one") {

@@ -165,7 +165,7 @@ TEST_CASE("writes: a client's large command moves into the log without a copy") 
 TEST_CASE("writes: the queues of other stores lower the limit, but leave this store its share") {
     const auto held_beside = [](std::size_t others_bytes) {
         Rig rig({1, 2, 3}, {.held_bytes_max = 1600});
-        rig.queue.set_share(others_bytes);
+        rig.admission.start_turn(now, {.used = {.write_bytes = others_bytes}}, {});
         while (rig.port.done.empty()) {
             rig.submit(std::string(10, 'a'));
         }

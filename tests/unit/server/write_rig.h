@@ -20,8 +20,8 @@ struct WriteRig {
                       raft::CoreOptions options = core_options(),
                       std::size_t log_bytes_max = SIZE_MAX)
         : node(std::move(voters), options),
-          log_room(node.node.core(), node.transport, log_bytes_max),
-          queue(node.node, node.transport, state, log_room, limits, 100) {
+          admission(node.node.core(), node.transport, state, limits, log_bytes_max),
+          queue(node.node, node.transport, state, admission, limits, 100) {
         node.committed_hook = [this](const raft::Entry& entry) {
             fsm::Output output;
             output.kind = fsm::Output::Kind::set;
@@ -58,7 +58,7 @@ struct WriteRig {
     TestNode node;
     FakePort port;
     fsm::StateMachine state;
-    LogRoom log_room;
+    Admission admission;
     WriteQueue queue;
 };
 

@@ -1,6 +1,4 @@
 // The log in memory stays within its limit, and members still catch up.
-#include "server/store/write/log_room.h"
-
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -8,6 +6,7 @@
 
 #include <doctest/doctest.h>
 
+#include "server/store/write/admission.h"
 #include "tests/support/etcd_requests.h"
 #include "tests/unit/server/replica_group.h"
 #include "tests/unit/server/snapshot_rig.h"
@@ -61,25 +60,43 @@ struct Loaded : Group {
     std::vector<const Member*> slow;
 };
 
-TEST_CASE("log room: in a full node, only the stores with long logs ignore entries") {
-    Loaded group;
-    group.run(5);
-    LogRoom room(group.follower().core(), group.follower().transport, bytes_max);
-    room.start_turn(0, 0, bytes_max / 2, 0);
-    CHECK_FALSE(room.is_full());
-    room.start_turn(0, 0, bytes_max, 0);
-    CHECK(room.is_full());
-    room.start_turn(0, 0, bytes_max, bytes_max / 2);
-    CHECK_FALSE(room.is_full());
+Admission admission_of(Member& member) {
+    return {member.core(), member.transport, member.replica.state_machine(), {}, bytes_max};
 }
 
-TEST_CASE("log room: a slow snapshot on any member slows the heavy writer, not a light one") {
+TEST_CASE("log memory: in a full node, only the stores with long logs ignore entries") {
+    Loaded group;
+    group.run(5);
+    Admission admission = admission_of(group.follower());
+    admission.start_turn(0, {.used = {.log_bytes = bytes_max / 2}}, {});
+    CHECK_FALSE(admission.is_log_full());
+    admission.start_turn(0, {.used = {.log_bytes = bytes_max}}, {});
+    CHECK(admission.is_log_full());
+    admission.start_turn(0, {.used = {.log_bytes = bytes_max}, .largest_log_bytes = bytes_max / 2},
+                         {});
+    CHECK_FALSE(admission.is_log_full());
+}
+
+TEST_CASE("log memory: a slow snapshot on one follower slows nobody") {
+    Loaded group;
+    group.slow = {&group.follower()};
+    group.run(200);
+    CHECK(group.leader()->core().commit_index() > 150);
+    group.slow.clear();
+    group.run(200);
+    CHECK(group.is_current(group.follower()));
+}
+
+TEST_CASE("log memory: a slow snapshot in the quorum slows the heavy writer, not a light one") {
     Loaded group;
     SUBCASE("the leader") {
         group.slow = {group.leader()};
     }
-    SUBCASE("a follower") {
-        group.slow = {&group.follower()};
+    SUBCASE("both followers") {
+        for (const auto& one : group.members) {
+            group.slow.push_back(one.get());
+        }
+        std::erase(group.slow, group.leader());
     }
     group.run(200);
     CHECK(group.leader()->core().commit_index() < 50);
@@ -90,17 +107,19 @@ TEST_CASE("log room: a slow snapshot on any member slows the heavy writer, not a
     CHECK(group.leader()->core().commit_index() > 100);
 }
 
-TEST_CASE("log room: the last fifth is for the users who didn't fill the rest") {
+TEST_CASE("log memory: the last fifth is for the users who didn't fill the rest") {
     Loaded group;
-    LogRoom room(group.leader()->core(), group.leader()->transport, bytes_max);
-    const std::string command = set_command("a", std::string(value_bytes, 'x'));
+    Admission admission = admission_of(*group.leader());
+    std::string command = set_command("a", std::string(value_bytes, 'x'));
     std::size_t used_bytes = 0;
     std::int64_t now_ns = 0;
     const auto writes_in_next_period = [&](fsm::TokenId owner) {
-        room.start_turn(now_ns += LogRoom::period_ns, used_bytes);
+        admission.start_turn(now_ns += Admission::period_ns, {.used = {.log_bytes = used_bytes}},
+                             {});
+        const Admission::Cost cost = admission.cost_of(owner, command);
         int count = 0;
-        for (; room.admits({owner, true}, command); ++count) {
-            room.take({owner, true}, command);
+        for (; admission.admits(cost, command); ++count) {
+            const Admission::Ticket ticket = admission.take(cost, command, 1);
             used_bytes += command.size() + entry_memory_bytes;
         }
         return count;
@@ -118,22 +137,7 @@ TEST_CASE("log room: the last fifth is for the users who didn't fill the rest") 
     }
 }
 
-TEST_CASE("log room: a member that was away catches up under load, with one snapshot") {
-    Loaded group;
-    Member& away = group.follower();
-    away.cut_off = true;
-    group.run(700);
-    REQUIRE(group.leader()->core().log().base().index > away.core().log().last_index());
-    away.cut_off = false;
-    group.slow = {&away};  // it takes long to get it
-    group.run(200);
-    group.slow.clear();
-    group.run(30);
-    CHECK(group.is_current(away));
-    CHECK(away.replica.snapshots().statistics().installed == 1);
-}
-
-TEST_CASE("log room: a member that loads a snapshot takes entries, and shows nobody its state") {
+TEST_CASE("log memory: a member that loads a snapshot takes entries, and shows nobody its state") {
     Loaded group;
     REQUIRE(group.write(*group.leader(), set_command("same", "v")) == Failure::none);
     group.run(5);
@@ -177,7 +181,7 @@ TEST_CASE("log room: a member that loads a snapshot takes entries, and shows nob
     CHECK(state.applied_index() + 2 >= away.core().commit_index());
 }
 
-TEST_CASE("log room: the values that a snapshot keeps beyond the limit for the data count") {
+TEST_CASE("log memory: the values that a snapshot keeps beyond the limit for the data count") {
     constexpr int batches = 20;
     NodeOptions options = small_log();
     options.limits = {.data_bytes_max = batches * 100 * 210};
@@ -248,7 +252,7 @@ struct Follower {
     Member member{1, founders(3), {}, clock, small_log()};
 };
 
-TEST_CASE("log room: a follower with a full log ignores entries until it has a snapshot") {
+TEST_CASE("log memory: a follower with a full log ignores entries until it has a snapshot") {
     Follower follower;
     const raft::Log& log = follower.member.core().log();
     for (int i = 0; i < 100; ++i) {
@@ -265,7 +269,7 @@ TEST_CASE("log room: a follower with a full log ignores entries until it has a s
     CHECK(log.last_index() == last + 1);
 }
 
-TEST_CASE("log room: a follower takes the entries that it needs to learn what is committed") {
+TEST_CASE("log memory: a follower takes the entries that it needs to learn what is committed") {
     Follower follower;
     for (int i = 0; i < 100; ++i) {
         follower.append(0);
@@ -275,7 +279,7 @@ TEST_CASE("log room: a follower takes the entries that it needs to learn what is
     CHECK(follower.member.runner.jobs.empty());  // a snapshot would free almost nothing
 }
 
-TEST_CASE("log room: a snapshot is due by the memory of tiny entries, too") {
+TEST_CASE("log memory: a snapshot is due by the memory of tiny entries, too") {
     SnapshotLimits limits;
     limits.log_memory_bytes_max = bytes_max;
     snapshots::Rig rig({1}, limits);
@@ -287,30 +291,7 @@ TEST_CASE("log room: a snapshot is due by the memory of tiny entries, too") {
     }
 }
 
-TEST_CASE("log room: a log that is kept for a member is trimmed once it has been tight for long") {
-    SnapshotLimits limits;
-    limits.log_memory_bytes_max = bytes_max;
-    limits.keep_log_ns = 2 * LogRoom::patience_ns;
-    snapshots::Rig rig({1, 2, 3}, limits);
-    rig.node.lead();
-    raft::AppendEntriesReply reply;
-    reply.header = rig.node.from(3, rig.node.node.core().term());
-    reply.match_index = 1;
-    rig.node.step(reply);
-    rig.write(400);
-    // Its own slow snapshot isn't the member's fault.
-    rig.service.turn(rig.now);
-    rig.now += LogRoom::patience_ns / 2;
-    rig.service.turn(rig.now);
-    rig.settle();
-    const raft::Log& log = rig.node.node.core().log();
-    rig.pass(LogRoom::patience_ns - 1);
-    CHECK(log.base().index == 1);
-    rig.pass(1);
-    CHECK(log_memory_bytes(log) < bytes_max / 16);
-}
-
-TEST_CASE("log room: a snapshot does more in each turn when turns are rare, up to a limit") {
+TEST_CASE("log memory: a snapshot does more in each turn when turns are rare, up to a limit") {
     const auto turns_needed = [](std::int64_t between_turns_ns) {
         snapshots::Rig rig({1, 2, 3}, {.slice_bytes = 64});
         rig.node.lead();
@@ -328,7 +309,7 @@ TEST_CASE("log room: a snapshot does more in each turn when turns are rare, up t
     CHECK(turns_needed(5000 * ms) == turns_needed(50 * ms));
 }
 
-TEST_CASE("log room: a log from a larger machine is freed as it is applied, but stays on disk") {
+TEST_CASE("log memory: a log from a larger machine is freed as it is applied, but stays on disk") {
     raft::CoreStart start{.configuration = founders(1), .hard_state = {1, 1}, .commit_index = 500};
     for (raft::Index index = 1; index <= 500; ++index) {
         const std::string command =

@@ -22,7 +22,7 @@ struct Writer {
 };
 
 // The first eighth is nobody's, which spares a node without overload the accounting.
-class WriteBudget {
+class SharedLimit {
     using Holdings = std::map<fsm::TokenId, std::array<std::size_t, 2>>;  // by Writer::is_large
 
  public:
@@ -47,16 +47,16 @@ class WriteBudget {
         }
 
      private:
-        friend class WriteBudget;
-        WriteBudget* budget_ = nullptr;
+        friend class SharedLimit;
+        SharedLimit* budget_ = nullptr;
         Holdings::value_type* holder_ = nullptr;  // null: it is nobody's
         std::uint32_t amount_ = 0;
         bool is_large_ = false;
     };
 
-    explicit WriteBudget(std::size_t max) : max_(max) {}
-    WriteBudget(const WriteBudget&) = delete;
-    WriteBudget& operator=(const WriteBudget&) = delete;
+    explicit SharedLimit(std::size_t max) : max_(max) {}
+    SharedLimit(const SharedLimit&) = delete;
+    SharedLimit& operator=(const SharedLimit&) = delete;
 
     // An amount above the limit is admitted when nothing else is held.
     bool admits(const Writer& writer, std::size_t amount) const {

@@ -1,0 +1,77 @@
+#include "server/store/snapshot/log_sender.h"
+
+#include <utility>
+
+#include <spdlog/spdlog.h>
+
+namespace cairn::server {
+
+void LogSender::turn(std::int64_t now_ns) {
+    now_ns_ = now_ns;
+    const raft::Core& core = node_.core();
+    if (is_reading_) {
+        return;
+    }
+    if (core.log().first_stored_index() == core.log().first_index()) {
+        reader_ = nullptr;
+        restarts_.clear();
+        return permit_.reset();
+    }
+    if (log_.files == nullptr) {
+        return void(node_.compact(0));
+    }
+    if (!reader_) {
+        reader_ = std::make_shared<raft::WalEntryReader>(*log_.files, log_.directory,
+                                                         core.options().group);
+    }
+    std::map<raft::NodeId, raft::EntryRange> wanted;
+    for (const raft::Progress& member : core.progress()) {
+        const Restart& restart = restarts_[member.id];
+        if (const auto range = core.wanted_from_disk(member);
+            range && (range->first != restart.index || now_ns >= restart.repeat_at_ns)) {
+            wanted[member.id] = *range;
+        }
+    }
+    if (wanted.empty()) {
+        permit_.reset();
+    } else if (permits_.try_acquire(permit_)) {
+        const auto later = wanted.upper_bound(last_member_);
+        const auto& [member, range] = later == wanted.end() ? *wanted.begin() : *later;
+        read(member, range);
+    }
+}
+
+// If the queue is full, the next turn tries again.
+void LogSender::read(raft::NodeId member, const raft::EntryRange& wanted) {
+    last_member_ = member;
+    reader_->forget_before(node_.core().log().first_stored_index());
+    const auto result = std::make_shared<raft::IoResult<std::vector<raft::Entry>>>();
+    is_reading_ = runner_.run(
+        [reader = reader_, result, wanted, bytes_max = node_.core().options().append_bytes_max](
+            raft::SnapshotStore&) { *result = reader->read(wanted, bytes_max); },
+        [this, result, member, wanted] { finish(member, wanted.first, std::move(*result)); });
+}
+
+void LogSender::finish(raft::NodeId member, raft::Index first,
+                       raft::IoResult<std::vector<raft::Entry>> read) {
+    is_reading_ = false;
+    permit_.reset();
+    request_turn_();
+    const raft::Core& core = node_.core();
+    if (!read) {
+        if (first >= core.log().first_stored_index()) {
+            spdlog::warn("{}can't read log entry {} for node {}: {}; sending a snapshot instead",
+                         log_prefix_, first, member, read.error().message());
+            node_.compact(0, first + 1);
+            reader_ = nullptr;  // its search has passed the later entries
+        }
+        return;
+    }
+    const auto progress = std::ranges::find(core.progress(), member, &raft::Progress::id);
+    if (!read->empty() && progress != core.progress().end() && !progress->knows_previous()) {
+        restarts_[member] = {first, now_ns_ + repeat_ns};
+    }
+    node_.send_from_disk(member, std::move(*read));
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,200 @@
+#include "server/store/write/admission.h"
+
+#include <algorithm>
+
+#include "fsm/command.h"
+
+namespace cairn::server {
+
+std::size_t log_memory_bytes(const raft::Log& log, raft::Index after, raft::Index last) {
+    after = std::clamp(after, log.base().index, log.last_index());
+    last = std::clamp(last, after, log.last_index());
+    return log.bytes_after(after) - log.bytes_after(last) + (last - after) * entry_memory_bytes;
+}
+
+Admission::Admission(const raft::Core& core, raft::Transport& transport,
+                     const fsm::StateMachine& machine, const WriteLimits& limits,
+                     std::size_t log_bytes_max)
+    : core_(core),
+      transport_(transport),
+      machine_(machine),
+      limits_(limits),
+      log_bytes_max_(log_bytes_max),
+      estimator_(machine),
+      queued_(limits.held_max),
+      queued_bytes_(limits.held_bytes_max),
+      work_(limits.work_max),
+      large_bytes_(limits.large_bytes_max) {}
+
+void Admission::start_turn(std::int64_t now_ns, const NodeState& node, const MemoryUse& own) {
+    // The queues of all stores together get twice the limits of one.
+    const std::size_t whole = limits_.held_bytes_max;
+    const std::size_t bytes =
+        std::min(whole, fair_share(node.used.write_bytes - own.write_bytes, 2 * whole, 3));
+    queued_bytes_.set_max(bytes);
+    queued_.set_max(bytes == whole ? limits_.held_max : limits_.held_max * bytes / whole);
+    free_data_bytes_ =
+        node.data_bytes_max -
+        std::min(node.used.data_bytes + node.used.unapplied_bytes, node.data_bytes_max);
+    others_log_bytes_ = node.used.log_bytes - own.log_bytes;
+    largest_log_bytes_ = node.largest_log_bytes;
+    does_large_wait_ = false;
+    measure_logs(now_ns);
+}
+
+bool Admission::admit_queued(const Writer& writer, std::size_t bytes, Ticket& ticket) {
+    if (!queued_.admits(writer, 1) || !queued_bytes_.admits(writer, bytes)) {
+        return false;
+    }
+    ticket = {queued_.take(writer, 1), queued_bytes_.take(writer, bytes)};
+    return true;
+}
+
+Admission::Cost Admission::cost_of(fsm::TokenId owner, std::string_view command) const {
+    const fsm::CommandCost cost = estimator_.cost_of(command);
+    const std::size_t bytes = command.size() + cost.returned_bytes;
+    return {.writer = {owner, limits_.is_large(bytes)},
+            .bytes = bytes,
+            .returned_bytes = cost.returned_bytes,
+            .work = cost.operations +
+                    (limits_.is_large(bytes) ? 0 : bytes / WriteLimits::work_unit_bytes)};
+}
+
+bool Admission::admits(const Cost& cost, std::string_view command) {
+    // Other writes enter the log while the state is lent, so that leases are renewed in time.
+    if (cost.returned_bytes > 0 && !estimator_.knows_values()) {
+        return false;
+    }
+    if (!work_.admits(cost.writer, cost.work) ||
+        (log_.is_nearly_full() && !has_log_part(cost.writer, command))) {
+        return false;
+    }
+    if (!cost.writer.is_large) {
+        return true;
+    }
+    does_large_wait_ =
+        does_large_wait_ ||
+        (large_bytes_.used() != 0 && large_bytes_.used() + cost.bytes > limits_.large_bytes_max);
+    return !does_large_wait_;
+}
+
+Admission::Ticket Admission::take(const Cost& cost, std::string& command, raft::Index index) {
+    if (log_.is_nearly_full()) {
+        const std::size_t bytes = command.size() + entry_memory_bytes;
+        taken_bytes_[{cost.writer, fsm::needs_room(command)}] += bytes;
+        heaviest_bytes_ = std::max(heaviest_bytes_, paced_bytes_[cost.writer.owner] += bytes);
+        log_.free_bytes -= std::min(log_.free_bytes, bytes);
+    }
+    estimator_.note(command, index);
+    if (const std::uint64_t growth_bytes = command.size() + fsm::value_overhead_bytes;
+        growth_bytes > free_data_bytes_) {
+        fsm::append_cluster_full(command);
+    } else {
+        free_data_bytes_ -= growth_bytes;
+    }
+    return {work_.take(cost.writer, cost.work),
+            cost.writer.is_large
+                ? large_bytes_.take(cost.writer, std::min<std::size_t>(cost.bytes, UINT32_MAX))
+                : SharedLimit::Part()};
+}
+
+// ---- the memory of the log
+
+void Admission::measure_logs(std::int64_t now_ns) {
+    const std::size_t excess_bytes = machine_.excess_bytes();
+    const std::size_t used_bytes = log_memory_bytes(core_.log()) + excess_bytes + others_log_bytes_;
+    log_ = {log_bytes_max_ - std::min(log_bytes_max_, used_bytes), log_bytes_max_};
+    may_apply_ = log_.free_bytes > 0 || excess_bytes <= log_bytes_max_ / 4;
+    if (!core_.is_leader()) {
+        report_to_leader(log_, now_ns);
+    } else if (const Capacity quorum = capacity_of_quorum(now_ns);
+               quorum.is_nearly_full() &&
+               (!log_.is_nearly_full() || quorum.free_bytes < log_.free_bytes)) {
+        log_ = quorum;
+    }
+    has_plenty_ = log_.free_bytes > log_.bytes_max / 5;
+    if (!log_.is_nearly_full() || (has_plenty_ && now_ns - period_began_ns_ >= period_ns)) {
+        period_began_ns_ = now_ns;
+        taken_bytes_.clear();
+    }
+    if (!log_.is_nearly_full()) {
+        paced_bytes_.clear();
+        heaviest_bytes_ = 0;
+    }
+}
+
+void Admission::report_to_leader(const Capacity& own, std::int64_t now_ns) {
+    const bool is_due = own.is_nearly_full() != sent_.capacity.is_nearly_full() ||
+                        (own.is_nearly_full() && now_ns - sent_.time_ns >= report_ns);
+    if (!is_due || core_.leader_id() == 0) {
+        return;
+    }
+    v1::PeerNote note;
+    note.mutable_log_room()->set_free_bytes(own.free_bytes);
+    note.mutable_log_room()->set_bytes_max(own.bytes_max);
+    // A report that is lost is sent again, or the last one expires.
+    transport_.send_application(core_.leader_id(), note.SerializeAsString());
+    sent_ = {own, now_ns};
+}
+
+void Admission::on_report(raft::NodeId from, const v1::LogRoom& report, std::int64_t now_ns) {
+    // Light writers go on even if the log is full, because other stores may have filled it.
+    const Capacity capacity{std::max(report.free_bytes(), report.bytes_max() / 8),
+                            report.bytes_max()};
+    commit_indexes_ = {commit_indexes_[1], core_.commit_index()};
+    if (capacity.is_nearly_full()) {
+        reports_[from] = {capacity, now_ns};
+    } else {
+        reports_.erase(from);
+    }
+}
+
+// The fullest log in the quorum with the most capacity. A member that is behind or down reports
+// nothing, but is of no use to a quorum.
+Admission::Capacity Admission::capacity_of_quorum(std::int64_t now_ns) {
+    if (reports_.empty()) {
+        return {};
+    }
+    std::erase_if(reports_,
+                  [&](const auto& each) { return now_ns - each.second.time_ns > 10 * report_ns; });
+    const std::uint64_t free_bytes =
+        raft::quorum_value(core_.configuration(), [&](raft::NodeId id) -> std::uint64_t {
+            const auto member = std::ranges::find(core_.progress(), id, &raft::Progress::id);
+            if (member == core_.progress().end() || member->match_index < commit_indexes_[0]) {
+                return 0;
+            }
+            return reports_.contains(id) ? reports_.at(id).capacity.free_bytes : UINT64_MAX;
+        });
+    const auto found = std::ranges::find(
+        reports_, free_bytes, [](const auto& each) { return each.second.capacity.free_bytes; });
+    return found == reports_.end() ? Capacity() : found->second.capacity;
+}
+
+bool Admission::has_log_part(const Writer& writer, std::string_view command) const {
+    const bool stores = fsm::needs_room(command);
+    const std::size_t bytes = command.size() + entry_memory_bytes;
+    // If snapshots fail for lack of disk space, deletes can make them fit.
+    const std::size_t reserved_bytes = stores ? log_.bytes_max / 32 : 0;
+    if (bytes + reserved_bytes > log_.free_bytes) {
+        return false;
+    }
+    const auto taken = taken_bytes_.find({writer, stores});
+    if (taken == taken_bytes_.end()) {
+        return true;
+    }
+    // A log can stay nearly full through many snapshots, in which even a light user's bytes add up.
+    const bool is_light =
+        paced_bytes_.at(writer.owner) + bytes <= std::max(log_.free_bytes, heaviest_bytes_ / 2);
+    return taken->second + bytes <= log_.free_bytes / (is_light && !has_plenty_ ? 1 : 4);
+}
+
+// Entries that aren't committed may need later ones to become so, and no snapshot frees them.
+// Only the stores with the largest logs wait.
+bool Admission::is_log_full() const {
+    const std::size_t own_bytes = log_memory_bytes(core_.log());
+    return own_bytes + others_log_bytes_ >= log_bytes_max_ &&
+           log_memory_bytes(core_.log(), 0, core_.commit_index()) >
+               std::min(std::max(own_bytes, largest_log_bytes_), log_bytes_max_) / 2;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,139 @@
+// The one place that decides which of a store's writes may queue up, and which enter the log now.
+//
+//   write --admit_queued()--> queue for each user --admits(), take()--> log --> applied
+//           count and bytes                         work, large bytes, memory of the log
+//           beyond them: 503                        beyond them: it waits
+//
+// Users share each limit by the rule of fair_share.h, so the heaviest one waits first. Only this
+// node and the best quorum count: a member that the majority doesn't need slows down no client.
+//
+// A log is nearly full when more than half of its memory is used; a snapshot is due before that.
+// The values that a snapshot keeps beyond the limit for the data count, too. A follower reports a
+// nearly full log to the leader. When the log is full, it drops entries and gets them again later.
+//
+// Owned by the replica, on the Raft thread; it is told the time.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "cairn/server/v1/command.pb.h"
+#include "fsm/command_cost.h"
+#include "raft/core/core.h"
+#include "raft/core/transport.h"
+#include "server/store/node_state.h"
+#include "server/store/write/shared_limit.h"
+#include "server/store/write/write_limits.h"
+
+namespace cairn::server {
+
+// Memory for an entry of the log besides its payload, estimated.
+inline constexpr std::size_t entry_memory_bytes = 128;
+
+// The memory of the entries after `after` up to `last`, as far as the log has them.
+std::size_t log_memory_bytes(const raft::Log& log, raft::Index after = 0,
+                             raft::Index last = raft::index_max);
+
+class Admission {
+ public:
+    // Users get a new part of a nearly full log this often, until only a fifth of it is left. That
+    // is for those who have taken less than it, or less than half as much as the heaviest user.
+    static constexpr std::int64_t period_ns = 1'000'000'000;
+    // A nearly full log is reported this often, and a report counts for ten times as long.
+    static constexpr std::int64_t report_ns = 50'000'000;
+
+    struct Cost {
+        Writer writer;          // large also if only the result is
+        std::size_t bytes = 0;  // of command and result
+        std::size_t returned_bytes = 0;
+        std::size_t work = 0;  // see WriteLimits::work_max
+    };
+    // What one write holds of the limits: first of the queue's, then of the log's.
+    struct Ticket {
+        SharedLimit::Part count;
+        SharedLimit::Part bytes;
+    };
+
+    // The arguments by reference outlive it, except `limits`. `log_bytes_max` is for all stores.
+    Admission(const raft::Core& core, raft::Transport& transport, const fsm::StateMachine& machine,
+              const WriteLimits& limits, std::size_t log_bytes_max);
+
+    // Before anything is proposed in a turn. `own` is this store's part of `node.used`.
+    void start_turn(std::int64_t now_ns, const NodeState& node, const MemoryUse& own);
+    void on_report(raft::NodeId from, const v1::LogRoom& report, std::int64_t now_ns);
+
+    // Fills `ticket` if the write may wait for a leader or for its turn.
+    [[nodiscard]] bool admit_queued(const Writer& writer, std::size_t bytes, Ticket& ticket);
+    // A forwarded write holds only its bytes. This takes it back, even beyond the limit.
+    void requeue(const Writer& writer, Ticket& ticket) { ticket.count = queued_.take(writer, 1); }
+    std::size_t queued_count() const { return queued_.used(); }
+    std::size_t queued_bytes() const { return queued_bytes_.used(); }
+
+    Cost cost_of(fsm::TokenId owner, std::string_view command) const;
+    // Whether the leader may propose this command now. Once a large write has to wait, all later
+    // ones of the turn do, or smaller ones could pass it forever.
+    bool admits(const Cost& cost, std::string_view command);
+    // The command becomes the entry at `index`, and holds the ticket until that is applied. It gets
+    // a mark if the stores together have no capacity for it.
+    [[nodiscard]] Ticket take(const Cost& cost, std::string& command, raft::Index index);
+
+    // Whether a follower must drop entries now. Only if a snapshot will end that.
+    bool is_log_full() const;
+    // False until the snapshot has written more. Slowing writers is too late for a node that
+    // catches up: a small entry that it already has can make the snapshot keep many values.
+    bool may_apply() const { return may_apply_; }
+
+ private:
+    struct Capacity {
+        std::size_t free_bytes = SIZE_MAX;
+        std::size_t bytes_max = SIZE_MAX;
+        bool is_nearly_full() const { return free_bytes < bytes_max / 2; }
+    };
+    struct Report {
+        Capacity capacity;
+        std::int64_t time_ns = 0;
+    };
+
+    void measure_logs(std::int64_t now_ns);
+    void report_to_leader(const Capacity& own, std::int64_t now_ns);
+    Capacity capacity_of_quorum(std::int64_t now_ns);
+    bool has_log_part(const Writer& writer, std::string_view command) const;
+
+    const raft::Core& core_;
+    raft::Transport& transport_;
+    const fsm::StateMachine& machine_;
+    const WriteLimits limits_;
+    const std::size_t log_bytes_max_;
+    fsm::CostEstimator estimator_;
+    SharedLimit queued_;
+    SharedLimit queued_bytes_;
+    SharedLimit work_;
+    SharedLimit large_bytes_;
+
+    // These hold for one turn.
+    std::size_t others_log_bytes_ = 0;
+    std::size_t largest_log_bytes_ = 0;
+    std::uint64_t free_data_bytes_ = UINT64_MAX;
+    Capacity log_;            // this node's or the quorum's, whichever is fuller
+    bool has_plenty_ = true;  // more than a fifth of log_
+    bool may_apply_ = true;
+    bool does_large_wait_ = false;
+
+    Report sent_;
+    std::map<raft::NodeId, Report> reports_;  // of nearly full logs
+    // The commit index at the last two reports. A member that lacks the older one is behind.
+    std::array<raft::Index, 2> commit_indexes_{};
+    std::int64_t period_began_ns_ = 0;
+    // What each writer took in this period. Commands that store nothing (second: false) count
+    // apart, so that deletes and renewals go on.
+    std::map<std::pair<Writer, bool>, std::size_t> taken_bytes_;
+    std::map<fsm::TokenId, std::size_t> paced_bytes_;  // by owner, since log_ got nearly full
+    std::size_t heaviest_bytes_ = 0;                   // the largest of those
+};
+
+}  // namespace cairn::server
