@@ -48,7 +48,7 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //  19  configurations count the nodes that rejoined, and removed ids can return
 //  20  the catalog has the members' client addresses; larger etcd transactions (etcd/txn.h)
 //  21  the first that rises only after --upgrade-delay (server/node/upgrade_keeper.h); a node
-//      records deleted stores in its identity
+//      records deleted stores in its identity; configurations list the retired disks
 using Version = std::uint32_t;
 constexpr Version latest_version = 21;
 constexpr Version tokens_version = 4;
@@ -72,6 +72,7 @@ constexpr Version rejoin_version = 19;
 constexpr Version client_addresses_version = 20;
 constexpr Version large_txn_version = 20;
 constexpr Version tombstones_version = 21;
+constexpr Version retired_disks_version = 21;
 // The versions up to this one rise as soon as all members support them.
 constexpr Version last_undelayed_version = 20;
 // The format of backups, unless a client asks for another. It stays behind latest_version, so that

@@ -81,6 +81,7 @@ store_sources = files(
 
 # what a process has once: the stores, the members and the disk
 node_sources = history_sources + store_sources + files(
+  'lifecycle/lifecycle.cc',
   'node/address_book.cc',
   'node/catalog_client.cc',
   'node/catalog_follower.cc',
@@ -97,6 +98,8 @@ node_sources = history_sources + store_sources + files(
   'node/link_probe.cc',
   'node/member_disks.cc',
   'node/member_limits.cc',
+  'node/member_records.cc',
+  'node/member_removal.cc',
   'node/membership.cc',
   'node/node_host.cc',
   'node/shared_heartbeat.cc',
@@ -277,6 +280,7 @@ program_sources = files(
   'program/certificate_keeper.cc',
   'program/client_limits.cc',
   'program/arguments.cc',
+  'program/cluster_search.cc',
   'program/command_line.cc',
   'program/deprecated_options.cc',
   'program/heap_compactor.cc',
@@ -285,11 +289,11 @@ program_sources = files(
   'program/node_data.cc',
   'program/own_address.cc',
   'program/raft_thread.cc',
-  'program/rejoin.cc',
   'program/replication_limits.cc',
   'program/security.cc',
   'program/service_manager.cc',
   'program/standby.cc',
+  'program/standby_http.cc',
 )
 
 # Apart from the rest, because it changes with every commit.

@@ -28,9 +28,13 @@ bool is_set_of_ids(const std::vector<NodeId>& ids) {
 constexpr std::uint8_t format_version = 1;
 constexpr std::uint8_t format_version_with_founding = 2;
 constexpr std::uint8_t format_version_with_rejoins = 3;
+constexpr std::uint8_t format_version_with_retired_disks = 4;
 constexpr std::uint8_t flag_stays_learner = 1;
 
 std::uint8_t format_version_of(const Configuration& configuration) {
+    if (!configuration.retired_disks.empty()) {
+        return format_version_with_retired_disks;
+    }
     if (configuration.rejoins != 0) {
         return format_version_with_rejoins;
     }
@@ -114,7 +118,8 @@ std::string validate(const Configuration& configuration) {
     if (configuration.voters.size() > voters_max ||
         configuration.outgoing_voters.size() > voters_max ||
         configuration.learners.size() > learners_max ||
-        configuration.removed.size() > removed_max) {
+        configuration.removed.size() > removed_max ||
+        configuration.retired_disks.size() > retired_disks_max) {
         return "the configuration has too many members";
     }
     for (const NodeId id : configuration.learners) {
@@ -142,7 +147,7 @@ std::string validate(const Configuration& configuration) {
 // Little-endian: a version, the four lists of ids, the details. Each list begins with its length.
 // Version 2 has the founding id and the inherited index before the lists. It is written only if one
 // of them is set, because members of an earlier release can't read it.
-// Likewise, version 3 adds the count of rejoins.
+// Likewise, version 3 adds the count of rejoins, and version 4 the retired disks.
 std::string encode_configuration(const Configuration& configuration) {
     const std::uint8_t version = format_version_of(configuration);
     std::string bytes(little_endian(version));
@@ -152,6 +157,14 @@ std::string encode_configuration(const Configuration& configuration) {
     }
     if (version >= format_version_with_rejoins) {
         bytes += little_endian(configuration.rejoins);
+    }
+    if (version >= format_version_with_retired_disks) {
+        bytes += little_endian(static_cast<std::uint32_t>(configuration.retired_disks.size()));
+        for (const RetiredDisk& disk : configuration.retired_disks) {
+            bytes += little_endian(disk.member);
+            bytes += little_endian(disk.disk_id);
+            bytes += little_endian(static_cast<std::uint8_t>(disk.is_repaired));
+        }
     }
     put_ids(bytes, configuration.voters);
     put_ids(bytes, configuration.outgoing_voters);
@@ -178,6 +191,18 @@ bool decode_configuration(std::string_view bytes, Configuration& configuration) 
     }
     if (version >= format_version_with_rejoins) {
         decoded.rejoins = reader.number<std::uint64_t>();
+    }
+    for (auto count = version >= format_version_with_retired_disks ? reader.number<std::uint32_t>()
+                                                                   : 0;
+         count > 0 && reader.is_complete(); --count) {
+        RetiredDisk& disk = decoded.retired_disks.emplace_back();
+        disk.member = reader.number<NodeId>();
+        disk.disk_id = reader.number<std::uint64_t>();
+        const auto flag = reader.number<std::uint8_t>();
+        if (flag > 1) {
+            return false;
+        }
+        disk.is_repaired = flag == 1;
     }
     if (version != format_version_of(decoded)) {
         return false;

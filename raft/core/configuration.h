@@ -13,7 +13,8 @@ namespace cairn::raft {
 
 inline constexpr std::size_t voters_max = 31;  // in each half of a configuration
 inline constexpr std::size_t learners_max = 31;
-inline constexpr std::size_t removed_max = 4096;  // the smallest ids are forgotten first
+inline constexpr std::size_t removed_max = 4096;       // the smallest ids are forgotten first
+inline constexpr std::size_t retired_disks_max = 256;  // the oldest are forgotten first
 inline constexpr std::size_t member_address_bytes_max = 512;
 
 struct Member {
@@ -23,6 +24,16 @@ struct Member {
     std::uint64_t disk_id = 0;
     bool stays_learner = false;  // doesn't become a voter when it has caught up
     friend bool operator==(const Member&, const Member&) = default;
+};
+
+// A data directory that the group has given up. Its data never counts again.
+struct RetiredDisk {
+    NodeId member = 0;
+    std::uint64_t disk_id = 0;
+    // The member's current directory came from this one by repairs alone, so a further repair may
+    // name it as the one that it replaces.
+    bool is_repaired = false;
+    friend bool operator==(const RetiredDisk&, const RetiredDisk&) = default;
 };
 
 struct Configuration {
@@ -41,6 +52,7 @@ struct Configuration {
     // How many nodes have rejoined the cluster. What this configuration says about an id doesn't
     // apply to a data directory that was admitted at a higher count.
     std::uint64_t rejoins = 0;
+    std::vector<RetiredDisk> retired_disks = {};  // oldest first
 
     bool is_joint() const { return !outgoing_voters.empty(); }
     bool is_voter(NodeId id) const;

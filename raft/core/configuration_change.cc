@@ -124,12 +124,28 @@ PlannedChange plan_rejoin(const Configuration& now, const Member& member) {
     }
     Configuration base = now;
     std::erase(base.removed, member.id);
+    // A node that never got the response to its first request still has the same empty directory.
+    std::erase_if(base.retired_disks,
+                  [&](const RetiredDisk& disk) { return disk.disk_id == member.disk_id; });
     ++base.rejoins;
     if (!base.contains(member.id)) {
         return plan_addition(base, member);
     }
     detail_of(base, member.id).address = member.address;
     return plan_new_disk(base, member.id, member.disk_id);
+}
+
+void retire_disk(const Configuration& now, NodeId id, bool is_repaired, Configuration& next) {
+    std::vector<RetiredDisk>& retired = next.retired_disks;
+    for (RetiredDisk& earlier : retired) {
+        earlier.is_repaired = earlier.is_repaired && (is_repaired || earlier.member != id);
+    }
+    if (const Member* const known = now.detail(id); known != nullptr && known->disk_id != 0) {
+        retired.push_back({id, known->disk_id, is_repaired});
+    }
+    if (retired.size() > retired_disks_max) {
+        retired.erase(retired.begin());
+    }
 }
 
 PlannedChange plan_notes(const Configuration& now, std::span<const Member> seen) {

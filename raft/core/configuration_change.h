@@ -43,6 +43,10 @@ PlannedChange plan_new_disk(const Configuration& now, NodeId id, std::uint64_t d
 // or a new one. Counts it in Configuration::rejoins.
 PlannedChange plan_rejoin(const Configuration& now, const Member& member);
 
+// Lists in `next` the data directory that the member has in `now`, which `next` removes or
+// replaces.
+void retire_disk(const Configuration& now, NodeId id, bool is_repaired, Configuration& next);
+
 // `seen` are members as they presented themselves. Notes data directories where none is noted yet,
 // and new addresses of members with the data directory that is noted. Ignores other ids.
 PlannedChange plan_notes(const Configuration& now, std::span<const Member> seen);

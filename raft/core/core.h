@@ -243,11 +243,17 @@ class Core {
     // The last node that was refused as a leader of another history; 0: none since there was a
     // leader of this one.
     NodeId foreign_leader() const { return foreign_leader_; }
+    // Whether this entry is a committed one of this history, as far as the log can tell.
+    bool has_committed(const LogPosition& position) const {
+        return position.index <= commit_index_ && !contradicts(position);
+    }
     // See CoreStart::lost_end.
     const LogEnd& lost_end() const { return lost_end_; }
     bool lacks_lost_entries() const {
         return LogEnd{log_.last_term(), log_.last_index()} < lost_end_;
     }
+    // Whether it is an initial member that has taken part in nothing yet.
+    bool is_blank() const { return !options_.joined && term() == 0 && log_.last_index() == 0; }
     // Whether it has yet to get its data from a leader.
     bool needs_copy() const {
         const bool has_joined = options_.joined || configuration().voters.empty();

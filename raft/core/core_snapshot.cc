@@ -133,6 +133,15 @@ void Core::on(InstallSnapshot& message) {
         acknowledge(message.header.from);  // as far already
         return;
     }
+    // The leader has replaced this data directory, or has gone back to a time before it. Its
+    // snapshot must not overwrite what may be the only copy of newer entries.
+    const Member* const own = committed_configuration().detail(options_.id);
+    const Member* const named = message.configuration.detail(options_.id);
+    if (own != nullptr && own->disk_id == options_.disk_id && options_.disk_id != 0 &&
+        named != nullptr && named->disk_id != options_.disk_id) {
+        ++statistics_.rejected_messages;
+        return;
+    }
     next_.snapshot_chunks.push_back(std::move(message));
 }
 

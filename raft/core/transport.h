@@ -41,8 +41,18 @@ struct Standing {
     // Only a leader surely knows whether a member that lost its data has been added again. Other
     // nodes may lag behind, and must not refuse it.
     bool leads = true;
-    std::uint64_t rejoins = 0;  // Configuration::rejoins
+    std::uint64_t rejoins = 0;  // of the committed configuration, like the next
+    std::vector<RetiredDisk> retired_disks = {};
     friend bool operator==(const Standing&, const Standing&) = default;
+};
+
+// What a node's log says about its own data directory. Others tell from it whether the cluster has
+// given that directory up, or has lost track of it.
+struct DiskRecord {
+    LogPosition committed;
+    bool was_admitted = false;     // a committed configuration has named it
+    bool would_be_listed = false;  // its cluster lists the disks that it retires
+    friend bool operator==(const DiskRecord&, const DiskRecord&) = default;
 };
 
 class Transport {
@@ -87,6 +97,12 @@ class TransportReceiver {
     virtual void on_peer_disconnected(NodeId peer) = 0;
     // A member says that this node was removed from the group.
     virtual void on_removed(NodeId by) = 0;
+    // The leader says that another data directory has this node's id and address now.
+    virtual void on_replaced(NodeId by) { on_removed(by); }
+    // For handshakes: this node's record, and whether it can vouch that its members are committed
+    // and come after this entry of the same history.
+    virtual DiskRecord disk_record() const { return {}; }
+    virtual bool continues(const LogPosition& /*committed*/) const { return true; }
     // A member lost its data directory and wants to rejoin with a new one. Its messages are refused
     // until it may.
     virtual void on_disk_replaced(NodeId peer, std::uint64_t disk_id) = 0;

@@ -43,6 +43,28 @@ std::string with_prefix(HandshakeKind kind, const std::string& body) {
     return bytes + body;
 }
 
+// Whether this directory was once repaired, but the cluster has moved on since.
+bool is_outdated_repair(const Hello& hello, const Standing& standing) {
+    return (standing.leads && hello.disk.was_admitted) ||
+           std::ranges::any_of(standing.retired_disks, [&](const RetiredDisk& disk) {
+               return disk.disk_id == hello.disk_id ||
+                      (disk.disk_id == hello.replaced_disk_id && !disk.is_repaired);
+           });
+}
+
+// A cluster that was rolled back knows no newer directory, and so doesn't list it.
+bool is_given_up(const Hello& hello, const HandshakeExpectation& expected) {
+    const Standing& standing = expected.standing;
+    const bool is_listed =
+        std::ranges::count(standing.retired_disks, hello.disk_id, &RetiredDisk::disk_id) > 0;
+    const bool is_member = hello.disk_id != 0 && std::ranges::count(expected.members, hello.disk_id,
+                                                                    &Member::disk_id) > 0;
+    return hello.cluster_id == expected.cluster_id &&
+           (hello.founding_id == 0 || hello.founding_id == standing.founding_id) &&
+           hello.rejoins <= standing.rejoins && !is_member &&
+           (is_listed || !hello.disk.would_be_listed);
+}
+
 }  // namespace
 
 bool is_handshake_address(std::string_view address) {
@@ -65,6 +87,11 @@ std::string encode_hello(const Hello& hello) {
     wire.set_expected_disk_id(hello.expected_disk_id);
     wire.set_rejoins(hello.rejoins);
     wire.set_is_probe(hello.is_probe);
+    wire.set_committed_index(hello.disk.committed.index);
+    wire.set_committed_term(hello.disk.committed.term);
+    wire.set_committed_stamp_ns(hello.disk.committed.stamp_ns);
+    wire.set_was_admitted(hello.disk.was_admitted);
+    wire.set_would_be_listed(hello.disk.would_be_listed);
     return with_prefix(HandshakeKind::hello, wire.SerializeAsString());
 }
 
@@ -77,6 +104,11 @@ std::string encode_hello_reply(const HelloReply& reply) {
     wire.set_supported_version(reply.supported_version);
     wire.set_empty_node(reply.empty_node);
     wire.set_is_replaced(reply.is_replaced);
+    if (reply.is_retired) {
+        wire.set_is_retired(*reply.is_retired);
+    }
+    wire.set_empty_disk_id(reply.empty_disk_id);
+    wire.set_waits_for_init(reply.waits_for_init);
     return with_prefix(HandshakeKind::hello_reply, wire.SerializeAsString());
 }
 
@@ -97,6 +129,9 @@ bool decode_hello(std::string_view body, Hello& hello) {
     hello.replaced_disk_id = wire.replaced_disk_id();
     hello.rejoins = wire.rejoins();
     hello.is_probe = wire.is_probe();
+    hello.disk = {{wire.committed_index(), wire.committed_term(), wire.committed_stamp_ns()},
+                  wire.was_admitted(),
+                  wire.would_be_listed()};
     hello.founding_id = wire.founding_id();
     hello.expected_disk_id = wire.expected_disk_id();
     hello.supported_version = std::max(wire.supported_version(), 1U);
@@ -114,6 +149,9 @@ bool decode_hello_reply(std::string_view body, HelloReply& reply) {
     reply.reason = static_cast<HandshakeReason>(wire.reason());
     reply.empty_node = wire.empty_node();
     reply.is_replaced = wire.is_replaced();
+    reply.is_retired = wire.has_is_retired() ? std::optional(wire.is_retired()) : std::nullopt;
+    reply.empty_disk_id = wire.empty_disk_id();
+    reply.waits_for_init = wire.waits_for_init();
     reply.text = wire.text();
     reply.http_address = wire.http_address();
     reply.etcd_url = wire.etcd_url();
@@ -149,10 +187,42 @@ HandshakeReason validate_hello(const Hello& hello, const HandshakeExpectation& e
     if (known == expected.members.end() || known->disk_id == hello.disk_id || hello.disk_id == 0) {
         return HandshakeReason::accepted;
     }
-    if (hello.replaced_disk_id != 0) {
+    if (hello.replaced_disk_id != 0 && !is_outdated_repair(hello, expected.standing)) {
         return expected.standing.leads ? HandshakeReason::readmission : HandshakeReason::accepted;
     }
     return known->disk_id == 0 ? HandshakeReason::accepted : HandshakeReason::other_disk;
+}
+
+HelloReply reply_to_hello(const Hello& hello, const HandshakeExpectation& expected,
+                          bool is_continued) {
+    const bool is_retired = is_continued && is_given_up(hello, expected);
+    if (hello.is_probe) {
+        return {.reason = HandshakeReason::wrong_node,
+                .text = {},
+                .http_address = {},
+                .is_retired = is_retired};
+    }
+    HelloReply reply;
+    reply.reason = validate_hello(hello, expected);
+    reply.text = refusal_text(reply.reason, hello, expected);
+    if ((reply.reason != HandshakeReason::removed && reply.reason != HandshakeReason::other_disk) ||
+        hello.from == expected.node_id) {
+        return reply;
+    }
+    const auto member = std::ranges::find(expected.members, hello.from, &Member::id);
+    reply.is_retired = is_retired;
+    reply.is_replaced = is_retired && expected.standing.leads && member != expected.members.end() &&
+                        member->address == hello.raft_address;
+    if (!is_retired && (reply.reason == HandshakeReason::removed || hello.disk.was_admitted)) {
+        reply.reason = HandshakeReason::other_disk;
+        reply.text = fmt::format(
+            "the cluster has no record of this data directory of node {0}, which may be newer than "
+            "the cluster's data; "
+            "to continue with it, stop all nodes and run cairn recover on node {0}; to discard it, "
+            "start node {0} with --rejoin and an empty data directory",
+            hello.from);
+    }
+    return reply;
 }
 
 bool means_other_data(HandshakeReason reason) {

@@ -10,6 +10,7 @@
 
 #include <array>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -39,6 +40,7 @@ struct Hello {
     std::string etcd_url = {};             // empty: the speaker has none
     std::uint64_t rejoins = 0;             // Identity::rejoins
     bool is_probe = false;                 // the speaker has no data, and looks for its cluster
+    DiskRecord disk = {};
     friend bool operator==(const Hello&, const Hello&) = default;
 };
 
@@ -63,6 +65,12 @@ struct HelloReply {
     std::string etcd_url = {};
     NodeId empty_node = 0;     // for a probe: the speaker, if it has no term and no log
     bool is_replaced = false;  // the member at the dialer's address has a newer data directory
+    // Whether the cluster has given up the dialer's data directory. None: an earlier release.
+    std::optional<bool> is_retired = {};
+    // With empty_node, if the speaker has yet to create the cluster. A probe with this as its
+    // expected_disk_id tells it to.
+    std::uint64_t empty_disk_id = 0;
+    bool waits_for_init = false;
     friend bool operator==(const HelloReply&, const HelloReply&) = default;
 };
 
@@ -90,6 +98,11 @@ bool decode_hello_reply(std::string_view body, HelloReply& reply);
 // of membership that this node hasn't heard of yet. Who came with another data directory than the
 // one that was noted isn't.
 HandshakeReason validate_hello(const Hello& hello, const HandshakeExpectation& expected);
+// The reply to a Hello or a probe, without this node's addresses and version. `is_continued` is
+// TransportReceiver::continues() for the Hello's entry. A node is told that it was removed or
+// replaced only if the cluster has given up this very data directory.
+HelloReply reply_to_hello(const Hello& hello, const HandshakeExpectation& expected,
+                          bool is_continued);
 // Whether a node that is refused for this reason lacks the data of this cluster.
 bool means_other_data(HandshakeReason reason);
 std::string too_old_text(NodeId node, ClusterVersion supported, ClusterVersion needed);

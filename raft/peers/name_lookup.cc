@@ -145,6 +145,11 @@ NameLookup::Found NameLookup::found() {
     const std::lock_guard lock(mutex_);
     collect();
     Found found = found_;
+    if (const tcp::endpoint fallback(fallback_, port_);
+        !is_address_ && !fallback_.is_unspecified() &&
+        std::ranges::count(found.endpoints, fallback) == 0) {
+        found.endpoints.push_back(fallback);
+    }
     for (const tcp::endpoint& demoted : demoted_) {
         if (std::erase(found.endpoints, demoted) > 0) {
             found.endpoints.push_back(demoted);
@@ -160,6 +165,11 @@ void NameLookup::demote(const tcp::endpoint& endpoint) {
         demoted_.erase(demoted_.begin());
     }
     demoted_.push_back(endpoint);
+}
+
+void NameLookup::set_fallback(const net::ip::address& address) {
+    const std::lock_guard lock(mutex_);
+    fallback_ = address;
 }
 
 void NameLookup::collect() {

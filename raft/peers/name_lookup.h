@@ -41,6 +41,8 @@ class NameLookup {
 
     // From now on, the other addresses come before this one.
     void demote(const boost::asio::ip::tcp::endpoint& endpoint);
+    // found() also has this address, unless the host is an IP address. Unspecified: none.
+    void set_fallback(const boost::asio::ip::address& address);
 
  private:
     struct Run;
@@ -54,6 +56,7 @@ class NameLookup {
     std::mutex mutex_;
     std::shared_ptr<Run> run_;  // null: none is running, or its result is in found_
     Found found_;
+    boost::asio::ip::address fallback_;
     IpEndpoints demoted_;  // latest last
 };
 

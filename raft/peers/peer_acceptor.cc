@@ -47,7 +47,7 @@ struct PeerAcceptor::Connection {
 
     net::ip::tcp::socket socket;
     std::unique_ptr<TlsSession> tls;
-    std::string remote_address;   // without the port
+    net::ip::address remote_ip;
     net::steady_timer timeout;    // of the handshake
     const char* fault = nullptr;  // why this node ended the handshake
     bool is_from_peer_host = false;
@@ -88,8 +88,7 @@ void PeerAcceptor::set_cluster_version(ClusterVersion version) {
 void PeerAcceptor::close_unwelcome() {
     std::vector<ConnectionPointer> unwelcome;
     for (const ConnectionPointer& connection : connections_) {
-        std::string ignored;
-        if (connection->is_accepted && judge(*connection, ignored) != HandshakeReason::accepted) {
+        if (connection->is_accepted && judge(*connection).reason != HandshakeReason::accepted) {
             unwelcome.push_back(connection);
         }
     }
@@ -192,7 +191,7 @@ void PeerAcceptor::take(net::ip::tcp::socket socket) {
         return;
     }
     const net::ip::address remote_ip = unmapped(remote.address());
-    connection->remote_address = remote_ip.to_string();
+    connection->remote_ip = remote_ip;
     connection->is_from_peer_host = transport_.has_peer_at(remote_ip);
     if (!make_room()) {
         refuse(*connection, "too many peer connections");
@@ -321,23 +320,20 @@ void PeerAcceptor::note_unfinished(const Connection& connection) {
     }
 }
 
-// Whether this peer is welcome; if not, `text` says why.
-HandshakeReason PeerAcceptor::judge(const Connection& connection, std::string& text) const {
+HelloReply PeerAcceptor::judge(const Connection& connection) const {
     const Hello& hello = connection.hello;
     const HandshakeExpectation expected = expectation();
     const HandshakeReason reason = validate_hello(hello, expected);
-    text = refusal_text(reason, hello, expected);
     const bool is_for_us =
         reason != HandshakeReason::wrong_cluster && reason != HandshakeReason::wrong_node;
     if (connection.tls != nullptr && is_for_us) {
         std::string fault =
             transport_.certificate_fault(*connection.tls, hello.from, hello.raft_address);
         if (!fault.empty()) {
-            text = std::move(fault);
-            return HandshakeReason::certificate;
+            return {HandshakeReason::certificate, std::move(fault), {}};
         }
     }
-    return reason;
+    return reply_to_hello(hello, expected, receiver_.continues(hello.disk.committed));
 }
 
 void PeerAcceptor::note_other_data(const Hello& hello, HandshakeReason reason) {
@@ -361,7 +357,9 @@ std::string PeerAcceptor::copy_fault(const Hello& hello) {
 
 HelloReply PeerAcceptor::reply_to_probe(const Connection& connection) {
     const Hello& hello = connection.hello;
-    HelloReply reply{HandshakeReason::wrong_node, {}, options_.http_address};
+    HelloReply reply =
+        reply_to_hello(hello, expectation(), receiver_.continues(hello.disk.committed));
+    reply.http_address = options_.http_address;
     if (hello.cluster_id == options_.cluster_id && options_.is_empty()) {
         reply.empty_node = options_.node_id;
     } else if (hello_of(hello.from) == nullptr &&
@@ -414,10 +412,7 @@ net::awaitable<bool> PeerAcceptor::shake_hands(ConnectionPointer connection) {
         co_await write_peer(connection->socket, connection->tls.get(), bytes, error);
         co_return false;
     }
-    HelloReply reply;
-    reply.reason = judge(*connection, reply.text);
-    reply.is_replaced = reply.reason == HandshakeReason::other_disk && standing_.leads &&
-                        connection->hello.raft_address == recorded_address(connection->hello.from);
+    HelloReply reply = judge(*connection);
     if (means_other_data(reply.reason)) {
         note_other_data(connection->hello, reply.reason);
     } else if (reply.reason == HandshakeReason::accepted ||
@@ -446,7 +441,7 @@ net::awaitable<bool> PeerAcceptor::shake_hands(ConnectionPointer connection) {
     co_await write_peer(connection->socket, connection->tls.get(), bytes, error);
     // The members may have changed meanwhile.
     co_return welcome && !error && !stopped_ && connection->is_open &&
-        judge(*connection, reply.text) == HandshakeReason::accepted;
+        judge(*connection).reason == HandshakeReason::accepted;
 }
 
 // A peer that connects again has given up its older connection.
@@ -457,7 +452,7 @@ void PeerAcceptor::adopt(const ConnectionPointer& connection) {
     }
     connection->is_accepted = true;
     connection->timeout.cancel();
-    transport_.on_peer_heard(connection->hello);
+    transport_.on_peer_heard(connection->hello, connection->remote_ip);
 }
 
 void PeerAcceptor::remove_connection_of(NodeId peer) {
@@ -580,15 +575,15 @@ FrameFault PeerAcceptor::deliver_frame(const Frame& frame, NodeId peer) {
 void PeerAcceptor::refuse(const Connection& connection, std::string_view reason) {
     std::string key(reason);
     key += '\n';
-    key += connection.remote_address;
+    key += connection.remote_ip.to_string();
     if (!log_once_.admits(key, steady_clock::now())) {
         return;
     }
     if (connection.hello.from == 0) {
-        spdlog::warn("closed a connection from {}: {}", connection.remote_address, reason);
+        spdlog::warn("closed a connection from {}: {}", connection.remote_ip.to_string(), reason);
     } else {
         spdlog::warn("closed the connection from node {} at {} (Raft address {}): {}",
-                     connection.hello.from, connection.remote_address,
+                     connection.hello.from, connection.remote_ip.to_string(),
                      connection.hello.raft_address, reason);
     }
 }

@@ -67,7 +67,7 @@ class PeerAcceptor : public std::enable_shared_from_this<PeerAcceptor> {
     TlsSession::Status go_on_with_tls(Connection& connection);
     void refuse_plaintext(Connection& connection);
     void note_unfinished(const Connection& connection);
-    HandshakeReason judge(const Connection& connection, std::string& text) const;
+    HelloReply judge(const Connection& connection) const;
     void note_other_data(const Hello& hello, HandshakeReason reason);
     std::string copy_fault(const Hello& hello);
     HelloReply reply_to_probe(const Connection& connection);

@@ -316,7 +316,8 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
                       .founding_id = transport_.founding_id(),
                       .expected_disk_id = transport_.expected_disk_id(peer_.id),
                       .etcd_url = options_.etcd_url,
-                      .rejoins = options_.rejoins});
+                      .rejoins = options_.rejoins,
+                      .disk = transport_.receiver_.disk_record()});
     error_code error;  // reading shows why writing failed
     co_await write_peer(socket_, tls_.get(), bytes, error);
     reply_ = HandshakeBuffer(HandshakeKind::hello_reply);
@@ -345,7 +346,7 @@ net::awaitable<PeerLink::DialOutcome> PeerLink::shake_hands() {
         }
         if (reply.reason == HandshakeReason::removed ||
             (reply.is_replaced && options_.may_rejoin)) {
-            transport_.on_link_refused_as_removed(peer_.id);
+            transport_.on_link_refused_as_removed(peer_.id, reply.is_replaced);
         }
         co_return DialOutcome::refused;
     }

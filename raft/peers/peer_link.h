@@ -42,6 +42,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     void flush();
     // The peer has just connected to this node: it can be reached now.
     void retry_now() { pause_.cancel(); }
+    void set_source(const boost::asio::ip::address& address) { host_->set_fallback(address); }
 
     NodeId peer() const { return peer_.id; }
     std::string peer_address() const { return address_; }

@@ -217,14 +217,14 @@ void TcpTransport::on_link_down(NodeId node) {
     receiver_.on_peer_disconnected(node);
 }
 
-void TcpTransport::on_link_refused_as_removed(NodeId node) {
+void TcpTransport::on_link_refused_as_removed(NodeId node, bool is_replaced) {
     const Peer* peer = find(node);
     if (peer != nullptr && !peer->is_guest) {  // only members know who was removed
-        receiver_.on_removed(node);
+        is_replaced ? receiver_.on_replaced(node) : receiver_.on_removed(node);
     }
 }
 
-void TcpTransport::on_peer_heard(const Hello& hello) {
+void TcpTransport::on_peer_heard(const Hello& hello, const boost::asio::ip::address& source) {
     const std::optional<PeerAddress> address = parse_peer_address(hello.from, hello.raft_address);
     Peer* known = find(hello.from);
     if (known != nullptr && address && known->link->peer_address() != hello.raft_address) {
@@ -243,6 +243,7 @@ void TcpTransport::on_peer_heard(const Hello& hello) {
         peer->supported_version = hello.supported_version;
         peer->founding_id = hello.founding_id;
         peer->has_other_data = false;
+        peer->link->set_source(source);
         peer->link->retry_now();
     }
     receiver_.on_peer_connected(hello.from);
@@ -258,6 +259,8 @@ void TcpTransport::on_peer_lost(NodeId node) {
     if (const Peer* peer = find(node); peer != nullptr && peer->is_guest) {
         peer->link->stop();
         std::erase_if(peers_, [node](const Peer& other) { return other.link->peer() == node; });
+    } else if (peer != nullptr) {
+        peer->link->set_source({});
     }
     receiver_.on_peer_disconnected(node);
 }

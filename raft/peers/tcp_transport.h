@@ -12,7 +12,8 @@
 //
 // A connected peer is reached at the address that it announced, even if the members know another
 // one. That includes nodes of the same cluster that aren't members: they may have become some by a
-// change that hasn't arrived here yet.
+// change that hasn't arrived here yet. If that address is a name, the source of the peer's
+// connection is tried, too, because DNS caches lag behind a pod that has moved.
 //
 // With TLS, both sides of a connection have a certificate of a trusted CA. It must be for the host
 // of the member's recorded address, and for the one that the node announces if that is another. So
@@ -140,8 +141,8 @@ class TcpTransport final : public Transport {
     bool has_peer_at(const boost::asio::ip::address& address) const;
     void on_link_up(NodeId node, const std::string& http_address, const std::string& etcd_url);
     void on_link_down(NodeId node);
-    void on_link_refused_as_removed(NodeId node);
-    void on_peer_heard(const Hello& hello);
+    void on_link_refused_as_removed(NodeId node, bool is_replaced);
+    void on_peer_heard(const Hello& hello, const boost::asio::ip::address& source);
     void on_peer_with_other_data(NodeId node);
     void on_peer_lost(NodeId node);
     void on_room() { receiver_.on_delivered(); }

@@ -50,6 +50,12 @@ void CatalogFollower::tick() {
 void CatalogFollower::close_deleted() {
     for (auto next = stores_.all().begin(); next != stores_.all().end();) {
         if (HostedStore& store = *next++->second; metadata_.was_deleted(store.id())) {
+            const Replica* const replica = store.replica();
+            const bool is_behind =
+                replica != nullptr && replica->core().log().last_index() != 0 &&
+                (!replica->has_caught_up() || replica->core().leader_id() == 0 ||
+                 replica->core().has_more_committed() || metadata_.snapshot_index() >= index_);
+            state_.may_have_missed_forget = state_.may_have_missed_forget || is_behind;
             stores_.close(store, index_);
             // A snapshot costs as much as the data of `default`, so tombstones spare the large
             // ones.

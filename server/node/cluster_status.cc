@@ -11,7 +11,7 @@ namespace cairn::server {
 namespace {
 
 // Nodes that are being added or removed are included until the change is committed.
-std::vector<raft::NodeId> members_of(const raft::Core& core) {
+std::vector<raft::NodeId> shown_members_of(const raft::Core& core) {
     const std::vector<raft::NodeId> current = core.configuration().members();
     const std::vector<raft::NodeId> committed = core.committed_configuration().members();
     std::vector<raft::NodeId> members;
@@ -63,7 +63,7 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
         status.cluster_version = metadata_.version();
         status.upgrade = std::move(upgrade);
     }
-    status.rejoins = cluster.configuration().rejoins;
+    status.rejoins = cluster.committed_configuration().rejoins;
     status.removed = cluster.configuration().removed;
     raft::Index last_index = status.last_index;
     if (const LinkProbe::Link* leader = links_.link(status.leader);
@@ -71,7 +71,7 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
         last_index = std::max(last_index, leader->stable_index.value_or(0));
     }
     const std::vector<raft::PeerStatus> peers = node_.transport.peers();
-    for (const raft::NodeId id : members_of(cluster)) {
+    for (const raft::NodeId id : shown_members_of(cluster)) {
         status.members.push_back(member_status(store, id, peers, last_index));
     }
     return status;
@@ -88,6 +88,7 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
     member.http_address = std::move(address.http_address);
     member.etcd_url = std::move(address.etcd_url);
     std::uint64_t disk_id = 0;  // that it runs with, which may be newer than the recorded one
+    bool is_wiped = false;      // a node without its data has taken its place
     member.state = "unknown";
     std::int64_t heard_ns = store.node().last_heard_ns(id);
     if (id == core.id()) {
@@ -101,6 +102,7 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
     if (const auto peer = std::ranges::find(peers, id, &raft::PeerStatus::id);
         peer != peers.end()) {
         member.raft_address = peer->raft_address;
+        is_wiped = peer->has_other_data && !peer->heard;
         disk_id = peer->heard ? peer->disk_id : 0;
         member.is_catching_up =
             heartbeat_.reports().contains(id) && heartbeat_.reports().at(id).is_catching_up;
@@ -112,7 +114,7 @@ MemberStatus NodeHost::member_status(const Replica& store, raft::NodeId id,
         member.raft_address = detail->address.empty() ? member.raft_address : detail->address;
         member.disk_id = detail->disk_id;
     }
-    member.voter = health_.is_voter(id, disk_id != 0 ? disk_id : member.disk_id);
+    member.voter = !is_wiped && health_.is_voter(id, disk_id != 0 ? disk_id : member.disk_id);
     if (const LinkProbe::Link* link = links_.link(id)) {
         member.rtt_ns = link->rtt_ns;
         member.hears = LinkProbe::hears(*link, steady_ns_);

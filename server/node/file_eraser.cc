@@ -46,8 +46,7 @@ raft::IoResult<void> write_unsynced(raft::FileSystem& files, const std::string& 
 }  // namespace
 
 FileEraser::FileEraser(StoreSet& stores, Procedures& procedures, Uploads& uploads,
-                       const NodeOptions& options, const NodeSurroundings& node,
-                       const NodeState& state)
+                       const NodeOptions& options, const NodeSurroundings& node, NodeState& state)
     : stores_(stores),
       procedures_(procedures),
       uploads_(uploads),
@@ -72,7 +71,8 @@ FileEraser::Indexes FileEraser::forgotten() const {
 }
 
 void FileEraser::tick() {
-    if (Indexes current = forgotten(); current != seen_) {
+    if (Indexes current = forgotten();
+        std::exchange(state_.may_have_missed_forget, false) || current != seen_) {
         seen_ = std::move(current);
         is_due_ = true;
         uploads_.expire_early();

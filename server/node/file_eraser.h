@@ -22,7 +22,7 @@ class FileEraser {
  public:
     // All arguments outlive it.
     FileEraser(StoreSet& stores, Procedures& procedures, Uploads& uploads,
-               const NodeOptions& options, const NodeSurroundings& node, const NodeState& state);
+               const NodeOptions& options, const NodeSurroundings& node, NodeState& state);
 
     void tick();
 
@@ -47,7 +47,7 @@ class FileEraser {
     Uploads& uploads_;
     const NodeOptions& options_;
     const NodeSurroundings& node_;
-    const NodeState& state_;
+    NodeState& state_;
 
     Indexes seen_;    // forgotten() at the last tick
     Indexes erased_;  // forgotten() when the last successful round began

@@ -40,15 +40,6 @@ bool serves_client(const raft::Message& message, const ClusterMetadata& metadata
            raft::header_of(message).group != metadata.core().options().group;
 }
 
-// Knowing the leader isn't enough: it also sends to a replaced data directory.
-bool is_accepted_by_leader(const raft::Core& core, const raft::Transport& transport) {
-    const auto is_leader = [&core](const raft::PeerStatus& peer) {
-        return peer.id == core.leader_id() && peer.connected;
-    };
-    return core.is_leader() ||
-           (core.leader_id() != 0 && std::ranges::any_of(transport.peers(), is_leader));
-}
-
 }  // namespace
 
 NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions options,
@@ -61,10 +52,6 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
       metadata_(stores_),
       follower_(stores_, metadata_, options_, node_, state_),
       commits_(stores_, metadata_, options_, node_.runner),
-      membership_(
-          metadata_.node(), node_.transport, options_.membership,
-          [this] { return cluster_status(); }, [this] { metadata_.hand_over_leadership(); },
-          options_.on_members),
       limits_(metadata_.core(), node_.transport, options_.limits),
       disk_(stores_, node_.storage, node_.runner, options_.disk, steady_ns_),
       disks_(metadata_.node(), node_.transport),
@@ -72,6 +59,8 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
       heartbeat_(stores_, metadata_, node_.transport),
       health_(stores_, metadata_, heartbeat_, state_, node_.clock, 4 * options_.disk.stall_ns),
       procedures_(node_.request_turn),
+      membership_(metadata_.node(), node_.transport, options_.membership, removal_, procedures_,
+                  [this] { return cluster_status(); }),
       catalog_(stores_, metadata_, heartbeat_, health_, procedures_),
       access_(parts_, heartbeat_, node_.clock),
       admin_(parts_),
@@ -79,13 +68,6 @@ NodeHost::NodeHost(const raft::CoreOptions& core, StoredData data, NodeOptions o
       creator_(parts_, uploads_, history_space_, links_, node_.runner, options_, state_) {
     procedures_.turn(steady_ns_);
     state_.answer_status = std::bind_front(&NodeHost::answer_status, this);
-    membership_.leaves_stores = std::bind_front(&NodeHost::leaves_stores, this);
-    membership_.ends_leaving = std::bind_front(&NodeHost::ends_leaving, this);
-    membership_.counts_rejoins = [this] {
-        return metadata_.version() >= fsm::rejoin_version ||
-               metadata_.core().configuration().rejoins != 0;
-    };
-    membership_.removal_refusal = std::bind_front(&NodeHost::removal_refusal, this);
 }
 
 // ---- requests
@@ -169,24 +151,20 @@ void NodeHost::turn() {
     memory_.turn(steady_ns_);
     disk_.turn();
     if (metadata_.take_configuration_change()) {
-        membership_.on_change();
+        records_.on_change();
         addresses_.on_change();
     }
     addresses_.turn(steady_ns_);
-    has_had_leader_ = has_had_leader_ || is_accepted_by_leader(metadata_.core(), node_.transport);
-    membership_.turn(steady_ns_,
-                     has_applied_rejoins(metadata_) ? metadata_.catalog()->leaving_member() : 0);
     heartbeat_.turn(steady_ns_);
     procedures_.turn(steady_ns_);
+    membership_.finish_removal();
+    records_.turn(steady_ns_, metadata_.version());
     node_.view.all_data_bytes.store(state_.used.data_bytes, std::memory_order_relaxed);
     node_.view.freed_bytes.store(data_peak_.freed(state_.used.data_bytes, steady_ns_),
                                  std::memory_order_relaxed);
     node_.transport.flush();
     for (ReplyChannel* channel : channels_) {
         channel->flush();
-    }
-    if (membership_.removed() && !std::exchange(removal_told_, true)) {
-        options_.on_removed();
     }
 }
 
@@ -251,54 +229,6 @@ void NodeHost::on_persisted(raft::GroupId group, raft::Sequence sequence) {
     }
 }
 
-// The connections to a member end with its removal, and the stores may still need its vote for
-// theirs. So they go first, which the catalog tells them to.
-bool NodeHost::leaves_stores(raft::NodeId member) {
-    const raft::NodeId leaving = metadata_.catalog()->leaving_member();
-    const bool is_marking = marked_term_ == metadata_.core().term() && marked_member_ != leaving;
-    if (!metadata_.may_propose() || is_marking ||
-        (leaving != member && metadata_.core().configuration().contains(leaving))) {
-        return false;
-    }
-    if (leaving == member || metadata_.catalog()->stores().empty()) {
-        return has_left_stores(stores_, metadata_, member);
-    }
-    mark_leaving(member);
-    return false;
-}
-
-bool NodeHost::ends_leaving(raft::NodeId member) {
-    const raft::NodeId leaving = metadata_.catalog()->leaving_member();
-    if (!metadata_.may_propose() ||
-        (marked_term_ == metadata_.core().term() && marked_member_ != leaving)) {
-        return false;
-    }
-    if (leaving == member) {
-        mark_leaving(0);
-    }
-    return leaving != member;
-}
-
-void NodeHost::mark_leaving(raft::NodeId member) {
-    // A queued write could reach a later leader, and replace a member that is still leaving.
-    v1::StoreCommand command;
-    command.set_leaving_member(member);
-    if (metadata_.propose(command, node_.clock.steady_ns())) {
-        marked_member_ = member;
-        marked_term_ = metadata_.core().term();
-    }
-}
-
-std::string NodeHost::removal_refusal() const {
-    for (const fsm::StoreEntry* const store : metadata_.published()) {
-        if (health_.is_lost(store->id)) {
-            return "The store \"" + store->name +
-                   "\" is damaged and has no leader; restore or delete it first.";
-        }
-    }
-    return {};
-}
-
 // What keeps one store from serving mostly keeps all, so only the first says it.
 void NodeHost::report_lineages() {
     bool has_reported = false;
@@ -328,7 +258,6 @@ bool NodeHost::is_handing_over() const {
 void NodeHost::stop() {
     stopped_ = true;
     stores_.for_each([](Replica& replica) { replica.stop(); });
-    membership_.stop();
     procedures_.stop();
     for (ReplyChannel* channel : channels_) {
         channel->flush();
@@ -428,12 +357,17 @@ void NodeHost::on_peer_disconnected(raft::NodeId peer) {
 }
 
 void NodeHost::on_removed(raft::NodeId by) {
-    membership_.on_removed(by);
+    records_.on_removed(by, false);
+    node_.request_turn();
+}
+
+void NodeHost::on_replaced(raft::NodeId by) {
+    records_.on_removed(by, true);
     node_.request_turn();
 }
 
 void NodeHost::on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id) {
-    membership_.on_disk_replaced(peer, disk_id);
+    records_.on_disk_replaced(peer, disk_id);
     node_.request_turn();
 }
 

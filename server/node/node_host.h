@@ -19,6 +19,7 @@
 #include "server/node/leader_balancer.h"
 #include "server/node/member_disks.h"
 #include "server/node/member_limits.h"
+#include "server/node/member_removal.h"
 #include "server/node/neighbor_rate.h"
 #include "server/node/recent_peak.h"
 #include "server/node/store_admin.h"
@@ -58,8 +59,6 @@ class NodeHost final : public raft::TransportReceiver {
     const StoreSet& stores() const { return stores_; }
     const NodeState& state() const { return state_; }
     const DiskMonitor& disk() const { return disk_; }
-    // Whether this process has ever led the cluster, or been accepted by its leader.
-    bool has_had_leader() const { return has_had_leader_; }
     const Membership& membership() const { return membership_; }
     // The cluster as this node sees it, with the leader and the indexes of one store.
     ClusterStatus cluster_status(const Replica& store) const;
@@ -73,6 +72,11 @@ class NodeHost final : public raft::TransportReceiver {
     void on_peer_connected(raft::NodeId peer) override;
     void on_peer_disconnected(raft::NodeId peer) override;
     void on_removed(raft::NodeId by) override;
+    void on_replaced(raft::NodeId by) override;
+    raft::DiskRecord disk_record() const override { return records_.disk_record(); }
+    bool continues(const raft::LogPosition& committed) const override {
+        return records_.continues(committed);
+    }
     void on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id) override;
     void on_claimed(raft::NodeId by) override;
     void on_delivered() override { node_.request_turn(); }
@@ -114,10 +118,6 @@ class NodeHost final : public raft::TransportReceiver {
     void tend_stores();
     void report_lineages();
     void count_receiving();
-    bool leaves_stores(raft::NodeId member);
-    bool ends_leaving(raft::NodeId member);
-    void mark_leaving(raft::NodeId member);
-    std::string removal_refusal() const;
 
     // cluster_status.cc
     void answer_status(const Replica& store, AskedPointer<GetStatus> asked, Failure failure);
@@ -140,7 +140,7 @@ class NodeHost final : public raft::TransportReceiver {
     CommitSaver commits_;
     StoreMemory memory_{stores_, metadata_, options_, node_.storage, state_};
     HistorySpace history_space_{stores_, options_, node_.storage, state_};
-    Membership membership_;
+    MemberRecords records_{metadata_.node(), node_.transport, options_.records};
     AddressBook addresses_{metadata_, node_.transport, options_};
     MemberLimits limits_;
     DiskMonitor disk_;
@@ -150,6 +150,8 @@ class NodeHost final : public raft::TransportReceiver {
     LeaderBalancer balancer_{stores_, metadata_, heartbeat_, links_};
     StoreHealth health_;
     Procedures procedures_;
+    MemberRemoval removal_{stores_, metadata_, health_, node_.clock};
+    Membership membership_;
     CatalogClient catalog_;
     const NodeParts parts_{stores_, metadata_, health_, catalog_, procedures_};
     ClusterAccess access_;
@@ -164,15 +166,10 @@ class NodeHost final : public raft::TransportReceiver {
     std::vector<ReplyChannel*> channels_;
     v1::PeerNote note_;
     std::map<raft::NodeId, bool> receiving_;  // since the last tick; see on_receiving()
-    // The last leaving member that this node proposed, and in which term.
-    raft::NodeId marked_member_ = 0;
-    raft::Term marked_term_ = 0;
-    bool has_had_leader_ = false;
     bool leads_any_ = false;
     bool have_stores_caught_up_ = false;  // once, since the start
     bool has_been_ready_ = false;
     bool is_stopping_ = false;
-    bool removal_told_ = false;
     bool stopped_ = false;
 };
 

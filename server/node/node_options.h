@@ -7,6 +7,7 @@
 
 #include "raft/disk/data_directory.h"
 #include "server/node/disk_monitor.h"
+#include "server/node/member_records.h"
 #include "server/node/membership.h"
 #include "server/store/replica.h"
 
@@ -23,6 +24,7 @@ struct NodeOptions : ReplicaOptions {
     std::size_t stores_max = fsm::stores_max;  // likewise
     DiskOptions disk;                          // without its `directory`, no stores can be created
     MembershipOptions membership;
+    MemberRecordOptions records;
     raft::SnapshotOptions snapshot_files;  // of new stores; their ids are filled in
     // Beyond this size of the log on disk, or that of the data, stores release their old entries.
     std::uint64_t log_disk_bytes_max = std::uint64_t{192} << 20U;
@@ -32,9 +34,6 @@ struct NodeOptions : ReplicaOptions {
     // The shortest pause between two rounds of the FileEraser.
     std::int64_t erase_pause_ns = 20'000'000'000;
     std::optional<std::int64_t> upgrade_delay_ns = 0;  // nullopt: never
-    // On the Raft thread: the members have changed; this node was removed.
-    std::function<void(const Membership::Members&)> on_members = [](const auto&) {};
-    std::function<void()> on_removed = [] {};
     // Must answer the request, now or later.
     std::function<void(AskedPointer<GetMetrics>)> on_metrics = [](AskedPointer<GetMetrics> asked) {
         answer(asked);

@@ -15,9 +15,6 @@ namespace {
 
 using OpenResult = std::optional<OpenFailure>;
 
-// A node that starts empty needs a majority of others to be added again.
-constexpr std::ptrdiff_t other_members_min = 2;
-
 OpenFailure open_failure(std::string reason, bool is_damage = false) {
     return {is_damage ? OpenFailure::Kind::damaged : OpenFailure::Kind::unusable,
             std::move(reason)};
@@ -275,12 +272,11 @@ std::optional<OpenFailure> open_stored_data(raft::DataDirectory& directory,
 }
 
 std::optional<OpenFailure> open_or_start_afresh(raft::DataDirectory& directory,
-                                                const StorageOptions& options, StoredData& data) {
+                                                const StorageOptions& options, StoredData& data,
+                                                Lifecycle& life) {
     OpenResult failure = open_stored_data(directory, options, data);
-    const raft::Identity& identity = *directory.identity();
-    const auto others = std::ranges::count_if(
-        identity.members, [&](const auto& member) { return member.first != identity.node_id; });
-    if (!failure || failure->kind != OpenFailure::Kind::damaged || others < other_members_min) {
+    if (!failure || failure->kind != OpenFailure::Kind::damaged ||
+        life.on_damage(failure->reason).action != LifeStep::Action::set_aside) {
         return failure;
     }
     spdlog::error("{}", failure->reason);

@@ -21,6 +21,7 @@
 #include "raft/disk/recovered_log.h"
 #include "raft/disk/snapshot_store.h"
 #include "raft/disk/wal.h"
+#include "server/lifecycle/lifecycle.h"
 
 namespace cairn::server {
 
@@ -68,8 +69,9 @@ std::string store_directory_of(const std::string& path, fsm::StoreId store);
 // Opens the data as it is. The directory must have an identity.
 std::optional<OpenFailure> open_stored_data(raft::DataDirectory& directory,
                                             const StorageOptions& options, StoredData& data);
-// The same, but starts empty if the data is damaged and the other members can replace it.
+// The same, but starts empty if the data is damaged and `life` decides so.
 std::optional<OpenFailure> open_or_start_afresh(raft::DataDirectory& directory,
-                                                const StorageOptions& options, StoredData& data);
+                                                const StorageOptions& options, StoredData& data,
+                                                Lifecycle& life);
 
 }  // namespace cairn::server

@@ -1,6 +1,7 @@
 #include "server/program/app.h"
 
 #include <algorithm>
+#include <atomic>
 #include <cerrno>
 #include <csignal>
 #include <cstdio>
@@ -28,13 +29,13 @@
 #include "server/observe/access_log.h"
 #include "server/observe/logging.h"
 #include "server/program/client_limits.h"
+#include "server/program/cluster_search.h"
 #include "server/program/deprecated_options.h"
 #include "server/program/heap_compactor.h"
 #include "server/program/memory_plan.h"
 #include "server/program/node_data.h"
 #include "server/program/own_address.h"
 #include "server/program/raft_thread.h"
-#include "server/program/rejoin.h"
 #include "server/program/replication_limits.h"
 #include "server/program/security.h"
 #include "server/program/service_manager.h"
@@ -71,8 +72,11 @@ std::uint64_t raise_file_limit() {
     return limit.rlim_cur;
 }
 
-// How a node's run ended, if --rejoin keeps the process alive.
-enum class Removal : std::uint8_t { none, before_start, while_running };
+// Set by a SIGHUP before or after App::run().
+std::atomic<bool>& is_reload_pending() {
+    static std::atomic<bool> is_pending = false;
+    return is_pending;
+}
 
 // The parts of a node, in the order in which they depend on each other.
 class App {
@@ -80,10 +84,13 @@ class App {
     explicit App(const ServeOptions& options) : options_(options) {}
     ~App();
 
-    std::optional<StartRefusal> open_data(Removal earlier);
+    std::optional<StartRefusal> open_data(const std::optional<Retirement>& earlier);
     std::optional<StartRefusal> start();
     void run();
-    Removal removal() const { return is_told_to_stop_ ? Removal::none : removal_; }
+    // How the run ended, if --rejoin keeps the process alive.
+    std::optional<Retirement> retirement() const {
+        return is_told_to_stop_ ? std::nullopt : retirement_;
+    }
 
  private:
     struct GatewayThread {
@@ -99,7 +106,11 @@ class App {
     std::optional<StartRefusal> listen();
     void wait_for_signal();
     void feed_watchdog();
-    void end_as_removed();
+    void end_as_removed(const Retirement& retirement);
+    bool reloads() const;
+    void defer_reloads() const;
+    void reload();
+    std::optional<StartRefusal> wait_for_cluster(const Address& raft);
     void begin_drain();
     void drain_gateways();
     void gateway_drained();
@@ -121,7 +132,7 @@ class App {
     std::unique_ptr<net::signal_set> signals_;
     std::unique_ptr<net::steady_timer> watchdog_;  // of the service manager
     bool is_told_to_stop_ = false;                 // by a signal
-    Removal removal_ = Removal::none;
+    std::optional<Retirement> retirement_;
     std::size_t draining_gateways_ = 0;
 };
 
@@ -166,13 +177,13 @@ RaftThreadOptions App::raft_options() {
     raft.transport.peers = node_data_.peers();
     raft.transport.disk_id = identity.disk_id;
     raft.transport.replaced_disk_id = identity.replaced_disk_id;
-    raft.transport.rejoins = raft.replica.membership.rejoins = identity.rejoins;
+    raft.transport.rejoins = raft.replica.records.rejoins = identity.rejoins;
     raft.transport.may_rejoin = options_.rejoin;
     raft.transport.supported_version = fsm::latest_version;
     raft.replica.upgrade_delay_ns = options_.upgrade_delay_ns;
     raft.transport.raft_address = node_data_.advertised_address(options_).text();
-    raft.replica.membership.disk_id = identity.disk_id;
-    raft.replica.membership.raft_address = raft.transport.raft_address;
+    raft.replica.records.disk_id = identity.disk_id;
+    raft.replica.records.raft_address = raft.transport.raft_address;
     raft.replica.membership.hear_ns =
         std::max(raft.replica.membership.hear_ns, 2 * options_.election_timeout_ms * ns_per_ms);
     raft.replica.membership.first_request_id = random_number() >> 1U;
@@ -181,7 +192,7 @@ RaftThreadOptions App::raft_options() {
         raft.replica.lineage.founding_wait_ns =
             (raft.transport.reconnect_pause_ms + 50) * ns_per_ms;
     }
-    raft.replica.on_removed = [this] { end_as_removed(); };
+    raft.replica.records.on_retired = std::bind_front(&App::end_as_removed, this);
     raft.replica.on_unsupported = [](const std::string& why) {
         spdlog::critical("{}; stopping", why);
         spdlog::default_logger_raw()->flush();
@@ -261,11 +272,12 @@ void App::build_gateways() {
     }
 }
 
-std::optional<StartRefusal> App::open_data(Removal earlier) {
+std::optional<StartRefusal> App::open_data(const std::optional<Retirement>& earlier) {
     if (std::optional<StartRefusal> refusal = security_.load(options_)) {
         return refusal;
     }
-    if (std::optional<StartRefusal> refusal = node_data_.claim(options_)) {
+    defer_reloads();
+    if (std::optional<StartRefusal> refusal = node_data_.claim(options_, earlier)) {
         return refusal;
     }
     const Address raft = node_data_.listen_address(options_);
@@ -276,19 +288,8 @@ std::optional<StartRefusal> App::open_data(Removal earlier) {
     if (std::optional<StartRefusal> refusal = find_addresses(raft)) {
         return refusal;
     }
-    if (options_.rejoin && (node_data_.is_new() || earlier != Removal::none)) {
-        const StandbyOptions standby{.node_id = options_.id,
-                                     .http = {http_ip_, options_.http.port},
-                                     .raft = {raft_ip_, raft.port},
-                                     .clients = security_.clients(),
-                                     .members = security_.members(),
-                                     .accepts_plaintext = options_.insecure};
-        if (earlier == Removal::while_running) {
-            return stay_removed(standby);
-        }
-        if (auto refusal = rejoin_cluster(options_, standby, node_data_.directory())) {
-            return refusal;
-        }
+    if (std::optional<StartRefusal> refusal = wait_for_cluster(raft)) {
+        return refusal;
     }
     if (std::optional<StartRefusal> refusal = node_data_.open(options_)) {
         return refusal;
@@ -296,6 +297,28 @@ std::optional<StartRefusal> App::open_data(Removal earlier) {
     // Looking for tokens reads the whole log, and most nodes don't depend on the answer.
     const bool needs_tokens = check_exposure(options_, raft, false).has_value();
     return check_exposure(options_, raft, needs_tokens && node_data_.may_have_tokens());
+}
+
+std::optional<StartRefusal> App::wait_for_cluster(const Address& raft) {
+    LifeStep& step = node_data_.step();
+    if (step.action == LifeStep::Action::run) {
+        return std::nullopt;
+    }
+    const ParseResult<Address> own =
+        parse_address(node_data_.lifecycle().settings().raft_address, PortZero::refused);
+    security_.start(options_.advertised_http(own ? *own : raft, options_.http.port).address.host,
+                    own ? own->host : raft.host);
+    const StandbyOptions standby{.http = {http_ip_, options_.http.port},
+                                 .raft = {raft_ip_, raft.port},
+                                 .clients = security_.clients(),
+                                 .members = security_.members(),
+                                 .accepts_plaintext = options_.insecure};
+    step = search_cluster(options_, standby, node_data_.lifecycle(), step, [this] {
+        if (is_reload_pending().exchange(false)) {
+            reload();
+        }
+    });
+    return security_.load_token(options_);
 }
 
 std::optional<StartRefusal> App::start() {
@@ -359,9 +382,11 @@ std::optional<StartRefusal> App::listen() {
 
 void App::run() {
     signals_ = std::make_unique<net::signal_set>(raft_->context(), SIGTERM, SIGINT);
-    // `systemctl reload` must not end a service that has nothing to reload.
-    if (access_log_ || security_.can_reload() || has_service_manager()) {
+    if (reloads()) {
         signals_->add(SIGHUP);
+    }
+    if (is_reload_pending().exchange(false)) {
+        reload();
     }
     wait_for_signal();
     for (GatewayThread& thread : threads_) {
@@ -380,6 +405,25 @@ void App::run() {
     watchdog_.reset();
     signals_.reset();
     exit_when_told_to_stop();
+    defer_reloads();
+}
+
+// `systemctl reload` must not end a service that has nothing to reload.
+bool App::reloads() const {
+    return !options_.access_log.empty() || security_.can_reload() || has_service_manager();
+}
+
+void App::defer_reloads() const {
+    if (reloads()) {
+        std::signal(SIGHUP, [](int /*signal*/) { is_reload_pending() = true; });
+    }
+}
+
+void App::reload() {
+    if (access_log_) {
+        access_log_->reopen();
+    }
+    security_.reload();
 }
 
 void App::wait_for_signal() {
@@ -389,10 +433,7 @@ void App::wait_for_signal() {
         }
         wait_for_signal();
         if (signal == SIGHUP) {
-            if (access_log_) {
-                access_log_->reopen();
-            }
-            security_.reload();
+            reload();
         } else if (std::exchange(is_told_to_stop_, true)) {
             std::_Exit(1);
         } else {
@@ -413,9 +454,9 @@ void App::feed_watchdog() {
 }
 
 // After its removal this node can't serve current data.
-void App::end_as_removed() {
+void App::end_as_removed(const Retirement& retirement) {
     if (options_.rejoin) {
-        removal_ = raft_->node().has_had_leader() ? Removal::while_running : Removal::before_start;
+        retirement_ = retirement;
     } else {
         spdlog::error("node {} was removed from the cluster: shutting down; its data stays in {}",
                       options_.id, options_.data_dir);
@@ -427,7 +468,7 @@ void App::begin_drain() {
     if (view_.draining.exchange(true)) {
         return;
     }
-    if (removal() == Removal::none) {
+    if (!retirement()) {
         spdlog::info("shutting down");
         notify_service_manager("STOPPING=1");
     }
@@ -478,10 +519,10 @@ int serve(const ServeOptions& options) {
     for (const std::string& warning : options.warnings) {
         spdlog::warn("{}", warning);
     }
-    Removal removal = Removal::none;
-    for (bool runs = true; runs; runs = removal != Removal::none) {
+    std::optional<Retirement> retirement;
+    for (bool runs = true; runs; runs = retirement.has_value()) {
         App app(options);
-        std::optional<StartRefusal> refusal = app.open_data(removal);
+        std::optional<StartRefusal> refusal = app.open_data(retirement);
         if (!refusal) {
             refusal = app.start();
         }
@@ -491,7 +532,7 @@ int serve(const ServeOptions& options) {
             return refusal->exit_status;
         }
         app.run();
-        removal = app.removal();
+        retirement = app.retirement();
     }
     spdlog::info("stopped");
     return 0;

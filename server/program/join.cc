@@ -2,47 +2,25 @@
 
 #include <algorithm>
 #include <charconv>
-#include <thread>
 #include <utility>
 #include <vector>
 
 #include <nlohmann/json.hpp>
-#include <spdlog/spdlog.h>
+#include <spdlog/fmt/fmt.h>
 
 #include "raft/core/configuration.h"
 #include "server/base/printable.h"
-#include "server/base/token_text.h"
 #include "server/client/api/http_client.h"
+#include "server/program/standby.h"
 #include "server/settings/initial_cluster.h"
 
 namespace cairn::server {
 
 namespace {
 
-using std::chrono::steady_clock;
-
 constexpr std::size_t detail_bytes_max = 500;
-constexpr unsigned status_unauthorized = 401;
-constexpr unsigned status_timeout = 408;
-constexpr unsigned status_too_many = 429;
-constexpr unsigned status_server_error = 500;
 
-HttpReply ask_once(HttpClient& client, const Endpoint& member, const std::string& body,
-                   std::chrono::milliseconds timeout) {
-    return client.ask(member,
-                      {.method = "POST",
-                       .target = "/v1/cluster/members?timeout=5s",
-                       .headers = {{"Content-Type", "application/json"}},
-                       .body = body},
-                      {.timeout = timeout});
-}
-
-bool may_succeed_later(unsigned status) {
-    return status >= status_server_error || status == status_timeout || status == status_too_many;
-}
-
-}  // namespace
-
+// Why a request failed: printable, and of limited length.
 std::string problem_detail(const HttpReply& attempt) {
     if (!attempt.failure.empty()) {
         return attempt.failure + ".";
@@ -54,17 +32,56 @@ std::string problem_detail(const HttpReply& attempt) {
                       : "HTTP status " + std::to_string(attempt.status);
 }
 
-std::optional<StartRefusal> load_join_access(const ServeOptions& options, HttpAccess& access) {
-    access = {.ca = options.peer_ca, .ca_option = "--peer-ca", .trusts_system = true};
-    if (!options.admin_token_file.empty()) {
-        ParseResult<std::string> token = read_token_file(options.admin_token_file);
-        if (!token) {
-            return StartRefusal{2, "--admin-token-file: " + token.error().text};
-        }
-        access.token = *std::move(token);
+AdmissionReply failed_admission(const HttpReply& reply) {
+    using Kind = AdmissionReply::Kind;
+    Kind kind = Kind::rejected;
+    const std::string detail = problem_detail(reply);
+    if (!reply.failure.empty()) {
+        kind = reply.is_final ? Kind::rejected : Kind::no_response;
+    } else if (reply.status == 401 || reply.status == 403) {
+        kind = Kind::unauthorized;
+    } else if ((reply.status == 503 || reply.status == 504) &&
+               !detail.starts_with(standby_status_prefix)) {
+        kind = Kind::no_majority;
+    } else if (reply.status >= 500 || reply.status == 408 || reply.status == 429) {
+        kind = Kind::no_response;
     }
-    return std::nullopt;
+    return {kind, detail};
 }
+
+HttpReply get_cluster(HttpClient& client, const Endpoint& member) {
+    return client.ask(member, {.target = "/v1/cluster"}, {.timeout = std::chrono::seconds(2)});
+}
+
+std::string hexadecimal_id(std::uint64_t id) {
+    return fmt::format("{:016x}", id);
+}
+
+AdmissionReply read_admission(const std::string& body, const LifeSettings& settings) {
+    using Kind = AdmissionReply::Kind;
+    raft::Identity identity{.node_id = settings.id, .disk_id = settings.disk_id, .joined = true};
+    const std::string error = parse_join_answer(body, identity);
+    if (!settings.rejoins) {
+        return {error.empty() ? Kind::admitted : Kind::rejected, error, identity};
+    }
+    nlohmann::json cluster =
+        error.empty() ? nlohmann::json::parse(body)["cluster"] : nlohmann::json();
+    const auto is_self = [&](nlohmann::json member) {
+        return member["disk_id"] == hexadecimal_id(settings.disk_id);
+    };
+    if (std::none_of(cluster["members"].begin(), cluster["members"].end(), is_self)) {
+        return {Kind::rejected,
+                "The cluster has not recorded this node yet; its leader may need an upgrade."};
+    }
+    if (cluster["rejoins"].is_number_unsigned()) {
+        identity.rejoins = cluster["rejoins"].get<std::uint64_t>();
+    } else {  // before fsm::rejoin_version, members that lag accept only a repaired node
+        identity.replaced_disk_id = settings.disk_id;
+    }
+    return {Kind::admitted, {}, identity};
+}
+
+}  // namespace
 
 std::string parse_join_answer(std::string_view body, raft::Identity& identity) {
     std::string foreign = "the response is not from a Cairn node";
@@ -109,47 +126,53 @@ std::string parse_join_answer(std::string_view body, raft::Identity& identity) {
     return {};
 }
 
-std::optional<StartRefusal> join_cluster(const ServeOptions& options, raft::Identity& identity,
-                                         const JoinPatience& patience) {
-    const nlohmann::json request{{"id", options.id}, {"raft", options.own_raft().text()}};
-    const std::string body = request.dump();
-    const auto give_up_at = steady_clock::now() + patience.altogether;
-    const std::string prefix = "can't join the cluster at " + options.join->text();
-    HttpAccess access;
-    if (std::optional<StartRefusal> refusal = load_join_access(options, access)) {
-        return refusal;
+JoinStatus get_join_status(HttpClient& client, const Endpoint& address) {
+    using Kind = JoinStatus::Kind;
+    const HttpReply reply = get_cluster(client, address);
+    if (!reply.failure.empty()) {
+        return {reply.is_final || reply.may_have_arrived ? Kind::unclear : Kind::nothing,
+                reply.failure};
     }
-    HttpClient client(std::move(access));
-    std::string last_failure;
-    while (true) {
-        const HttpReply attempt = ask_once(client, *options.join, body, patience.attempt);
-        std::string failure = attempt.failure;
-        if (failure.empty() && (attempt.status == 200 || attempt.status == 201)) {
-            failure = parse_join_answer(attempt.body, identity);
-            return failure.empty() ? std::nullopt
-                                   : std::optional(StartRefusal{2, prefix + ": " + failure});
-        }
-        if (failure.empty()) {
-            failure = problem_detail(attempt);
-            if (attempt.status == status_unauthorized) {
-                failure += " Set --admin-token-file to the token of an administrator.";
-            }
-            if (!may_succeed_later(attempt.status)) {
-                return StartRefusal{2, prefix + ": " + failure};
-            }
-        }
-        if (attempt.is_final) {
-            return StartRefusal{2, prefix + ": " + failure};
-        }
-        if (steady_clock::now() + patience.pause >= give_up_at) {
-            return StartRefusal{1, prefix + ": " + failure};
-        }
-        if (failure != last_failure) {
-            spdlog::warn("{} yet: {}; retrying", prefix, failure);
-            last_failure = failure;
-        }
-        std::this_thread::sleep_for(patience.pause);
+    nlohmann::json json = nlohmann::json::parse(reply.body, nullptr, false);
+    if (!json.is_object() || problem_detail(reply).starts_with(standby_status_prefix)) {
+        return {Kind::nothing, "no member of a cluster is at this address"};
     }
+    if (reply.status == 503 || json["term"] == 0) {
+        return {Kind::starting};
+    }
+    raft::Identity shown;  // stays empty if the node shows no members
+    parse_join_answer(R"({"cluster":)" + reply.body + "}", shown);
+    return {Kind::cluster, {}, members_of(shown.members)};
+}
+
+AdmissionReply request_admission(HttpClient& client, const Endpoint& member, const Lifecycle& life,
+                                 std::chrono::milliseconds timeout) {
+    // Old data is only given up for the cluster that it came from, and --join can lead to another.
+    if (const std::optional<raft::Identity>& disk = life.disk()) {
+        const HttpReply reply = get_cluster(client, member);
+        nlohmann::json json = nlohmann::json::parse(reply.body, nullptr, false);
+        if (reply.status != 200 || !json.is_object()) {
+            return {AdmissionReply::Kind::no_response, problem_detail(reply)};
+        }
+        if (json["cluster_id"] != hexadecimal_id(disk->cluster_id)) {
+            return {AdmissionReply::Kind::no_response, "It belongs to another cluster."};
+        }
+    }
+    const LifeSettings& settings = life.settings();
+    nlohmann::json request{{"id", settings.id}, {"raft", settings.raft_address}};
+    if (settings.rejoins) {
+        request["disk_id"] = hexadecimal_id(settings.disk_id);
+    }
+    const HttpReply reply =
+        client.ask(member,
+                   {.method = "POST",
+                    .target = fmt::format("/v1/cluster/members?timeout={}ms", timeout.count()),
+                    .headers = {{"Content-Type", "application/json"}},
+                    .body = request.dump()},
+                   {.timeout = 2 * timeout});
+    return reply.failure.empty() && (reply.status == 200 || reply.status == 201)
+               ? read_admission(reply.body, settings)
+               : failed_admission(reply);
 }
 
 }  // namespace cairn::server

@@ -9,7 +9,6 @@
 #include "fsm/types.h"
 #include "raft/disk/wal_format.h"
 #include "server/base/random_number.h"
-#include "server/program/join.h"
 
 namespace cairn::server {
 
@@ -17,14 +16,25 @@ namespace {
 
 using Addresses = std::vector<std::pair<raft::NodeId, std::string>>;
 
-InitialCluster members_of(const Addresses& stored) {
-    InitialCluster members;
-    for (const auto& [id, text] : stored) {
-        if (const ParseResult<Address> address = parse_address(text, PortZero::refused)) {
-            members.push_back({id, *address});
-        }
-    }
-    return members;
+LifeSettings life_settings(const ServeOptions& options) {
+    const InitialCluster listed = options.initial_cluster.value_or(options.seeds);
+    const auto self = std::ranges::find(listed, options.id, &InitialMember::id);
+    const InitialCluster initial = listed.empty() && !options.join ? options.founders() : listed;
+    return {.id = options.id,
+            .raft_address =
+                (self != listed.end() && !options.advertise_raft ? self->raft : options.own_raft())
+                    .text(),
+            .data_dir = options.data_dir,
+            .listed = listed,
+            .initial_members = initial,
+            .cluster_id = cluster_id_of(initial),
+            .join = options.join ? options.join->text() : "",
+            .rejoins = options.rejoin,
+            .waits_for_init = options.waits_for_init,
+            // Without TLS, anybody can connect and name an address to get the token.
+            .trusts_callers =
+                options.admin_token_file.empty() || (!options.peer_ca.empty() && !options.insecure),
+            .disk_id = random_number() | 1U};
 }
 
 std::uint64_t rounded_up(std::uint64_t number, std::uint64_t multiple) {
@@ -53,12 +63,22 @@ StorageOptions storage_options(const ServeOptions& serve) {
 }  // namespace
 
 std::optional<StartRefusal> NodeData::open(const ServeOptions& options) {
-    if (!directory_->identity()) {
-        if (std::optional<StartRefusal> refusal = found_or_join(options)) {
-            return refusal;
+    if (step_.action != LifeStep::Action::run) {
+        return StartRefusal{step_.exit_status, step_.reason};
+    }
+    if (step_.identity) {
+        if (step_.identity->joined) {
+            spdlog::info("the cluster has admitted node {} as a learner{}", options.id,
+                         is_new()
+                             ? ""
+                             : "; moving its old data to " + directory_->path() + "/before-rejoin");
+        }
+        if (const std::string error = directory_->rejoin(*step_.identity); !error.empty()) {
+            return StartRefusal{1, error};
         }
     }
-    if (const auto failure = open_or_start_afresh(*directory_, storage_options(options), data_)) {
+    if (const auto failure =
+            open_or_start_afresh(*directory_, storage_options(options), data_, *life_)) {
         return StartRefusal{failure->kind == OpenFailure::Kind::foreign ? 2 : 1, failure->reason};
     }
     return check_cluster_options(options);
@@ -125,57 +145,19 @@ std::set<raft::NodeId> NodeData::ids_ever_known() const {
     return ids;
 }
 
-// The data directory takes precedence over the options, unless they are for another node or
-// cluster.
-std::optional<StartRefusal> NodeData::claim(const ServeOptions& options) {
+std::optional<StartRefusal> NodeData::claim(const ServeOptions& options,
+                                            const std::optional<Retirement>& retirement) {
     std::string error;
     directory_ = raft::DataDirectory::open(raft::posix_file_system(), options.data_dir, error);
     if (!directory_) {
         return StartRefusal{1, error};
     }
-    if (!directory_->identity()) {
-        return std::nullopt;
-    }
-    if (identity().node_id != options.id) {
-        return StartRefusal{2, "--data-dir: " + options.data_dir + " belongs to node " +
-                                   std::to_string(identity().node_id) + ", not to node " +
-                                   std::to_string(options.id) +
-                                   "; set --id to the same node or choose another directory"};
-    }
-    const InitialCluster stored = members_of(identity().founders);
-    if (stored.empty()) {
-        return std::nullopt;  // it joined
-    }
-    if (match_initial_cluster(stored, options.initial_cluster) == ClusterMatch::another_cluster) {
-        return StartRefusal{
-            2, "--data-dir: " + options.data_dir + " belongs to another cluster, " +
-                   initial_cluster_text(stored) +
-                   "; choose another directory or correct --initial-cluster; if all nodes have "
-                   "moved, run cairn recover --raft NEW_ADDRESS on one of them, and start the "
-                   "others with --rejoin and empty data directories"};
-    }
-    return std::nullopt;
-}
-
-std::optional<StartRefusal> NodeData::found_or_join(const ServeOptions& options) {
-    raft::Identity identity;
-    identity.node_id = options.id;
-    identity.disk_id = random_number();
-    if (options.join && !options.rejoin) {
-        identity.joined = true;
-        if (std::optional<StartRefusal> refusal = join_cluster(options, identity)) {
-            return refusal;
-        }
-    } else {
-        const InitialCluster founders = options.founders();
-        identity.cluster_id = cluster_id_of(founders);
-        for (const InitialMember& member : founders) {
-            identity.founders.emplace_back(member.id, member.raft.text());
-        }
-        identity.members = identity.founders;
-    }
-    const std::string error = directory_->initialise(identity);
-    return error.empty() ? std::nullopt : std::optional(StartRefusal{1, error});
+    life_ = std::make_unique<Lifecycle>(life_settings(options), directory_->identity(),
+                                        system_clock().steady_ns());
+    step_ = life_->start(retirement);
+    return step_.action == LifeStep::Action::exit
+               ? std::optional(StartRefusal{step_.exit_status, step_.reason})
+               : std::nullopt;
 }
 
 bool NodeData::may_have_tokens() const {

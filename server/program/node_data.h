@@ -24,8 +24,12 @@ struct StartRefusal {
 class NodeData {
  public:
     // Locks the directory and checks that it belongs to this node. Changes nothing on the disk.
-    std::optional<StartRefusal> claim(const ServeOptions& options);
-    // Then joins the cluster if --join says so, and reads the data.
+    std::optional<StartRefusal> claim(const ServeOptions& options,
+                                      const std::optional<Retirement>& retirement = {});
+    // After claim(). Unless the step is to run, the caller first carries the steps out.
+    Lifecycle& lifecycle() { return *life_; }
+    LifeStep& step() { return step_; }
+    // Then saves a new identity, and reads the data.
     std::optional<StartRefusal> open(const ServeOptions& options);
 
     // After open().
@@ -44,11 +48,12 @@ class NodeData {
     raft::DataDirectory& directory() { return *directory_; }
 
  private:
-    std::optional<StartRefusal> found_or_join(const ServeOptions& options);
     std::optional<StartRefusal> check_cluster_options(const ServeOptions& options) const;
     std::set<raft::NodeId> ids_ever_known() const;
 
     std::unique_ptr<raft::DataDirectory> directory_;
+    std::unique_ptr<Lifecycle> life_;
+    LifeStep step_;
     StoredData data_;
 };
 

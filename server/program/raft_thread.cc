@@ -50,6 +50,11 @@ class RaftThread::Relay final : public raft::TransportReceiver {
     void on_peer_connected(raft::NodeId peer) override { node->on_peer_connected(peer); }
     void on_peer_disconnected(raft::NodeId peer) override { node->on_peer_disconnected(peer); }
     void on_removed(raft::NodeId by) override { node->on_removed(by); }
+    void on_replaced(raft::NodeId by) override { node->on_replaced(by); }
+    raft::DiskRecord disk_record() const override { return node->disk_record(); }
+    bool continues(const raft::LogPosition& committed) const override {
+        return node->continues(committed);
+    }
     void on_disk_replaced(raft::NodeId peer, std::uint64_t disk_id) override {
         node->on_disk_replaced(peer, disk_id);
     }
@@ -83,10 +88,7 @@ class RaftThread::Runner final : public JobRunner {
 RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
                        raft::DataDirectory& directory, NodeView& view)
     : options_(options), directory_(directory), relay_(std::make_unique<Relay>()) {
-    options_.transport.is_empty = [this] {
-        const raft::Core& core = node_->metadata().core();
-        return !core.options().joined && core.term() == 0 && core.log().last_index() == 0;
-    };
+    options_.transport.is_empty = [this] { return node_->metadata().core().is_blank(); };
     transport_ = std::make_unique<raft::TcpTransport>(context_, options_.transport, *relay_);
     disk_ = std::make_unique<raft::DiskThread>(
         std::move(data.wal), [this](const std::vector<raft::Persisted>& persisted) {
@@ -98,7 +100,8 @@ RaftThread::RaftThread(const RaftThreadOptions& options, StoredData data,
         });
     runner_ = std::make_unique<Runner>(context_);
     // The saved list is only a hint for a start without a log, so saving it can fail or be late.
-    options_.replica.on_members = [this, &directory](const Membership::Members& members) {
+    options_.replica.records.on_members = [this, &directory](
+                                              const MemberRecordOptions::Members& members) {
         runner_->run(
             [&directory, members] {
                 if (const std::string error = directory.note_members(members); !error.empty()) {

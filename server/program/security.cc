@@ -41,13 +41,7 @@ std::optional<StartRefusal> NodeSecurity::load(const ServeOptions& options) {
                       {options.tls_cert, options.tls_key, "", options.client_ca}, refusal);
     members_ = load_identity("--peer-cert", {options.peer_cert, options.peer_key, options.peer_ca},
                              refusal);
-    if (!refusal && !options.admin_token_file.empty()) {
-        const ParseResult<std::string> text = read_token_file(options.admin_token_file);
-        if (!text) {
-            return StartRefusal{2, "--admin-token-file: " + text.error().text};
-        }
-        operator_token_ = administrator(*text);
-    }
+    refusal = refusal ? refusal : load_token(options);
     if (!refusal && !options.audit_log.empty()) {
         std::string error;
         audit_log_ = AuditLog::open(options.audit_log, error);
@@ -58,13 +52,24 @@ std::optional<StartRefusal> NodeSecurity::load(const ServeOptions& options) {
     return refusal;
 }
 
+std::optional<StartRefusal> NodeSecurity::load_token(const ServeOptions& options) {
+    if (!options.admin_token_file.empty()) {
+        const ParseResult<std::string> text = read_token_file(options.admin_token_file);
+        if (!text) {
+            return StartRefusal{2, "--admin-token-file: " + text.error().text};
+        }
+        operator_token_ = administrator(*text);
+    }
+    return std::nullopt;
+}
+
 // A certificate that isn't valid doesn't prevent the start: the clock may be wrong for a moment,
 // the other certificate may work, and a new file can replace it.
 void NodeSecurity::start(const std::string& http_host, const std::string& raft_host) {
     std::vector<CertificateKeeper::Kept> kept = {{"--tls-cert", clients_, http_host},
                                                  {"--peer-cert", members_, raft_host}};
     std::erase_if(kept, [](const CertificateKeeper::Kept& one) { return !one.identity; });
-    if (!kept.empty()) {
+    if (!kept.empty() && !keeper_) {
         keeper_.emplace(std::move(kept));
     }
 }

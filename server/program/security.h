@@ -21,6 +21,8 @@ class NodeSecurity {
  public:
     // Reads the files that the options name.
     std::optional<StartRefusal> load(const ServeOptions& options);
+    // Reads --admin-token-file again.
+    std::optional<StartRefusal> load_token(const ServeOptions& options);
     // After load(): begins to log about the certificates. Others know this node by these hosts.
     void start(const std::string& http_host, const std::string& raft_host);
     // After SIGHUP: reads the certificates again and reopens the audit log, without blocking.

@@ -1,9 +1,9 @@
 #include "server/program/standby.h"
 
 #include <array>
-#include <atomic>
 #include <deque>
 #include <future>
+#include <map>
 #include <mutex>
 #include <thread>
 #include <utility>
@@ -12,13 +12,13 @@
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_future.hpp>
-#include <nlohmann/json.hpp>
 #include <spdlog/spdlog.h>
 #include <sys/socket.h>
 
 #include "raft/peers/dialer.h"
 #include "raft/peers/listening.h"
 #include "raft/peers/peer_socket.h"
+#include "server/program/standby_http.h"
 
 namespace cairn::server {
 
@@ -88,28 +88,6 @@ struct StandbyLink {
     boost::system::error_code error;
 };
 
-std::string standby_response(std::string_view request, raft::NodeId node,
-                             const std::string& status) {
-    const std::string_view target = request.substr(request.find(' ') + 1);
-    const bool is_live = target.starts_with("/livez ") || target.starts_with("/livez?");
-    const nlohmann::json problem{{"type", "about:blank"},
-                                 {"title", "Service Unavailable"},
-                                 {"status", 503},
-                                 {"code", "UNAVAILABLE"},
-                                 {"reason", "not_ready"},
-                                 {"outcome", "not_applied"},
-                                 {"detail", fmt::format("{} {}", standby_status_prefix, status)}};
-    const std::string body =
-        is_live ? R"({"status":"ok"})"
-                : problem.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
-    return fmt::format(
-        "HTTP/1.1 {}\r\nContent-Type: application/{}\r\nContent-Length: {}\r\n"
-        "Cairn-Index: 0\r\nCairn-Node: {}\r\nCairn-Leader: 0\r\nConnection: close\r\n\r\n{}",
-        is_live ? "200 OK" : "503 Service Unavailable\r\nRetry-After: 1",
-        is_live ? "json" : "problem+json", body.size(), node,
-        request.starts_with("HEAD ") ? "" : body);
-}
-
 }  // namespace
 
 struct Standby::Server {
@@ -139,12 +117,13 @@ struct Standby::Server {
         }
         std::array<char, 4096> bytes{};
         std::string request;
-        while (!link->error && request.size() < bytes.size() &&
-               request.find('\n') == std::string::npos) {
+        while (!link->error && request.size() < 4 * bytes.size() &&
+               request.find("\n\r\n") == std::string::npos &&
+               request.find("\n\n") == std::string::npos) {
             request.append(bytes.data(), co_await raft::read_peer(link->socket, link->tls.get(),
                                                                   bytes, link->error));
         }
-        co_await link->write(standby_response(request, options.node_id, current_status()));
+        co_await link->write(respond(request));
         // Closing with unread bytes would discard the response.
         while (!link->error) {
             co_await raft::read_peer(link->socket, link->tls.get(), bytes, link->error);
@@ -162,55 +141,63 @@ struct Standby::Server {
             !raft::decode_hello(co_await link->read_handshake(raft::HandshakeKind::hello), hello)) {
             co_return;
         }
-        if (hello.is_probe) {
-            raft::HelloReply reply{raft::HandshakeReason::wrong_node, {}, {}};
-            reply.empty_node =
-                hello.cluster_id != 0 && hello.cluster_id == offered_id ? options.node_id : 0;
-            co_await link->write(raft::encode_hello_reply(reply));
-        } else if (hello.to == options.node_id && hello.founding_id != 0) {
-            const std::lock_guard lock(mutex);
-            caller = hello;
+        if (const std::optional<raft::HelloReply> reply = respond(hello)) {
+            co_await link->write(raft::encode_hello_reply(*reply));
         }
+    }
+
+    std::string respond(std::string_view request) {
+        const std::lock_guard lock(mutex);
+        return standby_response(request, presence, admin_token_hash, inbox);
+    }
+
+    std::optional<raft::HelloReply> respond(const raft::Hello& hello) {
+        const std::lock_guard lock(mutex);
+        return presence.reply_to(hello, inbox);
+    }
+
+    // The lookups outlive a probe, so that the next one gets the result of a slow one.
+    net::awaitable<raft::Dialed> dial(Address peer) {
+        std::shared_ptr<raft::NameLookup>& host = hosts[peer.text()];
+        host = host ? host : std::make_shared<raft::NameLookup>(peer.host, peer.port);
+        net::steady_timer done(context, net::steady_timer::time_point::max());
+        raft::Dialed result{net::ip::tcp::socket(context), {}, {}};
+        raft::dial_host(context, host,
+                        {.lookup_timeout = standby_timeout, .connect_timeout = standby_timeout},
+                        [&](raft::Dialed dialed) {
+                            result = std::move(dialed);
+                            done.cancel();
+                        });
+        co_await done.async_wait(raft::as_value);
+        co_return result;
     }
 
     // Returns why there is no reply, or an empty string.
-    static net::awaitable<std::string> exchange(net::ip::tcp::socket socket,
-                                                std::shared_ptr<raft::TlsIdentity> tls,
-                                                std::string host, std::string hello,
-                                                raft::HelloReply* reply) {
-        const StandbyLink::Pointer link = StandbyLink::open(std::move(socket));
-        if (!co_await link->secure(tls, host)) {
+    net::awaitable<std::string> exchange(PeerProbe* probe, std::shared_ptr<raft::TlsIdentity> tls) {
+        raft::Dialed dialed = co_await dial(probe->target.raft);
+        if (dialed.error) {
+            co_return (dialed.is_lookup_error ? "name lookup: " : "") + dialed.error.message();
+        }
+        const StandbyLink::Pointer link = StandbyLink::open(std::move(dialed.socket));
+        if (!co_await link->secure(tls, probe->target.raft.host)) {
             co_return "TLS handshake: " + link->tls->failure();
         }
-        co_await link->write(hello);
+        co_await link->write(raft::encode_hello(probe->hello));
         const std::string body = co_await link->read_handshake(raft::HandshakeKind::hello_reply);
-        co_return raft::decode_hello_reply(body, *reply) ? "" : "no response";
-    }
-
-    std::string probe(const Address& peer, const std::shared_ptr<raft::TlsIdentity>& tls,
-                      const raft::Hello& hello, raft::HelloReply& reply) {
-        const auto promise = std::make_shared<std::promise<raft::Dialed>>();
-        std::future<raft::Dialed> future = promise->get_future();
-        net::post(context, [this, peer, promise] {
-            raft::dial_host(
-                context, std::make_shared<raft::NameLookup>(peer.host, peer.port),
-                {.lookup_timeout = standby_timeout, .connect_timeout = standby_timeout},
-                [promise](raft::Dialed dialed) { promise->set_value(std::move(dialed)); });
-        });
-        raft::Dialed dialed = future.get();
-        if (dialed.error) {
-            return dialed.error.message();
+        if (raft::HelloReply reply; raft::decode_hello_reply(body, reply)) {
+            probe->reply = std::move(reply);
+            co_return "";
         }
-        return net::co_spawn(context,
-                             exchange(std::move(dialed.socket), tls, peer.host,
-                                      raft::encode_hello(hello), &reply),
-                             net::use_future)
-            .get();
+        // With TLS 1.3, the peer rejects a certificate only after the handshake.
+        co_return link->tls && !link->tls->failure().empty() ? "TLS: " + link->tls->failure()
+                                                             : "no response";
     }
 
-    std::string current_status() {
-        const std::lock_guard lock(mutex);
-        return status;
+    net::awaitable<void> send(PeerProbe* probe) {
+        probe->failure = co_await exchange(probe, options.members);
+        if (!probe->reply && options.members && options.accepts_plaintext) {
+            probe->failure = co_await exchange(probe, nullptr);
+        }
     }
 
     StandbyOptions options;
@@ -218,10 +205,11 @@ struct Standby::Server {
     net::ip::tcp::acceptor clients{context};
     net::ip::tcp::acceptor peers{context};
     std::thread thread;
-    std::atomic<std::uint64_t> offered_id = 0;
-    std::mutex mutex;  // guards the rest
-    std::string status = "It is looking for the other nodes.";
-    std::optional<raft::Hello> caller;
+    std::map<std::string, std::shared_ptr<raft::NameLookup>> hosts;  // by address
+    std::mutex mutex;                                                // guards the rest
+    Presence presence;
+    std::string admin_token_hash;
+    Inbox inbox;
 };
 
 Standby::Standby(const StandbyOptions& options) : server_(std::make_unique<Server>()) {
@@ -248,31 +236,30 @@ std::string Standby::start() {
     return {};
 }
 
-void Standby::set_status(const std::string& status) {
+void Standby::show(Presence presence, std::string admin_token_hash) {
     const std::lock_guard lock(server_->mutex);
-    if (std::exchange(server_->status, status) != status) {
-        spdlog::warn("{} {}", standby_status_prefix, status);
+    if (presence.status != server_->presence.status) {
+        spdlog::warn("{} {}", standby_status_prefix, presence.status);
     }
+    server_->presence = std::move(presence);
+    server_->admin_token_hash = std::move(admin_token_hash);
 }
 
-void Standby::offer_bootstrap(std::uint64_t cluster_id) {
-    server_->offered_id = cluster_id;
-}
-
-std::optional<raft::Hello> Standby::last_caller() const {
+Inbox Standby::take_inbox() {
     const std::lock_guard lock(server_->mutex);
-    return server_->caller;
+    return std::exchange(server_->inbox, {});
 }
 
-std::optional<raft::HelloReply> Standby::probe(const Address& peer, const raft::Hello& hello,
-                                               std::string& failure) {
-    const StandbyOptions& options = server_->options;
-    raft::HelloReply reply;
-    failure = server_->probe(peer, options.members, hello, reply);
-    if (!failure.empty() && options.members && options.accepts_plaintext) {
-        failure = server_->probe(peer, nullptr, hello, reply);
+std::vector<PeerProbe> Standby::send(std::vector<PeerProbe> probes) {
+    std::vector<std::future<void>> ends;
+    ends.reserve(probes.size());
+    for (PeerProbe& probe : probes) {
+        ends.push_back(net::co_spawn(server_->context, server_->send(&probe), net::use_future));
     }
-    return failure.empty() ? std::optional(reply) : std::nullopt;
+    for (std::future<void>& end : ends) {
+        end.get();
+    }
+    return probes;
 }
 
 }  // namespace cairn::server

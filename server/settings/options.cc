@@ -160,6 +160,9 @@ void add_cluster_options(CLI::App& app, ServeOptions& options) {
                "If the data directory is empty or its member was removed, ask the\n"
                "cluster to take this node back under its id. A new cluster starts\n"
                "only when all nodes of --initial-cluster are running and empty");
+    add_switch(app, "wait-for-init", options.waits_for_init,
+               "With --rejoin: an empty node joins a cluster, but creates one only\n"
+               "when you run cairn init");
 }
 
 void add_security_options(CLI::App& app, ServeOptions& options) {
@@ -332,8 +335,13 @@ void add_serve_options(CLI::App& app, ServeOptions& options) {
 }
 
 std::string complete_options(ServeOptions& options) {
-    if (options.rejoin && options.initial_cluster) {
+    if (options.waits_for_init && !options.rejoin) {
+        return "--wait-for-init: set --rejoin, too";
+    }
+    if (options.initial_cluster && (options.rejoin || options.join)) {
         options.seeds = *options.initial_cluster;
+    }
+    if (options.rejoin && options.initial_cluster) {
         if (!has_member(options.seeds, options.id)) {
             options.initial_cluster.reset();
         }

@@ -36,7 +36,8 @@ struct ServeOptions {
     std::optional<Address> etcd;                    // none: no etcd API; port 0: any free one
     std::optional<Address> advertise_etcd;          // none: see advertised_etcd()
     bool rejoin = false;
-    InitialCluster seeds;  // with `rejoin`: --initial-cluster, also if it lacks this node
+    bool waits_for_init = false;
+    InitialCluster seeds;  // with `rejoin` or `join`: --initial-cluster, also if it lacks this node
 
     // PEM files. Either all of a group are set or none.
     std::string tls_cert;

@@ -54,6 +54,8 @@ struct NodeState {
     std::vector<raft::NodeId> unhealthy;
     std::vector<raft::NodeId> on_probation;  // see server/node/leader_balancer.h
 
+    // A store was deleted while this node lacked its last entries. FileEraser resets it.
+    bool may_have_missed_forget = false;
     bool have_peers_had_time = false;  // in this tick: members that run have connected by now
     bool is_upgrade_due = false;       // in this tick: every member's --upgrade-delay has passed
 

@@ -186,7 +186,11 @@ def main():
             etcd_client.call("Compact", revision=revisions[1])
         made = write_to_stores(cluster, arguments.directory)
         client = cluster.leader().client()
-        assert client.request("POST", "/v1/cluster/members", {"id": 9, "raft": "127.0.0.1:9", "learner": True}).status == 201
+        # A small `default` would get a snapshot instead of a tombstone.
+        for number in range(64):
+            assert client.put("padding", f"{number:1000}").status in (200, 201)
+        learner = {"id": 9, "raft": "127.0.0.1:9", "learner": True, "disk_id": "0123456789abcdef"}  # its disk gets retired
+        assert client.request("POST", "/v1/cluster/members", learner).status == 201
         assert client.request("DELETE", "/v1/cluster/members/9").status == 200
         cluster.wait_caught_up()
         for node in cluster.nodes:
@@ -194,6 +198,7 @@ def main():
         assert client.put("after the snapshot", "in the log").status == 201
         assert client.request("PATCH", "/v1/stores/tenant", {"max_bytes": 2 * GRANT_BYTES_MAX}).status == 200
         stores.create(cluster, "empty")
+        stores.create(cluster, "tombstone").delete()
         revisions += write_with_etcd(cluster.leader(), b"/log/")
         # These two are in the log as well. A node that applies it must refuse them again.
         assert client.put("team/large", "x" * GRANT_BYTES_MAX, headers=bearer(limited)).status == 507

@@ -1,4 +1,4 @@
-// Faults: disks are lost, and removed nodes return, as with --rejoin (server/program/rejoin.cc).
+// Faults: disks are lost, and removed nodes return, as with --rejoin (see pod.h).
 // The old disk may run again at any time until the node starts with the new one.
 #include <algorithm>
 
@@ -36,10 +36,15 @@ void Faults::run_old_disk(std::uint64_t disk_id) {
     // The old disk could complete a pending removal, and then be lost as one of only two voters.
     const auto stays = [this](raft::NodeId id) { return !unwanted_.contains(id); };
     if (stopped_ || rejoining_.disk_id != disk_id ||
-        std::ranges::count_if(newest_configuration().voters, stays) < 3 ||
-        !nodes_.at(rejoining_.id)->start_on_old_disk()) {
+        std::ranges::count_if(newest_configuration().voters, stays) < 3) {
         return;
     }
+    // Before the cluster lists retired disks, one whose repair it never saw would be admitted.
+    SimNode& node = *nodes_.at(rejoining_.id);
+    if (node.identity().replaced_disk_id != 0 && newest_configuration().retired_disks.empty()) {
+        return;
+    }
+    node.start_on_old_disk();
     world_.trace.sometimes(rejoining_.is_admitted ? "replaced disk came back"
                                                   : "lost disk came back");
     world_.queue.after(some_while(), [this, disk_id] {

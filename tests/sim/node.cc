@@ -168,7 +168,8 @@ raft::CoreOptions SimNode::core_options() const {
 fsm::Version SimNode::supported_version() const {
     Random random = random_of_program_;
     const bool is_old = random.chance(world_.swarm.store_names == 0 ? 3000 : 1000);
-    if (starts_ > 1 || identity_.joined || world_.swarm.forgets || !is_old) {
+    if (starts_ > 1 || identity_.joined || world_.swarm.forgets || world_.swarm.rejoins ||
+        !is_old) {
         return fsm::latest_version;
     }
     static const std::vector<fsm::Version> older{1,
@@ -229,8 +230,8 @@ server::NodeOptions SimNode::replica_options() {
         require(false, "node ", id_, " gives up its data directory: ", why);
     };
     options.random_seed = random_.stream("replica", starts_).next();
-    options.membership.rejoins = identity_.rejoins;
-    options.membership.disk_id = identity_.disk_id;
+    options.records.rejoins = identity_.rejoins;
+    options.records.disk_id = identity_.disk_id;
     options.lineage.founding_id = random_.stream("founding", starts_).next() | 1;
     options.save_interval_ns = 500 * ms;
     options.erase_pause_ns = 2000 * ms;
@@ -250,7 +251,7 @@ server::NodeOptions SimNode::replica_options() {
 }
 
 void SimNode::add_handlers(server::NodeOptions& options) {
-    options.on_members = [this](const auto& members) {
+    options.records.on_members = [this](const auto& members) {
         save([members](raft::DataDirectory& directory) { return directory.note_members(members); });
     };
     options.long_jobs.short_values_max = world_.swarm.short_values_max;
@@ -273,7 +274,8 @@ void SimNode::add_handlers(server::NodeOptions& options) {
         world_.trace.sometimes(is_unreadable ? "snapshot unreadable" : "old program left behind");
         die();
     };
-    options.on_removed = [this] {
+    options.records.on_retired = [this](const server::Retirement& retirement) {
+        retirement_ = retirement;
         world_.trace.note(id_, "removed");
         world_.trace.sometimes("removed node ended");
         retired_ = true;
@@ -318,7 +320,9 @@ std::string SimNode::open_data(server::StoredData& data) {
     }
     const std::optional<std::string> newest = newest_segment();
     const std::string before = newest ? files_->content(*newest) : std::string();
-    const auto failure = server::open_or_start_afresh(*directory_, storage_options(), data);
+    server::Lifecycle life({.id = id_}, directory_->identity(), steady_ns());
+    life.start();
+    const auto failure = server::open_or_start_afresh(*directory_, storage_options(), data, life);
     if (newest && newest == newest_segment() && files_->content(*newest) != before) {
         world_.trace.sometimes("torn tail cut");
     }
@@ -510,6 +514,13 @@ bool SimNode::submit(server::AnyRequest request) {
         host_->submit(sent, *this);
     });
     return true;
+}
+
+raft::HelloReply SimNode::reply_to_probe(const raft::Hello& hello) const {
+    raft::HelloReply reply = transport_->reply_to(hello);
+    reply.http_address = http_address_of(id_);
+    reply.empty_node = replica_->core().is_blank() ? id_ : 0;
+    return reply;
 }
 
 void SimNode::on_dialled(ConnectionId connection) {

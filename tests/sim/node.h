@@ -82,6 +82,10 @@ class SimNode final : public Host,
     bool is_paused() const { return paused_; }
     // Ended because its cluster removed it.
     bool is_retired() const { return retired_; }
+    const server::Retirement& retirement() const { return retirement_; }
+    const raft::Identity& identity() const { return identity_; }
+    // While it runs.
+    raft::HelloReply reply_to_probe(const raft::Hello& hello) const;
     std::uint64_t disk_id() const { return identity_.disk_id; }
     bool has_joined() const { return identity_.joined; }
     // While it runs.
@@ -111,10 +115,13 @@ class SimNode final : public Host,
     }
 
     void start();
+    void forget_retirement() { retired_ = false; }
+    // While it is down: its next start has to repair the disk.
+    void lose_log();
     // It never starts again.
     void keep_down() { kept_down_ = true; }
-    // After keep_down(): starts once more. False for a repaired disk, which would be readmitted.
-    bool start_on_old_disk();
+    // After keep_down(): starts once more.
+    void start_on_old_disk();
     // Ends keep_down(), and a removal.
     void start_on_empty_disk(const raft::Identity& identity);
     void crash(End end);
@@ -251,6 +258,7 @@ class SimNode final : public Host,
     bool paused_ = false;
     bool dying_ = false;
     bool retired_ = false;
+    server::Retirement retirement_;
     bool kept_down_ = false;
     std::deque<std::function<void()>> deferred_;
     std::int64_t tick_due_ns_ = 0;

@@ -56,14 +56,15 @@ void SimNode::begin_history_job() {
     });
 }
 
-bool SimNode::start_on_old_disk() {
-    if (identity_.replaced_disk_id != 0) {
-        return false;
-    }
+void SimNode::start_on_old_disk() {
     kept_down_ = false;
     start();
     kept_down_ = true;
-    return true;
+}
+
+void SimNode::lose_log() {
+    flipped_ = true;
+    files_->remove_all(wal_directory);
 }
 
 void SimNode::start_on_empty_disk(const raft::Identity& identity) {

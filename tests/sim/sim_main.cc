@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "tests/checker/history_html.h"
+#include "tests/sim/lives.h"
 #include "tests/sim/mistakes.h"
 #include "tests/sim/pace.h"
 #include "tests/sim/world.h"
@@ -148,8 +149,11 @@ bool run_one(std::uint64_t seed, const Options& options, Totals& totals) {
     if (report.violation.empty()) {
         report.violation = run_mistake(seed);
     }
-    if (report.violation.empty() && seed % 2 == 0) {  // it takes as long as the rest
-        report.violation = run_sick_member(seed / 2);
+    if (report.violation.empty() && seed % 16 == 0) {  // it takes ten times as long as the rest
+        report.violation = run_sick_member(seed / 16);
+    }
+    if (report.violation.empty()) {
+        report.violation = run_lives(seed);
     }
     ++totals.runs;
     totals.events += report.events;

@@ -9,6 +9,7 @@
 #include <doctest/doctest.h>
 #include <spdlog/spdlog.h>
 
+#include "tests/sim/lives.h"
 #include "tests/sim/mistakes.h"
 #include "tests/sim/world.h"
 
@@ -115,6 +116,13 @@ TEST_CASE("sim: an operator's mistake never mixes two histories or reuses an ind
     for (std::uint64_t seed = 0; seed < 200; ++seed) {
         CAPTURE(seed);
         CHECK(run_mistake(seed) == "");
+    }
+}
+
+TEST_CASE("sim: lost, copied and returning disks make no second cluster and lose no write") {
+    for (std::uint64_t seed = 0; seed < 140; ++seed) {
+        CAPTURE(seed);
+        CHECK(run_lives(seed) == "");
     }
 }
 

@@ -34,6 +34,7 @@ struct Swarm {
     int tick_ms = 10;
     int heartbeat_ticks = 5;
     int election_ticks = 30;
+    bool rejoins = false;  // see pod.h; then no node begins with an older program
     bool lease_reads = true;
     std::size_t append_entries_max = 1024;
     std::size_t append_bytes_max = 1U << 20;

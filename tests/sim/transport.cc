@@ -83,6 +83,7 @@ void SimTransport::dial(raft::NodeId peer) {
                       options_.supported_version,
                       standing_.founding_id};
     hello.rejoins = options_.rejoins;
+    hello.disk = receiver_->disk_record();
     network_.send(link->connection, options_.node_id, raft::encode_hello(hello));
     schedule_(dial_timeout_ns, [this, peer, attempt = ++link->attempt] {
         Link* dialling = link_to(peer);
@@ -257,6 +258,10 @@ raft::HandshakeExpectation SimTransport::expectation() const {
     return {sim_cluster_id, options_.node_id, members_, removed_, cluster_version_, standing_};
 }
 
+raft::HelloReply SimTransport::reply_to(const raft::Hello& hello) const {
+    return raft::reply_to_hello(hello, expectation(), receiver_->continues(hello.disk.committed));
+}
+
 void SimTransport::on_dialled(ConnectionId connection) {
     incoming_[connection];
 }
@@ -309,6 +314,8 @@ void SimTransport::on_reply(raft::NodeId peer, const raft::HelloReply& reply) {
         dial_later(link);
         if (reply.reason == raft::HandshakeReason::removed && !link.is_guest) {
             receiver_->on_removed(peer);
+        } else if (reply.is_replaced && swarm_.rejoins && !link.is_guest) {
+            receiver_->on_replaced(peer);
         }
         return;
     }
@@ -336,8 +343,7 @@ void SimTransport::shake_hands(ConnectionId connection, const std::string& bytes
                 raft::decode_hello(incoming.handshake.body(), incoming.hello),
             "a handshake can't be read");
     const raft::Hello hello = incoming.hello;
-    raft::HelloReply reply;
-    reply.reason = raft::validate_hello(hello, expectation());
+    raft::HelloReply reply = reply_to(hello);
     reply.supported_version = options_.supported_version;
     const bool welcome = reply.reason == raft::HandshakeReason::accepted;
     reply.http_address = welcome ? http_address_of(options_.node_id) : std::string();

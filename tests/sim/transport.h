@@ -56,6 +56,7 @@ class SimTransport final : public raft::Transport {
     void set_cluster_version(raft::ClusterVersion version) override { cluster_version_ = version; }
     std::vector<raft::PeerStatus> peers() const override;
 
+    raft::HelloReply reply_to(const raft::Hello& hello) const;
     void on_dialled(ConnectionId connection);
     void on_bytes(ConnectionId connection, const std::string& bytes);
     void on_writable(ConnectionId connection);

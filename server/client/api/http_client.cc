@@ -149,6 +149,7 @@ Task exchange(Stream& stream, Asking& asking) {
     reply.status = parser.get().result_int();
     reply.date = std::string(parser.get()[http::field::date]);
     reply.content_type = std::string(parser.get()[http::field::content_type]);
+    reply.node = std::string(parser.get()["Cairn-Node"]);
     reply.digest = std::string(parser.get()["Repr-Digest"]);
     for (auto [vary, end] = parser.get().equal_range(http::field::vary); vary != end; ++vary) {
         reply.has_stores =

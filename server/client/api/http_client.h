@@ -48,6 +48,7 @@ struct HttpReply {
     std::string digest;  // the header Repr-Digest
     std::string body;
     bool has_stores = false;  // the header Vary says that the cluster has several
+    std::string node = {};    // the header Cairn-Node
 };
 
 struct HttpPatience {

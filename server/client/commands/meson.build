@@ -19,6 +19,7 @@ command_files = [
   'import',
   'run',
   'backup',
+  'init',
   'status',
   'top',
   'members',

@@ -35,8 +35,9 @@ std::string BackupDownload::downgrade() {
         return error_text(read, *reader_);
     }
     header_ = reader_->header();
+    header_.meta.configuration.retired_disks.clear();  // a restored cluster has other members
     if (version_max_ < fsm::rejoin_version) {
-        header_.meta.configuration.rejoins = 0;  // a restored cluster has other members
+        header_.meta.configuration.rejoins = 0;
     }
     const fsm::SnapshotDowngrade::Result& parts = downgrade_->result();
     footer_.content.bytes = parts.head.size() + parts.body_bytes + parts.tail.size();

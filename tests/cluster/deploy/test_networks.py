@@ -83,6 +83,36 @@ def test_members_find_each_other_past_silent_names_and_addresses(directory):
         assert host.processes[0].wait(15 * harness.slowness) == 0, "it doesn't wait for its lookups"
 
 
+@harness.long
+def test_a_cluster_with_rejoin_forms_although_lookups_are_slow(directory):
+    with Network(directory) as network:
+        host = network.host("host")
+        host.answer_names_slowly(2.5)
+        for node_id in (1, 2, 3):
+            host.serve("--id", str(node_id), "--data-dir", f"data-{node_id}", "--http", f"127.0.0.1:808{node_id}", "--rejoin",
+                       "--raft", f"127.0.0.1:708{node_id}", "--initial-cluster", "1=a.test:7081,2=b.test:7082,3=c.test:7083")
+        host.wait_for_log("started node")
+        host.wait_for("set", "a", "b", "--endpoint", "127.0.0.1:8081")
+
+
+def test_a_node_with_a_new_address_is_reached_while_dns_has_the_old_one(directory):
+    def serve(host, node_id):
+        host.know("10.9.0.1 one", "10.9.0.2 two")
+        host.serve("--id", str(node_id), "--data-dir", f"{directory}/data-{node_id}", "--raft", "0.0.0.0:7080", "--insecure",
+                   "--initial-cluster", "1=one:7080,2=two:7080")
+
+    with Network(directory) as network:
+        first, second, moved = (network.connect(f"host{number}", f"10.9.0.{number}") for number in (1, 2, 3))
+        serve(first, 1)
+        serve(second, 2)
+        second.wait_for("set", "a", "b")
+        second.ip("link set eth0 down")
+        second.processes[0].kill()
+        second.processes[0].wait()
+        serve(moved, 2)
+        moved.wait_for("set", "a", "c")
+
+
 def test_a_node_waits_for_its_address_and_its_name(directory):
     with Network(directory) as network:
         host = network.host("host")

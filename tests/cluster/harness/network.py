@@ -5,6 +5,7 @@ All hosts of a Network are in 10.9.0.0/24 and fd09::/64. Packets to 10.8.0.0/16 
 import contextlib
 import os
 import subprocess
+import sys
 import unittest
 
 import cluster as harness
@@ -13,6 +14,17 @@ from client import wait_until
 # $0 and $1 are the files. It ends with its standard input.
 HOLD = 'mount --bind "$0" /etc/hosts && mount --bind "$1" /etc/resolv.conf && echo ready && exec cat'
 HOSTS_BYTES = 4096
+SLOW_DNS = """
+import socket, sys, threading
+server = socket.socket(type=socket.SOCK_DGRAM)
+server.bind(("10.8.0.53", 53))
+while True:
+    query, client = server.recvfrom(512)
+    count = int(query[-3] == 1)  # of type A
+    reply = query[:2] + bytes([0x81, 0x80, 0, 1, 0, count, 0, 0, 0, 0]) + query[12:]
+    reply += bytes.fromhex("c00c 0001 0001 00000000 0004 7f000001") * count
+    threading.Timer(float(sys.argv[1]), server.sendto, (reply, client)).start()
+"""
 
 
 class Host:
@@ -37,6 +49,12 @@ class Host:
 
     def know(self, *lines):
         write_hosts(self.path("hosts"), ["::1 localhost", "127.0.0.1 localhost", *lines])
+
+    def answer_names_slowly(self, seconds):
+        """Starts the DNS server. Every name has the address 127.0.0.1."""
+        self.ip("address add 10.8.0.53/32 dev lo")
+        self.processes.append(subprocess.Popen(  # pylint: disable=consider-using-with
+            harness.dying_with_parent(self._inside([sys.executable, "-c", SLOW_DNS, str(seconds)]))))
 
     def _inside(self, command):
         return ["nsenter", f"--target={self.holder.pid}", "--net", "--mount", f"--wd={self.directory}", *command]

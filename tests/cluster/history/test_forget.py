@@ -118,3 +118,16 @@ def test_repeated_forgets_share_a_round_which_survives_a_restart(make_cluster):
     store.take_snapshot(node)  # so the restart doesn't apply the forget again
     restart(cluster)
     wait_erased([node])
+
+
+def test_a_node_that_was_away_erases_the_secret_of_a_deleted_store(make_cluster):
+    cluster = make_cluster()
+    store, away = stores.create(cluster, "leaky"), cluster.followers()[0]
+    store.move_leader(cluster.leader())
+    leak(store)
+    eventually(lambda: has_secret(away), "the node has the secret")
+    away.kill()
+    forget(store)
+    store.delete()
+    away.start()
+    wait_erased([away])

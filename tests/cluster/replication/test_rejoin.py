@@ -1,66 +1,9 @@
 """--rejoin: nodes that lost their data, or were removed, come back under their ids."""
 import os
 import shutil
-import subprocess
 
 import cluster as harness
-from client import wait_until
-
-
-def eventually(condition, what):
-    return wait_until(condition, 20.0 * harness.slowness, what)
-
-
-def cairn(node, *arguments):
-    environment = harness.clean_environment(CAIRN_ENDPOINT=f"{node.host}:{node.http_port}",
-                                            CAIRN_TOKEN=node.cluster.token or "")
-    done = subprocess.run([harness.binary, *arguments], env=environment, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done
-    return done.stdout
-
-
-def wait_for_voters(nodes):
-    """A member is shown as a voter only if it votes in every store."""
-    def roles(node):
-        return {m["id"]: m["role"] for m in (node.status() or {}).get("members", []) if "disk_id" in m}
-    expected = {node.id: "voter" for node in nodes}
-    eventually(lambda: all(roles(node) == expected and node.ready() for node in nodes), f"the members are {expected}")
-
-
-def wait_for_refusal(node, text):
-    eventually(lambda: text in node.client().request("GET", "/readyz?timeout=1s").json.get("detail", ""),
-               f"the status says: {text}")
-    assert node.client().request("GET", "/livez").status == 200
-
-
-def start(cluster):
-    cluster.start()
-    cluster.wait_for_transactions()
-    cairn(cluster.node(1), "store", "create", "team")
-    for store in ("default", "team"):
-        cairn(cluster.node(1), "set", "kept", store, "--store", store)
-    wait_for_voters(cluster.nodes)
-    cluster.wait_on_all_disks("default", "team")
-    return cluster
-
-
-def check_data(node):
-    for store in ("default", "team"):
-        assert cairn(node, "get", "kept", "--store", store).strip() == store
-        cairn(node, "set", "more", "1", "--store", store)
-
-
-def wipe(*nodes):
-    for node in nodes:
-        node.kill()
-        shutil.rmtree(node.data_dir)
-
-
-def grow(cluster, size):
-    for node_id in range(len(cluster.nodes) + 1, size + 1):
-        cluster.nodes.append(harness.Node(cluster, node_id))
-        cluster.nodes[-1].start()
-    wait_for_voters(cluster.nodes)
+from rejoining import cairn, check_data, eventually, grow, start, wait_for_refusal, wait_for_voters, wipe
 
 
 @harness.quick
@@ -152,7 +95,7 @@ def test_a_new_cluster_needs_all_initial_members(make_cluster):
     cluster.options += ["--join", f"127.0.0.1:{cluster.node(1).http_port}"]
     for node in cluster.nodes[:2]:
         node.start()
-        wait_for_refusal(node, "running and empty. Node 3")
+        wait_for_refusal(node, "running and empty. " + ("Node 2" if node.id == 1 else "Node 3"))
     cluster.node(3).start()
     wait_for_voters(cluster.nodes)
 
@@ -225,3 +168,77 @@ def test_all_nodes_move_to_new_addresses(make_cluster):
     cluster.start()
     wait_for_voters(cluster.nodes)
     check_data(others[0])
+
+
+def replace_disk(cluster, node):
+    wipe(node)
+    node.start()
+    wait_for_voters(cluster.nodes)
+
+
+@harness.long
+def test_a_copy_of_a_rejoined_node_belongs_to_its_cluster(make_cluster):
+    cluster, staging = start(make_cluster(3, ["--rejoin"], start=False)), make_cluster(3, ["--rejoin"], start=False)
+    replace_disk(cluster, cluster.node(3))
+    cluster.node(3).terminate()
+    shutil.copytree(cluster.node(3).data_dir, staging.node(3).data_dir)
+    staging.node(3).start()
+    staging.node(3).wait_end(2)
+    assert "belongs to another cluster" in staging.node(3).log_tail(1)
+
+
+@harness.long
+def test_a_node_keeps_its_data_when_the_others_go_back_to_before_its_rejoin(make_cluster):
+    cluster = start(make_cluster(3, ["--rejoin"], start=False))
+    *others, newer = cluster.nodes
+    for node in others:
+        node.pause()
+        shutil.copytree(node.data_dir, node.data_dir + "-old")
+        node.resume()
+    replace_disk(cluster, newer)
+    cairn(newer, "set", "only", "here")
+    cluster.wait_on_all_disks("default")
+    newer.terminate()
+    wipe(*others)
+    for node in others:
+        os.rename(node.data_dir + "-old", node.data_dir)
+        node.start()
+    cluster.nodes.append(harness.Node(cluster, 4))
+    cluster.node(4).start()
+    cluster.wait_ready([*others, cluster.node(4)])
+    newer.start()
+    newer.wait_for_log("no record of this data directory")
+    wait_for_refusal(newer, "cairn recover")
+    assert newer.values()["only"][0] == "here" and not os.path.exists(newer.data_dir + "/before-rejoin")
+    replace_disk(cluster, newer)
+
+
+@harness.long
+def test_a_repaired_disk_that_was_replaced_is_refused(make_cluster):
+    cluster = start(make_cluster(3, ["--rejoin"], start=False))
+    old, new = cluster.node(3), harness.Node(cluster, 3)
+    old.kill()
+    shutil.rmtree(old.data_dir + "/wal")
+    old.start()
+    wait_for_voters(cluster.nodes)
+    old.kill()
+    new.data_dir += "-new"
+    new.joins = cluster.node(1)
+    new.start()
+    wait_for_voters([*cluster.nodes[:2], new])
+    new.kill()
+    old.start()
+    wait_for_refusal(old, "rejects this node")
+    new.start()
+    wait_for_voters([*cluster.nodes[:2], new])
+    assert not os.path.exists(new.data_dir + "/before-rejoin")
+
+
+@harness.long
+def test_a_wiped_node_that_waits_is_not_shown_as_a_voter(make_cluster):
+    cluster = start(make_cluster(3, ["--rejoin"], start=False))
+    first, second, third = cluster.nodes
+    second.kill()
+    wipe(third)
+    third.start()
+    eventually(lambda: [each["role"] for each in first.status()["members"]] == ["voter", "voter", "learner"], "it has no vote")

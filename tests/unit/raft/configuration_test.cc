@@ -116,7 +116,9 @@ TEST_CASE("configuration: what is wrong with one") {
 }
 
 TEST_CASE("configuration: comes back from its bytes") {
-    for (const Configuration& configuration : {example(), configuration_of({7})}) {
+    Configuration with_retired = example();
+    with_retired.retired_disks = {{.member = 2, .disk_id = 77, .is_repaired = true}, {3, 78}};
+    for (const Configuration& configuration : {example(), configuration_of({7}), with_retired}) {
         Configuration read = configuration_of({99});
         REQUIRE(decode_configuration(encode_configuration(configuration), read));
         CHECK(read == configuration);

@@ -90,6 +90,8 @@ TEST_CASE("identity: it has the oldest format that can hold its log positions") 
     identity.committed.clear();
     identity.lost[7] = {.term = 4, .index = 31};
     check_format("4");
+    identity.tombstones[8] = 19;
+    check_format("6");
 }
 
 TEST_CASE("data directory: fresh, initialised, opened again") {

@@ -18,6 +18,8 @@
 #include <poll.h>
 #include <sys/socket.h>
 
+#include "server/program/node_data.h"
+
 namespace {
 
 using namespace cairn;
@@ -113,16 +115,20 @@ class FakeMember {
     std::thread thread_;
 };
 
-ServeOptions options_for(const Address& member) {
-    ServeOptions options;
-    options.id = 4;
-    options.raft = {"d", 4};
-    options.raft_given = true;
-    options.join = Endpoint{member};
-    return options;
+// The pauses between attempts pass only on the clock of the Lifecycle.
+std::optional<StartRefusal> join_cluster(const Address& member, raft::Identity& identity,
+                                         milliseconds timeout = milliseconds(5000)) {
+    Lifecycle life({.id = 4, .raft_address = "d:4", .join = member.text(), .disk_id = 44}, {}, 0);
+    HttpClient client;
+    LifeStep step = life.start();
+    for (std::int64_t now_ns = 0; step.action == LifeStep::Action::apply;
+         now_ns += 10 * step.pause_ns) {
+        step = life.on_admission(request_admission(client, {member}, life, timeout), now_ns);
+    }
+    identity = step.identity.value_or(identity);
+    return step.identity ? std::nullopt
+                         : std::optional(StartRefusal{step.exit_status, step.reason});
 }
-
-constexpr JoinPatience short_patience{milliseconds(20'000), milliseconds(10'000), milliseconds(5)};
 
 struct Joined {
     std::optional<StartRefusal> refusal;
@@ -130,11 +136,10 @@ struct Joined {
     int asked = 0;
 };
 
-Joined join(std::vector<FakeMember::Answer> answers,
-            const JoinPatience& patience = short_patience) {
+Joined join(std::vector<FakeMember::Answer> answers, milliseconds timeout = milliseconds(5000)) {
     FakeMember member(std::move(answers));
     Joined joined;
-    joined.refusal = join_cluster(options_for(member.address()), joined.identity, patience);
+    joined.refusal = join_cluster(member.address(), joined.identity, timeout);
     joined.asked = member.asked();
     return joined;
 }
@@ -220,7 +225,7 @@ TEST_CASE("join: taken in at the first request, or found to be in already") {
     }
     FakeMember member({FakeMember::say(http_answer(201, good_answer().dump()))});
     raft::Identity identity = newcomer();
-    CHECK_FALSE(join_cluster(options_for(member.address()), identity, short_patience));
+    CHECK_FALSE(join_cluster(member.address(), identity));
     const std::string& request = member.requests.at(0);
     CHECK(request.find("POST /v1/cluster/members?") == 0);
     CHECK(request.find("Content-Type: application/json\r\n") != std::string::npos);
@@ -298,41 +303,26 @@ TEST_CASE("join: an answer without an end is not read to its end") {
 
 TEST_CASE("join: a member that doesn't answer is given up in time") {
     const auto begun = steady_clock::now();
-    const JoinPatience patience{milliseconds(100), milliseconds(80), milliseconds(50)};
     const auto until_hung_up = [](tcp::socket& socket) {
         pollfd readable{socket.native_handle(), POLLIN, 0};
         CHECK(::poll(&readable, 1, 20'000) == 1);  // the bound only ends a test that has failed
     };
-    const Joined joined = join({until_hung_up}, patience);
+    const Joined joined = join({until_hung_up}, milliseconds(20));
     REQUIRE(joined.refusal.has_value());
     CHECK(joined.refusal->exit_status == 1);
     CHECK(joined.asked == 1);
     CHECK(steady_clock::now() - begun < std::chrono::seconds(5));
 }
 
-TEST_CASE("join: nobody there: asked until patience ends, or somebody is") {
+TEST_CASE("join: nobody there: asked until patience ends") {
     boost::asio::io_context context;
     tcp::acceptor acceptor(context);
     acceptor.open(tcp::v4());
     acceptor.bind({boost::asio::ip::address_v4::loopback(), 0});  // and doesn't listen
     const Address nobody{"127.0.0.1", acceptor.local_endpoint().port()};
     raft::Identity identity = newcomer();
-    const std::optional<StartRefusal> refusal = join_cluster(
-        options_for(nobody), identity, {milliseconds(60), milliseconds(1000), milliseconds(20)});
+    const std::optional<StartRefusal> refusal = join_cluster(nobody, identity);
     REQUIRE(refusal.has_value());
     CHECK(refusal->exit_status == 1);
     CHECK(refusal->reason.find("refused") != std::string::npos);
-
-    std::thread late([&] {
-        std::this_thread::sleep_for(milliseconds(50));  // the outcome is the same without
-        acceptor.listen();
-        tcp::socket socket(context);
-        acceptor.accept(socket);
-        std::array<char, 4096> bytes;
-        socket.read_some(boost::asio::buffer(bytes));
-        FakeMember::say(http_answer(201, good_answer().dump()))(socket);
-    });
-    CHECK_FALSE(join_cluster(options_for(nobody), identity, short_patience).has_value());
-    late.join();
-    CHECK(identity.cluster_id == 0xab);
 }

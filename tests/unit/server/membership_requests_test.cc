@@ -17,13 +17,23 @@ using namespace cairn::server::test;
 using Reply = v1::MembershipReply;
 
 // Node 1 of three with a Membership beside it, and nothing else.
-struct Rig {
-    explicit Rig(const MembershipOptions& options = {}, raft::Configuration founding = founders(3))
+struct Rig final : MembershipStores {
+    explicit Rig(const MembershipOptions& options = {}, raft::Configuration founding = founders(3),
+                 std::uint64_t disk_id = 0)
         : alone(std::move(founding)),
-          membership(
-              alone.node, alone.transport, options, [] { return ClusterStatus{}; },
-              [this] { ++hand_overs; },
-              [this](const Membership::Members& members) { noted = members; }) {}
+          records(alone.node, alone.transport,
+                  {.disk_id = disk_id,
+                   .on_members = [this](const auto& members) { noted = members; },
+                   .on_retired = [this](const auto&) { ++retirements; }}),
+          membership(alone.node, alone.transport, options, *this, procedures,
+                     [] { return ClusterStatus{}; }) {}
+    fsm::Version version() const override { return fsm::latest_version; }
+    void hand_over() override { ++hand_overs; }
+    raft::NodeId leaving() const override { return 0; }
+    std::string removal_refusal() const override { return {}; }
+    bool leaves_stores(raft::NodeId /*member*/) override { return true; }
+    bool ends_leaving(raft::NodeId /*member*/) override { return true; }
+
     void lead() {
         alone.lead();
         settle();
@@ -41,9 +51,10 @@ struct Rig {
         alone.settle();
         if (alone.configuration_changes != seen_changes) {
             seen_changes = alone.configuration_changes;
-            membership.on_change();
+            records.on_change();
         }
-        membership.turn(now);
+        procedures.turn(now);
+        records.turn(now, version());
         alone.settle();
     }
     AskedPointer<ChangeMember> add(raft::NodeId id) {
@@ -95,15 +106,19 @@ struct Rig {
         wire.set_outcome(outcome);
         wire.set_text(text);
         membership.on_reply(from, wire);
+        procedures.turn(now);
     }
     const raft::Configuration& configuration() const { return alone.node.core().configuration(); }
 
     TestNode alone;
     FakePort port;
-    Membership::Members noted;
+    MemberRecordOptions::Members noted;
     std::int64_t now = 1000 * ms;
     int hand_overs = 0;
     int seen_changes = -1;
+    int retirements = 0;
+    Procedures procedures{[] {}};
+    MemberRecords records;
     Membership membership;
 };
 
@@ -184,9 +199,9 @@ TEST_CASE("membership requests: the leader survives a data directory that can't 
     }
     Rig rig({}, full);
     rig.lead();
-    rig.membership.on_disk_replaced(3, 900);
-    rig.membership.on_disk_replaced(3000, 900);  // nobody
-    rig.membership.on_disk_replaced(1, 900);     // itself
+    rig.records.on_disk_replaced(3, 900);
+    rig.records.on_disk_replaced(3000, 900);  // nobody
+    rig.records.on_disk_replaced(1, 900);     // itself
     rig.settle();
     CHECK(rig.configuration() == full);
     CHECK(rig.alone.node.core().is_leader());
@@ -267,7 +282,7 @@ TEST_CASE("membership requests: no more wait than may, from peers and clients al
     CHECK(over->failure == Failure::overloaded);
     rig.ask(3, Rig::addition(1, 15));  // told nothing: it asks again
     CHECK(rig.take_replies().empty());
-    rig.membership.stop();
+    rig.procedures.stop();
     CHECK(rig.port.done.size() == 5);
 }
 
@@ -402,9 +417,7 @@ TEST_CASE("membership requests: a leader that is to go asks for a hand-over unti
 }
 
 TEST_CASE("membership requests: data directories are noted when all is quiet, and only once") {
-    MembershipOptions options;
-    options.disk_id = 101;
-    Rig rig(options);
+    Rig rig({}, founders(3), 101);
     rig.lead();
     REQUIRE(rig.configuration().detail(1)->disk_id == 101);
     CHECK(rig.configuration().detail(2)->disk_id == 0);
@@ -435,8 +448,11 @@ TEST_CASE("membership requests: data directories are noted when all is quiet, an
 
 TEST_CASE("membership requests: who hears that it was removed, by whomever, is told once") {
     Rig rig;
-    CHECK_FALSE(rig.membership.removed());
-    rig.membership.on_removed(2);
-    rig.membership.on_removed(3);
-    CHECK(rig.membership.removed());
+    rig.settle();
+    CHECK(rig.retirements == 0);
+    for (const raft::NodeId by : {2, 3}) {
+        rig.records.on_removed(by, false);
+        rig.settle();
+        CHECK(rig.retirements == 1);
+    }
 }

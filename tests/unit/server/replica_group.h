@@ -66,9 +66,11 @@ struct Member {
         options.cluster_id = group_cluster_id;
         options.limits = options.limits.value_or(fsm::Limits());
         options.lineage.founding_id = 99;
-        options.membership.disk_id = disk.id;
-        options.on_members = [this](const Membership::Members& members) { noted = members; };
-        options.on_removed = [this] { ++removals; };
+        options.records.disk_id = disk.id;
+        options.records.on_members = [this](const MemberRecordOptions::Members& members) {
+            noted = members;
+        };
+        options.records.on_retired = [this](const auto& /*retirement*/) { ++removals; };
         return options;
     }
     void write_down() {
@@ -95,7 +97,7 @@ struct Member {
     HeldRunner runner;
     std::vector<raft::Message> messages_sent;  // on their way
     std::vector<FakeTransport::Note> notes_sent;
-    Membership::Members noted;
+    MemberRecordOptions::Members noted;
     int removals = 0;
     bool turn_wanted = true;
     bool disk_held = false;

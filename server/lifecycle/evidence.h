@@ -1,0 +1,92 @@
+// What a node learns about its cluster, and shows to others, while it is no member. Plain values.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "raft/disk/data_directory.h"
+#include "raft/peers/handshake.h"
+#include "server/settings/initial_cluster.h"
+
+namespace cairn::server {
+
+// How a node's run as a member has ended.
+struct Retirement {
+    bool is_replaced = false;  // otherwise it was removed
+    bool had_leader = false;   // in this run, so it was removed while it ran
+    std::uint64_t founding_id = 0;
+    raft::DiskRecord disk;
+};
+
+struct PeerProbe {
+    InitialMember target;
+    raft::Hello hello;
+    std::optional<raft::HelloReply> reply = {};
+    std::string failure = {};  // why there is no reply
+};
+
+// What is at the address of --join.
+struct JoinStatus {
+    enum class Kind : std::uint8_t {
+        nothing,   // no connection, a proxy without backends, or a node that is no member either
+        unclear,   // something that gives no response
+        starting,  // a node that hasn't shown a cluster
+        cluster,
+    };
+    Kind kind = Kind::nothing;
+    std::string failure = {};
+    InitialCluster members = {};  // as far as it has told them
+};
+
+// What has reached the node since the last survey.
+struct Inbox {
+    std::optional<raft::Hello> caller;  // of a cluster that has this node's id as a member
+    bool is_init_requested = false;     // by an operator, at this node
+    bool is_told_to_create = false;     // by a node that has such a request
+};
+
+struct Survey {
+    std::vector<PeerProbe> probes;
+    JoinStatus join;
+    Inbox inbox;
+};
+
+// A member's response to the request to admit this node.
+struct AdmissionReply {
+    // A later failure says more than an earlier one.
+    enum class Kind : std::uint8_t {
+        admitted,
+        no_response,
+        no_majority,
+        rejected,
+        unauthorized,
+    };
+    Kind kind = Kind::no_response;
+    std::string reason = {};       // sentences
+    raft::Identity identity = {};  // when it is admitted
+};
+
+// For `cairn init`.
+enum class InitState : std::uint8_t {
+    blocked,  // see Presence::obstacles
+    empty,    // all initial members have said that they have no cluster
+    exists,
+};
+
+struct Presence {
+    raft::NodeId node_id = 0;
+    std::string status = "It is looking for the other nodes.";
+    InitState init = InitState::blocked;
+    std::string obstacles;  // to creating a cluster, in sentences
+    InitialCluster initial_members;
+    std::uint64_t offered_cluster_id = 0;  // which it would create; 0: none
+    std::uint64_t disk_id = 0;
+    bool waits_for_init = false;
+
+    // Records what a handshake shows. Only a probe gets a reply.
+    std::optional<raft::HelloReply> reply_to(const raft::Hello& hello, Inbox& inbox) const;
+};
+
+}  // namespace cairn::server

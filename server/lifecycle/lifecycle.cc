@@ -1,0 +1,381 @@
+#include "server/lifecycle/lifecycle.h"
+
+#include <algorithm>
+#include <utility>
+
+#include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
+
+#include "raft/core/invariant.h"
+
+namespace cairn::server {
+
+namespace {
+
+constexpr std::int64_t probe_pause_ns = 100 * ns_per_ms;
+constexpr std::int64_t join_pause_ns = 500 * ns_per_ms;
+// Members that aren't in --initial-cluster get this time to connect before a cluster is created.
+constexpr std::int64_t bootstrap_delay_ns = 1500 * ns_per_ms;
+// They need longer if they have to find this node's new address through a DNS cache.
+constexpr std::int64_t dns_bootstrap_delay_ns = 10 * ns_per_s;
+// `cairn init` repeats its request while it waits, so none outlives the command for long.
+constexpr std::int64_t init_lasts_ns = 5 * ns_per_s;
+constexpr std::size_t probe_targets_max = 128;
+constexpr std::size_t shown_obstacles_max = 3;
+
+}  // namespace
+
+InitialCluster members_of(const std::vector<std::pair<raft::NodeId, std::string>>& stored) {
+    InitialCluster members;
+    for (const auto& [id, text] : stored) {
+        if (const ParseResult<Address> address = parse_address(text, PortZero::refused)) {
+            members.push_back({id, *address});
+        }
+    }
+    return members;
+}
+
+// The order names the disk id, so it can't reach a later process.
+std::optional<raft::HelloReply> Presence::reply_to(const raft::Hello& hello, Inbox& inbox) const {
+    if (!hello.is_probe) {
+        if (hello.to == node_id && hello.founding_id != 0) {
+            inbox.caller = hello;
+        }
+        return std::nullopt;
+    }
+    raft::HelloReply reply{raft::HandshakeReason::wrong_node, {}, {}};
+    if (offered_cluster_id == 0) {
+        reply.text = "it is no member either, and waits for an existing cluster";
+    } else if (offered_cluster_id != hello.cluster_id) {
+        reply.text = "it has another --initial-cluster";
+    } else {
+        reply.empty_node = node_id;
+        reply.empty_disk_id = disk_id;
+        reply.waits_for_init = waits_for_init;
+        inbox.is_told_to_create = inbox.is_told_to_create || hello.expected_disk_id == disk_id;
+    }
+    return reply;
+}
+
+Lifecycle::Lifecycle(LifeSettings settings, std::optional<raft::Identity> disk, std::int64_t now_ns)
+    : settings_(std::move(settings)),
+      disk_(std::move(disk)),
+      started_ns_(now_ns),
+      waits_for_init_(settings_.waits_for_init) {
+    add_targets(settings_.listed);
+    if (disk_) {
+        add_targets(members_of(disk_->members));
+    }
+}
+
+LifeStep Lifecycle::start(const std::optional<Retirement>& retirement) {
+    if (std::string objection = disk_ ? objection_to_disk() : ""; !objection.empty()) {
+        return refuse(2, "--data-dir: " + settings_.data_dir + objection);
+    }
+    if (retirement && retirement->had_leader && !retirement->is_replaced) {
+        // If the node exited, its supervisor would restart it, which would undo the removal.
+        phase_ = NodePhase::removed;
+        status_ = "It was removed from the cluster. Stop it, or restart it to rejoin.";
+        init_ = InitState::exists;
+        return {LifeStep::Action::idle};
+    }
+    if (retirement) {
+        retirement_ = *retirement;
+        phase_ = NodePhase::joining;
+        return {LifeStep::Action::survey};
+    }
+    if (disk_) {
+        phase_ = NodePhase::member;
+        return {LifeStep::Action::run};
+    }
+    if (settings_.rejoins) {
+        return {LifeStep::Action::survey};
+    }
+    if (settings_.join.empty()) {
+        return create();
+    }
+    add_member(settings_.join);
+    return apply_or_survey();
+}
+
+// The data directory takes precedence over the settings, unless they are for another node or
+// cluster. A node that joined may have outlived all nodes of its list, but then it hasn't moved.
+std::string Lifecycle::objection_to_disk() const {
+    RAFT_ASSERT(disk_.has_value());
+    if (disk_->node_id != settings_.id) {
+        return fmt::format(
+            " belongs to node {}, not to node {}; set --id to the same node or choose another "
+            "directory",
+            disk_->node_id, settings_.id);
+    }
+    const auto is_other = [this](const InitialCluster& stored) {
+        return !settings_.listed.empty() &&
+               match_initial_cluster(stored, settings_.listed) == ClusterMatch::another_cluster;
+    };
+    const InitialCluster founders = members_of(disk_->founders);
+    const InitialCluster members = members_of(disk_->members);
+    const bool has_moved =
+        std::ranges::count(disk_->members, std::pair(settings_.id, settings_.raft_address)) == 0;
+    const bool is_copy =
+        is_other(members) && has_moved && settings_.cluster_id != disk_->cluster_id;
+    if (!is_other(founders) || (!is_copy && (founders.empty() || !is_initial_member()))) {
+        return {};
+    }
+    return " belongs to another cluster, " +
+           initial_cluster_text(founders.empty() ? members : founders) +
+           "; choose another directory or correct --initial-cluster; if all nodes have "
+           "moved, run cairn recover --raft NEW_ADDRESS on one of them, and start the "
+           "others with --rejoin and empty data directories";
+}
+
+// A node that starts empty needs a majority of others to be added again.
+LifeStep Lifecycle::on_damage(const std::string& reason) {
+    RAFT_ASSERT(phase_ == NodePhase::member && disk_.has_value());
+    const auto others = std::ranges::count_if(
+        disk_->members, [this](const auto& member) { return member.first != settings_.id; });
+    if (others < 2) {
+        return refuse(1, reason);
+    }
+    phase_ = NodePhase::repairing;
+    return {LifeStep::Action::set_aside};
+}
+
+LifeStep Lifecycle::refuse(int exit_status, std::string reason) {
+    phase_ = NodePhase::refused;
+    return {
+        .action = LifeStep::Action::exit, .exit_status = exit_status, .reason = std::move(reason)};
+}
+
+// ---- looking for the cluster
+
+void Lifecycle::add_targets(const InitialCluster& members) {
+    for (const InitialMember& member : members) {
+        if (member.id != settings_.id && std::ranges::count(targets_, member) == 0 &&
+            targets_.size() < probe_targets_max) {
+            targets_.push_back(member);
+        }
+    }
+}
+
+std::vector<PeerProbe> Lifecycle::probes() const {
+    raft::Hello hello;
+    hello.is_probe = true;
+    hello.from = settings_.id;
+    hello.raft_address = settings_.raft_address;
+    hello.cluster_id = settings_.cluster_id;
+    if (disk_) {
+        hello.cluster_id = disk_->cluster_id;
+        hello.disk_id = disk_->disk_id;
+        hello.rejoins = disk_->rejoins;
+        hello.founding_id = retirement_.founding_id;
+        hello.disk = retirement_.disk;
+    }
+    std::vector<PeerProbe> probes;
+    for (const InitialMember& target : targets_) {
+        hello.expected_disk_id = orders_.contains(target.id) ? orders_.at(target.id) : 0;
+        probes.push_back({target, hello});
+    }
+    return probes;
+}
+
+// After the first sign of a cluster, this process never creates one.
+void Lifecycle::add_member(const std::string& http_address) {
+    phase_ = NodePhase::joining;
+    if (std::ranges::count(members_, http_address) == 0) {
+        members_.push_back(http_address);
+    }
+}
+
+void Lifecycle::read_probe(const PeerProbe& probe) {
+    std::string obstacle = probe.failure;
+    if (const std::optional<raft::HelloReply>& reply = probe.reply;
+        reply && reply->empty_node == probe.target.id) {
+        waits_for_init_ = waits_for_init_ || reply->waits_for_init;
+        obstacle = phase_ == NodePhase::empty ? "" : "it is empty";
+    } else if (reply && reply->empty_node != 0) {
+        obstacle = fmt::format("this address belongs to node {}", reply->empty_node);
+    } else if (reply && reply->http_address.empty()) {
+        obstacle =
+            reply->text.empty()
+                ? "it is starting, knows an existing cluster, or has another --initial-cluster"
+                : reply->text;
+    } else if (reply && disk_ && reply->is_retired == false) {
+        phase_ = members_.empty() ? NodePhase::refused : phase_;
+        obstacle = "it has no record of this data directory";
+    } else if (reply) {
+        add_member(reply->http_address);
+    }
+    if (!obstacle.empty()) {
+        obstacles_.push_back(
+            fmt::format("Node {} at {}: {}.", probe.target.id, probe.target.raft.text(), obstacle));
+    }
+}
+
+void Lifecycle::read_survey(const Survey& survey) {
+    obstacles_.clear();
+    best_reply_.reset();
+    for (const PeerProbe& probe : survey.probes) {
+        read_probe(probe);
+    }
+    const bool is_being_created = std::ranges::any_of(survey.probes, [](const PeerProbe& probe) {
+        return probe.reply && probe.reply->empty_node != 0 && !probe.reply->http_address.empty();
+    });
+    // Old data is only given up on the word of a probed member.
+    const bool may_apply = !disk_ || !members_.empty();
+    const JoinStatus& join = survey.join;
+    if (join.kind == JoinStatus::Kind::cluster) {
+        add_targets(join.members);
+        if (may_apply) {
+            add_member(settings_.join);
+            std::iter_swap(members_.begin(), std::ranges::find(members_, settings_.join));
+        }
+    } else if (join.kind == JoinStatus::Kind::starting && !is_being_created) {
+        obstacles_.emplace_back("--join: the node at this address is not ready.");
+    } else if (!join.failure.empty() && (join.kind == JoinStatus::Kind::unclear ||
+                                         phase_ != NodePhase::empty || settings_.listed.empty())) {
+        obstacles_.push_back("--join: " + join.failure + ".");
+    }
+    if (const std::optional<raft::Hello>& caller = survey.inbox.caller) {
+        phase_ = phase_ == NodePhase::empty ? NodePhase::joining : phase_;
+        was_called_ = true;
+        if (settings_.trusts_callers) {
+            add_targets(members_of({{caller->from, caller->raft_address}}));
+        }
+    }
+    if (was_called_ && !settings_.trusts_callers && settings_.join.empty()) {
+        obstacles_.emplace(obstacles_.begin(), "Set --join to the HTTP address of a member.");
+    }
+}
+
+LifeStep Lifecycle::on_survey(const Survey& survey, std::int64_t now_ns) {
+    read_survey(survey);
+    const bool are_all_empty = phase_ == NodePhase::empty && obstacles_.empty();
+    init_ = disk_ || !members_.empty() ? InitState::exists
+            : are_all_empty            ? InitState::empty
+                                       : InitState::blocked;
+    return may_create(survey, now_ns) && is_initial_member() ? create() : apply_or_survey();
+}
+
+// ---- creating the cluster
+
+// The node that has the operator's request first passes it on, so that a repeated request still
+// finds a node that waits.
+bool Lifecycle::may_create(const Survey& survey, std::int64_t now_ns) {
+    const auto sent_orders = std::exchange(orders_, {});
+    init_until_ns_ = survey.inbox.is_init_requested ? now_ns + init_lasts_ns : init_until_ns_;
+    if (survey.inbox.is_told_to_create || init_ != InitState::empty) {
+        return survey.inbox.is_told_to_create && phase_ == NodePhase::empty;
+    }
+    all_empty_since_ns_ = all_empty_since_ns_.value_or(now_ns);
+    if (now_ns < init_until_ns_ && now_ns - started_ns_ >= bootstrap_delay_ns) {
+        for (const PeerProbe& probe : survey.probes) {
+            if (probe.reply && probe.reply->empty_disk_id != 0) {
+                orders_[probe.target.id] = probe.reply->empty_disk_id;
+            }
+        }
+        return std::ranges::includes(sent_orders, orders_);
+    }
+    const bool uses_dns = std::ranges::any_of(targets_, [](const InitialMember& target) {
+        return !target.raft.is_ip() && !target.raft.is_loopback();
+    });
+    return !waits_for_init_ && now_ns - *all_empty_since_ns_ >=
+                                   (uses_dns ? dns_bootstrap_delay_ns : bootstrap_delay_ns);
+}
+
+LifeStep Lifecycle::create() {
+    RAFT_ASSERT(phase_ == NodePhase::empty && !disk_);
+    raft::Identity identity{
+        .cluster_id = settings_.cluster_id, .node_id = settings_.id, .disk_id = settings_.disk_id};
+    for (const InitialMember& member : settings_.initial_members) {
+        identity.founders.emplace_back(member.id, member.raft.text());
+    }
+    identity.members = identity.founders;
+    phase_ = NodePhase::member;
+    disk_ = identity;
+    return {.action = LifeStep::Action::run, .identity = std::move(identity)};
+}
+
+// ---- joining
+
+LifeStep Lifecycle::on_admission(const AdmissionReply& reply, std::int64_t now_ns) {
+    using Kind = AdmissionReply::Kind;
+    RAFT_ASSERT(phase_ == NodePhase::joining && !members_.empty());
+    if (reply.kind == Kind::admitted) {
+        phase_ = NodePhase::member;
+        disk_ = reply.identity;
+        return {.action = LifeStep::Action::run, .identity = reply.identity};
+    }
+    const std::string failure =
+        fmt::format("can't {} the cluster at {}: {}", settings_.rejoins ? "rejoin" : "join",
+                    members_.front(), reply.reason);
+    if (reply.kind == Kind::unauthorized) {
+        return refuse(2, failure + " Set --admin-token-file to the token of an administrator.");
+    }
+    if (!settings_.rejoins) {
+        if (reply.kind == Kind::rejected || now_ns + join_pause_ns - started_ns_ >= join_ns_max) {
+            return refuse(reply.kind == Kind::rejected ? 2 : 1, failure);
+        }
+        status_ =
+            fmt::format("It can't join the cluster at {} yet: {}", settings_.join, reply.reason);
+        return {
+            .action = LifeStep::Action::apply, .pause_ns = join_pause_ns, .member = settings_.join};
+    }
+    if (!best_reply_ || reply.kind > best_reply_->kind) {
+        best_reply_ = {reply.kind, members_.front() + ": " + reply.reason};
+    }
+    members_.erase(members_.begin());
+    return apply_or_survey();
+}
+
+LifeStep Lifecycle::apply_or_survey() {
+    if (!members_.empty()) {
+        status_ = status_.starts_with(goal()) ? status_ : goal();
+        return {.action = LifeStep::Action::apply, .member = members_.front()};
+    }
+    obstacles_.resize(std::min(obstacles_.size(), shown_obstacles_max));
+    if (best_reply_) {
+        obstacles_ = {best_reply_->reason};
+    }
+    // After any other reply the cluster may have a leader, and a recovery would split it.
+    if (best_reply_ && best_reply_->kind == AdmissionReply::Kind::no_majority) {
+        obstacles_.emplace_back(
+            "If most nodes have lost their data, run cairn recover on a node that still has it, or "
+            "restore a backup.");
+    }
+    status_ =
+        fmt::format("{}{}{}", goal(), obstacles_.empty() ? "" : " ", fmt::join(obstacles_, " "));
+    return {LifeStep::Action::survey, phase_ == NodePhase::empty ? probe_pause_ns : join_pause_ns};
+}
+
+std::string Lifecycle::goal() const {
+    if (phase_ == NodePhase::refused) {
+        return "It keeps its data, which may be newer than the cluster's. To continue with that "
+               "data, stop all nodes and run cairn recover here. To discard it, restart this node "
+               "with an empty data directory.";
+    }
+    if (phase_ != NodePhase::empty) {
+        return "It has found one, and waits until a majority of the voters admits it.";
+    }
+    if (waits_for_init_) {
+        return "It waits for its cluster. To create a new one, run cairn init.";
+    }
+    return is_initial_member()
+               ? "It creates one when all nodes of --initial-cluster are running and empty."
+               : "It waits for a cluster to join.";
+}
+
+Presence Lifecycle::presence() const {
+    const bool would_create = phase_ == NodePhase::empty && is_initial_member();
+    return {.node_id = settings_.id,
+            .status = status_,
+            .init = init_,
+            .obstacles = phase_ == NodePhase::empty ? fmt::format("{}", fmt::join(obstacles_, " "))
+                                                    : "It has been in contact with a cluster. If "
+                                                      "that is gone for good, restart this node.",
+            .initial_members = settings_.initial_members,
+            .offered_cluster_id = would_create ? settings_.cluster_id : 0,
+            .disk_id = settings_.disk_id,
+            .waits_for_init = settings_.waits_for_init};
+}
+
+}  // namespace cairn::server

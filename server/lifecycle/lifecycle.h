@@ -1,0 +1,118 @@
+// The life of a node: whether it creates a cluster, joins one, gives up its data, or stays out.
+//
+//   empty   -> member     all initial members are empty, and an operator has run `cairn init`
+//   empty   -> joining    any sign of a cluster
+//   joining -> member     the cluster has committed that it is a learner
+//   member  -> repairing  its files are damaged, and a majority of others can replace them
+//   member  -> removed    it was removed while it ran
+//   member  -> joining    it was replaced, or removed before its start
+//   joining -> refused    it has old data, and no member confirms that the cluster has given it up
+//
+// It has no I/O and no clock. Each call takes what was observed, and returns what to do next.
+// server/program/cluster_search.h does that with sockets, and the simulation with its own.
+// For one thread. Each start of the node has a new one, because only the disk may carry state over.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/base/duration.h"
+#include "server/lifecycle/evidence.h"
+
+namespace cairn::server {
+
+enum class NodePhase : std::uint8_t { empty, joining, member, repairing, removed, refused };
+
+struct LifeSettings {
+    raft::NodeId id = 0;
+    std::string raft_address;        // that others connect to
+    std::string data_dir;            // for messages
+    InitialCluster listed;           // --initial-cluster, also if it lacks this node
+    InitialCluster initial_members;  // that list, or this node alone if it doesn't join either
+    std::uint64_t cluster_id = 0;    // of these
+    std::string join;                // an HTTP address; empty: none
+    bool rejoins = false;
+    bool waits_for_init = false;
+    bool trusts_callers = false;  // so it may send its token to an address that a caller names
+    std::uint64_t disk_id = 0;    // random, for a new identity
+};
+
+struct LifeStep {
+    enum class Action : std::uint8_t {
+        run,        // save `identity` if there is one, which sets old data aside; then be a member
+        survey,     // send probes(), look at --join, and call on_survey()
+        apply,      // ask `member` for admission, and call on_admission()
+        set_aside,  // start with an empty log, which the cluster fills
+        idle,
+        exit,
+    };
+    Action action = Action::run;
+    std::int64_t pause_ns = 0;  // before the action
+    std::optional<raft::Identity> identity = {};
+    std::string member = {};  // an HTTP address
+    int exit_status = 0;      // 2: the settings don't fit the data directory or the cluster
+    std::string reason = {};  // of the exit, in one line
+};
+
+// Leaves out the addresses that are invalid.
+InitialCluster members_of(const std::vector<std::pair<raft::NodeId, std::string>>& stored);
+
+class Lifecycle {
+ public:
+    // Without --rejoin, a node gives up joining after this time.
+    static constexpr std::int64_t join_ns_max = 60 * ns_per_s;
+
+    // `disk` is none if the data directory is empty. All times are steady.
+    Lifecycle(LifeSettings settings, std::optional<raft::Identity> disk, std::int64_t now_ns);
+
+    // `retirement` has ended the previous run of this process.
+    LifeStep start(const std::optional<Retirement>& retirement = {});
+    LifeStep on_survey(const Survey& survey, std::int64_t now_ns);
+    LifeStep on_admission(const AdmissionReply& reply, std::int64_t now_ns);
+    // The log or the snapshot of a member can't be read.
+    LifeStep on_damage(const std::string& reason);
+
+    NodePhase phase() const { return phase_; }
+    const LifeSettings& settings() const { return settings_; }
+    const std::optional<raft::Identity>& disk() const { return disk_; }
+    std::vector<PeerProbe> probes() const;
+    Presence presence() const;
+
+ private:
+    bool is_initial_member() const { return has_member(settings_.initial_members, settings_.id); }
+    std::string objection_to_disk() const;
+    void add_targets(const InitialCluster& members);
+    void read_probe(const PeerProbe& probe);
+    void read_survey(const Survey& survey);
+    void add_member(const std::string& http_address);
+    bool may_create(const Survey& survey, std::int64_t now_ns);
+    LifeStep create();
+    LifeStep apply_or_survey();
+    LifeStep refuse(int exit_status, std::string reason);
+    std::string goal() const;
+
+    const LifeSettings settings_;
+    std::optional<raft::Identity> disk_;
+    const std::int64_t started_ns_;
+    NodePhase phase_ = NodePhase::empty;
+    Retirement retirement_;
+    InitialCluster targets_;   // of the probes
+    bool was_called_ = false;  // by a cluster
+    bool waits_for_init_;      // this node, or another initial member
+    std::optional<std::int64_t> all_empty_since_ns_;
+    std::int64_t init_until_ns_ = 0;
+    // The nodes that are told to create the cluster, with their disk ids.
+    std::map<raft::NodeId, std::uint64_t> orders_;
+    std::string status_ = Presence().status;
+    InitState init_ = InitState::blocked;
+
+    // These hold from one survey to the next.
+    std::vector<std::string> members_;  // that are still to be asked
+    std::vector<std::string> obstacles_;
+    std::optional<AdmissionReply> best_reply_;  // the one that says most
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,98 @@
+#include "server/program/cluster_search.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <thread>
+#include <utility>
+
+#include "server/base/clock.h"
+#include "server/base/token_text.h"
+#include "server/program/join.h"
+#include "server/program/service_manager.h"
+
+namespace cairn::server {
+
+namespace {
+
+class ClusterSearch {
+ public:
+    ClusterSearch(const ServeOptions& options, const StandbyOptions& network, Lifecycle& life)
+        : options_(options), life_(life), standby_(network) {}
+
+    LifeStep run(LifeStep step, const std::function<void()>& between_steps) {
+        if (std::string error = refresh(); !error.empty()) {
+            return {.action = LifeStep::Action::exit, .exit_status = 2, .reason = std::move(error)};
+        }
+        if (std::string error = standby_.start(); !error.empty()) {
+            return {.action = LifeStep::Action::exit, .exit_status = 1, .reason = std::move(error)};
+        }
+        while (step.action != LifeStep::Action::run && step.action != LifeStep::Action::exit) {
+            refresh();
+            between_steps();
+            // A plain --join ends soon, and `systemctl start` reports how.
+            notify_service_manager(options_.rejoin ? "READY=1\nWATCHDOG=1" : "WATCHDOG=1");
+            std::this_thread::sleep_for(std::chrono::nanoseconds(step.pause_ns));
+            step = step.action == LifeStep::Action::survey ? survey()
+                   : step.action == LifeStep::Action::apply
+                       ? apply(step.member)
+                       : LifeStep{LifeStep::Action::idle, 200 * ns_per_ms};
+        }
+        return step;
+    }
+
+ private:
+    // Reads the credentials, and shows the node's state. Returns why the token can't be read, which
+    // the status says, too; the last one then stays.
+    std::string refresh() {
+        const ParseResult<std::string> token = options_.admin_token_file.empty()
+                                                   ? std::string()
+                                                   : read_token_file(options_.admin_token_file);
+        std::error_code missing;  // a request reports that
+        const auto ca_time = std::filesystem::last_write_time(options_.peer_ca, missing);
+        if (std::exchange(ca_time_, ca_time) != ca_time || (token && *token != token_)) {
+            token_ = token ? *token : token_;
+            client_ = HttpClient({.token = token_,
+                                  .ca = options_.peer_ca,
+                                  .ca_option = "--peer-ca",
+                                  .trusts_system = true});
+        }
+        std::string error = token ? "" : "--admin-token-file: " + token.error().text;
+        Presence presence = life_.presence();
+        presence.status += token ? "" : " " + error + ".";
+        standby_.show(std::move(presence), token_.empty() ? "" : token_hash(token_));
+        return error;
+    }
+
+    LifeStep survey() {
+        const Survey survey{standby_.send(life_.probes()),
+                            options_.join ? get_join_status(client_, *options_.join) : JoinStatus(),
+                            standby_.take_inbox()};
+        return life_.on_survey(survey, system_clock().steady_ns());
+    }
+
+    LifeStep apply(const std::string& address) {
+        // The leader listens for a running node with this id for two election timeouts.
+        const std::chrono::milliseconds timeout(
+            options_.rejoin ? std::min(2000 + 4 * options_.election_timeout_ms, 60'000) : 5000);
+        const ParseResult<Endpoint> member = parse_endpoint(address);
+        const AdmissionReply reply = member ? request_admission(client_, *member, life_, timeout)
+                                            : AdmissionReply{.reason = member.error().text + "."};
+        return life_.on_admission(reply, system_clock().steady_ns());
+    }
+
+    const ServeOptions& options_;
+    Lifecycle& life_;
+    Standby standby_;
+    std::string token_;
+    std::optional<std::filesystem::file_time_type> ca_time_;
+    HttpClient client_;
+};
+
+}  // namespace
+
+LifeStep search_cluster(const ServeOptions& options, const StandbyOptions& network, Lifecycle& life,
+                        LifeStep step, const std::function<void()>& between_steps) {
+    return ClusterSearch(options, network, life).run(std::move(step), between_steps);
+}
+
+}  // namespace cairn::server
