@@ -76,7 +76,7 @@ jobs:
           image=ghcr.io/${GITHUB_REPOSITORY,,}
           chart=cairn-$version/deploy/helm/cairn
           tar -xzf "release/cairn-$version.tar.gz"
-          sed -i "s|^image: .*|image: $image:${version//+/_}|" "$chart/values.yaml"
+          sed -i "s|^image: .*|image: {repository: $image, tag: '${version//+/_}'}|" "$chart/values.yaml"
           helm package "$chart" --version "$version" --app-version "$version"
           helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
           helm push "cairn-$version.tgz" "oci://$image/charts"

@@ -73,6 +73,7 @@ client_sources = files(
   'session/contexts.cc',
   'session/curl.cc',
   'session/members.cc',
+  'session/rollout.cc',
   'session/session.cc',
   'terminal/cluster_text.cc',
   'terminal/output.cc',

@@ -1,47 +1,89 @@
 # The manual is server/docs/kubernetes.md in Cairn's repository.
 
-# Required, with its tag or digest, such as registry.example.com/cairn:1.2.3.
-image: ""
-# Cairn's image has no shell. Upgrade hooks, the backup and a restore copy a statically linked /bin/busybox from this image.
+# Required, and from the same release as the chart. It can also have a `digest`, or be one string such as
+# registry.example.com/cairn:1.2.3.
+image: {repository: "", tag: ""}
+# Cairn's image has no shell. A restore copies a statically linked /bin/busybox from this image.
 shellImage: docker.io/library/busybox:1.37.0-musl
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []  # [{name: registry}]
 
 # 1, or 3 to 9. Each pod is a member.
 replicas: 3
-# How many pods created the cluster: 1 or 3. With 0, Helm remembers it. With `helm template`, set 1 before you grow a single node.
-bootstrapReplicas: 0
 # The number of the first pod. Change it only to adopt volumes whose numbers start higher.
 firstId: 1
 clusterDomain: cluster.local
+# The name of the Service, with which all other names begin. It can't change after the installation.
+fullnameOverride: ""
+
+init:
+  # A Job creates the cluster. Helm runs it once. With `helm template` or Argo CD, turn it off after the installation.
+  enabled: true
 
 # The memory limit decides how much data fits.
 resources:
   requests: {cpu: 500m, memory: 2Gi}
   limits: {memory: 2Gi}
-# Kubernetes can't change these after the installation.
+# To change these after the installation, see "Enlarge the volumes" in the manual.
 storage:
   size: 10Gi
   className: ""
 
 # More options of the nodes, such as {CAIRN_HISTORY: 1h, CAIRN_CLIENT_CA: /etc/cairn/ca.crt}.
+# It can also be a container's list of variables. The backup gets those that don't begin with CAIRN_.
 env: {}
+# These three are for the nodes, the backup and a restore.
+envFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+# More objects, such as an Ingress or a NetworkPolicy. Each is a map or a string, and can contain templates.
+extraObjects: []
+
+# The Service for clients. It also takes loadBalancerClass, loadBalancerSourceRanges and externalTrafficPolicy.
+service:
+  type: ""  # the default is ClusterIP
+  labels: {}
+  annotations: {}
 # More names by which clients reach the Service. They are added to the certificate.
 extraHosts: []
 
 # `required`: one node on each machine. `preferred` also runs on fewer machines, whose failure can then stop the cluster.
 antiAffinity: required
+# Its podAntiAffinity replaces that rule. Its nodeAffinity applies to all pods.
+affinity: {}
+# By default, the nodes spread over zones if possible. A constraint without a labelSelector selects the nodes.
+topologySpreadConstraints: []
+
+# These are for all objects.
+commonLabels: {}
+commonAnnotations: {}
+
+# These are for all pods.
+podLabels: {}
+podAnnotations: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
-podAnnotations: {}
-# On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
-podSecurityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
-  seccompProfile: {type: RuntimeDefault}
+serviceAccount:
+  create: false
+  name: ""
+  # For example, the cloud role that may use the bucket.
+  annotations: {}
+  automount: false
+# These are the defaults, which your keys replace. On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
+# podSecurityContext:
+#   runAsNonRoot: true
+#   runAsUser: 65532
+#   runAsGroup: 65532
+#   fsGroup: 65532
+#   seccompProfile: {type: RuntimeDefault}
+
+# The pods of `cairn init`, the upgrade hooks and `helm test`.
+jobs:
+  # By default, they request 50m and 64Mi, and have a limit of 256Mi. If the nodes have a CPU limit, theirs is 200m.
+  resources: {}
+  # For example, to turn off a sidecar that would never end.
+  podAnnotations: {}
 
 # By default, the chart creates a CA for 10 years and a certificate for 825 days.
 tls:
@@ -61,7 +103,6 @@ adminToken:
 bucket:
   # A secret with rclone.conf. Without it, the backup stays on its volume.
   existingSecret: ""
-  # The backup deletes all other files under this path.
   remote: "offsite:"
   # The source of a statically linked rclone and of the CAs that it trusts.
   image: docker.io/rclone/rclone:1.71.0

@@ -1,12 +1,17 @@
 #include "server/client/backup/confirmation.h"
 
+#include <algorithm>
 #include <chrono>
+#include <filesystem>
+#include <fstream>
+#include <ranges>
 
 #include "server/base/clock.h"
 #include "server/base/duration.h"
 #include "server/base/printable.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/reason.h"
+#include "server/client/terminal/output.h"
 
 namespace cairn::client {
 
@@ -29,6 +34,17 @@ std::string confirm_backups(const SavedTimes& saved, const Endpoints& endpoints)
     }
     return "warning: the backup is saved, but the cluster can't record its age: " +
            asked.verdict.reason;
+}
+
+std::string write_stamp(const SavedTimes& saved, const std::string& path) {
+    if (!std::ofstream(path, std::ios::app)) {
+        return "warning: --stamp-file: " + system_error(path);
+    }
+    const std::chrono::nanoseconds age(server::system_clock().steady_ns() -
+                                       std::ranges::min(saved | std::views::values));
+    std::error_code error;
+    std::filesystem::last_write_time(path, std::chrono::file_clock::now() - age, error);
+    return error ? "warning: --stamp-file: " + path + ": " + error.message() : "";
 }
 
 }  // namespace cairn::client

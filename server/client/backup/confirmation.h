@@ -16,4 +16,8 @@ using SavedTimes = std::map<std::uint64_t, std::int64_t>;
 // that is too old to record it.
 std::string confirm_backups(const SavedTimes& saved, const Endpoints& endpoints);
 
+// Sets the modification time of the file to the oldest of the times, of which there must be one.
+// It creates the file if necessary, and keeps its content. Returns a warning, or an empty string.
+std::string write_stamp(const SavedTimes& saved, const std::string& path);
+
 }  // namespace cairn::client

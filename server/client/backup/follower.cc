@@ -481,7 +481,10 @@ void BackupFollower::confirm(bool is_urgent) {
         !(is_urgent || has_new_store || Clock::now() >= next_confirmation_at_)) {
         return;
     }
-    const std::string warning = confirm_backups(times, endpoints_);
+    std::string warning = confirm_backups(times, endpoints_);
+    if (warning.empty() && !options_.stamp_file.empty() && times.size() >= stores_.size()) {
+        warning = write_stamp(times, options_.stamp_file);
+    }
     next_confirmation_at_ = Clock::now() + std::chrono::seconds(5);
     if (!std::exchange(is_confirmation_failing_, !warning.empty()) && !warning.empty()) {
         complain(warning);

@@ -18,6 +18,7 @@ struct FollowOptions {
     std::string copy_to;  // a path of rclone; empty: none
     std::string after;    // a shell command that copies the directory; empty: none
     std::int64_t after_interval_ns = 60'000'000'000;  // for both
+    std::string stamp_file;                           // see write_stamp(); empty: none
 };
 
 // With `follows`, waits for nodes that are down, however long. Ends at SIGTERM or SIGINT, when the

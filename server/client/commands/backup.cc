@@ -106,6 +106,10 @@ class BackupCommand final : public ClusterCommand {
         add_option(app, "--after-interval", "DURATION", directory_.after_interval_ns,
                    parse_backup_duration,
                    "Shortest time between two starts of --copy-to or --after\n[default 1m]");
+        add_option(app, "--stamp-file", "FILE", directory_.stamp_file, server::parse_path,
+                   "For health checks: set this file's time to the moment up to which all\n"
+                   "stores are saved and copied. It is created when they first are")
+            .needs("--follow");
     }
 
     void check(const CLI::App& app) override {

@@ -54,6 +54,9 @@ int ClusterCommand::execute() {
     if (is_curl_) {
         return printed(curl_line(connection_, *curl_request()));
     }
+    if (const std::optional<int> status = run_locally()) {
+        return *status;
+    }
     server::ParseResult<server::HttpAccess> access = connection_.access();
     if (!access) {
         complain(access.error().text);

@@ -44,6 +44,8 @@ class ClusterCommand : public Command {
     // With a context, a command that writes first says where.
     virtual bool writes() const { return false; }
     virtual std::string written_store(Session& session) const;
+    // Returns the exit status if the command can end before it reads its credentials.
+    virtual std::optional<int> run_locally() const { return std::nullopt; }
     virtual int run(Session& session) = 0;
 
     bool is_json() const { return is_json_; }

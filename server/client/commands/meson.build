@@ -28,6 +28,7 @@ command_files = [
   'store',
   'context',
   'whoami',
+  'kubernetes',
   'completion',
 ]
 

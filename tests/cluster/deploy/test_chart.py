@@ -1,6 +1,8 @@
 """Lints and renders the Helm chart. test_manual_kubernetes.py runs it."""
 import json
 import os
+import pathlib
+import shutil
 import subprocess
 
 import conda_forge
@@ -29,9 +31,20 @@ def helm(directory, *arguments, status=0):
     return ended.stderr if status else ended.stdout
 
 
+def objects_of(directory, *arguments):
+    items = [item for item in yaml.safe_load_all(helm(directory, "template", "db", "--namespace", "shop", *arguments)) if item]
+    objects = {(item["kind"], item["metadata"]["name"]): item for item in items}
+    assert len(objects) == len(items), "two objects have the same name"
+    return objects
+
+
 def render(directory, values, chart=CHART):
-    text = helm(directory, "template", "db", chart, "--namespace", "shop", "--set", f"image=cairn:1,{values}")
-    return {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(text) if item}
+    return objects_of(directory, chart, "--set", f"image=cairn:1,{values}")
+
+
+def pods_among(objects):
+    return {name: item["spec"].get("template", item) for (kind, name), item in objects.items()
+            if kind in ("Pod", "Job", "StatefulSet")}
 
 
 def test_lint(directory):
@@ -72,3 +85,70 @@ def test_packaged_chart_has_the_optional_objects(directory):
     assert names <= set(objects["Certificate", "db-cairn"]["spec"]["dnsNames"])
     (node,) = objects["StatefulSet", "db-cairn"]["spec"]["template"]["spec"]["containers"]
     assert {"name": "CAIRN_SNAPSHOT_ENTRIES", "value": "2000000"} in node["env"]
+
+
+USUAL = """
+image: {repository: example.com/cairn, tag: 20270101, pullPolicy: Always}
+fullnameOverride: kv
+imagePullSecrets: [plain, {name: named}]
+commonLabels: {team: 7}
+podLabels: {app: shop, tier: data}
+podAnnotations: {scrape: true}
+nodeSelector: {ssd: true}
+serviceAccount: {create: true, annotations: {role: backups}}
+service: {type: LoadBalancer, annotations: {internal: true}}
+affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: []}}
+topologySpreadConstraints: [{topologyKey: rack, maxSkew: 1, whenUnsatisfiable: DoNotSchedule}]
+resources: {limits: {cpu: 2}}
+env: [{name: CAIRN_SNAPSHOT_ENTRIES, value: 2000000}, {name: https_proxy, valueFrom: {secretKeyRef: {name: a, key: b}}}]
+envFrom: [{secretRef: {name: more}}]
+extraVolumes: [{name: audit, emptyDir: {}}]
+extraVolumeMounts: [{name: audit, mountPath: /audit}]
+extraObjects:
+  - {apiVersion: v1, kind: ConfigMap, metadata: {name: "{{ .Release.Name }}-map"}}
+  - "apiVersion: v1\\nkind: ConfigMap\\nmetadata: {name: text}"
+bucket: {existingSecret: bucket}
+backup: {resources: {limits: {cpu: 1}}}
+"""
+
+
+def test_usual_values_reach_every_pod(directory):
+    pathlib.Path(directory, "usual.yaml").write_text(USUAL)
+    for part, count in (("backup", 6), ("restore", 4)):
+        objects = objects_of(directory, CHART, "--values", "usual.yaml", "--set", f"{part}.enabled=true")
+        assert len(pods := pods_among(objects)) == count
+        for name, pod in pods.items():
+            labels, spec = pod["metadata"]["labels"], pod["spec"]
+            assert (labels["team"], labels["tier"], pod["metadata"]["annotations"]["scrape"]) == ("7", "data", "true"), name
+            assert (labels["app"] == "kv") == (name == "kv")
+            assert spec["imagePullSecrets"] == [{"name": "plain"}, {"name": "named"}]
+            assert spec["nodeSelector"] == {"ssd": "true"} and "nodeAffinity" in spec["affinity"]
+            assert spec.get("serviceAccountName") == (None if name == "kv-pre-upgrade" else "kv")
+            for container in spec["containers"] + spec.get("initContainers", []):
+                assert "cpu" in container["resources"]["limits"] and container["imagePullPolicy"] == "Always"
+                assert container["name"].startswith("copy-") or container["image"] == "example.com/cairn:20270101"
+                if container["name"] in ("cairn", "backup", "restore"):
+                    assert container["envFrom"] and container["env"][-1]["name"] == "https_proxy"
+                    assert container["volumeMounts"][-1]["name"] == spec["volumes"][-1]["name"] == "audit"
+    assert {("ConfigMap", "db-map"), ("ConfigMap", "text"), ("ServiceAccount", "kv")} <= objects.keys()
+    service, nodes = objects["Service", "kv"], pods["kv"]["spec"]
+    assert (service["spec"]["type"], service["metadata"]["annotations"]) == ("LoadBalancer", {"internal": "true"})
+    assert nodes["topologySpreadConstraints"][0]["labelSelector"] == {"matchLabels": {"app": "kv"}}
+    assert nodes["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
+
+
+def test_aliases_and_nulls_in_a_parent(directory):
+    def user_ids(*aliases):
+        dependencies = [{"name": "cairn", "version": "0.0.0", "alias": alias} for alias in aliases]
+        (parent / "Chart.yaml").write_text(
+            yaml.safe_dump({"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": dependencies}))
+        return {name: item["spec"]["template"]["spec"]["securityContext"].get("runAsUser")
+                for (kind, name), item in objects_of(directory, parent).items() if kind == "StatefulSet"}
+
+    parent = pathlib.Path(directory, "parent")
+    shutil.copytree(CHART, parent / "charts" / "cairn")
+    (parent / "values.yaml").write_text(yaml.safe_dump({
+        "flags": {"image": "cairn:1"},
+        "locks": {"image": "cairn:1", "podSecurityContext": dict.fromkeys(("runAsUser", "runAsGroup", "fsGroup"))}}))
+    assert user_ids("flags") == {"db-cairn": 65532}
+    assert user_ids("flags", "locks") == {"db-flags": 65532, "db-locks": None}

@@ -1,139 +1,29 @@
-"""The pages for Kubernetes, with a real control plane and under checked writes. See kube_cluster.py."""
-import base64
-import concurrent.futures
+"""The pages for Kubernetes, with a real kubelet and under checked writes. See kube_cluster.py."""
 import contextlib
-import http.client
-import itertools
-import json
 import os
 import re
-import ssl
-import threading
 import time
 
 import cluster as harness
 import conda_forge
 import kube_cluster
+import kube_release
 import manual
-from client import bearer
-from kube_api import ADDRESS
-from kubelet import MACHINES
+from kube_cluster import ADDRESS
+from kube_release import INSTALL, Release, check_refused, with_data
 
-STORES = ("default", "shop", "mail")
-UPGRADE = "helm upgrade cairn deploy/helm/cairn --reset-then-reuse-values --wait"
-PAGE = 1000  # the most values in one list
+UPGRADE = f"{kube_release.UPGRADE} --wait"
 S3_KEY, S3_SECRET = "chart", "only-for-this-test"
 
 
-class Release:
-    """A client of the cluster in the current namespace. `acknowledged` maps stores to the names that they must have."""
-
-    def __init__(self, kubernetes):
-        self.kubernetes = kubernetes
-        self.acknowledged = {store: [] for store in STORES}
-        self.numbers = itertools.count()
-        self.service = self.token = self.trust = None
-
-    def secret(self, name, key):
-        return base64.b64decode(self.kubernetes.list("secrets")[name]["data"][key]).decode()
-
-    def connect(self, tls="cairn-tls", admin="cairn-admin"):
-        self.service = self.kubernetes.list("services")["cairn"]["spec"]["clusterIP"]
-        self.token = self.secret(admin, "admin.token").strip()
-        self.trust = ssl.create_default_context(cadata=self.secret(tls, "ca.crt"))
-        self.trust.check_hostname = False  # `helm test` checks the name
-
-    def request(self, method, path, body=None, store="default", address=None):
-        """Returns None if the node is unavailable, or the outcome is unknown."""
-        connection = http.client.HTTPSConnection(address or self.service, 8080, context=self.trust, timeout=10)
-        headers = {**bearer(self.token), "Cairn-Store": store, "Content-Type": "application/json"}
-        with self.kubernetes.lab.network(), contextlib.closing(connection):
-            try:
-                connection.request(method, path, body and json.dumps(body), headers)
-                response = connection.getresponse()
-                content = response.read()
-            except (OSError, http.client.HTTPException):
-                return None
-        assert response.status in (200, 201, 503, 504), (method, path, store, content)
-        return json.loads(content) if response.status < 300 else None
-
-    def get(self, path, **options):
-        return self.kubernetes.wait_for(lambda: self.request("GET", path, **options), f"GET {path} {options} succeeds")
-
-    def create_stores(self):
-        for store in STORES[1:]:
-            self.kubernetes.run(f"kubectl exec cairn-1 -- cairn store create {store} --token-file /etc/cairn/admin.token")
-
-    def write_round(self):
-        number = next(self.numbers)
-        name = f"checked/{number // PAGE}/{number}"
-        written = [store for store in STORES if self.request("PUT", f"/v1/values/{name}", {"value": store + name}, store)]
-        for store in written:
-            self.acknowledged[store].append(name)
-        return len(written) == len(STORES)
-
-    @contextlib.contextmanager
-    def writing(self):
-        stop = threading.Event()
-
-        def write():
-            while not stop.wait(0.2):
-                self.write_round()
-
-        with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            writer = pool.submit(write)
-            try:
-                yield
-            finally:
-                stop.set()
-            writer.result()
-
-    def pods(self):
-        return {int(name[6:]): pod for name, pod in self.kubernetes.list("pods").items() if re.fullmatch(r"cairn-\d+", name)}
-
-    def uids(self):
-        return {pod["metadata"]["uid"] for pod in self.pods().values()}
-
-    @contextlib.contextmanager
-    def replacing(self, *numbers):
-        """Afterwards, waits until these pods are gone. kubectl would also wait for a new pod with the same name."""
-        old = {self.pods()[number]["metadata"]["uid"] for number in numbers}
+@contextlib.contextmanager
+def broken_pod(kubernetes, release, number):
+    """Meanwhile, this pod doesn't start. Its replacement would."""
+    kubernetes.run(f"kubectl set image pod/cairn-{number} cairn=localhost/missing:1")
+    kubernetes.wait_for(lambda: release.get("/v1/cluster")["members"][number - 1]["state"] == "unreachable"
+                        and number not in release.ready(), f"node {number} is missed")
+    with release.replacing(number):
         yield
-        self.kubernetes.wait_for(lambda: not old & self.uids(), f"the pods {numbers} are deleted")
-
-    def delete_pods(self, *numbers):
-        with self.replacing(*numbers):
-            self.kubernetes.run("kubectl delete pod --wait=false " + " ".join(f"cairn-{number}" for number in numbers))
-
-    def ready(self):
-        return {number: pod["status"]["podIP"] for number, pod in self.pods().items()
-                if any((each["type"], each["status"]) == ("Ready", "True") for each in pod["status"].get("conditions", ()))}
-
-    def check(self, count=3, first=1):
-        """Waits until exactly these nodes are ready and vote. Each must then have every acknowledged write."""
-        voters, wait_for = dict.fromkeys(range(first, first + count), "voter"), self.kubernetes.wait_for
-        wait_for(lambda: self.ready().keys() == voters.keys(), f"the pods {list(voters)} are ready")
-        wait_for(lambda: {member["id"]: member["role"] for member in self.get("/v1/cluster")["members"]} == voters,
-                 f"the members are {voters}")
-        wait_for(self.write_round, "all stores take writes")
-        for address, store in itertools.product(self.ready().values(), STORES):
-            expected = {(name, store + name) for name in self.acknowledged[store][:]}
-            listed = [value for folder in {os.path.dirname(name) for name, _ in expected} for value in
-                      self.get(f"/v1/values?prefix={folder}/&limit={PAGE}", store=store, address=address)["values"]]
-            lost = expected - {(value["name"], value["value"]) for value in listed}
-            assert not lost, f"{address} lost {lost} in {store}"
-
-    def wait_for_certificate(self, certificate, number):
-        def is_served():
-            with self.kubernetes.lab.network():
-                return ssl.get_server_certificate((self.ready()[number], 8080)) == certificate
-
-        self.kubernetes.wait_for(is_served, f"pod {number} uses the new certificate")
-
-
-def check_refused(kubernetes, values, reason):
-    output = kubernetes.run(f"{UPGRADE} --set {values} || echo refused")
-    assert "refused" in output and reason in output, output
 
 
 def replace_volume(kubernetes, release, number):
@@ -145,13 +35,8 @@ def install(kubernetes, release):
     kubernetes.follow("kubernetes.md#Install")
     release.connect()
     release.create_stores()
-    machines = " ".join(pod["spec"]["nodeName"] for pod in release.pods().values())
-    zones = kubernetes.run(f"kubectl get nodes --show-labels {machines}")
-    assert len(set(re.findall(r"zone-\d", zones))) == 3, zones
     commands = re.findall(r"(?m)^  .*(?:secret|etcdctl).*", kubernetes.run("helm get notes cairn"))
-    forward = (f"import kube_network, signal; kube_network.ServicePort(('127.0.0.1', 2379), [('{release.service}', 2379)]); "
-               "signal.pause()")
-    kubernetes.start("port-forward", "python3", "-Bc", forward, PYTHONPATH=os.path.dirname(harness.__file__))
+    kubernetes.start("kubectl", "port-forward", "service/cairn", "2379")
     assert "OK" in kubernetes.run("export ETCDCTL_DIAL_TIMEOUT=30s\n" + "\n".join(commands))
 
 
@@ -165,6 +50,29 @@ def upgrade(kubernetes, release):
     release.check()
     assert {pod["spec"]["containers"][0]["image"] for pod in release.pods().values()} == {kube_cluster.NEXT_IMAGE}
     assert secrets() == before
+
+
+def repair(kubernetes, release):
+    kubernetes.run(f"{kube_release.UPGRADE} --set env.CAIRN_HISTORY=typo")
+    kubernetes.wait_for_log("cairn-3", "CAIRN_HISTORY")
+    kubernetes.run("helm rollback cairn --wait")
+    release.check()
+    pods = release.uids()
+    with broken_pod(kubernetes, release, 1):
+        check_refused(kubernetes, f"{UPGRADE} --set env.CAIRN_HISTORY=typo", "while node 1 is not ready")
+        kubernetes.run("helm rollback cairn")  # it restarts no pod
+        assert release.uids() == pods and release.ready().keys() == {2, 3}
+        kubernetes.follow("kubernetes.md#Upgrade while a pod is broken")
+    release.check()
+    assert not release.uids() & pods
+
+
+def enlarge(kubernetes, release):
+    pods = release.uids()
+    check_refused(kubernetes, f"{UPGRADE} --set storage.size=20Gi", "Enlarge the volumes")
+    kubernetes.follow("kubernetes.md#Enlarge the volumes")
+    release.check()
+    assert release.uids() == pods
 
 
 def volumes(kubernetes, release):
@@ -182,7 +90,7 @@ def scale(kubernetes, release):
     staying = release.uids()
     kubernetes.follow("kubernetes.md#Scale")
     release.check(5)
-    check_refused(kubernetes, "replicas=1", "no majority")
+    check_refused(kubernetes, f"{UPGRADE} --set replicas=1", "no majority")
     kubernetes.run(f"{UPGRADE} --set replicas=3")
     release.check()
     kubernetes.run(f"kubectl delete pvc data-cairn-5; {UPGRADE} --set replicas=5")  # node 4 keeps its old volume
@@ -190,13 +98,9 @@ def scale(kubernetes, release):
     assert staying < release.uids(), "scaling restarted a pod"
 
     # Without node 2, the nodes 1 to 3 are no majority of five.
-    machines = " ".join({f"machine-{n}" for n in range(MACHINES)} - {release.pods()[1]["spec"]["nodeName"]})
-    kubernetes.run(f"kubectl cordon {machines}")
-    release.delete_pods(2)
-    kubernetes.wait_for(lambda: release.get("/v1/cluster")["members"][1]["state"] == "unreachable", "node 2 is missed")
-    check_refused(kubernetes, "replicas=3", "cairn-pre-upgrade")
-    assert "only 2 of 5 voters" in kubernetes.pod_logs("pre-upgrade-*")[-1].read_text()
-    kubernetes.run(f"kubectl uncordon {machines}")
+    with broken_pod(kubernetes, release, 2):
+        check_refused(kubernetes, f"{UPGRADE} --set replicas=3", "only 2 of 5 voters")
+        release.delete_pods(2)
     release.check(5)
     kubernetes.run(f"{UPGRADE} --set replicas=3 --no-hooks; {UPGRADE}")  # as after an interruption
     release.check()
@@ -221,7 +125,7 @@ def certificates(kubernetes, release):
 
 
 def start_bucket(kubernetes):
-    kubernetes.start("minio", conda_forge.program("minio", "minio-server"), "server", "--address", f"{ADDRESS}:9000", "s3",
+    kubernetes.start(conda_forge.program("minio", "minio-server"), "server", "--address", f"{ADDRESS}:9000", "s3",
                      MINIO_ROOT_USER=S3_KEY, MINIO_ROOT_PASSWORD=S3_SECRET, MINIO_UPDATE="off", MINIO_CALLHOME_ENABLE="off",
                      MINIO_BROWSER="off")
     script = manual.runnable("backup.md#Schedule backups")[0].text
@@ -247,6 +151,8 @@ def restore(kubernetes, release):
     start_bucket(kubernetes)
     with release.writing():
         kubernetes.follow("kubernetes.md#Back up to a bucket", edit=upload_often)
+        check_refused(kubernetes, f"{UPGRADE} --timeout 40s --set bucket.remote=unknown:", "cairn-backup")
+        kubernetes.run("helm rollback cairn --wait")
     wait_for_upload(kubernetes, release)
     kubernetes.run("helm uninstall cairn --cascade foreground --wait")
     kubernetes.use_new_namespace("restored")
@@ -259,9 +165,10 @@ def restore(kubernetes, release):
         wait_for_upload(kubernetes, release)
 
 
-STAGES = {stage.__name__: stage for stage in (upgrade, volumes, scale, stop, certificates, restore)}
+STAGES = {stage.__name__: stage for stage in (upgrade, repair, enlarge, volumes, scale, stop, certificates, restore)}
 CHOSEN = os.environ.get("CHART_STAGES", ",".join(STAGES)).split(",")
 HEADINGS = {"upgrade": ["Upgrade"], "volumes": ["Replace a volume"], "scale": ["Scale"], "stop": [],
+            "repair": ["Upgrade while a pod is broken"], "enlarge": ["Enlarge the volumes"],
             "certificates": ["Renew certificates"], "restore": ["Back up to a bucket", "Restore from the bucket"]}
 assert set(CHOSEN) <= STAGES.keys(), f"CHART_STAGES takes some of {','.join(STAGES)}"
 
@@ -286,10 +193,7 @@ def test_life_of_a_release(directory):
 def test_rendered_chart_loses_most_volumes(directory):
     with kube_cluster.running(directory) as kubernetes:
         kubernetes.follow("kubernetes.md#Argo CD and helm template")
-        release = Release(kubernetes)
-        release.connect()
-        release.create_stores()
-        release.check()
+        release = with_data(kubernetes)
         kubernetes.run("kubectl delete pvc data-cairn-1 data-cairn-2 --wait=false")
         release.delete_pods(1, 2)
         kubernetes.wait_for(lambda: [pod["status"]["phase"] for pod in release.pods().values()] == ["Running"] * 3,
@@ -302,23 +206,17 @@ def test_rendered_chart_loses_most_volumes(directory):
 
 @harness.nightly("kubernetes")
 def test_volumes_move_to_another_namespace(directory):
-    command = "helm install cairn deploy/helm/cairn --set image=$IMAGE"
     with kube_cluster.running(directory) as kubernetes:
-        kubernetes.run(f"{command} --wait")
-        release = Release(kubernetes)
-        release.connect()
-        release.create_stores()
-        release.check()
+        kubernetes.run(f"{INSTALL} --wait")
+        release = with_data(kubernetes)
         kubernetes.run("helm uninstall cairn --cascade foreground --wait")
-        old = kubernetes.list("persistentvolumeclaims")
+        old = {claim: kubernetes.volume(claim) for claim in kubernetes.list("persistentvolumeclaims")}
         kubernetes.use_new_namespace("moved")
-        kubernetes.run(f"kubectl cordon -l kubernetes.io/hostname; {command}")
-        kubernetes.wait_for(lambda: len(release.pods()) == 3, "the pods and their claims exist")
-        for name, claim in kubernetes.list("persistentvolumeclaims").items():
-            kubernetes.run(f"cp -a volumes/{old[name]['metadata']['uid']} volumes/{claim['metadata']['uid']}")
+        kubernetes.run(f"kubectl cordon -l kubernetes.io/hostname; {INSTALL} --set init.enabled=false")
+        for claim, path in old.items():
+            kubernetes.run(f"nsenter --target={kubernetes.pid} --user --mount cp -a {path}/. {kubernetes.volume(claim)}")
         kubernetes.run("kubectl uncordon -l kubernetes.io/hostname")
-        kubernetes.wait_for(lambda: any("another cluster" in log.read_text() for log in kubernetes.pod_logs("moved-*")),
-                            "a node refuses its volume")
+        kubernetes.wait_for_log("cairn-1", "another cluster")
         kubernetes.follow("kubernetes.md#Recover from one volume", edit=lambda text: text.replace("=default", "=moved"))
         release.connect()
         release.check()
@@ -330,22 +228,18 @@ def test_volumes_move_to_another_namespace(directory):
 
 @harness.nightly("kubernetes")
 def test_single_pod_is_repaired_and_grows(directory):
-    command = "helm install cairn deploy/helm/cairn --set image=$IMAGE,replicas=1,backup.enabled=true --wait"
-    with kube_cluster.running(directory) as kubernetes:
+    command = f"{INSTALL},replicas=1,backup.enabled=true --wait"
+    with kube_cluster.running(directory, address=kube_cluster.IPV6_ADDRESS) as kubernetes:
         kubernetes.run(command)
-        release = Release(kubernetes)
-        release.connect()
-        release.create_stores()
-        release.check(1)
+        release = with_data(kubernetes, 1)
         kubernetes.run(f"helm uninstall cairn --cascade foreground --wait; {command}")
         release.service = kubernetes.list("services")["cairn"]["spec"]["clusterIP"]
         kubernetes.run(f"{UPGRADE}=hookOnly --no-hooks --set env.CAIRN_HISTORY=invalid")
-        kubernetes.wait_for(lambda: "CAIRN_HISTORY" in kubernetes.pod_logs("cairn-1")[-1].read_text(), "the node fails")
+        kubernetes.wait_for_log("cairn-1", "CAIRN_HISTORY")
         kubernetes.run(f"{UPGRADE} --set env.CAIRN_HISTORY=1h")  # the hooks must allow the repair
         with release.writing():
-            for values in ("replicas=3", "bootstrapReplicas=3"):
-                kubernetes.run(f"{UPGRADE} --set {values}")
-                release.check()
+            kubernetes.run(f"{UPGRADE} --set replicas=3")
+            release.check()
             wait_for_upload(kubernetes, release)
 
 
@@ -375,6 +269,55 @@ def test_manifests_and_their_move_to_the_chart(directory):
             release.check(first=3)
 
 
+def check_rollback_keeps_credentials(kubernetes, release):
+    kubernetes.follow("kubernetes.md#Replace the administrator's token")
+    kubernetes.run(f"{UPGRADE} --set tls.generation=2")
+    certificate = release.secret("cairn-tls", "tls.crt")
+    kubernetes.run("helm rollback cairn --wait")
+    release.connect()
+    assert (release.token, release.secret("cairn-tls", "tls.crt")) == (kubernetes.run("cat admin.token").strip(), certificate)
+    release.check()
+
+
+@harness.nightly("kubernetes")
+@manual.covers("kubernetes.md#Replace the administrator's token", "kubernetes.md#Switch a running release")
+def test_credentials_change_with_helm_3(directory):
+    with kube_cluster.running(directory, helm=kube_cluster.HELM_3) as kubernetes:
+        kubernetes.run(f"{INSTALL} --wait")
+        release = with_data(kubernetes)
+        check_rollback_keeps_credentials(kubernetes, release)
+        pods = ",".join(f"cairn-{number}.cairn-nodes.default.svc.cluster.local" for number in (1, 2, 3))
+        kubernetes.run(f"{harness.binary} certs own tls,cairn.default.svc,{pods}")
+        release.trust.load_verify_locations(kubernetes.home / "own" / "ca.crt")
+        with release.writing():
+            kubernetes.follow("kubernetes.md#Switch a running release")
+        release.connect("own-tls", "own-admin")
+        release.check()
+        kubernetes.run("helm test cairn")
+
+
+@harness.nightly("kubernetes")
+def test_cluster_is_created_once_under_a_quota(directory):
+    with kube_cluster.running(directory) as kubernetes:
+        kubernetes.run("kubectl create quota all --hard limits.cpu=8,limits.memory=16Gi,requests.cpu=4")
+        kubernetes.run(f"{INSTALL}-typo,resources.limits.cpu=1,serviceAccount.create=true")
+        kubernetes.run(f"{kube_release.UPGRADE} --no-hooks --set image=$IMAGE; kubectl delete pod -l app=cairn --wait=false")
+        kubernetes.run("kubectl wait job -l cairn/init --for condition=Complete --timeout 3m\n"
+                       "kubectl rollout status statefulset cairn; helm test cairn")
+        release = with_data(kubernetes)
+        check_rollback_keeps_credentials(kubernetes, release)
+        job = kubernetes.run("kubectl get jobs -l cairn/init -o 'jsonpath={.items[*].metadata.uid}'")
+        check_refused(kubernetes, f"{UPGRADE} --set fullnameOverride=other", "can't be renamed")
+        kubernetes.run("kubectl delete pvc -l app=cairn --wait=false")
+        release.delete_pods(1, 2, 3)
+        kubernetes.run(f"{kube_release.UPGRADE} --no-hooks --set image={kube_cluster.NEXT_IMAGE}\n"
+                       "helm rollback cairn 2 --no-hooks")
+        kubernetes.wait_for_log("cairn-1", "run cairn init")
+        assert kubernetes.run("kubectl get jobs -l cairn/init -o 'jsonpath={.items[*].metadata.uid}'") == job
+        assert not release.ready()
+
+
 for each in (test_life_of_a_release, test_rendered_chart_loses_most_volumes, test_single_pod_is_repaired_and_grows,
-             test_volumes_move_to_another_namespace, test_manifests_and_their_move_to_the_chart):
-    each.deadline_seconds = 360 + conda_forge.INSTALL_TIMEOUT_S
+             test_volumes_move_to_another_namespace, test_manifests_and_their_move_to_the_chart,
+             test_credentials_change_with_helm_3, test_cluster_is_created_once_under_a_quota):
+    each.deadline_seconds = 1200 + conda_forge.INSTALL_TIMEOUT_S

@@ -1,13 +1,20 @@
-"""A Kubernetes cluster in the lab: the real control plane, helm and kubectl, with kubelet.py in place of the machines."""
+"""A Kubernetes cluster of one machine with a real kubelet, which the scripts in kube_machine/ start."""
 import contextlib
+import http.client
 import json
 import os
 import pathlib
-import secrets
+import platform
+import re
+import runpy
 import shutil
+import ssl
 import subprocess
 import sys
+import tempfile
 import time
+import unittest
+from unittest import mock
 
 import yaml
 
@@ -15,141 +22,156 @@ import cluster as harness
 import conda_forge
 import manual
 from client import wait_until
-from deployment import unpack_image
-from kube_api import ADDRESS, PORT, SERVICE_RANGE, Api
-from lab import Lab, needs
+from deployment import DEPLOY, skip_with_shared_libraries
+from lab import network_of
+from program import needs
 
-CHART = os.path.join(manual.ROOT, "deploy", "helm", "cairn")
-HELM, SERVER, CLIENT = "kubernetes-helm=4.2", "kubernetes-server=1.34", "kubernetes-client=1.34"
-IMAGE, NEXT_IMAGE = "localhost/cairn:1", "localhost/cairn:2"
-CONTROLLERS = ("statefulset,job,garbagecollector,serviceaccount,endpointslice,persistentvolume-binder,pvc-protection,"
-               "pv-protection,disruption")
-# The stand-in doesn't serve the kubelet's streaming protocol.
-EXEC = """kubectl() {
-    if [ "$1" != exec ]; then command kubectl "$@"; return; fi
-    sh "$HOME/exec/$(command kubectl config view -o 'jsonpath={..namespace}')/$2" "${@:4}"
-}"""
+CHART = os.path.join(DEPLOY, "helm", "cairn")
+HELM, HELM_3 = "kubernetes-helm=4.2", "kubernetes-helm=3"
+PACKAGES = {"kubectl": "kubernetes-client=1.34", "coredns": "coredns",
+            **dict.fromkeys(("kubelet", "kube-proxy"), "kubernetes-node=1.34"),
+            **dict.fromkeys(("kube-apiserver", "kube-scheduler", "kube-controller-manager"), "kubernetes-server=1.34")}
+OLD_IMAGE, IMAGE, NEXT_IMAGE = "localhost/cairn:0", "localhost/cairn:1", "localhost/cairn:2"
+ADDRESS, IPV6_ADDRESS = "10.9.0.1", "fd00::1"
+SCRIPTS = pathlib.Path(__file__).with_name("kube_machine")
 
 
-def write_images(home):
-    """Debian's programs replace the images of BusyBox and rclone."""
-    (home / "image").mkdir()
-    root, config = unpack_image(str(home / "image"))
-    tools = home / "tools"
-    for folder, source in (("bin", shutil.which("busybox")), ("usr/local/bin", shutil.which("rclone")),
-                           ("etc/ssl/certs", "/etc/ssl/certs/ca-certificates.crt")):
-        (tools / folder).mkdir(parents=True)
-        shutil.copy(source, tools / folder)
-    for name in ("sh", "cp", "ln"):
-        (tools / "bin" / name).symlink_to("busybox")
+def kubernetes_program(name):
+    return conda_forge.program(name, PACKAGES[name])
+
+
+def write_images(folder, old_binary):
+    """Debian's programs replace the images of BusyBox, rclone and `pause`."""
+    with mock.patch.dict(sys.modules, licenses=mock.Mock(third_party_licenses=lambda _: b"")):
+        image = runpy.run_path(f"{DEPLOY}/image")
+    tools = image["Tar"]()
+    for path in ("bin/busybox", "usr/local/bin/rclone"):
+        tools.add(path, image["contents"](shutil.which(os.path.basename(path))), 0o755)
+    for name, command in (("sh", 'sh "$@"'), ("cp", 'cp "$@"'), ("cairn", "sleep 1000000")):
+        tools.add(f"usr/bin/{name}", f"#!/bin/busybox sh\nexec /bin/busybox {command}\n".encode(), 0o755)
+    tools.add("etc/ssl/certs/ca-certificates.crt", b"")
     values = yaml.safe_load(manual.read(f"{CHART}/values.yaml"))
-    images = dict.fromkeys(("cairn", IMAGE, NEXT_IMAGE), config | {"root": root})
-    images |= dict.fromkeys((values["shellImage"], values["bucket"]["image"]), {"root": str(tools), "Env": ["PATH=/bin"]})
-    (home / "images.json").write_text(json.dumps(images))
+    layers = {f"localhost/pause:1 {values['shellImage']} {values['bucket']['image']}": tools.finish(),
+              f"{IMAGE} {NEXT_IMAGE} docker.io/library/cairn:latest": image["root_file_system"](harness.binary, None)}
+    if old_binary:
+        layers[OLD_IMAGE] = image["root_file_system"](old_binary, None)
+    folder.mkdir()
+    for number, (names, layer) in enumerate(layers.items()):
+        (folder / f"{number}.tar").write_bytes(image["archive"](layer, "0", image["ARCHITECTURES"][platform.machine()]))
+        (folder / f"{number}.names").write_text(names)
 
 
-def write_credentials(home):
-    token = secrets.token_hex(16)
-    (home / "token").write_text(token)
-    (home / "users.csv").write_text(f"{token},admin,1,system:masters\n")
-    subprocess.run(["openssl", "genrsa", "-out", home / "accounts.key", "2048"], check=True)
-    server = {"server": f"https://{ADDRESS}:{PORT}", "certificate-authority": f"{home}/apiserver.crt"}
-    (home / "kubeconfig").touch(0o600)
-    (home / "kubeconfig").write_text(json.dumps({
-        "apiVersion": "v1", "kind": "Config", "current-context": "lab", "clusters": [{"name": "lab", "cluster": server}],
-        "users": [{"name": "admin", "user": {"token": token}}],
-        "contexts": [{"name": "lab", "context": {"cluster": "lab", "user": "admin", "namespace": "default"}}]}))
+def copy_for_one_machine(deploy, target):
+    """Copies the chart and the manifests, with defaults that let all pods run on one small machine."""
+    for name in ("helm/cairn/values.yaml", "kubernetes/cairn.yaml"):
+        shutil.copytree(pathlib.Path(deploy, name).parent, (target / name).parent)
+        text = (target / name).read_text().replace("{cpu: 500m, memory: 2Gi}", "{cpu: 100m, memory: 128Mi}")
+        text = text.replace("antiAffinity: required", "antiAffinity: preferred")
+        (target / name).write_text(re.sub(r" +affinity:\n(.*\n){3}", "", text))
 
 
 class Kubernetes:
-    """All its programs end with the lab. `shell` is the reader's, in a directory that has deploy/."""
+    """`shell` is the reader's. It is in the machine's network, and in a directory that has deploy/."""
 
-    def __init__(self, lab, home):
-        self.lab, self.home, self.processes, self.namespace = lab, home, {}, "default"
-        self.environment = {"PATH": f"{home}/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME": str(home), "IMAGE": IMAGE,
+    def __init__(self, stack, home, machine, pid, address):
+        self.stack, self.home, self.machine, self.pid, self.address = stack, home, machine, pid, address
+        self.namespace = "default"
+        self.wait_for((machine / "ready").exists, "the machine is ready")
+        shutil.copy(machine / "kubeconfig", home)
+        self.environment = {"PATH": f"{home}/bin:{machine}/bin:/usr/bin:/bin", "HOME": str(home), "IMAGE": IMAGE,
                             "KUBECONFIG": f"{home}/kubeconfig"}
-        self.prefix = ["nsenter", f"--target={lab.holder.pid}", f"--pid=/proc/{lab.holder.pid}/ns/pid_for_children", "--net",
-                       "--mount", "--root", "--wd", "env", f"--chdir={home}"]
-        self.shell = lab.shells.enter_context(manual.Shell(home, self.prefix, self.environment))
+        self.prefix = ["nsenter", f"--target={pid}", "--net"]
+        self.shell = stack.enter_context(manual.Shell(home, self.prefix, self.environment))
         self.run = self.shell.run
-        self.run(f"ip link set lo up; ip link set lan address 02:00:00:00:00:01; {EXEC}")
-
-    def start(self, name, *command, **variables):
-        with open(self.home / f"{name}.log", "wb") as log:
-            self.processes[name] = subprocess.Popen([*self.prefix, *command], env=self.environment | variables,
-                                                    stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-
-    def start_control_plane(self):
-        self.start("storage", "etcd", "--data-dir=../disks/etcd", "--listen-client-urls=http://127.0.0.1:12379",
-                   "--advertise-client-urls=http://127.0.0.1:12379")
-        self.start("apiserver", "kube-apiserver", "--etcd-servers=http://127.0.0.1:12379", f"--bind-address={ADDRESS}",
-                   f"--advertise-address={ADDRESS}", "--endpoint-reconciler-type=none", "--cert-dir=.",
-                   "--token-auth-file=users.csv", f"--service-cluster-ip-range={SERVICE_RANGE}",
-                   "--service-account-key-file=accounts.key", "--service-account-signing-key-file=accounts.key",
-                   f"--service-account-issuer=https://{ADDRESS}:{PORT}")
-        self.wait_for(lambda: self.run("kubectl get --raw /readyz || true") == "ok", "the API server is ready")
-        common = ("--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0")
-        self.start("controllers", "kube-controller-manager", *common, f"--controllers={CONTROLLERS}",
-                   "--pvclaimbinder-sync-period=1s")
-        self.start("scheduler", "kube-scheduler", *common)
-        self.start("kubelet", sys.executable, "-B", os.path.join(os.path.dirname(__file__), "kubelet.py"), self.home)
         self.run("kubectl label namespace default pod-security.kubernetes.io/enforce=restricted")
-        self.wait_for(lambda: self.list("serviceaccounts"), "the controllers run")
+
+    def start(self, *command, **variables):
+        """The program ends with the cluster."""
+        with open(self.home / f"{os.path.basename(command[0])}.log", "wb") as log:
+            process = subprocess.Popen([*self.prefix, *command], env=self.environment | variables, cwd=self.home,
+                                       stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=harness.die_with_parent)
+        self.stack.callback(self.stack.enter_context(process).kill)
+
+    def network(self):
+        return network_of(self.pid)
 
     def use_new_namespace(self, name):
         self.namespace = name
         self.run(f"kubectl create namespace {name}; kubectl config set-context --current --namespace {name}\n"
                  f"kubectl label namespace {name} pod-security.kubernetes.io/enforce=restricted")
 
-    def ended(self):
-        return [name for name, process in self.processes.items() if process.poll() is not None]
-
     def wait_for(self, condition, what):
         def check():
-            assert not self.ended(), f"{self.ended()} ended"
+            assert os.path.exists(f"/proc/{self.pid}/ns/net"), "the machine has ended:\n" + tails(self.machine.glob("*.log"))
             return condition() or time.sleep(0.5)
 
-        return wait_until(check, 60 * harness.slowness, what)
+        return wait_until(check, 90 * harness.slowness, what)
 
     def list(self, resource):
-        """Maps names to the objects in the current namespace."""
-        api = Api(self.home)
-        with self.lab.network(), contextlib.closing(api.connection):
-            return {name: item for (_, name), item in api.list(f"namespaces/{self.namespace}/{resource}").items()}
+        """Maps names to the objects of the core group in the current namespace."""
+        token = (self.machine / "users.csv").read_text().partition(",")[0]
+        trust = ssl.create_default_context(cafile=self.machine / "apiserver.crt")
+        with self.network(), contextlib.closing(http.client.HTTPSConnection(self.address, 6443, context=trust)) as api:
+            api.request("GET", f"/api/v1/namespaces/{self.namespace}/{resource}", headers={"Authorization": f"Bearer {token}"})
+            return {item["metadata"]["name"]: item for item in json.load(api.getresponse())["items"]}
 
     def follow(self, place, part=slice(None), edit=str):
         manual.follow(manual.runnable(place)[part], self.shell, edit)
 
-    def pod_logs(self, name="*"):
-        """The paths, oldest first, also for deleted pods."""
-        return sorted(self.home.glob(f"pods/*-{name}/log"))
+    def volume(self, claim):
+        """The path of its files on the machine."""
+        name = self.wait_for(lambda: self.list("persistentvolumeclaims").get(claim, {}).get("spec", {}).get("volumeName"),
+                             f"{claim} is bound")
+        return f"/var/lib/volumes/{name}"
 
-    def print_logs(self):
-        for path in [*(self.home / f"{name}.log" for name in self.ended()), *self.pod_logs()[-8:]]:
-            print(f"    --- {path}", *(line[:300] for line in path.read_text().splitlines()[-12:]), sep="\n")
+    def wait_for_log(self, name, text):
+        self.wait_for(lambda: text in self.run(f"kubectl logs {name} || true"), f"{name} logs: {text}")
+
+    def print_state(self):
+        state = subprocess.run([*self.prefix, "sh", "-c", "kubectl get pods; kubectl events --types Warning | tail"],
+                               env=self.environment, capture_output=True, text=True, check=False)
+        print(state.stdout, state.stderr, tails(pathlib.Path(f"/proc/{self.pid}/root/var/log/pods").glob("*/*/*.log")))
 
 
-def kubernetes_program(name):
-    return conda_forge.program(name, {"helm": HELM, "kubectl": CLIENT}.get(name, SERVER))
+def tails(paths):
+    return "\n".join(line[:400] for path in paths for line in [f"--- {path}", *path.read_text().splitlines()[-8:]])
+
+
+def skip_unless_possible():
+    skip_with_shared_libraries()
+    if os.geteuid() != 0:
+        raise unittest.SkipTest("only root can make a machine for the kubelet")
+    if not os.access("/sys/fs/cgroup/memory", os.W_OK):
+        raise unittest.SkipTest("the machine for the kubelet needs writable cgroups of version 1")
+    needs("busybox", "rclone", "openssl", "etcd", "etcdctl", "containerd", "runc", "iptables", "ip", "unshare", "nsenter")
 
 
 @contextlib.contextmanager
-def running(directory):
-    needs("busybox", "rclone", "openssl", "etcd", "etcdctl")
+def running(directory, helm=HELM, address=ADDRESS, old_binary=None):
+    skip_unless_possible()
     home = pathlib.Path(directory, "kubernetes")
     (home / "bin").mkdir(parents=True)
-    (home / "deploy").symlink_to(os.path.join(manual.ROOT, "deploy"))
-    with Lab(directory) as lab:
-        for name in ("helm", "kubectl", "kube-apiserver", "kube-scheduler", "kube-controller-manager"):
-            (home / "bin" / name).symlink_to(kubernetes_program(name))
-        write_images(home)
-        write_credentials(home)
-        kubernetes = Kubernetes(lab, home)
+    (home / "bin" / "helm").symlink_to(conda_forge.program("helm", helm))
+    copy_for_one_machine(DEPLOY, home / "deploy")
+    with contextlib.ExitStack() as stack:
+        # The machine's unprivileged user may be unable to enter the test's directory, or the repository.
+        machine = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="cairn-kubernetes-", dir="/tmp")))
+        (machine / "bin").mkdir()
+        for name in PACKAGES:
+            shutil.copy(kubernetes_program(name), machine / "bin")
+        shutil.copy(SCRIPTS / "boot", machine)
+        write_images(machine / "images", old_binary)
+        isolation = stack.enter_context(subprocess.Popen(
+            [SCRIPTS / "isolate"], cwd=machine, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+            text=True, start_new_session=True,
+            env={"PATH": f"{machine}/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME": str(machine), "ADDRESS": address,
+                 "KUBECONFIG": f"{machine}/kubeconfig"}))
+        if not (line := isolation.stdout.readline().strip()).isdigit():
+            raise unittest.SkipTest(f"no machine for the kubelet can be made here: {line}")
+        stack.callback(isolation.communicate)
+        kubernetes = Kubernetes(stack, home, machine, int(line), address)
         try:
-            kubernetes.start_control_plane()
             yield kubernetes
         except BaseException:
-            kubernetes.print_logs()
+            kubernetes.print_state()
             raise
-    for process in kubernetes.processes.values():
-        process.wait()

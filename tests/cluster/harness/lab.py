@@ -106,15 +106,19 @@ class Lab:
             with self.shell(block.machine) if block.machine else contextlib.nullcontext(self.reader) as shell:
                 manual.follow([block], shell, edit)
 
-    @contextlib.contextmanager
     def network(self):
-        """Meanwhile, the sockets that this thread opens are in the lab."""
-        with open("/proc/thread-self/ns/net", "rb") as own, open(f"/proc/{self.holder.pid}/ns/net", "rb") as inner:
-            check(libc.setns(inner.fileno(), CLONE_NEWNET))
-            try:
-                yield
-            finally:
-                check(libc.setns(own.fileno(), CLONE_NEWNET))
+        return network_of(self.holder.pid)
+
+
+@contextlib.contextmanager
+def network_of(pid):
+    """Meanwhile, the sockets that this thread opens are in the network of that process."""
+    with open("/proc/thread-self/ns/net", "rb") as own, open(f"/proc/{pid}/ns/net", "rb") as inner:
+        check(libc.setns(inner.fileno(), CLONE_NEWNET))
+        try:
+            yield
+        finally:
+            check(libc.setns(own.fileno(), CLONE_NEWNET))
 
 
 @contextlib.contextmanager

@@ -5,6 +5,8 @@ import random
 import unittest
 
 import cluster as harness
+import kube_cluster
+import kube_release
 import stores
 from cluster_backups import cairn, following, new_store, restore
 from old_release import cluster_version_of
@@ -153,3 +155,27 @@ def test_an_old_continuous_backup_goes_on(make_cluster, directory):
 
 
 test_an_old_continuous_backup_goes_on.deadline_seconds = 300
+
+
+@harness.with_old_release
+def test_chart_goes_up_and_back(directory):
+    program = old_program(20)
+    with kube_cluster.running(directory, helm=kube_cluster.HELM_3, old_binary=program) as kubernetes:
+        kube_cluster.copy_for_one_machine(pathlib.Path(program).parents[2] / "deploy", kubernetes.home / "old")
+        kubernetes.run(f"helm install cairn old/helm/cairn --set image={kube_cluster.OLD_IMAGE},bootstrapReplicas=3 --wait")
+        release = kube_release.with_data(kubernetes)
+        upgrade = "helm upgrade cairn deploy/helm/cairn --reuse-values --set image=$IMAGE --wait"
+        with release.writing():
+            for command in (upgrade, "helm rollback cairn --wait", upgrade):
+                kubernetes.run(command)
+                release.check()
+        assert "init" not in kubernetes.run("kubectl get jobs")
+        kubernetes.follow("kubernetes.md#Replace the administrator's token")
+        kubernetes.run(upgrade)
+        kube_release.check_refused(kubernetes, "helm rollback cairn", "older one")
+        kubernetes.run(f"helm rollback cairn 5; {upgrade}")
+        release.connect()
+        release.check()
+
+
+test_chart_goes_up_and_back.deadline_seconds = 1200

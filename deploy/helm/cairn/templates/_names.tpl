@@ -1,6 +1,28 @@
-{{/* The release `cairn` gets the names and the selector of deploy/kubernetes, so that it can adopt those pods and volumes. */}}
+{{/* Takes the root context and a chart's name. */}}
+{{- define "cairn.nameFor" -}}
+{{- $release := (first .).Release.Name }}
+{{- $chart := last . | lower | replace "_" "-" }}
+{{- $release }}{{ if not (contains $chart $release) }}-{{ $chart }}{{ end }}
+{{- end }}
+
+{{- define "cairn.aliasName" -}}
+{{- if eq .Chart.Name "cairn" }}
+  {{- include "cairn.nameFor" (list . "cairn") }}
+{{- else }}
+  {{- .Release.Name }}-{{ .Chart.Name | lower | replace "_" "-" }}
+{{- end }}
+{{- end }}
+
+{{/* The release `cairn` gets the names and the selector of deploy/kubernetes, so that it can adopt those pods and volumes.
+An alias counts only if there are several: installed releases with one have volumes under the plain name. */}}
 {{- define "cairn.name" -}}
-{{ .Release.Name }}{{ if not (contains "cairn" .Release.Name) }}-cairn{{ end }}
+{{- if .Values.fullnameOverride }}
+  {{- .Values.fullnameOverride }}
+{{- else if and (not .Values.nameOverride) (gt (len (.Release.cairnAliases | default dict)) 1) }}
+  {{- include "cairn.aliasName" . }}
+{{- else }}
+  {{- include "cairn.nameFor" (list . (.Values.nameOverride | default "cairn")) }}
+{{- end }}
 {{- end }}
 
 {{- define "cairn.labels" -}}
@@ -9,14 +31,17 @@ app.kubernetes.io/instance: {{ quote .Release.Name }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
-{{/* Takes the root context and a suffix for the name. It ends within `labels`. */}}
+{{/* Takes the root context, a suffix for the name, and optionally a map with `name`, `labels` and `annotations`. */}}
 {{- define "cairn.metadata" -}}
-{{- $root := first . -}}
+{{- $root := first . }}
+{{- $own := index (append . dict) 2 | default dict -}}
 metadata:
-  name: {{ include "cairn.name" $root }}{{ last . }}
+  name: {{ $own.name | default (print (include "cairn.name" $root) (index . 1)) | quote }}
   namespace: {{ quote $root.Release.Namespace }}
-  labels:
-    {{- include "cairn.labels" $root | nindent 4 }}
+  labels: {{ include "cairn.strings" (list $root.Values.commonLabels (include "cairn.labels" $root | fromYaml) $own.labels) }}
+  {{- if or $root.Values.commonAnnotations $own.annotations }}
+  annotations: {{ include "cairn.strings" (list $root.Values.commonAnnotations $own.annotations) }}
+  {{- end }}
 {{- end }}
 
 {{- define "cairn.domain" -}}
@@ -47,6 +72,7 @@ metadata:
 {{ .Values.adminToken.existingSecret | default (print (include "cairn.name" .) "-admin") }}
 {{- end }}
 
+{{/* It stays when a single node grows, because a change would restart that node. */}}
 {{- define "cairn.bootstrapReplicas" -}}
 {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "cairn.name" .) }}
 {{- $recorded := dig "metadata" "annotations" "cairn/bootstrap-replicas" "" $live }}
@@ -58,4 +84,14 @@ metadata:
 {{- $id := add $.Values.firstId $offset }}
 {{- if $offset }},{{ end }}{{ $id }}={{ include "cairn.name" $ }}-{{ $id }}.{{ include "cairn.domain" $ }}:7080
 {{- end }}
+{{- end }}
+
+{{/* Where the generated secrets are. A rollback replays a revision's manifest, but not its hooks, so they are in `hooks`.
+They stay in the `manifest` for `helm template`, and if an older chart has put them there: Helm 3 could otherwise not roll back
+to that chart. */}}
+{{- define "cairn.secretsPlace" -}}
+{{- $applied := lookup "v1" "ConfigMap" .Release.Namespace (print (include "cairn.name" .) "-applied") }}
+{{- $isOlder := and .Release.IsUpgrade (lookup "v1" "Service" .Release.Namespace (include "cairn.name" .)) }}
+{{- $isConnected := lookup "batch/v1" "Job" .Release.Namespace "" }}
+{{- dig "data" "secrets" (and $isConnected (not $isOlder) | empty | ternary "manifest" "hooks") $applied }}
 {{- end }}

@@ -13,6 +13,7 @@
 - {name: CAIRN_INITIAL_CLUSTER, value: {{ include "cairn.initialCluster" . | quote }}}
 - {name: CAIRN_JOIN, value: "https://{{ include "cairn.service" . }}:8080"}
 - {name: CAIRN_REJOIN, value: "true"}
+- {name: CAIRN_WAIT_FOR_INIT, value: "true"}
 - {name: CAIRN_ALLOWED_HOST, value: {{ include "cairn.clientHosts" . | quote }}}
 - {name: CAIRN_TLS_CERT, value: {{ $files }}.crt}
 - {name: CAIRN_TLS_KEY, value: {{ $files }}.key}
@@ -26,44 +27,45 @@
 {{- end }}
 
 {{- define "cairn.spread" -}}
-{{- $selector := dict "matchLabels" (dict "app" (include "cairn.name" .)) | toJson -}}
-affinity:
-  podAntiAffinity:
-    {{- if eq .Values.antiAffinity "required" }}
-    requiredDuringSchedulingIgnoredDuringExecution:
-      - {topologyKey: kubernetes.io/hostname, labelSelector: {{ $selector }}}
-    {{- else }}
-    preferredDuringSchedulingIgnoredDuringExecution:
-      - {weight: 100, podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {{ $selector }}}}
-    {{- end }}
+{{- $nodes := dict "matchLabels" (dict "app" (include "cairn.name" .)) }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $nodes }}
+{{- $rule := eq .Values.antiAffinity "required" | ternary $term (dict "weight" 100 "podAffinityTerm" $term) }}
+{{- $affinity := .Values.affinity | default dict | deepCopy }}
+{{- if not $affinity.podAntiAffinity }}
+  {{- $_ := set $affinity "podAntiAffinity" (dict (print .Values.antiAffinity "DuringSchedulingIgnoredDuringExecution") (list $rule)) }}
+{{- end }}
+{{- $zones := dict "topologyKey" "topology.kubernetes.io/zone" "maxSkew" 1 "whenUnsatisfiable" "ScheduleAnyway" -}}
+affinity: {{ toJson $affinity }}
 topologySpreadConstraints:
-  - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway, labelSelector: {{ $selector }}}
+  {{- range .Values.topologySpreadConstraints | default (list $zones) }}
+  - {{ set (deepCopy .) "labelSelector" (.labelSelector | default $nodes) | toJson }}
+  {{- end }}
 {{- end }}
 
 {{- define "cairn.restoreContainer" -}}
 - name: restore
-  {{- include "cairn.container" (list . .Values.image .Values.resources) | nindent 2 }}
+  {{- include "cairn.container" (list . .Values.resources) | nindent 2 }}
   command: [/bin/sh, -c, {{ .Files.Get "files/restore.sh" | quote }}]
   env:
     {{- include "cairn.nodeEnv" . | nindent 4 }}
     {{- include "cairn.bucketEnv" . | nindent 4 }}
     - {name: MOMENT, value: {{ quote .Values.restore.to }}}
+    {{- include "cairn.env" . | fromJsonArray | include "cairn.items" | indent 4 }}
   volumeMounts:
     - {name: data, mountPath: /var/lib/cairn}
     - {name: secrets, mountPath: /etc/cairn, readOnly: true}
     - {name: bucket, mountPath: /etc/rclone, readOnly: true}
     - {name: tools, mountPath: /bin, readOnly: true}
     - {name: download, mountPath: /download}
+  {{- include "cairn.extraSources" . | indent 2 }}
 {{- end }}
 
 {{- define "cairn.nodeContainer" -}}
 - name: cairn
-  {{- include "cairn.container" (list . .Values.image .Values.resources) | nindent 2 }}
+  {{- include "cairn.container" (list . .Values.resources) | nindent 2 }}
   env:
     {{- include "cairn.nodeEnv" . | nindent 4 }}
-    {{- range $name, $value := .Values.env }}
-    - {name: {{ quote $name }}, value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}}
-    {{- end }}
+    {{- include "cairn.env" . | fromJsonArray | include "cairn.items" | indent 4 }}
   ports:
     - {name: https, containerPort: 8080}
     - {name: etcd, containerPort: 2379}
@@ -85,25 +87,22 @@ topologySpreadConstraints:
   volumeMounts:
     - {name: data, mountPath: /var/lib/cairn}
     - {name: secrets, mountPath: /etc/cairn, readOnly: true}
+  {{- include "cairn.extraSources" . | indent 2 }}
 {{- end }}
 
 {{/* Nothing here may change with `replicas`: scaling must not restart the pods that stay. */}}
 {{- define "cairn.nodePod" -}}
 metadata:
-  labels:
-    app: {{ include "cairn.name" . }}
-    {{- include "cairn.labels" . | nindent 4 }}
-  {{- with .Values.podAnnotations }}
-  annotations: {{ toJson . }}
-  {{- end }}
+  {{- include "cairn.podMetadata" (list . "") | nindent 2 }}
 spec:
   terminationGracePeriodSeconds: 60
   {{- include "cairn.podSettings" . | nindent 2 }}
+  {{- include "cairn.serviceAccount" . | nindent 2 }}
   {{- include "cairn.spread" . | nindent 2 }}
   {{- if .Values.restore.enabled }}
   initContainers:
     {{- include "cairn.copyShell" . | nindent 4 }}
-    {{- include "cairn.copyRclone" . | nindent 4 }}
+    {{- include "cairn.copyRclone" (list . .Values.resources) | nindent 4 }}
     {{- include "cairn.restoreContainer" . | nindent 4 }}
   {{- end }}
   containers:
@@ -121,4 +120,5 @@ spec:
     {{- include "cairn.bucketVolumes" . | nindent 4 }}
     - {name: download, emptyDir: {}}
     {{- end }}
+    {{- include "cairn.items" .Values.extraVolumes | indent 4 }}
 {{- end }}

@@ -1,23 +1,56 @@
+{{/* Takes the root context, the suffix of the label `app`, and more annotations. */}}
+{{- define "cairn.podMetadata" -}}
+{{- $root := first . }}
+{{- $own := set (include "cairn.labels" $root | fromYaml) "app" (print (include "cairn.name" $root) (index . 1)) -}}
+labels: {{ include "cairn.strings" (list $root.Values.commonLabels $root.Values.podLabels $own) }}
+{{- with include "cairn.strings" (concat (list $root.Values.commonAnnotations $root.Values.podAnnotations) (rest (rest .))) | fromJson }}
+annotations: {{ toJson . }}
+{{- end }}
+{{- end }}
+
 {{- define "cairn.podSettings" -}}
-automountServiceAccountToken: false
 enableServiceLinks: false
-securityContext: {{ toJson .Values.podSecurityContext }}
-{{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+securityContext: {{ include "cairn.podSecurityContext" . }}
+{{- $image := kindIs "map" .Values.image | ternary .Values.image dict }}
+{{- $pullSecrets := list }}
+{{- range list .Values.imagePullSecrets $image.pullSecrets (.Values.global).imagePullSecrets }}
+  {{- range . }}{{ $pullSecrets = append $pullSecrets (kindIs "map" . | ternary . (dict "name" .)) }}{{ end }}
+{{- end }}
+{{- with $pullSecrets }}
+imagePullSecrets: {{ uniq . | toJson }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector: {{ include "cairn.strings" (list .) }}
+{{- end }}
+{{- range $key := list "tolerations" "priorityClassName" }}
 {{- with get $.Values $key }}
 {{ $key }}: {{ toJson . }}
 {{- end }}
 {{- end }}
 {{- end }}
 
-{{/* Takes the root context, the image and, except for small tasks, the resources. */}}
-{{- define "cairn.container" -}}
-image: {{ index . 1 | quote }}
-imagePullPolicy: {{ (first .).Values.imagePullPolicy }}
-{{- if eq (len .) 3 }}
-resources: {{ last . | toJson }}
+{{- define "cairn.serviceAccount" -}}
+{{- $account := .Values.serviceAccount | default dict -}}
+automountServiceAccountToken: {{ or $account.automount $account.automountServiceAccountToken false }}
+{{- if or $account.create $account.name }}
+serviceAccountName: {{ $account.name | default (include "cairn.name" .) | quote }}
 {{- else }}
-resources: {requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 256Mi}}
+{{- /* Kubernetes keeps the previous account if the field is only removed. */}}
+serviceAccountName: default
 {{- end }}
+{{- end }}
+
+{{/* For the pods that aren't nodes. Rules that keep nodes apart could leave no machine for them. */}}
+{{- define "cairn.machineAffinity" -}}
+{{- with (.Values.affinity).nodeAffinity }}affinity: {nodeAffinity: {{ toJson . }}}{{ end }}
+{{- end }}
+
+{{/* Takes the root context, the resources and, unless it is Cairn's, the image. */}}
+{{- define "cairn.container" -}}
+{{- $values := (first .).Values -}}
+image: {{ index (include "cairn.image" (first .) | append .) 2 | quote }}
+imagePullPolicy: {{ and (kindIs "map" $values.image) $values.image.pullPolicy | default $values.imagePullPolicy }}
+resources: {{ index . 1 | toJson }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
   allowPrivilegeEscalation: false
@@ -28,14 +61,15 @@ securityContext:
 {{/* Init containers that fill the volume `tools`, which a container of Cairn's image then mounts at /bin. */}}
 {{- define "cairn.copyShell" -}}
 - name: copy-shell
-  {{- include "cairn.container" (list . .Values.shellImage) | nindent 2 }}
-  command: [sh, -ec, 'cp -f /bin/busybox /tools; for name in sh awk grep mkdir rm sleep; do ln -sf busybox /tools/$name; done']
+  {{- include "cairn.container" (list . .Values.resources .Values.shellImage) | nindent 2 }}
+  command: [sh, -ec, 'cp -f /bin/busybox /tools; for name in sh grep rm; do ln -sf busybox /tools/$name; done']
   volumeMounts: [{name: tools, mountPath: /tools}]
 {{- end }}
 
+{{/* Takes the root context, and the resources of the pod's main container. */}}
 {{- define "cairn.copyRclone" -}}
 - name: copy-rclone
-  {{- include "cairn.container" (list . .Values.bucket.image) | nindent 2 }}
+  {{- include "cairn.container" (append . (first .).Values.bucket.image) | nindent 2 }}
   command: [cp, -f, /usr/local/bin/rclone, /etc/ssl/certs/ca-certificates.crt, /tools]
   volumeMounts: [{name: tools, mountPath: /tools}]
 {{- end }}
@@ -57,14 +91,41 @@ securityContext:
 - {name: CAIRN_CA, value: /etc/cairn/ca.crt}
 {{- end }}
 
-{{/* Hooks get no key of a node. They may run before the secrets exist. */}}
-{{- define "cairn.hookSecrets" -}}
-- name: secrets
-  projected:
-    defaultMode: 0440
-    sources:
-      - secret: {name: {{ include "cairn.tlsSecret" . | quote }}, optional: true, items: [{key: ca.crt, path: ca.crt}]}
-      - secret: {name: {{ include "cairn.adminSecret" . | quote }}, optional: true, items: [{key: admin.token, path: admin.token}]}
+{{/* Continues a list with the given items. */}}
+{{- define "cairn.items" -}}
+{{- range . }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* The end of a container that has data. It continues `volumeMounts`. */}}
+{{- define "cairn.extraSources" -}}
+{{- include "cairn.items" .Values.extraVolumeMounts | indent 2 }}
+{{- with .Values.envFrom }}
+envFrom: {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* It ends within `env`. */}}
+{{- define "cairn.jobContainer" -}}
+{{ include "cairn.container" (list . (include "cairn.jobResources" . | fromJson)) }}
+volumeMounts: [{name: secrets, mountPath: /etc/cairn, readOnly: true}]
+env:
+  {{- include "cairn.clientEnv" . | nindent 2 }}
+{{- end }}
+
+{{/* Jobs get no key of a node. They may run before the secrets exist. */}}
+{{- define "cairn.jobSettings" -}}
+{{ include "cairn.podSettings" . }}
+{{ include "cairn.machineAffinity" . }}
+terminationGracePeriodSeconds: 1  # as process 1, these commands ignore SIGTERM
+volumes:
+  - name: secrets
+    projected:
+      defaultMode: 0440
+      sources:
+        - secret: {name: {{ include "cairn.tlsSecret" . | quote }}, optional: true, items: [{key: ca.crt, path: ca.crt}]}
+        - secret: {name: {{ include "cairn.adminSecret" . | quote }}, optional: true, items: [{key: admin.token, path: admin.token}]}
 {{- end }}
 
 {{/* Takes the values of `storage`. */}}
@@ -74,6 +135,6 @@ securityContext:
     accessModes: [ReadWriteOnce]
     resources: {requests: {storage: {{ .size }}}}
     {{- with .className }}
-    storageClassName: {{ quote . }}
+    storageClassName: {{ trimPrefix "-" . | quote }}
     {{- end }}
 {{- end }}

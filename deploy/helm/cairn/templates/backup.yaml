@@ -12,19 +12,19 @@ spec:
   selector: {matchLabels: {app: {{ $name }}}}
   template:
     metadata:
-      labels:
-        app: {{ $name }}
-        {{- include "cairn.labels" . | nindent 8 }}
+      {{- include "cairn.podMetadata" (list . "-backup") | nindent 6 }}
     spec:
       {{- include "cairn.podSettings" . | nindent 6 }}
+      {{- include "cairn.serviceAccount" . | nindent 6 }}
+      {{- include "cairn.machineAffinity" . | nindent 6 }}
       {{- if $uploads }}
       terminationGracePeriodSeconds: 90  # for the last upload
       initContainers:
-        {{- include "cairn.copyRclone" . | nindent 8 }}
+        {{- include "cairn.copyRclone" (list . .Values.backup.resources) | nindent 8 }}
       {{- end }}
       containers:
         - name: backup
-          {{- include "cairn.container" (list . .Values.image .Values.backup.resources) | nindent 10 }}
+          {{- include "cairn.container" (list . .Values.backup.resources) | nindent 10 }}
           args:
             - backup
             - /var/lib/cairn/backup
@@ -32,6 +32,7 @@ spec:
             - --follow
             - --keep={{ .Values.backup.keep }}
             - --token-file=/etc/cairn/token
+            - --stamp-file=/run/cairn/saved
             {{- if $uploads }}
             - {{ print "--copy-to=" .Values.bucket.remote | quote }}
             - --after-interval={{ .Values.backup.uploadInterval }}
@@ -44,14 +45,27 @@ spec:
             {{- if $uploads }}
             {{- include "cairn.bucketEnv" . | nindent 12 }}
             {{- end }}
+            {{- range include "cairn.env" . | fromJsonArray }}
+            {{- if not (hasPrefix "CAIRN_" .name) }}
+            - {{ toJson . }}
+            {{- end }}
+            {{- end }}
+          readinessProbe:
+            exec:
+              command: [cairn, kubernetes, check-backup, /run/cairn/saved, --interval={{ .Values.backup.uploadInterval }}]
+            periodSeconds: 5
+            timeoutSeconds: 5
           volumeMounts:
+            - {name: stamp, mountPath: /run/cairn}
             - {name: data, mountPath: /var/lib/cairn}
             - {name: secrets, mountPath: /etc/cairn, readOnly: true}
             {{- if $uploads }}
             - {name: bucket, mountPath: /etc/rclone, readOnly: true}
             - {name: tools, mountPath: /bin, readOnly: true}
             {{- end }}
+          {{- include "cairn.extraSources" . | indent 10 }}
       volumes:
+        - {name: stamp, emptyDir: {}}
         - name: secrets
           projected:
             defaultMode: 0440
@@ -65,6 +79,7 @@ spec:
         {{- if $uploads }}
         {{- include "cairn.bucketVolumes" . | nindent 8 }}
         {{- end }}
+        {{- include "cairn.items" .Values.extraVolumes | indent 8 }}
   volumeClaimTemplates:
     {{- include "cairn.volumeClaim" .Values.backup.storage | nindent 4 }}
 {{- end }}

@@ -1,16 +1,14 @@
-{{- define "cairn.monitoringMetadata" -}}
-{{ include "cairn.metadata" (list . "") }}
-{{- with .Values.monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
-{{- end }}
-
+{{- $name := include "cairn.name" . }}
+{{- $labels := .Values.monitoring.labels | default dict }}
 {{- if .Values.monitoring.serviceMonitor }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
-{{ include "cairn.monitoringMetadata" . }}
+{{ include "cairn.metadata" (list . "" (dict "labels" $labels)) }}
 spec:
   selector:
     matchLabels:
+      app: {{ $name }}
       app.kubernetes.io/component: nodes
       {{- include "cairn.labels" . | nindent 6 }}
   endpoints:
@@ -24,7 +22,8 @@ spec:
         ca: {secret: {name: {{ include "cairn.tlsSecret" . | quote }}, key: ca.crt}}
       relabelings:
         # The alerts and the dashboard expect one job for each cluster, whose name begins with "cairn".
-        - {action: replace, targetLabel: job, replacement: cairn/{{ .Release.Namespace }}/{{ .Release.Name }}}
+        {{- $cluster := eq $name (include "cairn.nameFor" (list . "cairn")) | ternary .Release.Name $name }}
+        - {action: replace, targetLabel: job, replacement: cairn/{{ .Release.Namespace }}/{{ $cluster }}}
         - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
 {{- end }}
 
@@ -32,7 +31,7 @@ spec:
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
-{{ include "cairn.monitoringMetadata" . }}
+{{ include "cairn.metadata" (list . "" (dict "labels" $labels)) }}
 spec:
   {{- .Files.Get "files/rules.yml" | nindent 2 }}
 {{- end }}
@@ -41,8 +40,7 @@ spec:
 ---
 apiVersion: v1
 kind: ConfigMap
-{{ include "cairn.monitoringMetadata" . }}
-    grafana_dashboard: "1"
+{{ include "cairn.metadata" (list . "" (dict "labels" (merge (dict "grafana_dashboard" "1") $labels))) }}
 data:
   cairn.json: {{ .Files.Get "files/dashboard.json" | quote }}
 {{- end }}

@@ -2,16 +2,20 @@
 # Clients and joining nodes reach the nodes that are ready.
 apiVersion: v1
 kind: Service
-{{ include "cairn.metadata" (list . "") }}
+{{ include "cairn.metadata" (list . "" .Values.service) }}
 spec:
+  {{- range $key, $value := omit (.Values.service | default dict) "labels" "annotations" }}
+  {{- with $value }}
+  {{ $key }}: {{ toJson . }}
+  {{- end }}
+  {{- end }}
   selector: {app: {{ $name }}}
   ports: [{name: https, port: 8080}, {name: etcd, port: 2379}]
 ---
 # Nodes find each other by name, also before they are ready.
 apiVersion: v1
 kind: Service
-{{ include "cairn.metadata" (list . "-nodes") }}
-    app.kubernetes.io/component: nodes
+{{ include "cairn.metadata" (list . "-nodes" (dict "labels" (dict "app" $name "app.kubernetes.io/component" "nodes"))) }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -27,9 +31,8 @@ spec:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-{{ include "cairn.metadata" (list . "") }}
-  annotations:
-    cairn/bootstrap-replicas: {{ include "cairn.bootstrapReplicas" . | quote }}
+{{- $annotations := dict "cairn/bootstrap-replicas" (include "cairn.bootstrapReplicas" .) }}
+{{ include "cairn.metadata" (list . "" (dict "annotations" $annotations)) }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}
@@ -40,3 +43,9 @@ spec:
     {{- include "cairn.nodePod" . | nindent 4 }}
   volumeClaimTemplates:
     {{- include "cairn.volumeClaim" .Values.storage | nindent 4 }}
+{{- if (.Values.serviceAccount).create }}
+---
+apiVersion: v1
+kind: ServiceAccount
+{{ include "cairn.metadata" (list . "" .Values.serviceAccount) }}
+{{- end }}

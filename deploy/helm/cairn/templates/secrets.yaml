@@ -1,15 +1,23 @@
 {{- /* Like the volumes, the secrets outlast `helm uninstall`. */}}
 {{- $name := include "cairn.name" . }}
 {{- $hosts := include "cairn.certificateHosts" . | splitList "," | uniq }}
+{{- $inManifest := eq (include "cairn.secretsPlace" .) "manifest" }}
+{{- $annotations := dict "helm.sh/resource-policy" "keep" }}
+{{- if not $inManifest }}
+  {{- /* A hook replaces its object, so there is one only for a secret that is missing or outdated. */}}
+  {{- $_ := merge $annotations (dict "helm.sh/hook" "pre-install,pre-upgrade" "helm.sh/hook-weight" "-1"
+        "meta.helm.sh/release-name" .Release.Name "meta.helm.sh/release-namespace" .Release.Namespace) }}
+{{- end }}
 {{- if not .Values.adminToken.existingSecret }}
 {{- $token := lookup "v1" "Secret" .Release.Namespace (print $name "-admin") | dig "data" "admin.token" "" }}
+{{- if or $inManifest (not $token) }}
 ---
 apiVersion: v1
 kind: Secret
-{{ include "cairn.metadata" (list . "-admin") }}
-  annotations: {helm.sh/resource-policy: keep}
+{{ include "cairn.metadata" (list . "-admin" (dict "annotations" $annotations)) }}
 data:
   admin.token: {{ $token | default (randBytes 32 | sha256sum | print "cairn_" | b64enc) }}
+{{- end }}
 {{- end }}
 
 {{- if .Values.tls.issuerRef }}
@@ -27,7 +35,8 @@ spec:
 {{- else if not .Values.tls.existingSecret }}
 {{- $live := lookup "v1" "Secret" .Release.Namespace (print $name "-tls") }}
 {{- $ca := "" }}
-{{- with lookup "v1" "Secret" .Release.Namespace (print $name "-ca") }}
+{{- $liveCa := lookup "v1" "Secret" .Release.Namespace (print $name "-ca") }}
+{{- with $liveCa }}
   {{- $ca = buildCustomCert (get .data "tls.crt") (get .data "tls.key") }}
 {{- else }}
   {{- if $live }}
@@ -36,23 +45,25 @@ spec:
   {{- $ca = genCAWithKey (print $name " CA") 3650 (genPrivateKey "ecdsa") }}
 {{- end }}
 {{- $checksum := list (int .Values.tls.generation) $hosts $ca.Cert | toJson | sha256sum }}
+{{- $isCurrent := eq $checksum (dig "metadata" "annotations" "cairn/request-checksum" "" $live) }}
+{{- if or $inManifest (not $liveCa) }}
 ---
 apiVersion: v1
 kind: Secret
 type: kubernetes.io/tls
-{{ include "cairn.metadata" (list . "-ca") }}
-  annotations: {helm.sh/resource-policy: keep}
+{{ include "cairn.metadata" (list . "-ca" (dict "annotations" $annotations)) }}
 data:
   tls.crt: {{ b64enc $ca.Cert }}
   tls.key: {{ b64enc $ca.Key }}
+{{- end }}
+{{- if or $inManifest (not $isCurrent) }}
 ---
 apiVersion: v1
 kind: Secret
 type: kubernetes.io/tls
-{{ include "cairn.metadata" (list . "-tls") }}
-  annotations: {helm.sh/resource-policy: keep, cairn/request-checksum: {{ quote $checksum }}}
+{{ include "cairn.metadata" (list . "-tls" (dict "annotations" (merge (dict "cairn/request-checksum" $checksum) $annotations))) }}
 data:
-  {{- if eq $checksum (dig "metadata" "annotations" "cairn/request-checksum" "" $live) }}
+  {{- if $isCurrent }}
   {{- toYaml $live.data | nindent 2 }}
   {{- else }}
   {{- $certificate := genSignedCertWithKey $name (list "127.0.0.1") $hosts 825 $ca (genPrivateKey "ecdsa") }}
@@ -60,4 +71,5 @@ data:
   tls.crt: {{ b64enc $certificate.Cert }}
   tls.key: {{ b64enc $certificate.Key }}
   {{- end }}
+{{- end }}
 {{- end }}

@@ -1,17 +1,15 @@
 {{- define "cairn.testContainer" -}}
-{{ include "cairn.container" (list . .Values.image) }}
-env:
-  {{- include "cairn.clientEnv" . | nindent 2 }}
+{{ include "cairn.jobContainer" . }}
   - {name: POD_UID, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
-volumeMounts: [{name: secrets, mountPath: /etc/cairn, readOnly: true}]
 {{- end -}}
+{{- $metadata := include "cairn.podMetadata" (list . "-job" (.Values.jobs).podAnnotations (dict "helm.sh/hook" "test")) -}}
 apiVersion: v1
 kind: Pod
-{{ include "cairn.metadata" (list . "-test") }}
-  annotations: {helm.sh/hook: test}
+{{ include "cairn.metadata" (list . "-test" (fromYaml $metadata)) }}
 spec:
   restartPolicy: Never
-  {{- include "cairn.podSettings" . | nindent 2 }}
+  {{- include "cairn.jobSettings" . | nindent 2 }}
+  {{- include "cairn.serviceAccount" . | nindent 2 }}
   initContainers:
     - name: write
       args: [set, helm-test/$(POD_UID), ok, --ttl=5m, --token-file=/etc/cairn/admin.token]
@@ -20,5 +18,3 @@ spec:
     - name: read
       args: [get, helm-test/$(POD_UID), --token-file=/etc/cairn/admin.token]
       {{- include "cairn.testContainer" . | nindent 6 }}
-  volumes:
-    {{- include "cairn.hookSecrets" . | nindent 4 }}

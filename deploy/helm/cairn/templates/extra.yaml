@@ -1,0 +1,6 @@
+{{- range .Values.extraObjects }}
+{{- if . }}
+---
+{{ tpl (kindIs "string" . | ternary . (toYaml .)) $ }}
+{{- end }}
+{{- end }}

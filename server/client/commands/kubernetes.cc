@@ -1,0 +1,206 @@
+// `cairn kubernetes`: the hooks and the probe of the Helm chart.
+#include <algorithm>
+#include <filesystem>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "server/base/token_text.h"
+#include "server/client/api/cluster_requests.h"
+#include "server/client/commands/command.h"
+#include "server/client/session/members.h"
+#include "server/client/session/rollout.h"
+#include "server/client/terminal/cluster_text.h"
+#include "server/client/terminal/output.h"
+#include "server/settings/initial_cluster.h"
+#include "server/settings/options.h"
+
+namespace cairn::client {
+namespace {
+
+class UpgradeHook : public ClusterCommand {
+ protected:
+    using Clock = Endpoints::Clock;
+
+    Traits traits() const override {
+        return {.chooses_store = false,
+                .timeout = std::chrono::seconds(15),
+                .timeout_help = "Time to wait for a healthy cluster [default 15s]"};
+    }
+
+    void add_flags(CLI::App& app) override {
+        add_option(app, "--domain", "DOMAIN", pods_.domain, any_text,
+                   "Domain of the pods. Other members are left alone")
+            .required();
+        add_option(app, "--first-id", "ID", pods_.first_id, server::parse_node_id,
+                   "Number of the first pod [default 1]");
+        add_option(app, "--replicas", "COUNT", pods_.replicas,
+                   server::whole_number<std::uint64_t>(1, 62), "Number of pods after the upgrade")
+            .required();
+    }
+
+    const PodRange& pods() const { return pods_; }
+
+    // Returns the exit status. It succeeds once only the members that stay are left.
+    int remove_members(Session& session, bool only_stopped) const {
+        // Helm waits for five minutes.
+        const Clock::time_point end_at = Clock::now() + std::chrono::minutes(4);
+        for (; Clock::now() < end_at; session.endpoints.pause(std::chrono::seconds(1))) {
+            const auto cluster = call(session.endpoints, GetCluster());
+            if (!cluster) {
+                if (const int status = fail(session, cluster.asked); status != exit_unavailable) {
+                    return status;
+                }
+                continue;
+            }
+            const RolloutMembers members = rollout_members(complete_view(session, cluster), pods_);
+            const auto member = std::ranges::find(members, true, &RolloutMember::leaves);
+            if (member == members.end()) {
+                return exit_done;
+            }
+            if (only_stopped && member->is_reachable) {
+                complain(fmt::format("waiting for node {} to stop", member->id));
+                continue;
+            }
+            const auto removed = call(session.endpoints, RemoveMember{member->id});
+            complain(removed ? fmt::format("removed node {}", member->id)
+                             : fmt::format("can't remove node {} yet: {}", member->id,
+                                           removed.asked.verdict.reason));
+        }
+        complain("can't confirm that only the remaining pods are members; repeat the upgrade");
+        return exit_unknown;
+    }
+
+ private:
+    PodRange pods_;
+};
+
+class PreUpgradeHook final : public UpgradeHook {
+    void add_flags(CLI::App& app) override {
+        UpgradeHook::add_flags(app);
+        add_option(app, "--checksum", "TEXT", checksum_, any_text,
+                   "Checksum of the pod template after the upgrade")
+            .required();
+        add_option(app, "--applied", "COUNT:TEXT", applied_, any_text,
+                   "Number of pods and that checksum before the upgrade, if they are known");
+        add_option(app, "--token-sha256", "HEX", token_sha256_, any_text,
+                   "Digest of the token that Helm will write to the secret of --token-file");
+    }
+
+    std::optional<int> run_locally() const override {
+        // Kubernetes leaves $(NAME) in place if the variable doesn't exist.
+        const std::uint64_t applied_replicas = std::strtoull(applied_.c_str(), nullptr, 10);
+        const auto is_missing = [](const std::string& path) {
+            std::error_code unknown;  // reading the file reports that
+            return !path.empty() && !std::filesystem::exists(path, unknown) && !unknown;
+        };
+        // Argo CD also runs this hook before the installation.
+        if (applied_replicas == 0 &&
+            (is_missing(connection().ca) || is_missing(connection().token_file))) {
+            return printed("The cluster's secrets don't exist yet; nothing was checked.\n");
+        }
+        if (overwrites_token()) {
+            complain(
+                "this revision would overwrite the administrator's token with an older one; use "
+                "helm upgrade with its values instead");
+            return exit_refused;
+        }
+        if (!restarts_pods() && applied_replicas <= pods().replicas) {
+            return printed("No pod stops.\n");
+        }
+        return std::nullopt;
+    }
+
+    bool restarts_pods() const { return !applied_.ends_with(":" + checksum_); }
+
+    bool overwrites_token() const {
+        const auto token = server::read_token_file(connection().token_file);
+        std::string digest;
+        for (const char byte : token ? server::token_hash(*token) : "") {
+            digest += fmt::format("{:02x}", static_cast<unsigned char>(byte));
+        }
+        return token && !token_sha256_.empty() && digest != token_sha256_;
+    }
+
+    // One sight of a leader outweighs any number of requests that found none.
+    int run(Session& session) override {
+        const Clock::time_point end_at = Clock::now() + session.connection.timeout;
+        std::string objection;
+        std::string table;
+        for (; Clock::now() < end_at; session.endpoints.pause(std::chrono::milliseconds(500))) {
+            const auto cluster = call(session.endpoints, GetCluster());
+            if (!cluster && cluster.status() != exit_unavailable) {
+                const int status = fail(session, cluster.asked);
+                complain("to change the token or the CA, follow the steps in the manual");
+                return status;
+            }
+            if (!cluster || number_of(cluster->all, "leader") == 0) {
+                continue;
+            }
+            const Json view = complete_view(session, cluster);
+            const RolloutMembers members = rollout_members(view, pods());
+            table = members_text(view);
+            objection = objection_to_removal(members);
+            if (objection.empty() && restarts_pods()) {
+                objection = objection_to_restart(members);
+            }
+            if (objection.empty()) {
+                return printed(table, remove_members(session, false));
+            }
+        }
+        if (objection.empty()) {
+            return printed(
+                "No node is ready; allowing the upgrade, which may repair that. Afterwards, delete "
+                "the pods that are still broken.\n");
+        }
+        complain(objection);
+        return printed(table, exit_refused);
+    }
+
+    std::string checksum_;
+    std::string applied_;
+    std::string token_sha256_;
+};
+
+// A removed member has rejoined if it restarted before its pod was deleted.
+class PostUpgradeHook final : public UpgradeHook {
+    int run(Session& session) override { return remove_members(session, true); }
+};
+
+class BackupProbe final : public Command {
+    void declare(CLI::App& app) override {
+        add_option(app, "FILE", "", path_, server::parse_path, "The backup's --stamp-file")
+            .required();
+        add_option(app, "--interval", "DURATION", interval_, duration_up_to(std::chrono::days(365)),
+                   "The backup's --after-interval. It may be five minutes late [default 1m]");
+    }
+
+    void prepare(CLI::App& /*app*/, const server::Environment& /*environment*/) override {}
+
+    int execute() override {
+        std::error_code error;
+        const auto saved_at = std::filesystem::last_write_time(path_, error);
+        if (error) {
+            complain("the backup hasn't saved all stores yet; see its log");
+            return exit_unavailable;
+        }
+        const auto age = std::chrono::file_clock::now() - saved_at;
+        return printed(fmt::format("the backup is {} s old\n", age / std::chrono::seconds(1)),
+                       age <= interval_ + std::chrono::minutes(5) ? exit_done : exit_unavailable);
+    }
+
+    std::string path_;
+    std::chrono::milliseconds interval_ = std::chrono::minutes(1);
+};
+
+}  // namespace
+
+void add_kubernetes_commands(CommandSet& commands) {
+    CLI::App& parent =
+        commands.add_parent("Cluster", "kubernetes", "Steps that the Helm chart runs");
+    commands.add<PreUpgradeHook>(parent, "pre-upgrade",
+                                 "Refuse to stop a needed node, and remove members that leave");
+    commands.add<PostUpgradeHook>(parent, "post-upgrade", "Remove the members whose pods are gone");
+    commands.add<BackupProbe>(parent, "check-backup", "Fail unless the backup is up to date");
+}
+
+}  // namespace cairn::client
