@@ -45,7 +45,7 @@ std::optional<raft::HelloReply> Presence::reply_to(const raft::Hello& hello, Inb
     }
     raft::HelloReply reply{raft::HandshakeReason::wrong_node, {}, {}};
     if (offered_cluster_id == 0) {
-        reply.text = "it is no member either, and waits for an existing cluster";
+        reply.text = "it isn't a member either, and won't create a cluster; its log says why";
     } else if (offered_cluster_id != hello.cluster_id) {
         reply.text = "it has another --initial-cluster";
     } else {
@@ -125,7 +125,7 @@ std::string Lifecycle::objection_to_disk() const {
            initial_cluster_text(founders.empty() ? members : founders) +
            "; choose another directory or correct --initial-cluster; if all nodes have "
            "moved, run cairn recover --raft NEW_ADDRESS on one of them, and start the "
-           "others with --rejoin and empty data directories";
+           "others with --rejoin --wait-for-init and empty data directories";
 }
 
 // A node that starts empty needs a majority of others to be added again.
@@ -243,7 +243,9 @@ void Lifecycle::read_survey(const Survey& survey) {
         }
     }
     if (was_called_ && !settings_.trusts_callers && settings_.join.empty()) {
-        obstacles_.emplace(obstacles_.begin(), "Set --join to the HTTP address of a member.");
+        obstacles_.emplace(obstacles_.begin(),
+                           "Set --join to the HTTP address of a member. If the cluster is gone for "
+                           "good, restart this node.");
     }
 }
 

@@ -58,7 +58,12 @@ class ClusterSearch {
         }
         std::string error = token ? "" : "--admin-token-file: " + token.error().text;
         Presence presence = life_.presence();
-        presence.status += token ? "" : " " + error + ".";
+        if (!token) {  // the node would exit as soon as it had created a cluster
+            presence.status += " " + error + ".";
+            presence.obstacles = error + ".";
+            presence.init = presence.init == InitState::empty ? InitState::blocked : presence.init;
+            presence.offered_cluster_id = 0;
+        }
         standby_.show(std::move(presence), token_.empty() ? "" : token_hash(token_));
         return error;
     }

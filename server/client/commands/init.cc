@@ -41,7 +41,7 @@ class InitCommand final : public ClusterCommand {
             }
             if (round.has_cluster && !has_requested) {
                 return printed(is_json() ? "{\"created\":false}\n"
-                                         : "a cluster exists already; nothing was changed\n");
+                                         : "a cluster already exists; nothing was changed\n");
             }
             const std::string found = round.has_cluster ? why_not_ready(session) : round.obstacle;
             if (found.empty() && round.has_cluster) {

@@ -123,6 +123,7 @@ Json complete_view(Session& session, const Response<ClusterView>& cluster) {
         const Json& own = survey.reports[id];
         member["version"] = string_of(own, "version");
         member["ready"] = member_of(own, "ready") == true;
+        member["not_ready_reason"] = string_of(own, "not_ready_reason");
         member["short_histories"] = number_of(own, "short_histories");
         for (const Json& self : member_of(own, "members")) {
             if (number_of(self, "id") == id && self.contains("catching_up")) {

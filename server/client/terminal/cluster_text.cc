@@ -192,10 +192,15 @@ std::string backup_age_text(const Json& cluster) {
                        more == 0 ? "" : fmt::format(" and {} more", more));
 }
 
+std::uint64_t free_bytes(const Json& usage) {
+    const std::uint64_t max_bytes = number_of(usage, "max_bytes");
+    return max_bytes == 0 ? UINT64_MAX : max_bytes - std::min(max_bytes, number_of(usage, "bytes"));
+}
+
 std::string store_problems_text(const Json& cluster) {
-    std::string text =
-        capacity_text(cluster.contains("store") ? "store " + shown(cluster, "store") : "cluster",
-                      total_usage(cluster));
+    const Json total = total_usage(cluster);
+    std::string text = capacity_text(
+        cluster.contains("store") ? "store " + shown(cluster, "store") : "cluster", total);
     for (const Json& store : member_of(cluster, "stores")) {
         const std::string subject = "store " + shown(store, "name");
         if (number_of(store, "leader") == 0) {
@@ -206,7 +211,10 @@ std::string store_problems_text(const Json& cluster) {
                 fmt::format("problem  The {} is damaged on node{} {}; the log there says more.\n",
                             subject, nodes.size() == 1 ? "" : "s", comma_list(nodes));
         }
-        text += capacity_text(subject, store);
+        text += member_of(store, "full") == true && free_bytes(total) < free_bytes(store)
+                    ? fmt::format("problem  The {} refuses writes, because the cluster is full.\n",
+                                  subject)
+                    : capacity_text(subject, store);
         if (store.contains("short_history_seconds")) {
             const auto seconds = static_cast<std::int64_t>(std::clamp<std::uint64_t>(
                 number_of(store, "short_history_seconds"), 1, UINT32_MAX));
@@ -225,12 +233,17 @@ std::string store_problems_text(const Json& cluster) {
     return text;
 }
 
-// Lines of the status: why the answering node isn't ready, and which disks and stores have
+// Lines of the status: why nodes aren't ready, and which disks and stores have
 // problems.
 std::string problems_text(const Json& cluster) {
     const std::string reason = string_of(cluster, "not_ready_reason");
     std::string text = reason.empty() ? "" : "problem  " + server::printable(reason) + "\n";
     for (const Json& member : member_of(cluster, "members")) {
+        if (const std::string own = string_of(member, "not_ready_reason");
+            !own.empty() && own != reason) {
+            text += fmt::format("problem  Node {} says: {}\n", shown(member, "id"),
+                                server::printable(own));
+        }
         if (!string_of(member, "disk_problem").empty()) {
             text += fmt::format("problem  The disk of node {} is {}; its log says more.\n",
                                 shown(member, "id"), shown(member, "disk_problem"));

@@ -11,6 +11,7 @@ import time
 import cluster as harness
 import metrics
 import stores
+from cluster_backups import cairn
 from disks import MEBIBYTE, small_disk
 from stores import admin, create, create_many, eventually, expect
 
@@ -175,6 +176,7 @@ def test_a_refused_write_names_the_limit_that_was_reached(make_cluster):
         stores.Store(cluster, "default").write(name, LARGE)
     detail = expect(empty.client().put("a", LARGE), 507, "store_full").json["detail"]
     assert "The cluster is full" in detail and "Delete values" not in detail
+    eventually(lambda: "empty refuses writes, because the cluster" in cairn(cluster, "status").stdout, "the status agrees")
 
 
 def test_restores_take_turns(make_cluster, directory):

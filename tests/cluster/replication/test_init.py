@@ -41,7 +41,7 @@ def test_init_creates_the_cluster_once_all_nodes_respond(make_cluster):
     wait_for_voters(cluster.nodes)
     cairn(first, "set", "a", "b")
     third.kill()
-    assert "exists already" in init([third, first])
+    assert "already exists" in init([third, first])
     assert cairn(first, "get", "a").strip() == "b"
 
 
@@ -53,6 +53,10 @@ def test_init_needs_the_current_token_and_every_endpoint(make_cluster, directory
     node, later = cluster.node(1), harness.Node(cluster, 2)
     node.start()
     assert "--admin-token-file" in init([node], status=1)
+    path.rename(moved := f"{path}.moved")
+    wait_for_refusal(node, "No such file")
+    assert "No such file" in init([node], "--token-file", moved, "--timeout", "2s", status=5)
+    pathlib.Path(moved).rename(path)
     cluster.token = "b" * 40
     path.write_text(cluster.token, encoding="ascii")
     eventually(lambda: status_of_init(node, "GET") == 200, "it knows the new token")
