@@ -30,7 +30,7 @@ import stores  # noqa: E402  pylint: disable=wrong-import-position
 from client import bearer  # noqa: E402  pylint: disable=wrong-import-position
 
 PORT = 7080
-RECORDED_BYTES_MAX = 100_000
+RECORDED_BYTES_MAX = 150_000
 DATA_BYTES_MAX = 25_000
 GRANT_BYTES_MAX = 1000
 LEASE_TTL_S = 100 * 365 * 86400
@@ -189,6 +189,7 @@ def main():
         # A small `default` would get a snapshot instead of a tombstone.
         for number in range(64):
             assert client.put("padding", f"{number:1000}").status in (200, 201)
+        assert client.request("DELETE", "/v1/values/padding").status == 200  # its events stay
         learner = {"id": 9, "raft": "127.0.0.1:9", "learner": True, "disk_id": "0123456789abcdef"}  # its disk gets retired
         assert client.request("POST", "/v1/cluster/members", learner).status == 201
         assert client.request("DELETE", "/v1/cluster/members/9").status == 200
