@@ -1,7 +1,7 @@
 # The manual is server/docs/kubernetes.md in Cairn's repository.
 
 # Required, and from the same release as the chart. It can also have a `digest`, or be one string such as
-# registry.example.com/cairn:1.2.3.
+# registry.example.com/cairn:1.2.3. To switch from a string, set both fields.
 image: {repository: "", tag: ""}
 # Cairn's image has no shell. A restore copies a statically linked /bin/busybox from this image.
 shellImage: docker.io/library/busybox:1.37.0-musl
@@ -20,7 +20,7 @@ init:
   # A Job creates the cluster. Helm runs it once. With `helm template` or Argo CD, turn it off after the installation.
   enabled: true
 
-# The memory limit decides how much data fits.
+# The memory limit decides how much data fits. If you lower it, lower the request too.
 resources:
   requests: {cpu: 500m, memory: 2Gi}
   limits: {memory: 2Gi}
@@ -49,12 +49,12 @@ extraHosts: []
 
 # `required`: one node on each machine. `preferred` also runs on fewer machines, whose failure can then stop the cluster.
 antiAffinity: required
-# Its podAntiAffinity replaces that rule. Its nodeAffinity applies to all pods.
+# affinity.podAntiAffinity replaces antiAffinity. affinity.nodeAffinity applies to all pods.
 affinity: {}
-# By default, the nodes spread over zones if possible. A constraint without a labelSelector selects the nodes.
+# By default, the nodes spread over zones if possible. A constraint without a labelSelector selects Cairn's nodes.
 topologySpreadConstraints: []
 
-# These are for all objects.
+# These are for all of the chart's own objects, except volume claims. They don't replace its own labels.
 commonLabels: {}
 commonAnnotations: {}
 
@@ -65,6 +65,7 @@ nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 serviceAccount:
+  # The pre-upgrade hook runs before such an account exists, so it uses the default one.
   create: false
   name: ""
   # For example, the cloud role that may use the bucket.
@@ -103,12 +104,14 @@ adminToken:
 bucket:
   # A secret with rclone.conf. Without it, the backup stays on its volume.
   existingSecret: ""
+  # A remote of that file, with an optional path.
   remote: "offsite:"
   # The source of a statically linked rclone and of the CAs that it trusts.
   image: docker.io/rclone/rclone:1.71.0
 
 backup:
   enabled: false
+  # Durations have the units d, h, m and s.
   keep: 7d
   uploadInterval: 1m
   # Continues the backup with a cluster that wasn't restored from it. Turn it off again afterwards.
@@ -116,7 +119,7 @@ backup:
   # A secret whose key `token` has the output of `cairn token create NAME --backup --all-stores`.
   # By default, the backup uses the administrator's token.
   tokenSecret: ""
-  # It checks each full backup of a store in memory.
+  # The backup pod checks each full backup of a store in memory.
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 2Gi}

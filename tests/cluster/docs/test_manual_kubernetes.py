@@ -74,6 +74,16 @@ def enlarge(kubernetes, release):
     release.check()
     assert release.uids() == pods
 
+    # This rollback changes everything but the StatefulSet, so the next upgrade restarts pods although its values stay.
+    smaller = int(kubernetes.run("helm history cairn | tail -n 1").split()[0]) - 1
+    kubernetes.run(f"{UPGRADE} --set env.CAIRN_HISTORY=2h")
+    check_refused(kubernetes, f"helm rollback cairn {smaller}", "Forbidden")
+    with broken_pod(kubernetes, release, 1):
+        check_refused(kubernetes, f"{UPGRADE} --set storage.size=20Gi,env.CAIRN_HISTORY=null", "while node 1 is not ready")
+        release.delete_pods(1)
+    release.check()
+    kubernetes.run(f"helm rollback cairn {smaller + 2} --wait")
+
 
 def volumes(kubernetes, release):
     def disks():
@@ -275,7 +285,8 @@ def check_rollback_keeps_credentials(kubernetes, release):
     certificate = release.secret("cairn-tls", "tls.crt")
     kubernetes.run("helm rollback cairn --wait")
     release.connect()
-    assert (release.token, release.secret("cairn-tls", "tls.crt")) == (kubernetes.run("cat admin.token").strip(), certificate)
+    assert release.token == kubernetes.run("cat admin.token").strip()
+    assert release.secret("cairn-tls", "tls.crt") == certificate
     release.check()
 
 

@@ -10,6 +10,13 @@ data:
   checksum: {{ quote $checksum }}
   replicas: {{ quote .Values.replicas }}
   secrets: {{ $secretsPlace }}
+---
+# A failed upgrade can change that ConfigMap without the StatefulSet, so its checksum counts only if this one agrees.
+apiVersion: v1
+kind: ConfigMap
+{{ include "cairn.metadata" (list . "-finished" (dict "annotations" (dict "helm.sh/hook" "post-install,post-upgrade,post-rollback"))) }}
+data:
+  checksum: {{ quote $checksum }}
 {{- range $step := list "pre" "post" }}
 {{- $annotations := dict "helm.sh/hook" (printf "%s-upgrade,%s-rollback" $step $step)
       "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" "helm.sh/hook-output-log-policy" "hook-failed" }}
@@ -41,8 +48,8 @@ spec:
             - --first-id={{ $.Values.firstId }}
             - --replicas={{ $.Values.replicas }}
             {{- if eq $step "pre" }}
-            - --checksum={{ $checksum }}
-            - --applied=$(APPLIED_REPLICAS):$(APPLIED_CHECKSUM)
+            - --checksum={{ $checksum }}-{{ $checksum }}
+            - --applied=$(APPLIED_REPLICAS):$(APPLIED_CHECKSUM)-$(FINISHED_CHECKSUM)
             {{- if and (eq $secretsPlace "manifest") (not $.Values.adminToken.existingSecret) }}
             {{- with lookup "v1" "Secret" $.Release.Namespace (print $name "-admin") | dig "data" "admin.token" "" }}
             - --token-sha256={{ b64dec . | trim | sha256sum }}
@@ -50,7 +57,9 @@ spec:
             {{- end }}
             {{- end }}
           {{- include "cairn.jobContainer" $ | nindent 10 }}
-            {{- range eq $step "pre" | ternary (list "replicas" "checksum") list }}
-            - {name: APPLIED_{{ upper . }}, valueFrom: {configMapKeyRef: {name: {{ $name }}-applied, key: {{ . }}, optional: true}}}
+            {{- range eq $step "pre" | ternary (list "APPLIED_REPLICAS" "APPLIED_CHECKSUM" "FINISHED_CHECKSUM") list }}
+            {{- $source := lower . | splitList "_" }}
+            - name: {{ . }}
+              valueFrom: {configMapKeyRef: {name: {{ $name }}-{{ first $source }}, key: {{ last $source }}, optional: true}}
             {{- end }}
 {{- end }}
