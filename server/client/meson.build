@@ -72,6 +72,7 @@ client_sources = files(
   'session/connection.cc',
   'session/contexts.cc',
   'session/curl.cc',
+  'session/inherited.cc',
   'session/members.cc',
   'session/rollout.cc',
   'session/session.cc',

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 #include <functional>
-#include <unordered_set>
+#include <unordered_map>
 #include <utility>
 
 #include "fsm/name_hash.h"
@@ -14,13 +14,18 @@ namespace {
 // As in etcd, old events share a response, here up to this size while memory is plentiful.
 constexpr std::size_t unformatted_part_bytes_max = std::size_t{16} << 20;
 
-// Keeps the last event of each name, in order: all that a watch needs.
-void keep_newest_per_name(std::vector<fsm::Event>& replay) {
-    std::unordered_set<std::string, fsm::NameHash, std::equal_to<>> names;
+// Keeps the last event of each name, in order: all that a watch needs. Raises `whole_index` as a
+// Topic does.
+void keep_newest_per_name(std::vector<fsm::Event>& replay, fsm::Index& whole_index) {
+    const fsm::Index earlier_whole_index = whole_index;
+    std::unordered_map<std::string, fsm::Index, fsm::NameHash, std::equal_to<>> indexes;
     std::vector<fsm::Event> newest;
     for (auto event = replay.rbegin(); event != replay.rend(); ++event) {
-        if (names.insert(event->name).second) {
+        if (const auto [kept, is_newest] = indexes.try_emplace(event->name, event->at_index);
+            is_newest) {
             newest.push_back(std::move(*event));
+        } else if (is_part_of_transaction(*event, earlier_whole_index)) {
+            whole_index = std::max(whole_index, kept->second);
         }
     }
     std::reverse(newest.begin(), newest.end());
@@ -44,12 +49,25 @@ bool CatchUp::starts_with_part_of_entry() const {
            unsent().front().cursor.index > last_whole_entry(*end_.seen);
 }
 
+bool CatchUp::awaits_next_event() const {
+    return owner_.request_.format != nullptr && owner_.request_.prefix && unsent().size() == 1 &&
+           !end_.listed && std::holds_alternative<fsm::Event>(unsent_.back().content) &&
+           !unsent_.back().more && unsent_.back().cursor.index > last_whole_entry(*end_.seen);
+}
+
 bool CatchUp::wants_part() const {
     return !is_complete_ && !question_ && !charge_.is_waiting() &&
-           (unsent().empty() || (starts_with_part_of_entry() && !has_large_entry_));
+           (unsent().empty() || awaits_next_event() ||
+            (starts_with_part_of_entry() && !has_large_entry_));
 }
 
 void CatchUp::ask() {
+    if (awaits_next_event()) {  // it goes on with the memory that its last part had
+        unsent_.erase(unsent_.begin(), unsent_.end() - 1);
+        taken_ = 0;
+        charge_.set(bytes_ + std::max(owner_.hub_->limits_.part_bytes_max, dropped_bytes_));
+        return submit();
+    }
     // Readers that kept their parts while they waited for more room could wait for each other.
     if (!unsent().empty()) {
         drop();
@@ -111,6 +129,11 @@ void CatchUp::add(Unsent unsent) {
 
 void CatchUp::take(StreamOpen& part) {
     if (part.gap) {
+        // An event that has waited for this part is of no use now.
+        if (!unsent().empty() && std::holds_alternative<fsm::Event>(unsent().front().content)) {
+            pop();
+        }
+        owner_.whole_index_ = 0;
         resumed_ = end_ = {std::nullopt, ""};  // the cursor of another cluster can be ahead
     }
     dropped_bytes_ = part.is_dropped ? part.disk_bytes : 0;
@@ -142,13 +165,19 @@ void CatchUp::take(StreamOpen& part) {
 bool CatchUp::add_events(StreamOpen& part, std::size_t bytes_max) {
     const bool has_all = part.replay.size() < part.items_max && !part.replayed_to;
     if (kind_ == StreamKind::watch) {
-        keep_newest_per_name(part.replay);
+        keep_newest_per_name(part.replay, owner_.whole_index_);
     }
     for (fsm::Event& event : part.replay) {
         const fsm::Cursor place = fsm::Cursor::after(event);
         // Names that come later will come with their current values.
         if (!end_.listed || event.name <= *end_.listed) {
             const bool has_event = !unsent().empty() && unsent_.back().content_bytes > 0;
+            const bool marks = owner_.request_.prefix && !end_.listed;
+            if (marks && has_event &&
+                (unsent_.back().cursor.index == place.index ||
+                 unsent_.back().cursor.index < owner_.whole_index_)) {
+                unsent_.back().more = true;
+            }
             if (has_event && bytes_ > bytes_max) {
                 if (place.index > end_.seen->index) {  // the entries before it are whole
                     end_.seen = fsm::Cursor{place.index - 1};
@@ -156,7 +185,8 @@ bool CatchUp::add_events(StreamOpen& part, std::size_t bytes_max) {
                 return false;
             }
             const std::size_t bytes = content_bytes_of(event);
-            add({std::move(event), end_.listed ? before_everything : place, bytes});
+            add({std::move(event), end_.listed ? before_everything : place, bytes,
+                 marks && place.index < owner_.whole_index_});
         }
         end_.seen = place;
     }
@@ -205,7 +235,7 @@ SharedMessage CatchUp::format_first() const {
     const Unsent& first = unsent().front();
     const StreamFormat& format = *owner_.request_.format;
     if (const auto* const event = std::get_if<fsm::Event>(&first.content)) {
-        return format.event(*event, kind_, utc_offset_ns_, first.cursor);
+        return format.event(*event, kind_, utc_offset_ns_, first.cursor, first.more);
     }
     if (const auto* const item = std::get_if<fsm::ListItem>(&first.content)) {
         return format.present(*item, utc_offset_ns_, first.cursor);

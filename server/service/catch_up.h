@@ -41,6 +41,7 @@ class CatchUp final : public Backlog {
         std::variant<StreamMark, fsm::Event, fsm::ListItem> content;
         fsm::Cursor cursor;             // for the client
         std::size_t content_bytes = 0;  // of its name and values
+        bool more = false;              // see StreamFormat::event()
     };
 
     CatchUp(Subscription& owner, Position from);
@@ -51,6 +52,8 @@ class CatchUp final : public Backlog {
     // A reader without a format prefers whole entries: it also asks if only the beginning of one is
     // left, unless that fills the part.
     bool wants_part() const;
+    // Only one event is unsent, and the next part must show whether its transaction goes on.
+    bool awaits_next_event() const;
     // The answer goes to the owner, perhaps within this call.
     void ask();
     // Marks are for the beginning of a part, before take().

@@ -64,24 +64,24 @@ void QueuedEvent::drop_small_messages() {
     bytes.resize(sizeof(QueuedEvent) + content_bytes_of(event));
 }
 
-std::size_t QueuedEvent::place_of(const StreamRequest& request) const {
-    const auto found = std::ranges::find_if(formatted_, [&request](const Formatted& each) {
-        return each.format == request.format && each.kind == request.kind;
+std::size_t QueuedEvent::place_of(const StreamRequest& request, bool more) const {
+    const auto found = std::ranges::find_if(formatted_, [&](const Formatted& each) {
+        return each.format == request.format && each.kind == request.kind && each.more == more;
     });
     return static_cast<std::size_t>(found - formatted_.begin());
 }
 
-bool QueuedEvent::has_message_for(const StreamRequest& request) const {
-    const std::size_t place = place_of(request);
+bool QueuedEvent::has_message_for(const StreamRequest& request, bool more) const {
+    const std::size_t place = place_of(request, more);
     return place < formatted_.size() &&
            (formatted_[place].small || !formatted_[place].large.expired());
 }
 
-SharedMessage QueuedEvent::message_for(const StreamRequest& request, const SharedAccount& account,
-                                       MessageCache& cache) {
-    const std::size_t place = place_of(request);
+SharedMessage QueuedEvent::message_for(const StreamRequest& request, bool more,
+                                       const SharedAccount& account, MessageCache& cache) {
+    const std::size_t place = place_of(request, more);
     if (place == formatted_.size()) {
-        formatted_.push_back({request.format, request.kind});
+        formatted_.push_back({request.format, request.kind, more});
     }
     Formatted& formatted = formatted_[place];
     if (formatted.small) {
@@ -89,8 +89,8 @@ SharedMessage QueuedEvent::message_for(const StreamRequest& request, const Share
     }
     std::shared_ptr<LargeMessage> large = formatted.large.lock();
     if (!large) {
-        SharedMessage message =
-            request.format->event(event, request.kind, utc_offset_ns_, fsm::Cursor::after(event));
+        SharedMessage message = request.format->event(event, request.kind, utc_offset_ns_,
+                                                      fsm::Cursor::after(event), more);
         if (message->size() <= small_buffer_bytes_max) {
             cache.add(*this, sizeof(std::string) + message->capacity());
             return formatted.small = std::move(message);

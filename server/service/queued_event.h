@@ -18,6 +18,12 @@ namespace cairn::server {
 // The name and the values, which it shares with the node for a while.
 std::size_t content_bytes_of(const fsm::Event& event);
 
+// Whether a watch that skips this event holds half a transaction until it gets the replacement.
+// Events up to `whole_index` may be such replacements themselves.
+inline bool is_part_of_transaction(const fsm::Event& event, fsm::Index whole_index) {
+    return event.at_position > 0 || !event.last_of_index || event.at_index <= whole_index;
+}
+
 // The same message. If it is large, it counts for the account until it is sent. Small ones count
 // with the connection that they wait in.
 SharedMessage charged_message(SharedMessage message, const SharedAccount& account);
@@ -47,9 +53,9 @@ class QueuedEvent : public AutoUnlinkHook {
           utc_offset_ns_(utc_offset_ns) {}
 
     // Whether message_for() needs no new memory.
-    bool has_message_for(const StreamRequest& request) const;
+    bool has_message_for(const StreamRequest& request, bool more) const;
     // Like charged_message(). `bytes` has a holder.
-    SharedMessage message_for(const StreamRequest& request, const SharedAccount& account,
+    SharedMessage message_for(const StreamRequest& request, bool more, const SharedAccount& account,
                               MessageCache& cache);
 
     const fsm::Event event;
@@ -64,11 +70,12 @@ class QueuedEvent : public AutoUnlinkHook {
     struct Formatted {
         const StreamFormat* format;
         StreamKind kind;
+        bool more;
         SharedMessage small = nullptr;
         std::weak_ptr<LargeMessage> large = {};  // a slow reader shouldn't keep the values twice
     };
 
-    std::size_t place_of(const StreamRequest& request) const;
+    std::size_t place_of(const StreamRequest& request, bool more) const;
     void drop_small_messages();
 
     const std::int64_t utc_offset_ns_;

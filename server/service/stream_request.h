@@ -30,9 +30,11 @@ class StreamFormat {
  public:
     virtual ~StreamFormat() = default;
 
-    // What an event means to a stream of this kind.
+    // What an event means to a stream of this kind. `more`: further messages complete its
+    // transaction.
     virtual SharedMessage event(const fsm::Event& event, StreamKind kind,
-                                std::int64_t utc_offset_ns, const fsm::Cursor& cursor) const = 0;
+                                std::int64_t utc_offset_ns, const fsm::Cursor& cursor,
+                                bool more) const = 0;
     // A current value. An item without bytes isn't set.
     virtual SharedMessage present(const fsm::ListItem& item, std::int64_t utc_offset_ns,
                                   const fsm::Cursor& cursor) const = 0;

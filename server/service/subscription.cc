@@ -111,6 +111,7 @@ void Subscription::catch_up_again() {
 
 void Subscription::fall_behind(const fsm::Cursor& place) {
     const fsm::Cursor seen = std::max(seen_, place);
+    whole_index_ = std::max(whole_index_, topic_ != nullptr ? topic_->whole_index() : 0);
     leave_topic();
     room_.reset();
     if (catch_up_) {
@@ -207,21 +208,39 @@ SharedMessage Subscription::next() {
     return message;
 }
 
+std::optional<bool> Subscription::has_more_after(const Topic::Entry& entry) {
+    if (!request_.prefix) {
+        return false;
+    }
+    const fsm::Event& event = entry.queued->event;
+    const Topic::Entry* const next = topic_->after(fsm::Cursor::after(event));
+    if (next == nullptr && !event.last_of_index && hub_->applied_index_ < event.at_index) {
+        signal_progress();
+        return std::nullopt;
+    }
+    if (next != nullptr && next->number != event_number_ + 2) {  // it skips events
+        whole_index_ = std::max(whole_index_, topic_->whole_index());
+    }
+    return next != nullptr &&
+           (next->queued->event.at_index == event.at_index || event.at_index < whole_index_);
+}
+
 // Messages are made when the client is ready: one client can ask for a large value many times.
 SharedMessage Subscription::format_next() {
     if (!caught_up().empty()) {
-        return has_room_for(caught_up().front().content_bytes)
+        return !catch_up_->awaits_next_event() && has_room_for(caught_up().front().content_bytes)
                    ? charged_message(catch_up_->format_first(), account())
                    : nullptr;
     }
     const Topic::Entry* const next = next_in_topic();
-    if (next == nullptr) {
+    const std::optional<bool> more = next != nullptr ? has_more_after(*next) : std::nullopt;
+    if (!more) {
         room_.reset();
         return nullptr;
     }
     QueuedEvent& queued = *next->queued;
-    return queued.has_message_for(request_) || has_room_for(content_bytes_of(queued.event))
-               ? queued.message_for(request_, account(), hub_->messages_)
+    return queued.has_message_for(request_, *more) || has_room_for(content_bytes_of(queued.event))
+               ? queued.message_for(request_, *more, account(), hub_->messages_)
                : nullptr;
 }
 

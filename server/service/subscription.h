@@ -145,6 +145,9 @@ class Subscription : public AutoUnlinkHook {
     void give_up_waiting();
     // Null if the reader has taken all of its topic, or has none.
     const Topic::Entry* next_in_topic();
+    // Whether further messages complete its transaction. None: on_ready announces when that is
+    // known.
+    std::optional<bool> has_more_after(const Topic::Entry& entry);
     SharedMessage format_next();
     SharedMessage format_mark(StreamMark mark, const fsm::Cursor& cursor) const;
     // For the message of a name and values of this size. Otherwise on_ready announces room.
@@ -174,6 +177,7 @@ class Subscription : public AutoUnlinkHook {
     std::unique_ptr<WaitingCharge> room_;  // for the next message, if that is large
     fsm::Cursor seen_;                     // in the topic
     std::uint64_t event_number_ = 0;       // Topic::Entry::number at seen_
+    fsm::Index whole_index_ = 0;           // see Topic::whole_index()
     std::optional<fsm::Cursor> cursor_;
     std::uint64_t cluster_ = 0;  // the founding id that its messages name; 0: none
     std::chrono::steady_clock::time_point quiet_since_{};

@@ -36,6 +36,9 @@ void Topic::put(const std::shared_ptr<QueuedEvent>& queued) {
         const Entries::iterator older = found->second;
         AutoUnlinkList<Subscription>& later = std::next(older)->second.readers;
         later.splice(later.begin(), older->second.readers);
+        if (is_part_of_transaction(older->second.queued->event, queue.whole_index)) {
+            queue.whole_index = queued->event.at_index;
+        }
         erase(older);
     }
     queue.newest.emplace(queued->event.name, added);

@@ -54,6 +54,8 @@ class Topic {
         }
     }
     std::uint64_t event_count() const { return event_count_; }  // all that were ever put
+    // A reader that has skipped events has whole transactions again after this entry.
+    fsm::Index whole_index() const { return queue_ ? queue_->whole_index : 0; }
 
     void join(Subscription& reader, const fsm::Cursor& seen);
     // The reader needs only what comes after `seen`.
@@ -70,6 +72,7 @@ class Topic {
 
         Charge bytes;
         Entries entries;  // the first one has a reader
+        fsm::Index whole_index = 0;
         // Of a watch. order-free: never iterated.
         std::unordered_map<std::string_view, Entries::iterator, fsm::NameHash> newest;
     };

@@ -92,11 +92,11 @@ std::optional<Problem> check_input(const Command& command, const Terms& terms) {
 // ---- reads
 
 Result<Get> query_of(Get& get, const Terms& /*terms*/) {
-    return is_name(get.name, false) ? Result<Get>(get) : invalid(name_rule);
+    return get.is_prefix || is_name(get.name, false) ? Result<Get>(get) : invalid(name_rule);
 }
 
 Claim claim_of(const Get& get) {
-    return read_claim(get.name, false);
+    return read_claim(get.name, get.is_prefix);
 }
 
 Claim claim_of(const List& list) {
@@ -224,12 +224,14 @@ Claim claim_of(const Delete& remove) {
     return write_claim(remove.name);
 }
 
-Result<fsm::Value> result_of(const Delete& remove, Write::Answer& answer,
-                             const Context& /*context*/) {
+Result<RemovedValue> result_of(const Delete& remove, Write::Answer& answer,
+                               const Context& context) {
     if (answer.output.status != fsm::Status::ok || !answer.output.value) {
         return write_problem(answer.output, {remove.name, remove.guard});
     }
-    return std::move(*answer.output.value);
+    return RemovedValue{std::move(*answer.output.value), answer.output.replayed
+                                                             ? answer.output.first_applied_index
+                                                             : context.receipt.served->index};
 }
 
 Result<Write> query_of(DeletePrefix& remove, const Terms& terms) {

@@ -74,16 +74,20 @@ Result<Write> query_of(Touch& touch, const Terms& terms);
 Claim claim_of(const Touch& touch);
 Result<Written> result_of(const Touch& touch, Write::Answer& answer, const Context& context);
 
-// Its result is the value that it deleted.
 struct Delete {
     std::string name;
     fsm::Index prev_index = 0;  // 0: any
     Guard guard;
 };
 
+struct RemovedValue {
+    fsm::Value value;
+    fsm::Index deleted_index = 0;  // the same for every retry
+};
+
 Result<Write> query_of(Delete& remove, const Terms& terms);
 Claim claim_of(const Delete& remove);
-Result<fsm::Value> result_of(const Delete& remove, Write::Answer& answer, const Context& context);
+Result<RemovedValue> result_of(const Delete& remove, Write::Answer& answer, const Context& context);
 
 struct DeletePrefix {
     std::string prefix;

@@ -55,6 +55,7 @@ struct Write {
 };
 
 // With wait_ms it is a long poll, which waits until the index of the value isn't known_index.
+// With is_prefix it only waits, until a name under `name` may have changed after that entry.
 struct Get {
     std::string name;
     ReadOptions read;
@@ -62,6 +63,7 @@ struct Get {
     fsm::Index known_index = 0;     // 0: the client knows of no value
     int wait_ms = 0;                // 0: don't wait
     std::optional<Moment> at = {};  // as for a List; not with a wait
+    bool is_prefix = false;
 
     struct Answer {
         std::optional<fsm::Value> value;  // none: it doesn't exist

@@ -141,7 +141,7 @@ class Connection {
     void start(const std::string& request, std::size_t key) {
         append_frame(headers, end_headers, next_stream_, headers_);
         headers_ = "\xc3\xc2\xc1\xc0\xbf\xbe";  // their positions in the server's table
-        std::string& body = unsent_.emplace_back(next_stream_).bytes;
+        std::string& body = unsent_.emplace_back(next_stream_, "").bytes;
         append_big_endian(body, request.size(), 5);
         body += request;
         calls_[next_stream_].key = key;
@@ -189,7 +189,7 @@ class Connection {
     };
     struct Body {
         std::uint32_t stream = 0;
-        std::string bytes = {};
+        std::string bytes;
         std::size_t sent_bytes = 0;
     };
 

@@ -155,7 +155,7 @@ scenario("expiry: a deleted value becomes permanent only if it was, or after a q
   await question(page).getByLabel("TTL").fill("3h");
   await page.keyboard.press("Enter");
   equal(hoursLeft(await stored("tied", "typed")), 3, "created again");
-  await page.route(/at_index=/, (route) => route.fulfill({ status: 410, body: "{}" }));
+  await page.route(/[?&]at(_index)?=/, (route) => route.fulfill({ status: 410, body: "{}" }));
   await restore("long-ago", {});
   await question(page).getByText("may have had a TTL or a lease").waitFor();
   await close();

@@ -103,6 +103,35 @@ scenario("failover: an EventSource that is opened without a leader gets its valu
   await context.close();
 });
 
+scenario("client streams: a page's watches share one WebSocket, and get whole transactions", async (browser) => {
+  const { base, token } = await startCluster(1, true);
+  const body = JSON.stringify({ name: "page", grants: [{ access: "write", prefix: "app/" }] });
+  const request = { method: "POST", path: "/v1/tokens", headers: { "Content-Type": "application/json" }, body };
+  const limited = await connect(base, { token }).request(request);
+  const { page, context } = await openPage(browser, `${base}/livez`, [base]);
+  let socket_count = 0;
+  page.on("websocket", () => (socket_count += 1));
+  const results = await page.evaluate(async (secret) => {
+    const cairn = (await import("/cairn.js")).connect(location.origin, { token: secret, timeout: "1m" });
+    await cairn.set("app/db/host", "old");
+    const watches = Array.from({ length: 30 }, () => cairn.watch("app/db/", { prefix: true }));
+    const slow = cairn.events("app/busy/", { prefix: true, cursor: String((await cairn.set("app/start", "")).index) });
+    const firsts = Promise.all([slow, ...watches].map((stream) => stream.next()));
+    const refused = await cairn.watch("other").next().catch((error) => error.status);
+    const many = Array.from({ length: 128 }, (_, i) => ({ put: { name: `app/busy/${i}`, value: "" } }));
+    for (let round = 0; round < 85; round += 1) await cairn.txn(many);
+    await firsts;
+    await cairn.txn(["host", "port"].map((name) => ({ put: { name: `app/db/${name}`, value: "new" } })));
+    const seen = new Set();
+    for (const watch of watches) seen.add(`${(await watch.next()).value.more} ${(await watch.next()).value.more}`);
+    let in_order = 1;
+    while (in_order < 85 * 128 && (await slow.next()).value.name === `app/busy/${in_order % 128}`) in_order += 1;
+    return [refused, ...seen, in_order];
+  }, limited.token);
+  equal([...results, socket_count].join(), "403,true undefined,10880,1", "the refusal, `more`, the slow stream, and the sockets");
+  await context.close();
+});
+
 scenario("streams: a page signs in with a WebSocket, but not with EventSource", async (browser) => {
   const { base, token } = await startCluster(1, true);
   await connect(base, { token }).set("k", "there");

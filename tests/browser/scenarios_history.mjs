@@ -70,6 +70,10 @@ scenario("history: unit: moments as people type them, and what an undo or a reve
   const currents = stored({ later: { index: 8 }, renewed: { expire: "t" } });
   equal(told(undoSteps(changes, currents, new Set(["again"]))), "again:newer,ended:expired,later:newer,renewed:has a TTL", "an undo");
   equal(told(revertSteps(stored({ a: {} }), stored({ a: { expire: "t" } }))), "a:", "a revert of an added TTL");
+  const override = stored({ a: { value: "debug", expire: "t", index: 9 } });
+  equal(told(revertSteps(stored({ a: {} }), override, new Set("a"))), "a:", "a revert of an override");
+  const overriding = { type: "updated", name: "a", ...override.get("a"), previous: { value: "info", index: 1 } };
+  equal([override, new Map()].map((now) => told(undoSteps([overriding], now, new Set()))).join(), "a:,a:", "its undo");
   const ttls = ["deleted", "expired", "live", "written"].map((name) => change(name, "updated", { index: 8, expire: "t", expiryChanged: true, valueIndex: 7 }));
   equal(told(undoSteps(ttls, stored({ live: { expire: "t" }, written: { index: 9 } }), new Set(["deleted"]))), "deleted:newer,expired:,live:,written:newer", "added TTLs");
   const many = Array.from({ length: 10_001 }, (_, i) => ({ name: `n${i}`, current: null, wanted: "", omission: "" }));

@@ -271,12 +271,14 @@ void HistoryClient::write_difference(const fsm::Page& then, const fsm::Page& now
         differences[item.name].then = as_listed(item.value, false);
     }
     for (std::size_t i = 0; i < now.items.size(); ++i) {
-        differences[now.items[i].name].now =
-            as_listed(now.items[i].value, now.tied_counts.at(i) > 0);
+        client::StoredValue value = as_listed(now.items[i].value, now.tied_counts.at(i) > 0);
+        value.create_index = now.items[i].value.create_index();
+        differences[now.items[i].name].now = std::move(value);
     }
     server::v1::Transaction transaction;
     for (const auto& [name, each] : differences) {
-        if ((each.now && each.then && each.now->bytes == each.then->bytes) ||
+        if ((each.now && each.then && each.now->bytes == each.then->bytes &&
+             each.now->expires == each.then->expires) ||
             !client::left_out_reason(name, each).empty()) {
             continue;
         }
@@ -314,7 +316,10 @@ void HistoryClient::check_revert(raft::Index moment, raft::Index listed,
             return all.value_at(other, listed)->lease.or_empty() == name;
         };
         const bool is_lease = std::ranges::any_of(all.names_at("", listed), is_tied);
-        if (is_temporary(then) || is_temporary(before) || (then == nullptr && is_lease)) {
+        const bool is_override = then != nullptr && before != nullptr && !before->lease &&
+                                 before->create_index() <= then->index;
+        if (is_temporary(then) || (is_temporary(before) && !is_override) ||
+            (then == nullptr && is_lease)) {
             require(after == nullptr || after == before || after->index < committed, "a revert at ",
                     committed, " wrote ", name, ", which it must leave out");
             world_.trace.sometimes("revert left a value out");

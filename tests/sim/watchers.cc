@@ -327,7 +327,7 @@ bool Watchers::take_event(Watcher& watcher) {
     if (!watcher.is_open) {
         take(watcher, *format.mark(server::StreamMark::subscribed, *watcher.cursor, 0));
     }
-    take(watcher, *format.event(*event, StreamKind::events, 0, fsm::Cursor::after(*event)));
+    take(watcher, *format.event(*event, StreamKind::events, 0, fsm::Cursor::after(*event), false));
     watcher.stream->pop();
     world_.trace.sometimes("event taken without a format");
     return true;

@@ -73,7 +73,8 @@ std::optional<StoredValue> stored_value_of(const Json& value) {
         .index = number_of(value, value.contains("value_index") ? "value_index" : "index"),
         .lease = name_of(value, "lease"),
         .expires = value.contains("expire"),
-        .is_lease = value.contains("tied")};
+        .is_lease = value.contains("tied"),
+        .create_index = number_of(value, "create_index")};
 }
 
 bool FoundValue::read(const Json& json) {
@@ -90,6 +91,7 @@ HttpQuestion GetValue::http() const {
     std::string target = name_target("/v1/values/", name);
     consistency.add_to(target);
     add_if_given("at", at, target);
+    add_if_given("details", with_details ? "true" : "", target);
     if (!after_index.empty()) {
         add_parameter("after", after_index, target);
         add_parameter("wait", server::format_duration(wait.count() * server::ns_per_ms), target);

@@ -21,6 +21,7 @@ struct StoredValue {
     std::string lease;  // empty: none
     bool expires = false;
     bool is_lease = false;  // values are tied to it; only the details of the present say so
+    std::uint64_t create_index = 0;  // likewise; 0: unknown
 };
 
 // Reads a value from a response. Returns none if the response lacks its bytes.
@@ -41,6 +42,7 @@ struct GetValue {
     std::string at = {};
     std::string after_index = {};  // waits up to `wait` for another index than this
     std::chrono::milliseconds wait{0};
+    bool with_details = false;
 
     server::HttpQuestion http() const;
     void explain(Asked& asked) const;

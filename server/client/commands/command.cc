@@ -12,6 +12,7 @@
 #include "server/client/api/cluster_requests.h"
 #include "server/client/commands/connection_flags.h"
 #include "server/client/processes/stop_signals.h"
+#include "server/client/session/inherited.h"
 #include "server/client/terminal/output.h"
 
 namespace cairn::client {
@@ -43,7 +44,8 @@ void ClusterCommand::prepare(CLI::App& app, const server::Environment& environme
     if (is_curl_ && !curl_request()) {
         throw CLI::ValidationError("--curl", "can't show a command that sends several requests");
     }
-    if (std::string warning = resolve_connection(app, environment, connection_); !warning.empty()) {
+    if (std::string warning = resolve_connection(app, environment, connection_, writes());
+        !warning.empty()) {
         messages_.push_back(std::move(warning));
     }
 }
@@ -62,6 +64,7 @@ int ClusterCommand::execute() {
         complain(access.error().text);
         return exit_usage;
     }
+    pass_on_connection(connection_);
     Session session{
         connection_, {connection_.endpoints, connection_.timeout, *std::move(access)}, is_json_};
     if (writes() && !connection_.context.empty()) {

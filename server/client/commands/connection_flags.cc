@@ -1,6 +1,7 @@
 #include "server/client/commands/connection_flags.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <optional>
 #include <span>
 #include <vector>
@@ -14,6 +15,7 @@
 #include "server/base/token_text.h"
 #include "server/client/commands/flags.h"
 #include "server/client/session/contexts.h"
+#include "server/client/session/inherited.h"
 #include "server/settings/cli_option.h"
 
 namespace cairn::client {
@@ -50,7 +52,7 @@ std::optional<Context> choose_context(const CLI::App& command,
         throw CLI::ValidationError(contexts->unknown_text(name));
     }
     if (!has_endpoint_flag || has_all_endpoints(found->second, connection.endpoints)) {
-        return found->second;
+        return with_absolute_paths(found->second, environment);
     }
     if (command.count("--context") > 0) {
         throw CLI::ValidationError("--endpoint", "is not an endpoint of the context " +
@@ -97,6 +99,97 @@ std::string connection_words(const CLI::App& command, const std::string& context
     return words;
 }
 
+// The token has no option: everybody on the machine can read the command lines of others.
+void apply_variables(CLI::App& command, const server::Environment& environment,
+                     Connection& connection) {
+    server::read_variables(command, environment);
+    connection.context.clear();
+    if (const std::string token = server::variable_text(environment, "CAIRN_TOKEN");
+        !token.empty()) {
+        connection.token = server::parse_or_throw("CAIRN_TOKEN", server::parse_token, token);
+    }
+}
+
+// Sets the options that are still missing, so that a printed command has them too.
+void borrow_settings(const std::string& name, const Context& settings, CLI::App& command,
+                     Connection& connection) {
+    const auto fill = [&command](const char* option, const std::string& text) {
+        if (CLI::Option* const found = command.get_option_no_throw(option);
+            found != nullptr && !text.empty()) {
+            server::set_option(*found, {text}, option);
+        }
+    };
+    fill("--endpoint", CLI::detail::join(settings.endpoints, ","));
+    fill("--ca", settings.ca);
+    fill("--store", settings.store);
+    fill("--token-file", connection.has_credentials() ? "" : settings.token_file);
+    if (connection.certificate.empty() && connection.key.empty()) {
+        fill("--client-cert", settings.certificate);
+        fill("--client-key", settings.key);
+    }
+    connection.words = connection_words(command, "");
+    connection.context = name;
+}
+
+// A command that the dashboard has printed names a node and a store, but has no credentials.
+void borrow_current_credentials(CLI::App& command, const server::Environment& environment,
+                                Connection& connection) {
+    // The command has named no context, so a faulty file must not stop it.
+    const server::ParseResult<Contexts> contexts = read_contexts(contexts_path(environment));
+    if (!contexts || !contexts->by_name.contains(contexts->current)) {
+        return;
+    }
+    Context current = with_absolute_paths(contexts->by_name.at(contexts->current), environment);
+    current.store.clear();
+    if (has_all_endpoints(current, connection.endpoints) &&
+        !(current.ca + current.token_file + current.certificate).empty()) {
+        borrow_settings(contexts->current, current, command, connection);
+    }
+}
+
+bool names_other_cluster(const CLI::App& command, const Parent& parent,
+                         const Connection& connection) {
+    return command.count("--context") > 0 ||
+           !server::variable_text(parent.variables, "CAIRN_CONTEXT").empty() ||
+           !server::variable_text(parent.variables, "CAIRN_ENDPOINT").empty() ||
+           (command.count("--endpoint") > 0 &&
+            !has_all_endpoints(parent.settings, connection.endpoints));
+}
+
+// Returns the name of a variable with other credentials than the context's, or an empty string.
+std::string ignored_credentials(const server::Environment& environment,
+                                const Connection& connection) {
+    if (const std::string text = server::variable_text(environment, "CAIRN_TOKEN"); !text.empty()) {
+        const server::ParseResult<std::string> token = server::parse_token(text);
+        const server::ParseResult<std::string> own = server::read_token_file(connection.token_file);
+        return token && own && *token == *own ? "" : "CAIRN_TOKEN";
+    }
+    const std::string path = server::variable_text(environment, "CAIRN_CLIENT_CERT");
+    std::error_code missing;  // then they differ
+    return path.empty() || std::filesystem::equivalent(path, connection.certificate, missing)
+               ? ""
+               : "CAIRN_CLIENT_CERT";
+}
+
+// Returns a warning or an empty string. Other credentials may belong to another store, so a write
+// must not pass over them.
+std::string check_ignored_variable(const Connection& connection, bool writes) {
+    if (connection.ignored_variable.empty()) {
+        return "";
+    }
+    const std::string variable = server::printable(connection.ignored_variable);
+    const std::string name = server::printable(connection.context);
+    if (writes) {
+        throw CLI::ValidationError(
+            fmt::format("{0} has other credentials than the context {1}; pass --context {1} to use "
+                        "the context, or pass your credentials as an option",
+                        variable, name));
+    }
+    return fmt::format(
+        "ignoring {}, because the context {} is in use; for another token, use --token-file",
+        variable, name);
+}
+
 }  // namespace
 
 void add_connection_flags(CLI::App& command, Connection& connection, bool chooses_store) {
@@ -126,38 +219,43 @@ void add_connection_flags(CLI::App& command, Connection& connection, bool choose
 }
 
 std::string resolve_connection(CLI::App& command, const server::Environment& environment,
-                               Connection& connection) {
+                               Connection& connection, bool writes) {
+    if (const std::optional<Parent> parent = find_parent(environment);
+        parent && !names_other_cluster(command, *parent, connection)) {
+        apply_variables(command, parent->variables, connection);
+        connection.ignored_variable = connection.has_credentials() ? "" : parent->ignored_variable;
+        borrow_settings(parent->context_name, parent->settings, command, connection);
+        return check_ignored_variable(connection, writes);
+    }
     if (connection.context.empty()) {
         connection.context = server::variable_text(environment, "CAIRN_CONTEXT");
     }
-    const bool is_named = !connection.context.empty();
-    const std::string store = server::variable_text(environment, "CAIRN_STORE");
-    // The token has no option: everybody on the machine can read the command lines of others.
-    const std::string token = server::variable_text(environment, "CAIRN_TOKEN");
+    const bool has_endpoint_flag = command.count("--endpoint") > 0;
     const std::optional<Context> context = choose_context(command, environment, connection);
     if (!context) {
-        server::read_variables(command, environment);
-        connection.context.clear();
-        connection.token =
-            token.empty() ? "" : server::parse_or_throw("CAIRN_TOKEN", server::parse_token, token);
-    } else {
-        if (!is_named) {
-            server::read_variables(command, {{"CAIRN_STORE", store}});
+        apply_variables(command, environment, connection);
+        connection.words = connection_words(command, "");
+        if (has_endpoint_flag && !connection.has_credentials()) {
+            borrow_current_credentials(command, environment, connection);
         }
-        apply_context(*context, command, connection);
+        return "";
     }
+    if (command.count("--context") == 0) {
+        server::read_variables(
+            command, {{"CAIRN_STORE", server::variable_text(environment, "CAIRN_STORE")}});
+    }
+    apply_context(*context, command, connection);
     connection.words = connection_words(command, connection.context);
-    // The user may expect the rights of that token.
-    if (context && !is_named && !token.empty() && command.count("--token-file") == 0) {
-        return "ignoring CAIRN_TOKEN, because the context " +
-               server::printable(connection.context) +
-               " is in use; for another token, use --token-file";
-    }
-    const CLI::Option* const store_option = command.get_option_no_throw("--store");
-    if (!store.empty() && connection.store.empty() && store_option != nullptr) {
+    if (!server::variable_text(environment, "CAIRN_STORE").empty() && connection.store.empty() &&
+        command.get_option_no_throw("--store") != nullptr) {
         return "ignoring CAIRN_STORE, because a context is named; use --store";
     }
-    return "";
+    if (command.count("--context") + command.count("--token-file") +
+            command.count("--client-cert") ==
+        0) {
+        connection.ignored_variable = ignored_credentials(environment, connection);
+    }
+    return check_ignored_variable(connection, writes);
 }
 
 }  // namespace cairn::client

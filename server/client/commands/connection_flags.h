@@ -13,9 +13,9 @@ inline constexpr const char* connection_options[] = {
 
 void add_connection_flags(CLI::App& command, Connection& connection, bool chooses_store);
 
-// Completes the flags, either from a context or from variables, so that credentials never mix.
-// Returns a warning or an empty string. Throws CLI::ValidationError.
+// Completes the flags, from the parent `cairn`, from a context or from variables, so that
+// credentials never mix. Returns a warning or an empty string. Throws CLI::ValidationError.
 std::string resolve_connection(CLI::App& command, const server::Environment& environment,
-                               Connection& connection);
+                               Connection& connection, bool writes = false);
 
 }  // namespace cairn::client

@@ -10,6 +10,7 @@
 #include "server/base/printable.h"
 #include "server/client/commands/command.h"
 #include "server/client/session/contexts.h"
+#include "server/client/session/inherited.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
 #include "server/settings/cli_option.h"
@@ -63,7 +64,9 @@ class ContextCommand : public Command {
             complain(error);
             return exit_refused;
         }
-        return status == exit_done ? printed(fmt::format("{} context {}\n", verb, name_)) : status;
+        return status == exit_done
+                   ? printed(fmt::format("{} context{}{}\n", verb, name_.empty() ? "" : " ", name_))
+                   : status;
     }
 
     std::string name_;
@@ -119,9 +122,17 @@ class AddContextCommand final : public ContextCommand {
 };
 
 class UseContextCommand final : public ContextCommand {
+    void declare(CLI::App& app) override {
+        add_option(app, "CONTEXT", "", name_, parse_context_name, "Name of the context");
+        app.add_flag("--none")->description("Use no context")->excludes("CONTEXT");
+    }
+
     void prepare(CLI::App& app, const server::Environment& environment) override {
+        if (name_.empty() && app.count("--none") == 0) {
+            throw CLI::ValidationError("CONTEXT", "name a context, or pass --none");
+        }
         ContextCommand::prepare(app, environment);
-        for (const char* const variable : {"CAIRN_ENDPOINT", "CAIRN_CONTEXT"}) {
+        for (const char* const variable : {"CAIRN_ENDPOINT", "CAIRN_CONTEXT", parent_variable}) {
             if (!server::variable_text(environment, variable).empty()) {
                 overriding_variable_ = variable;
             }
@@ -129,9 +140,11 @@ class UseContextCommand final : public ContextCommand {
     }
 
     int execute() override {
-        const int status = apply("using", Name::must_exist,
+        const int status = apply(name_.empty() ? "using no" : "using",
+                                 name_.empty() ? Name::any : Name::must_exist,
                                  [this](Contexts& contexts) { contexts.current = name_; });
-        if (status == exit_done && !overriding_variable_.empty()) {
+        if (status == exit_done && !overriding_variable_.empty() &&
+            (!name_.empty() || overriding_variable_ != "CAIRN_ENDPOINT")) {
             complain("warning: " + overriding_variable_ + " overrides this choice; unset it");
         }
         return status;

@@ -32,8 +32,8 @@ inline constexpr const char* moment_help =
     "that means so long ago (10m).\n\n";
 
 inline constexpr const char* reversal_help =
-    "It prints the difference, then writes without asking. Values with an expiry or a lease\n"
-    "are left out.\n\n";
+    "It prints the difference, then writes without asking. Locks, leases and other temporary\n"
+    "values are left out.\n\n";
 
 template <class Value>
 using FlagParser = std::function<server::ParseResult<Value>(const std::string&)>;

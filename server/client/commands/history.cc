@@ -1,4 +1,5 @@
 // `cairn history`: the latest versions of one value.
+#include <algorithm>
 #include <cstdint>
 
 #include <spdlog/fmt/fmt.h>
@@ -31,16 +32,15 @@ std::string history_text(const VersionList& history) {
 class HistoryCommand final : public ClusterCommand {
     void add_flags(CLI::App& app) override {
         add_name(app, name_);
-        add_option(
-            app, "--restore", "INDEX", restored_index_,
-            server::whole_number<std::uint64_t>(1, UINT64_MAX),
-            "Set the value to its version with this index again. An existing\nvalue keeps its "
-            "expiry and lease");
+        add_option(app, "--restore", "INDEX", restored_index_,
+                   server::whole_number<std::uint64_t>(1, UINT64_MAX),
+                   "Set the value to its version with this index again. Unless that "
+                   "was\npermanent, an existing value keeps its expiry and lease");
         add_option(app, "--ttl", "DURATION", ttl_, parse_ttl,
                    "Expire the restored value after this time instead")
             .needs("--restore");
         app.add_flag("--keep-expiry", keeps_expiry_,
-                     "Fail if the value is deleted, instead of restoring it without expiry")
+                     "Always keep the expiry and lease, and fail if the value is deleted")
             ->needs("--restore")
             ->excludes("--ttl");
     }
@@ -63,18 +63,34 @@ class HistoryCommand final : public ClusterCommand {
             return printed(session.json ? json_lines(history->versions)
                                         : history_text(history.result));
         }
+        std::uint64_t replaced_at = 0;
         for (const Json& version : history->versions) {
             const std::optional<std::string> bytes = value_bytes(version);
             if (bytes && number_of(version, "index") == restored_index_) {
-                return restore(session, history->versions.front(), *bytes);
+                return restore(session, history->versions.front(), *bytes, replaced_at);
             }
+            replaced_at = number_of(version, "index");
         }
         complain(fmt::format("there is no version with index {}", restored_index_));
         return exit_not_found;
     }
 
+    // The list of versions has no expiry, so this reads the past: when the version was written, or
+    // else just before the entry that replaced it. Returns none if the history has neither.
+    std::optional<bool> was_permanent(Session& session, std::uint64_t replaced_at) const {
+        for (const std::uint64_t at :
+             {restored_index_, std::max(restored_index_ + 1, replaced_at) - 1}) {
+            if (const auto past =
+                    call(session.endpoints, GetValue{.name = name_, .at = std::to_string(at)})) {
+                return !past->value.expires && past->value.lease.empty();
+            }
+        }
+        return std::nullopt;
+    }
+
     // Writes only if `newest` is still the newest version.
-    int restore(Session& session, const Json& newest, const std::string& bytes) const {
+    int restore(Session& session, const Json& newest, const std::string& bytes,
+                std::uint64_t replaced_at) const {
         const bool is_deleted = member_of(newest, "deleted") == true;
         if (is_deleted && keeps_expiry_) {
             complain("--keep-expiry: " + server::in_quotes(name_) + " doesn't exist");
@@ -86,10 +102,18 @@ class HistoryCommand final : public ClusterCommand {
                            .ttl = ttl_,
                            .create = is_deleted,
                            .if_match = is_deleted ? "" : std::to_string(index)};
-        const auto written = ttl_.empty() && !is_deleted
+        const bool may_keep = ttl_.empty() && !is_deleted;
+        const std::optional<bool> is_permanent =
+            may_keep && !keeps_expiry_ ? was_permanent(session, replaced_at) : false;
+        const auto written = may_keep && is_permanent != true
                                  ? rewrite_value(name_, index, bytes, session.endpoints)
                                  : call(session.endpoints, put);
         const int status = report_response(session, written.asked, put_text(written, !is_deleted));
+        if (written && !is_permanent.has_value()) {
+            complain(
+                "the history doesn't say whether that version was permanent, so the value keeps "
+                "any expiry and lease");
+        }
         if (written && is_deleted && ttl_.empty()) {
             complain("the restored value has no expiry and no lease; --ttl would make it expire");
         }

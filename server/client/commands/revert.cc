@@ -146,8 +146,9 @@ class RevertCommand final : public ClusterCommand {
     // Reads the value that has exactly this name. Returns the exit status.
     int read_own_value(Session& session, Difference& own) const {
         for (const bool is_past : {true, false}) {
-            auto found =
-                call(session.endpoints, GetValue{.name = name_, .at = is_past ? moment_ : ""});
+            auto found = call(
+                session.endpoints,
+                GetValue{.name = name_, .at = is_past ? moment_ : "", .with_details = !is_past});
             if (found) {
                 (is_past ? own.then : own.now) = std::move(found->value);
             } else if (is_past && found.asked.reply.status == 403) {

@@ -152,6 +152,22 @@ void hide_ignored_by_git(const FolderOptions& options, const FolderFiles& files,
              ", but sync doesn't; to leave files out, list them in .cairnignore or use --exclude");
 }
 
+// The line of a change says that it keeps its TTL. This is for the values without such a line.
+void warn_of_ttls(const std::string& prefix, const FolderFiles& files, const StoredValues& values,
+                  bool is_json) {
+    std::set<std::string> expiring;
+    for (const auto& [rest, value] : values) {
+        if (value.expires && value.lease.empty() && files.contains(rest) &&
+            (is_json || files.at(rest) == value.bytes)) {
+            expiring.insert(prefix + rest);
+        }
+    }
+    if (!expiring.empty()) {
+        complain("warning: sync keeps the TTL of " + listed_paths(expiring) +
+                 "; to make a value permanent, write it with cairn set");
+    }
+}
+
 }  // namespace
 
 int sync_folder(const FolderOptions& options, const PlanOptions& writing, Session& session) {
@@ -190,6 +206,7 @@ int sync_folder(const FolderOptions& options, const PlanOptions& writing, Sessio
     }
     SyncPlan plan = SyncPlanner(options, files, values).plan();
     hide_ignored_by_git(options, files, plan);
+    warn_of_ttls(options.prefix, files, values, session.json);
     const auto operation_at = [&](std::size_t position) {
         const auto& [change, stored, keeps_expiry] = plan.steps[position];
         return planned_operation(options.prefix + change->rest, stored, change->after,

@@ -44,9 +44,9 @@ std::string_view left_out_reason(std::string_view name, const Difference& differ
     if (fsm::is_reserved(name)) {
         return "is a lease of the etcd API";
     }
-    // A permanent value that only got a TTL is no lock.
-    if (now && then && now->bytes == then->bytes && !then->expires && now->lease.empty() &&
-        then->lease.empty()) {
+    // A lock is created with its TTL. A TTL on a value that was permanent is an override.
+    if (now && then && !then->expires && now->lease.empty() && then->lease.empty() &&
+        now->create_index <= then->index) {
         return "";
     }
     if (now && (now->expires || !now->lease.empty())) {

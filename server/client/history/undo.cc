@@ -8,6 +8,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "fsm/name_range.h"
 #include "server/base/printable.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/value_requests.h"
@@ -31,6 +32,7 @@ class Undo {
     struct Undone {
         Difference difference;  // `now` is right after the last of the writes
         std::uint64_t first_index = 0;
+        bool has_lost_lock = false;  // a later one with this name has ended
     };
 
     // These return the exit status.
@@ -52,6 +54,36 @@ class Undo {
     std::uint64_t held_bytes_ = 0;
     std::map<std::string, Json> conflicts_;  // the newest change of each name
 };
+
+// Whether it only creates, renews or ends a temporary value, such as a lock.
+bool is_temporary_change(const Json& change) {
+    const auto ends = [](const Json& value) {
+        return value.contains("expire") || !name_of(value, "lease").empty();
+    };
+    const std::string type = string_of(change, "type");
+    return fsm::is_reserved(name_of(change)) ||
+           ((type == "deleted" || ends(change)) &&
+            (type == "created" || ends(member_of(change, "prev_value"))));
+}
+
+bool is_of_lease(const Json& change) {
+    return fsm::is_reserved(name_of(change)) || !name_of(change, "lease").empty();
+}
+
+// A lock is written only once. A later version with a TTL may be an override. If the history no
+// longer has the write, the TTL has been renewed for long, as that of a lock is.
+bool ends_first_version(const Json& deletion, Session& session) {
+    const std::uint64_t index = number_of(member_of(deletion, "prev_value"), "index");
+    const auto page = call(session.endpoints, ListChanges{.prefix = name_of(deletion),
+                                                          .since = std::to_string(index - 1),
+                                                          .until = std::to_string(index),
+                                                          .keys_only = true});
+    return page.asked.reply.status == 410 ||
+           std::ranges::any_of(page->changes, [&](const Json& change) {
+               return name_of(change) == name_of(deletion) &&
+                      string_of(change, "type") == "created" && is_temporary_change(change);
+           });
+}
 
 ListChanges changes_after(std::uint64_t index, std::span<const std::string_view> names) {
     const std::string_view first = names.front();
@@ -159,6 +191,9 @@ bool Undo::add_change(const Json& change) {
     if (is_newest && type != "deleted") {
         now = stored_value_of(change);
     }
+    if (now && type == "created") {
+        now->create_index = number_of(change, "index");
+    }
     // An expiry isn't part of the write: for that, the value was gone already.
     if (is_newest || !is_expiry) {
         then = stored_value_of(member_of(change, "prev_value"));
@@ -178,7 +213,13 @@ void Undo::add_conflicts(const ChangePage& page, std::span<const std::string_vie
         if (is_undone || !std::ranges::binary_search(names, std::string_view(name))) {
             continue;
         }
-        auto& [difference, first_index] = undone_.at(name);
+        auto& [difference, first_index, has_lost_lock] = undone_.at(name);
+        // A lock that has come and gone since leaves the name as the write left it.
+        if (!difference.now && index > ranges_.back().last && is_temporary_change(change) &&
+            (has_lost_lock || string_of(change, "type") == "deleted")) {
+            has_lost_lock = true;
+            continue;
+        }
         if (member_of(change, "expired") == true && index > ranges_.back().last) {
             difference.now.reset();  // the cause is a TTL from an undone write, or from a conflict
         } else if (index > first_index) {
@@ -289,18 +330,40 @@ int undo_writes(std::span<const IndexRange> ranges, const PlanOptions& options, 
 
 int find_last_write(const std::string& name, Session& session, Json& found) {
     const std::string folder = name.empty() || name.ends_with('/') ? name : name + '/';
+    Json newest;
+    std::map<std::string, Json> releases;  // deletions of values whose creation is still to come
     const int status = for_each_change_page(
         {.prefix = name, .limit = 1, .keys_only = true}, session, [&](const ChangePage& page) {
             for (const Json& change : page.changes) {
                 const std::string changed = name_of(change);
-                if (member_of(change, "expired") != true &&
-                    (changed == name || changed.starts_with(folder))) {
+                const std::string type = string_of(change, "type");
+                if (member_of(change, "expired") == true ||
+                    (changed != name && !changed.starts_with(folder))) {
+                    continue;
+                }
+                newest = newest.is_null() ? change : newest;
+                if (changed == name || !is_temporary_change(change) ||
+                    (type == "updated" && !is_of_lease(change))) {
                     found = change;
                     return false;
+                }
+                releases.erase(changed);
+                if (type == "deleted" && !is_of_lease(change)) {
+                    releases[changed] = change;
                 }
             }
             return true;
         });
+    found = found.is_null() ? newest : found;
+    for (const auto& [released, change] : releases) {
+        if (number_of(change, "index") > number_of(found, "index") &&
+            !ends_first_version(change, session)) {
+            found = change;
+        }
+    }
+    if (number_of(found, "index") < number_of(newest, "index")) {
+        complain("passing over later writes of locks and other temporary values");
+    }
     if (status == exit_done && found.is_null()) {
         complain("the history has no write" +
                  (name.empty() ? "" : " under " + server::in_quotes(name)) + " that you may read");

@@ -21,6 +21,7 @@ int undo_writes(std::span<const IndexRange> ranges, const PlanOptions& options, 
 
 // Finds the newest write of the value `name`, or in that folder; an empty name means any. An expiry
 // is no write. `found`, which is null, gets one of its changes.
+// Changes of locks in the folder count only if there are no others.
 int find_last_write(const std::string& name, Session& session, Json& found);
 
 }  // namespace cairn::client

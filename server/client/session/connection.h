@@ -24,6 +24,9 @@ struct Connection {
     std::chrono::milliseconds timeout{10'000};  // for all attempts together
     bool has_timeout = false;                   // it isn't the default
 
+    // A variable with other credentials that the context has overruled; empty: none.
+    std::string ignored_variable;
+
     // The options that make a printed command reach the same store, each after a space.
     std::string words;
 

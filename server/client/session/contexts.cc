@@ -52,7 +52,7 @@ std::string read_context_setting(std::string_view key, const toml::node& node, C
         if (key == "store") {
             return fsm::is_store_name(text) ? "" : "must be the name of a store";
         }
-        return text.starts_with('/') ? "" : "must be an absolute path";
+        return text.empty() ? "must be a path" : "";
     }
     return "is not a setting of a context";
 }
@@ -130,6 +130,19 @@ std::string contexts_path(const server::Environment& environment) {
     }
     const std::string home = server::variable_text(environment, "HOME");
     return home.empty() ? "" : home + "/.config/cairn/contexts.toml";
+}
+
+Context with_absolute_paths(Context context, const server::Environment& environment) {
+    const std::string home = server::variable_text(environment, "HOME");
+    for (std::string* const path :
+         {&context.ca, &context.certificate, &context.key, &context.token_file}) {
+        if (path->starts_with("~/") && !home.empty()) {
+            path->replace(0, 1, home);
+        } else if (!path->empty()) {
+            *path = std::filesystem::path(contexts_path(environment)).parent_path() / *path;
+        }
+    }
+    return context;
 }
 
 server::ParseResult<Contexts> read_contexts(const std::string& path) {

@@ -11,7 +11,7 @@
 #include "server/settings/environment.h"
 namespace cairn::client {
 
-// Paths are absolute. An empty member isn't set.
+// Paths are as the file has them. An empty member isn't set.
 struct Context {
     std::vector<std::string> endpoints;
     std::string ca;
@@ -30,6 +30,9 @@ struct Contexts {
 
 // Returns an empty string if the environment names no home.
 std::string contexts_path(const server::Environment& environment);
+
+// Paths that begin with ~/ are in the home, and relative ones in the folder of the contexts' file.
+Context with_absolute_paths(Context context, const server::Environment& environment);
 
 // A file that doesn't exist has no contexts.
 server::ParseResult<Contexts> read_contexts(const std::string& path);

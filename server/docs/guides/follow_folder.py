@@ -11,50 +11,48 @@ import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Iterator
+from typing import Any
 
 
-def watch(node: str, prefix: str, tls: ssl.SSLContext) -> Iterator[dict[str, bytes]]:
-    """Yields all values of the folder after each message, until this node ends the stream."""
-    query = urllib.parse.urlencode({"name": prefix, "prefix": "true", "heartbeat": "1s"})
-    request = urllib.request.Request(f"{node}/v1/watch/?{query}")
-    if token := os.environ.get("CAIRN_TOKEN", "").strip():
-        request.add_header("Authorization", f"Bearer {token}")
-    if store := os.environ.get("CAIRN_STORE"):
-        request.add_header("Cairn-Store", store)
+def bytes_of(item: dict[str, Any], field: str) -> bytes:
+    return str(item[field]).encode() if field in item else base64.b64decode(item.get(f"{field}_base64", ""))
+
+
+def read_folder(node: str, prefix: str, index: int, tls: ssl.SSLContext) -> tuple[int, dict[str, bytes]]:
+    """Waits for a change after `index`. Returns the new index and all values, or raises an HTTPError such as 304."""
+    token, store = os.environ.get("CAIRN_TOKEN", "").strip(), os.environ.get("CAIRN_STORE")
+    headers = ({"Authorization": f"Bearer {token}"} if token else {}) | ({"Cairn-Store": store} if store else {})
     values: dict[str, bytes] = {}
-    is_complete = False
-    with urllib.request.urlopen(request, timeout=3, context=tls) as stream:  # three missed heartbeats
-        while (line := stream.readline()).endswith(b"\n"):  # a failing node can stop in the middle of a line
-            message = json.loads(line)
-            if message["type"] == "gap":
-                values, is_complete = {}, False
-            elif message["type"] == "synced":
-                is_complete = True
-            elif message["type"] == "value":
-                name = message.get("name") or os.fsdecode(base64.b64decode(message["name_base64"]))
-                if "value_base64" in message:
-                    values[name] = base64.b64decode(message["value_base64"])
-                elif message["value"] is None:
-                    values.pop(name, None)
-                else:
-                    values[name] = message["value"].encode()
-            if is_complete:
-                yield dict(values)
+    position: dict[str, Any] = {"after_index": index, "wait": "5s"}
+    while True:
+        url = f"{node}/v1/values?" + urllib.parse.urlencode({"prefix": prefix, "limit": 1000, **position})
+        with urllib.request.urlopen(urllib.request.Request(url, headers=headers), timeout=8, context=tls) as response:
+            page = json.load(response)
+        values |= {os.fsdecode(bytes_of(item, "name")): bytes_of(item, "value") for item in page["values"]}
+        index = page.get("index", index)  # the last of several pages has none
+        position = {"at_index": index, "after": bytes_of(page, "next")}
+        if not position["after"]:
+            return index, values
 
 
 def follow(prefix: str) -> Iterator[dict[str, bytes]]:
     """Yields all values of the folder at the start and whenever they change. Tries the nodes in turn, forever."""
     tls = ssl.create_default_context(cafile=os.environ.get("CAIRN_CA"))
-    previous = None
-    for node in itertools.cycle(os.environ["CAIRN_ENDPOINT"].split(",")):
+    nodes = itertools.cycle(url if "://" in url else f"http://{url}" for url in os.environ["CAIRN_ENDPOINT"].split(","))
+    node, index, previous = next(nodes), 0, None
+    while True:
         try:
-            for values in watch(node if "://" in node else f"http://{node}", prefix, tls):
-                if values != previous:
-                    previous = values
-                    yield dict(values)
+            index, values = read_folder(node, prefix, index, tls)
         except (OSError, http.client.HTTPException) as error:
-            if isinstance(error, urllib.error.HTTPError) and error.code < 500 and error.code not in (408, 429):
+            if isinstance(error, urllib.error.HTTPError) and error.code == 304:
+                continue
+            if isinstance(error, urllib.error.HTTPError) and error.code < 500 and error.code not in (408, 410, 429):
                 # Every node would reject this request, for example because of its token.
                 raise RuntimeError(error.read().decode(errors="replace")) from error
             logging.warning("%s failed, trying the next node: %s", node, error)
-        time.sleep(0.5)
+            node, index = next(nodes), 0  # the cluster may have been created anew
+            time.sleep(0.5)
+            continue
+        if values != previous:
+            previous = values
+            yield dict(values)

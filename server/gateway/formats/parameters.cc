@@ -227,6 +227,8 @@ constexpr KnownParameter known_parameters[] = {
      [](const auto& given, auto& out) { return parse_name_part(given, out.after); }},
     {"after", Input::after_index,
      [](const auto& given, auto& out) { return parse_number(given, out.known_index.emplace()); }},
+    {"after_index", Input::after_name,
+     [](const auto& given, auto& out) { return parse_number(given, out.known_index.emplace()); }},
     {"wait", Input::wait,
      [](const auto& given, auto& out) { return parse_milliseconds(given, out.wait_ms); }},
     {"keys_only", Input::keys_only,
@@ -291,11 +293,15 @@ std::optional<std::string> parse_parameters(std::string_view query, std::uint32_
     if (selections + int{parameters.delimiter != 0 || parameters.at} > 1) {
         return "only and lease can't be used with each other, or with delimiter, at or at_index.";
     }
+    const bool is_list = (inputs & Input::after_name) != 0;
     if (parameters.at && parameters.known_index) {
-        return "at can't be used with after: the past doesn't change.";
+        return is_list ? "at and at_index can't be used with after_index: the past doesn't change."
+                       : "at can't be used with after: the past doesn't change.";
     }
     if (parameters.wait_ms != 0 && !parameters.known_index) {
-        return "wait requires after: the index that you know, or 0 if the value doesn't exist.";
+        return is_list ? "wait requires after_index: the index of the list that you have, or 0."
+                       : "wait requires after: the index that you know, or 0 if the value doesn't "
+                         "exist.";
     }
     return std::nullopt;
 }

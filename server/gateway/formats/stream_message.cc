@@ -15,15 +15,17 @@ namespace {
 
 // `write_json` leaves the object open.
 template <typename WriteJson, typename WriteProtobuf>
-SharedMessage make_message(const fsm::Cursor& cursor, StreamEncoding encoding, WriteJson write_json,
-                           WriteProtobuf write_protobuf) {
+SharedMessage make_message(const fsm::Cursor& cursor, bool more, StreamEncoding encoding,
+                           WriteJson write_json, WriteProtobuf write_protobuf) {
     std::string out;
     if (encoding == StreamEncoding::json) {
         write_json(out);
+        out += more ? ",\"more\":true" : "";
         append_all(out, ",\"cursor\":\"", cursor.format(), "\"}");
     } else {
         v1::ServerMessage message;
         message.set_cursor(cursor.format());
+        message.set_more(more);
         write_protobuf(message);
         message.SerializeToString(&out);
     }
@@ -74,10 +76,10 @@ void set_value(const fsm::Event& event, Message& message) {
 
 // Without bytes, the value isn't set since value.index.
 SharedMessage watch_message(std::string_view name, const fsm::Value& value, bool expired,
-                            std::int64_t utc_offset_ns, const fsm::Cursor& cursor,
+                            std::int64_t utc_offset_ns, const fsm::Cursor& cursor, bool more,
                             StreamEncoding encoding) {
     return make_message(
-        cursor, encoding,
+        cursor, more, encoding,
         [&](std::string& out) {
             begin_json("value", name, out);
             if (value.bytes) {
@@ -171,15 +173,15 @@ class GatewayFormat final : public StreamFormat {
     explicit GatewayFormat(StreamEncoding encoding) : encoding_(encoding) {}
 
     SharedMessage event(const fsm::Event& event, StreamKind kind, std::int64_t utc_offset_ns,
-                        const fsm::Cursor& cursor) const override {
+                        const fsm::Cursor& cursor, bool more) const override {
         if (kind == StreamKind::watch) {
             const bool is_deleted = event.kind == fsm::Event::Kind::deleted;
-            return watch_message(event.name,
-                                 is_deleted ? fsm::Value{{}, event.at_index, 0} : event.value,
-                                 is_deleted && event.expired, utc_offset_ns, cursor, encoding_);
+            return watch_message(
+                event.name, is_deleted ? fsm::Value{{}, event.at_index, 0} : event.value,
+                is_deleted && event.expired, utc_offset_ns, cursor, more, encoding_);
         }
         return make_message(
-            cursor, encoding_,
+            cursor, more, encoding_,
             [&](std::string& out) { append_event_json(event, utc_offset_ns, out); },
             [&](v1::ServerMessage& message) { set_event(event, utc_offset_ns, message); });
     }
@@ -188,7 +190,7 @@ class GatewayFormat final : public StreamFormat {
                           const fsm::Cursor& cursor) const override {
         return watch_message(item.name,
                              item.value.bytes ? item.value : fsm::Value{{}, cursor.index, 0}, false,
-                             utc_offset_ns, cursor, encoding_);
+                             utc_offset_ns, cursor, false, encoding_);
     }
 
     SharedMessage mark(StreamMark mark, const fsm::Cursor& cursor,
@@ -198,7 +200,7 @@ class GatewayFormat final : public StreamFormat {
             std::to_array<std::string_view>({"subscribed", "synced", "progress", "gap"});
         const std::string id = cluster == 0 ? "" : hexadecimal(cluster);
         return make_message(
-            cursor, encoding_,
+            cursor, false, encoding_,
             [&](std::string& out) {
                 append_all(out, "{\"type\":\"", types[static_cast<std::size_t>(mark)], "\"");
                 if (!id.empty()) {

@@ -205,8 +205,17 @@ Result<Touch> parse_touch(const ApiRequest& request) {
 
 // ---- DELETE
 
-HttpResponse deleted_response(const ApiRequest& request, const fsm::Value& value) {
-    return value_response(request, {value.bytes, value.index, 0, value.lease}, nullptr);
+HttpResponse deleted_response(const ApiRequest& request, const RemovedValue& removed) {
+    const fsm::Value& value = removed.value;
+    HttpResponse response =
+        value_response(request, {value.bytes, value.index, 0, value.lease}, nullptr);
+    if (request.path.starts_with("/v1/raw/")) {
+        response.add_header("Cairn-Deleted-Index", removed.deleted_index);
+    } else {
+        response.body.pop_back();
+        append_all(response.body, ",\"deleted_index\":", removed.deleted_index, "}");
+    }
+    return response;
 }
 
 Result<Delete> parse_delete(const ApiRequest& request) {
@@ -276,11 +285,16 @@ Awaitable<HttpResponse> post_input(ApiRequest& request) {
 
 HttpResponse page_response(const ApiRequest& request, const fsm::Page& found) {
     const Parameters& parameters = request.parameters;
-    ListPage page{
-        found.items,        found.next,        std::nullopt,     parameters.delimiter != 0,
-        parameters.details, found.tied_counts, parameters.has_at};
-    if ((!page.has_folders || parameters.at) && parameters.search.empty() &&
-        !parameters.only.any() && parameters.lease.empty()) {
+    ListPage page{found.items,
+                  found.next,
+                  std::nullopt,
+                  parameters.delimiter != 0,
+                  parameters.details,
+                  found.tied_counts,
+                  parameters.has_at || parameters.known_index};
+    if (parameters.known_index ||
+        ((!page.has_folders || parameters.at) && parameters.search.empty() &&
+         !parameters.only.any() && parameters.lease.empty())) {
         page.at_index = request.context.receipt.served->index;
     }
     HttpResponse response;
@@ -296,6 +310,25 @@ Result<List> parse_list(const ApiRequest& request) {
     const Parameters& given = request.parameters;
     return List{given.prefix, given.read, given.after,   given.limit, given.delimiter,
                 given.search, given.at,   given.details, given.only,  given.lease};
+}
+
+Awaitable<HttpResponse> poll_folder(ApiRequest& request) {
+    Get poll = *parse_get(request);
+    poll.name = request.parameters.prefix;
+    poll.is_prefix = true;
+    const Result<Get::Answer> waited = co_await request.call(std::move(poll));
+    if (!waited) {
+        co_return waited.error();
+    }
+    if (waited->unchanged) {
+        co_return not_modified(0);
+    }
+    co_return co_await serve_call<parse_list, page_response>(request);
+}
+
+Awaitable<HttpResponse> list_values(ApiRequest& request) {
+    return request.parameters.known_index ? poll_folder(request)
+                                          : serve_call<parse_list, page_response>(request);
 }
 
 HttpResponse versions_response(const ApiRequest& request, const ListVersions::Answer& versions) {
@@ -348,7 +381,7 @@ std::span<const Route> value_routes() {
     constexpr std::uint32_t list = Input::read | Input::lease | Input::prefix_text | Input::limit |
                                    Input::after_name | Input::keys_only | Input::at_index |
                                    Input::delimiter | Input::search | Input::details |
-                                   Input::selection | Input::at;
+                                   Input::selection | Input::at | Input::wait;
     constexpr std::uint32_t write = Input::name | Input::write;
     constexpr std::uint32_t put = write | Input::if_match | Input::if_none_match | Input::body;
     static constexpr Route routes[] = {
@@ -364,7 +397,7 @@ std::span<const Route> value_routes() {
          serve_call<parse_put_bytes, written_response>},
         {"/v1/raw/{name}", "DELETE", write | Input::if_match,
          serve_call<parse_delete, deleted_response>},
-        {"/v1/values", "GET, HEAD", list, serve_call<parse_list, page_response>},
+        {"/v1/values", "GET, HEAD", list, list_values},
         {"/v1/values", "DELETE", Input::write | Input::prefix_text,
          serve_call<parse_delete_prefix, deleted_prefix_response>},
         {"/v1/history/{name}", "GET, HEAD",

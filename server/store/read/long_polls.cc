@@ -1,5 +1,5 @@
-// ReadService: long polls, which wait for a change of one value.
-#include <functional>
+// ReadService: long polls, which wait for a change of one value or under a prefix.
+#include <algorithm>
 #include <set>
 #include <string_view>
 #include <utility>
@@ -23,6 +23,46 @@ bool ReadService::look_up(Asked<Get>& get) const {
     return (found.value ? found.value->index : 0) != get.query.known_index;
 }
 
+// Listing the folder is cheaper than searching many events.
+bool ReadService::may_have_changed(const Get& folder) {
+    constexpr std::size_t searched_events_max = 20'000;
+    const fsm::History& history = state_machine_.history();
+    const fsm::Cursor place{folder.known_index};
+    if (place.index == 0 || place.index > state_machine_.applied_index() ||
+        place < history.oldest() || history.size_after(place) > searched_events_max) {
+        return true;
+    }
+    looked_at_ += history.size_after(place) / 10;
+    return std::ranges::any_of(history.events_after(place), [&folder](const fsm::Event& event) {
+        return event.name.starts_with(folder.name);
+    });
+}
+
+// All polled prefixes of a name also begin the last polled prefix that sorts up to that name. So
+// the search takes few steps, however many polls wait.
+void ReadService::answer_folders_of(const fsm::Event& event) {
+    for (std::string_view rest = event.name;;) {
+        const auto end = polls_.upper_bound(Name::result_type(true, rest));
+        if (end == polls_.begin() || !(*std::prev(end))->query.is_prefix) {
+            return;
+        }
+        const std::string_view found = (*std::prev(end))->query.name;
+        rest = {rest.begin(), std::ranges::mismatch(rest, found).in1};
+        if (rest.size() < found.size()) {
+            continue;
+        }
+        for (auto next = polls_.lower_bound(Name::result_type(true, rest)); next != end;) {
+            if (const auto poll = next++; (*poll)->query.known_index < event.at_index) {
+                answer_changed(poll, next);
+            }
+        }
+        if (rest.empty()) {
+            return;
+        }
+        rest.remove_suffix(1);
+    }
+}
+
 void ReadService::answer_changed(const std::vector<fsm::Event>& events) {
     if (polls_.empty()) {
         return;
@@ -32,19 +72,20 @@ void ReadService::answer_changed(const std::vector<fsm::Event>& events) {
     }
     std::set<std::string_view> names;
     for (const fsm::Event& event : events) {
-        if (polls_.find(event.name) != polls_.end()) {
+        answer_folders_of(event);
+        if (polls_.find(Name::result_type(false, event.name)) != polls_.end()) {
             names.insert(event.name);
         }
     }
     for (const std::string_view name : names) {
-        const auto [first, last] = polls_.equal_range(name, std::less<>());
+        const auto [first, last] = polls_.equal_range(Name::result_type(false, name));
         answer_changed(first, last);
     }
 }
 
 void ReadService::answer_changed(LongPolls::iterator first, LongPolls::iterator last) {
     while (first != last) {
-        if (look_up(**first)) {
+        if ((*first)->query.is_prefix || look_up(**first)) {
             Poll poll = *first;
             first = polls_.erase(first);
             poll->answer.unchanged = false;
@@ -56,7 +97,8 @@ void ReadService::answer_changed(LongPolls::iterator first, LongPolls::iterator 
 }
 
 void ReadService::end_poll(Poll poll, Failure failure) {
-    poll->answer.unchanged = state_machine_.is_dropped() || !look_up(*poll);
+    poll->answer.unchanged =
+        poll->query.is_prefix || state_machine_.is_dropped() || !look_up(*poll);
     answer(poll, failure);
 }
 

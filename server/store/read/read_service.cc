@@ -315,7 +315,8 @@ void ReadService::serve(std::int64_t now_ns) {
         }
         const StreamOpen* const open = stream_of(read);
         const bool may_be_long =
-            open != nullptr || asks<List, GetUsage, Write, ReadRanges, GetLease, ListLeases>(read);
+            open != nullptr || is_long_poll(read) ||
+            asks<List, GetUsage, Write, ReadRanges, GetLease, ListLeases>(read);
         if (open != nullptr && open->is_cancelled) {
             fail(read, Failure::dropped);
         } else if (read.linearizable && state_machine_.freeze().is_frozen() &&
@@ -361,7 +362,8 @@ void ReadService::serve(AskedPointer<Get>& get, Read& read) {
         get->served.now_utc_ns = now_utc_ns();
         return history_.start(read_past(std::move(get), history_));
     }
-    get->answer.unchanged = !look_up(*get) && get->query.wait_ms != 0;
+    const bool has_changed = get->query.is_prefix ? may_have_changed(get->query) : look_up(*get);
+    get->answer.unchanged = !has_changed && get->query.wait_ms != 0;
     if (!get->answer.unchanged || read.wait_until_ns <= now_ns_) {
         answer(get);
     } else if (polls_.size() >= limits_.long_polls_max) {

@@ -99,8 +99,10 @@ class ReadService {
  private:
     using Poll = AskedPointer<Get>;
     struct Name {
-        using result_type = std::string;
-        const std::string& operator()(const Poll& poll) const { return poll->query.name; }
+        using result_type = std::pair<bool, std::string_view>;  // prefixes come last
+        result_type operator()(const Poll& poll) const {
+            return {poll->query.is_prefix, poll->query.name};
+        }
     };
     struct Deadline {
         using result_type = std::int64_t;
@@ -153,6 +155,8 @@ class ReadService {
     void finish(AskedPointer<GetStatus>& status, Failure failure);
     void finish(AskedPointer<CreateBackup>& backup, Failure failure);
     bool look_up(Asked<Get>& get) const;
+    bool may_have_changed(const Get& folder);
+    void answer_folders_of(const fsm::Event& event);
     void answer_changed(const std::vector<fsm::Event>& events);
     void answer_changed(LongPolls::iterator first, LongPolls::iterator last);
     void end_poll(Poll poll, Failure failure);

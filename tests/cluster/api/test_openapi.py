@@ -8,8 +8,8 @@ import jsonschema
 import contract
 from client import Response
 
-VALUES = {"at": "1", "since": "1h", "until": "1", "by": "x",
-            # of each parameter, one that is always right
+VALUES = {  # for each parameter, a value that is always right
+    "after_index": "0", "at": "1", "since": "1h", "until": "1", "by": "x",
     "timeout": "2s", "consistency": "local", "min_index": "1", "ttl": "30s", "prefix": "a", "limit": "10", "after": "a",
     "keys_only": "true", "cursor": "1", "wait": "1s", "at_index": "1", "heartbeat": "1s", "cluster": "0",
     "only": "expiring,leases", "lease": "a", "store": "default", "force": "true", "offset": "1",
@@ -122,7 +122,7 @@ def test_parameters_are_those_of_the_document(cluster, name):
             if parameter == "after" and path != "/v1/values":
                 value = "7"
             if parameter == "wait" and parameter in described:
-                value += "&after=7"  # goes with it only
+                value += "&after_index=7" if path == "/v1/values" else "&after=7"  # goes with it only
             if operation["operationId"] == "deleteValues" and parameter != "prefix":
                 value += "&prefix=nothing"
             if operation["operationId"] == "getHistoryPart" and parameter != "after":

@@ -81,7 +81,7 @@ def test_delete(cluster, name):
         index = client.put(key, "x").json["index"]
         deleted = client.delete(key)
         assert deleted.status == 200, deleted
-        assert deleted.json == {"name": key, "value": "x", "index": index}, deleted
+        assert deleted.json == {"name": key, "value": "x", "index": index, "deleted_index": int(deleted.headers["Cairn-Index"])}
         check_problem(client.get(key), 404, "NOT_FOUND")
         check_problem(client.delete(key), 404, "NOT_FOUND")
         check_problem(client.delete(key, headers={"If-Match": f'"{index}"'}), 412, "NOT_FOUND")

@@ -57,6 +57,44 @@ def test_credentials_never_mix(directory):
         assert goes_to("get a", CAIRN_STORE="blog") == {("prod", OWN, "blog")}
         assert goes_to("get a --context prod --store blog") == {("prod", OWN, "blog")}
         assert "ignoring CAIRN_TOKEN" in cairn(directory, "get a", CAIRN_TOKEN=OTHER).stderr
+        assert goes_to("get a", CAIRN_CONTEXT="prod", CAIRN_STORE="blog") == {("prod", OWN, "blog")}
+        assert goes_to("set a 1", 2) == goes_to("delete a", 2, CAIRN_CONTEXT="prod") == set()
+        cairn(directory, "set a 1 --curl", CAIRN_TOKEN=OWN)
+        path = pathlib.Path(directory, "cairn/contexts.toml")
+        for old, new in ((directory, "~"), ("~", "..")):
+            path.write_text(path.read_text().replace(old, new))
+            seen.clear()
+            cairn(directory, f"get a --endpoint http://127.0.0.1:{prod.port}", HOME=directory)
+            assert seen == [("prod", OWN, "")]
+        cairn(directory, "context use --none")
+        assert '"../prod.token"' in path.read_text() and "127.0.0.1:8080" in cairn(directory, "get a --curl").stdout
+
+
+def test_a_nested_command_has_the_same_target(make_cluster, directory):
+    def nested(outer, inner="get where", before="", **variables):
+        script.write_text(f"cd /; {before} {program} {inner}")
+        return cairn(directory, f"lock L {outer} -- /bin/sh {script}", cwd=directory, **variables).stdout.strip()
+
+    program, script = os.path.abspath(harness.binary), pathlib.Path(directory, "script")
+    clusters = {name: make_cluster(1).require_tokens() for name in ("production", "staging")}
+    for name, cluster in clusters.items():
+        add(directory, name, cluster.nodes[0].http_port, cluster.token)
+        stores.create(cluster, "shop")
+        for store in ("default", "shop"):
+            cairn(directory, f"set where {name}-{store} --context {name} --store {store}")
+    production, staging = (f"127.0.0.1:{cluster.nodes[0].http_port}" for cluster in clusters.values())
+    variables = {"CAIRN_ENDPOINT": production, "CAIRN_TOKEN": clusters["production"].token, "CAIRN_STORE": "shop"}
+    cairn(directory, "context use production")
+    assert nested("--context staging", **variables) == "staging-default"
+    assert nested("--context staging --store shop", f"lock M -- {program} get where") == "staging-shop"
+    assert nested(f"--endpoint {staging} --token-file staging.token", **variables) == "staging-shop"
+    assert nested("--store default", **variables) == "production-default"
+    assert nested("--context staging", before="CAIRN_STORE=shop") == "staging-shop"
+    assert nested("--context staging --store shop", "get where --context production") == "production-default"
+    assert nested("--context staging", before="CAIRN_CONTEXT=production", CAIRN_CONTEXT="production") == "production-default"
+    cairn(directory, "set app/a 1")
+    assert "has other credentials" in cairn(directory, f"run app/ -- {program} set a 1", 2, CAIRN_TOKEN=OTHER).stderr
+    assert nested("", before=f"{program} context use staging > /dev/null;") == "production-default"
 
 
 def test_the_file_of_contexts(directory):

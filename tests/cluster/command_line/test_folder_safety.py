@@ -322,7 +322,7 @@ def test_the_guides_read_what_sync_writes(make_cluster, directory):
     cluster = make_cluster(1)
     client, ports = prepare(cluster)
     install_client(directory, client.request("GET", "/cairn.js").body.decode())
-    for prefix, files in (("flags", {"new-checkout": b"on\n", "dark-mode": b"off\n"}),
+    for prefix, files in (("flags", {"new-checkout": b"true\n", "dark-mode": b"false\n"}),
                           ("config", {"web": b'{"log":"debug"}\n'}), ("db", {"host": b"db2\n", "port": b"5433\r\n"}),
                           ("services/web", {"1": b"10.0.0.9:80\n"})):
         done(cairn(ports, "sync", fill(f"{directory}/{prefix}", files), prefix))

@@ -32,7 +32,8 @@ def helm(directory, *arguments, status=0):
 
 
 def objects_of(directory, *arguments):
-    items = [item for item in yaml.safe_load_all(helm(directory, "template", "db", "--namespace", "shop", *arguments)) if item]
+    text = helm(directory, "template", "db", "--namespace", "shop", *arguments)
+    items = [item for item in yaml.safe_load_all(text) if item]
     objects = {(item["kind"], item["metadata"]["name"]): item for item in items}
     assert len(objects) == len(items), "two objects have the same name"
     return objects

@@ -89,7 +89,8 @@ def test_a_cluster_with_rejoin_forms_although_lookups_are_slow(directory):
         host = network.host("host")
         host.answer_names_slowly(2.5)
         for node_id in (1, 2, 3):
-            host.serve("--id", str(node_id), "--data-dir", f"data-{node_id}", "--http", f"127.0.0.1:808{node_id}", "--rejoin",
+            host.serve("--id", str(node_id), "--data-dir", f"data-{node_id}", "--http", f"127.0.0.1:808{node_id}",
+                       "--rejoin",
                        "--raft", f"127.0.0.1:708{node_id}", "--initial-cluster", "1=a.test:7081,2=b.test:7082,3=c.test:7083")
         host.wait_for_log("started node")
         host.wait_for("set", "a", "b", "--endpoint", "127.0.0.1:8081")

@@ -21,7 +21,7 @@ import yaml
 import cluster as harness
 import conda_forge
 import manual
-from client import wait_until
+from client import bearer, wait_until
 from deployment import DEPLOY, skip_with_shared_libraries
 from lab import network_of
 from program import needs
@@ -112,7 +112,7 @@ class Kubernetes:
         token = (self.machine / "users.csv").read_text().partition(",")[0]
         trust = ssl.create_default_context(cafile=self.machine / "apiserver.crt")
         with self.network(), contextlib.closing(http.client.HTTPSConnection(self.address, 6443, context=trust)) as api:
-            api.request("GET", f"/api/v1/namespaces/{self.namespace}/{resource}", headers={"Authorization": f"Bearer {token}"})
+            api.request("GET", f"/api/v1/namespaces/{self.namespace}/{resource}", headers=bearer(token))
             return {item["metadata"]["name"]: item for item in json.load(api.getresponse())["items"]}
 
     def follow(self, place, part=slice(None), edit=str):

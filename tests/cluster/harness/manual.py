@@ -34,7 +34,7 @@ PIECE = re.compile(r"^#+ (?P<heading>[^\n]+)$|^(?: *<!-- not run: (?P<reason>[^\
 ENDLESS = re.compile(r"^(curl -N|cairn watch|cairn serve|exec) ", re.MULTILINE)
 REPEATED = re.compile(r"^.*(cairn status|promtool query)", re.MULTILINE)
 LANGUAGES = ("sh", "js", "python", "go")
-NUMBERED = {"index", "cursor", "current_index", "id"}
+NUMBERED = {"index", "cursor", "current_index", "deleted_index", "id"}
 LITERAL_INDEX = re.compile(r"""(\bundo|--(to|from|before|restore)|\b(at|after|since|until|before|compact(ion)?)
                                |index|cursor|etag|rev(ision)?|-match|last-event-id)
                                [ =:("'\\]+ [1-9]\d* (?![\w:/-])""", re.IGNORECASE | re.VERBOSE)

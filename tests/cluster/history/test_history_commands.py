@@ -225,6 +225,7 @@ def test_locks_and_leases_are_left_out(cluster, name):
     client.put(f"{name}/released", "x", ttl="1h")
     client.put(f"{name}/tied", "x", lease=f"{name}/released")
     then = transact(client, put(f"{name}/plain", "1"), put(f"{name}/taken", "1"))
+    transact(client, delete(f"{name}/taken"))
     index = transact(client, delete(f"{name}/released"), put(f"{name}/plain", "2"), put(f"{name}/owner", "x"),
                      put(f"{name}/taken", "x", ttl="1h"))
     client.put(f"{name}-outside", "x", lease=f"{name}/owner")

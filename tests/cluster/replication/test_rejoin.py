@@ -241,4 +241,5 @@ def test_a_wiped_node_that_waits_is_not_shown_as_a_voter(make_cluster):
     second.kill()
     wipe(third)
     third.start()
-    eventually(lambda: [each["role"] for each in first.status()["members"]] == ["voter", "voter", "learner"], "it has no vote")
+    eventually(lambda: [each["role"] for each in first.status()["members"]] == ["voter", "voter", "learner"],
+               "it has no vote")

@@ -383,8 +383,9 @@ TEST_CASE("client: the status reports the trouble of any store") {
     const std::string text = status_text(cluster);
     CAPTURE(text);
     for (const char* const part :
-         {"The cluster is nearly full", "(85 %), 6 values", "store a is full",
-          "store b has no leader", "store b is nearly full", "store c is damaged on node 2",
+         {"The cluster is nearly full", "(85 %), 6 values",
+          "store a refuses writes, because the cluster", "store b has no leader",
+          "store b is nearly full", "store c is damaged on node 2",
           "wait until the store b has a leader"}) {
         CHECK(text.find(part) != std::string::npos);
     }

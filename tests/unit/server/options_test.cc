@@ -232,7 +232,8 @@ TEST_CASE("every setting as a flag, from the environment and from the file") {
     // Each of them, but for those that exclude others, is in the help.
     std::istringstream help(run({"serve", "--help"}).out);
     for (std::string word; help >> word;) {
-        if (word.starts_with("[CAIRN_") && word != "[CAIRN_CONFIG]" && !word.ends_with("JOIN]")) {
+        if (word.starts_with("[CAIRN_") && word != "[CAIRN_CONFIG]" && !word.ends_with("JOIN]") &&
+            word != "[CAIRN_WAIT_FOR_INIT]") {
             const std::string variable = word.substr(1, word.find_first_of(",]") - 1);
             CHECK_MESSAGE(environment.erase(variable) == 1, variable);
         }

@@ -31,12 +31,12 @@ std::string mark_text(StreamMark mark, const fsm::Cursor& cursor) {
 
 std::string event_text(const fsm::Event& event) {
     return *stream_format(StreamEncoding::json)
-                .event(event, StreamKind::events, 0, fsm::Cursor::after(event));
+                .event(event, StreamKind::events, 0, fsm::Cursor::after(event), false);
 }
 
 std::string watch_text(const fsm::Event& event) {
     return *stream_format(StreamEncoding::json)
-                .event(event, StreamKind::watch, 0, fsm::Cursor::after(event));
+                .event(event, StreamKind::watch, 0, fsm::Cursor::after(event), false);
 }
 
 std::string present_text(const std::string& name, const fsm::Value& value) {

@@ -297,7 +297,8 @@ TEST_CASE("DELETE") {
     CHECK(api.status("DELETE", "/v1/values/a", {{"If-Match", "\"0\""}}) == 412);
     check_unchanged(api, "a", "x", 1);
     CHECK(api.status("DELETE", "/v1/values/a", {{"If-Match", tag(index)}}) == 200);
-    CHECK(api.json() == Json{{"name", "a"}, {"value", "x"}, {"index", index}});
+    CHECK(api.json() ==
+          Json{{"name", "a"}, {"value", "x"}, {"index", index}, {"deleted_index", index + 3}});
     CHECK(api.stored("a") == "(none)");
     api.put("a", "y");
     CHECK(api.status("DELETE", "/v1/values/a", {{"If-Match", "*"}}) == 200);

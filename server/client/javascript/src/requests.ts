@@ -129,5 +129,6 @@ export interface StreamMessage extends JsonBytes, Expiry {
   index?: number;
   expired?: boolean;
   deleted_index?: number;
+  more?: boolean;
   prev_value?: JsonBytes & { index: number };
 }

@@ -2,7 +2,7 @@
 import { parseJson } from "./names.js";
 import { attemptTime, type CallOptions, type Nodes } from "./nodes.js";
 import { endedByNode, openStream, type OpenStream } from "./opening.js";
-import { streamPath, type StreamKind, type StreamMessage } from "./requests.js";
+import type { StreamKind, StreamMessage } from "./requests.js";
 import { heartbeat_ms, silence_ms_max } from "./transport.js";
 import { decodeValue, expiryOf, type Bytes, type Expiry } from "./values.js";
 
@@ -33,6 +33,23 @@ async function* textsOf({ first, rest }: OpenStream): AsyncGenerator<string> {
   yield* rest;
 }
 
+/** Holds back the messages of a transaction until the last has come, so that no timer or frame runs between them. */
+class TransactionBuffer {
+  private readonly held: StreamMessage[] = [];
+  private held_length = 0;
+
+  /** Returns the messages to pass on now. */
+  take(message: StreamMessage, length: number): StreamMessage[] {
+    if (message.type === "progress" || message.type === "subscribed") return [message];
+    if (message.type === "gap") this.held.length = 0;
+    this.held_length += length;
+    // Deleting a folder can make millions of messages.
+    if (this.held.push(message) < 1000 && this.held_length < 16e6 && message.more) return [];
+    this.held_length = 0;
+    return this.held.splice(0);
+  }
+}
+
 /** All messages after `cursor`. Ends only with an error: that of the signal, or a refusal. */
 export async function* follow(
   nodes: Nodes,
@@ -43,6 +60,7 @@ export async function* follow(
 ): AsyncGenerator<StreamMessage> {
   const { prefix = false, signal, timeout, onConnection } = options;
   const timeout_ms = nodes.callTime(timeout);
+  const transaction = new TransactionBuffer();
   let cluster = "0";
   let lost: string | undefined;
   // Connections that fell silent since the stream last got on.
@@ -50,10 +68,9 @@ export async function* follow(
   while (true) {
     // From there, a node would send only changes, and so nothing about a value that a new cluster never had.
     if (kind === "watch" && !prefix && cursor === before_everything) cursor = undefined;
-    const path = streamPath(kind, name, prefix, cursor);
     const open_ms = attemptTime(timeout_ms, nodes.count);
     const silence_ms = () => silenceLimit(fruitless);
-    const stream = await openStream(nodes, { path, cluster, open_ms, silence_ms }, options, lost);
+    const stream = await openStream(nodes, { stream: { kind, name, prefix, cursor }, cluster, open_ms, silence_ms }, options, lost);
     let failure: unknown = endedByNode();
     try {
       void onConnection?.(null);
@@ -66,7 +83,7 @@ export async function* follow(
         // A first `progress` that only names the cluster must not move a new stream to the beginning of the history.
         if (has_place || message.type !== "progress") cursor = message.cursor;
         cluster = message.cluster ?? cluster;
-        yield message;
+        yield* transaction.take(message, text.length);
       }
     } catch (error) {
       failure = error;
@@ -87,6 +104,8 @@ export interface Update extends Expiry {
   /** Null: the value doesn't exist, was deleted or has expired. */
   value: Bytes | null;
   index: number;
+  /** With `prefix`: the folder is incomplete until an update without this, or until `onSynced`. */
+  more?: boolean;
 }
 
 /** Tells versions apart. The index alone doesn't: a cluster that was set up anew may give it to another value. */
@@ -113,7 +132,7 @@ export class Watched {
       const gone = [...(this.unconfirmed ?? [])];
       this.unconfirmed = null;
       for (const lost of gone) this.known.delete(lost);
-      return gone.map((lost) => ({ name: lost, value: null, index: parseInt(message.cursor) }));
+      return gone.map((lost) => ({ name: lost, value: null, index: parseInt(message.cursor), more: true }));
     }
     if (type !== "value" || name === undefined) return [];
     this.unconfirmed?.delete(name);
@@ -122,7 +141,8 @@ export class Watched {
     if (this.known.get(name) === now) return [];
     if (value === null && this.prefix) this.known.delete(name);
     else this.known.set(name, now);
-    return [{ name, value, index, ...expiryOf(message) }];
+    const more = message.more || (this.prefix && message.cursor === before_everything);
+    return [{ name, value, index, ...expiryOf(message), ...(more ? { more } : {}) }];
   }
 }
 
@@ -137,6 +157,8 @@ export interface Change extends Expiry {
   index: number;
   /** A TTL ended the value. */
   expired?: boolean;
+  /** Further changes of the same transaction follow. */
+  more?: boolean;
   previous?: { value: Bytes | null; index: number };
   /** Pass it to events() to get everything after this change. */
   cursor: string;
@@ -148,6 +170,7 @@ export function changeOf(message: StreamMessage): Change | null {
   if (type === "subscribed" || type === "progress" || type === "synced") return null;
   const change: Change = { type, name, value: decodeValue(message), index: deleted_index ?? index, cursor };
   Object.assign(change, expiryOf(message));
+  if (message.more) change.more = true;
   if (expired) change.expired = true;
   if (prev_value) change.previous = { value: decodeValue(prev_value), index: prev_value.index };
   return change;

@@ -2,12 +2,13 @@
 import { withToken, type Attempt } from "./attempt.js";
 import { errorOf, hasStatus } from "./error.js";
 import type { Nodes } from "./nodes.js";
-import { inStore, withQuery } from "./requests.js";
+import { inStore, streamPath, withQuery, type StreamKind } from "./requests.js";
+import { SharedSocket, type Await } from "./socket.js";
 
 /** What to ask a node for, and how long to wait. */
 export interface Asked {
-  /** With the query that nodes of every version know. */
-  path: string;
+  /** The parameters that nodes of every version know. */
+  stream: { kind: StreamKind; name: string; prefix: boolean; cursor?: string };
   /** Id of the cluster that gave out the cursor; "0": unknown. */
   cluster: string;
   /** For the first message. */
@@ -19,41 +20,9 @@ export interface Asked {
 export const heartbeat_ms = 1000;
 /** Nodes that don't know `heartbeat` send something every 9 seconds. */
 export const silence_ms_max = 20_000;
-// More waits only while the current values arrive: they can't be resumed in the middle.
-const waiting_max = 10_000;
 
-/** Waits for something from the node, and ends the attempt if that takes too long. */
-type Await = <T>(work: Promise<T>) => Promise<T>;
-
-/** The texts that a WebSocket receives, until it is closed. */
-async function* socketTexts(socket: WebSocket, attempt: Attempt, inTime: Await): AsyncGenerator<string> {
-  let waiting: string[] = [];
-  let is_open = true;
-  let wake = () => {};
-  const close = () => {
-    if (!is_open) return;
-    is_open = false;
-    socket.close();
-    wake();
-  };
-  socket.onmessage = ({ data }: MessageEvent<string>) => {
-    if (!is_open) return;
-    waiting.push(data);
-    if (waiting.length > waiting_max && !data.endsWith('"cursor":"0"}')) close();
-    else wake();
-  };
-  socket.onclose = close;
-  // In Node.js 22, no `close` follows a failed handshake.
-  socket.onerror = close;
-  attempt.signal.addEventListener("abort", close);
-  if (attempt.signal.aborted) close();
-  while (is_open || waiting.length > 0) {
-    const texts = waiting;
-    waiting = [];
-    yield* texts;
-    if (is_open && waiting.length === 0) await inTime(new Promise<void>((done) => (wake = done)));
-  }
-}
+/** For each client, the sockets that take further streams, by address and token. */
+const shared_sockets = new WeakMap<Nodes, Map<string, SharedSocket>>();
 
 /** The lines of a response. */
 async function* lineTexts(url: string, nodes: Nodes, attempt: Attempt, inTime: Await): AsyncGenerator<string> {
@@ -85,42 +54,50 @@ function prefersSockets(): boolean {
 }
 
 /** Null: a request has to do. */
-async function openSocket(url: string, nodes: Nodes): Promise<WebSocket | null> {
-  const { openSocket: open } = nodes.options;
-  if (!open && !prefersSockets()) return null;
-  const token = await nodes.token();
+function socketFor(base: string, token: string | undefined, nodes: Nodes): SharedSocket | null {
   // Other characters can't be in the name of a subprotocol.
   if (token !== undefined && !/^[\w!#$%&'*+.^`|~-]*$/.test(token)) return null;
+  const sockets = shared_sockets.get(nodes) ?? new Map<string, SharedSocket>();
+  const key = `${base} ${token ?? ""}`;
+  const found = sockets.get(key);
+  if (found) return found;
+  const { openSocket: open, store } = nodes.options;
   const protocols = token === undefined ? [] : ["cairn.v1.json", `cairn.bearer.${token}`];
-  const address = url.replace(/^http/, "ws");
-  return open ? open(address, protocols) : new WebSocket(address, protocols);
+  const address = base.replace(/^http/, "ws") + inStore("/v1/stream", store);
+  const socket = new SharedSocket(open ? open(address, protocols) : new WebSocket(address, protocols), () => {
+    if (sockets.get(key) === socket) sockets.delete(key);
+  });
+  shared_sockets.set(nodes, sockets.set(key, socket));
+  return socket;
 }
 
-async function* textsAt(url: string, asked: Asked, nodes: Nodes, attempt: Attempt): AsyncGenerator<string> {
+/** `newer` has the parameters that older nodes reject. */
+async function* textsAt(base: string, asked: Asked, newer: Record<string, string>, nodes: Nodes, attempt: Attempt): AsyncGenerator<string> {
   let has_message = false;
   const inTime: Await = (work) => attempt.unlessSilent(has_message ? asked.silence_ms() : asked.open_ms, work);
-  const socket = await openSocket(url, nodes);
-  for await (const text of socket ? socketTexts(socket, attempt, inTime) : []) {
+  const socket = nodes.options.openSocket || prefersSockets() ? socketFor(base, await nodes.token(), nodes) : null;
+  for await (const text of socket?.subscribe({ ...asked.stream, ...newer }, attempt, inTime) ?? []) {
     has_message = true;
     yield text;
   }
   attempt.signal.throwIfAborted();
   if (has_message) return;
   // Browsers don't say why a WebSocket failed. A request gets the error, or the stream if a proxy blocks WebSockets.
+  const { kind, name, prefix, cursor } = asked.stream;
+  const url = withQuery(base + inStore(streamPath(kind, name, prefix, cursor), nodes.options.store), newer);
   for await (const text of lineTexts(url, nodes, attempt, inTime)) {
     has_message = true;
     yield text;
   }
 }
 
-/** The messages of the node at `base`, until it ends the stream. The caller ends `attempt`, which closes the connection. */
+/** The messages of the node at `base`, until it ends the stream. The caller ends `attempt`, which ends the stream. */
 export async function* textsFrom(base: string, asked: Asked, nodes: Nodes, attempt: Attempt): AsyncGenerator<string> {
-  const url = base + inStore(asked.path, nodes.options.store);
   try {
-    yield* textsAt(withQuery(url, { heartbeat: `${heartbeat_ms / 1000}s`, cluster: asked.cluster }), asked, nodes, attempt);
+    yield* textsAt(base, asked, { heartbeat: `${heartbeat_ms / 1000}s`, cluster: asked.cluster }, nodes, attempt);
   } catch (error) {
     if (!hasStatus(error, 400)) throw error;
     // Older nodes reject both parameters. That isn't remembered, because the node may be upgraded before the next time.
-    yield* textsAt(url, { ...asked, silence_ms: () => silence_ms_max }, nodes, attempt);
+    yield* textsAt(base, { ...asked, silence_ms: () => silence_ms_max }, {}, nodes, attempt);
   }
 }

@@ -1,5 +1,6 @@
 // What a write does with the expiry and the lease of a value. A TTL is only ever sent as somebody typed it: the
 // deadline that this page knows may have been renewed since.
+import { hasStatus } from "cairn-client/error";
 import { withQuery, type SetOptions } from "cairn-client/requests";
 import { expiryOf, type Expiry } from "cairn-client/values";
 import { cairn } from "../connection/connection";
@@ -40,4 +41,18 @@ export async function lastExpiry(name: string): Promise<Expiry | null> {
     // The caller asks the person instead.
     return null;
   }
+}
+
+/** Whether the value was permanent at the first of these indexes that the history still has. */
+export async function wasPermanent(name: string, indexes: readonly number[]): Promise<boolean> {
+  for (const at of indexes) {
+    try {
+      const past = await cairn.get(name, { at });
+      return past !== null && isPermanent(past);
+    } catch (error) {
+      // Older nodes can't read the past.
+      if (!hasStatus(error, 400, 410)) throw error;
+    }
+  }
+  return false;
 }

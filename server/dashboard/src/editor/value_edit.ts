@@ -10,7 +10,7 @@ import { problemText } from "../connection/api";
 import type { Clash } from "./conflict";
 import { cairn } from "../connection/connection";
 import { mayBeApplied, withLeader } from "../connection/leader";
-import { expiryOptions, isPermanent, lastExpiry, no_input, type ExpiryInput } from "./expiry";
+import { expiryOptions, isPermanent, lastExpiry, wasPermanent, no_input, type ExpiryInput } from "./expiry";
 import type { AskedExpiry } from "./expiry_question";
 import { Store } from "../base/store";
 import { bytesOfDraft, draftOf, empty_draft, sameBytes, textDraft, type Draft } from "./value_text";
@@ -194,9 +194,13 @@ export class ValueEdit {
     });
   }
 
-  /** Writes an earlier version, unless the value has changed since `current`. */
-  async restore(value: Bytes, current: Value | null): Promise<boolean> {
-    const plan = async () => (current ? { keepExpiry: true, ...conditionOf(current) } : this.recreation());
+  /** Writes an earlier version, unless the value has changed since `current`. It was current at `indexes`. */
+  async restore(value: Bytes, current: Value | null, indexes: readonly number[]): Promise<boolean> {
+    const plan = async () => {
+      const was_permanent = await wasPermanent(this.state.get().name, indexes);
+      if (was_permanent) return conditionOf(current);
+      return current ? { keepExpiry: true, ...conditionOf(current) } : this.recreation();
+    };
     const is_saved = await this.write(value, plan);
     if (is_saved || this.state.get().clash) this.show(value);
     return is_saved;
@@ -259,8 +263,8 @@ export class ValueEdit {
       const expiry = await this.askExpiry("upgrade", before);
       return expiry !== null && this.send(value, { ...expiry, index: options.index });
     }
-    // Undo leaves out values that expire.
-    const offers_undo = isPermanent(before ?? {}) && !options.ttl && !options.lease;
+    // Undo leaves out temporary values, but takes back the override of a permanent one.
+    const offers_undo = isPermanent(before ?? {}) && !(options.ttl && options.create) && !options.lease;
     tell(options.create ? "Value created." : "Value changed.", offers_undo ? [index] : []);
     // The stream brings the new deadline.
     const saved = { name, value, index, ...expiryOf(options.keepExpiry ? (before ?? {}) : { lease: options.lease }) };

@@ -12,7 +12,7 @@ import { curlLine } from "../connection/curl";
 import { DeleteValue } from "./delete_value";
 import { Question } from "../parts/dialog";
 import { Difference } from "./difference";
-import { ExpiryQuestion } from "./expiry_question";
+import { lazyView } from "../parts/lazy_view";
 import { moment } from "../base/format";
 import { useKey } from "../base/keys";
 import { kubernetesKind } from "../base/kubernetes";
@@ -29,6 +29,8 @@ import { useValueFeed } from "./value_feed";
 import { downloadValue } from "./value_file";
 import { ValueForm } from "./value_form";
 import { changeText, Timeline, useVersions, type Versions } from "./value_history";
+
+const ExpiryQuestion = lazyView(async () => (await import("../folders/dialogs")).ExpiryQuestion);
 
 /** Asks before what is typed is lost: by leaving for another place, or by closing. */
 function useDraftGuard(edit: ValueEdit) {
@@ -125,7 +127,9 @@ function VersionView({ history, version, live, fixed, edit }: VersionProps) {
   const restored = contentOf(history, version);
   const is_current = live?.index === version.index;
   const restore = async () => {
-    if (restored === null || !(await edit.restore(restored, live))) return;
+    const position = versions.indexOf(version) + (version.value === null ? 1 : 0);
+    const [own, next] = [versions[position], versions[position - 1]];
+    if (restored === null || !(await edit.restore(restored, live, own && next ? [own.index, next.index - 1] : []))) return;
     openValue(edit.state.get().name);
   };
   return (

@@ -2,3 +2,4 @@
 export { DeleteDialog } from "./delete_dialog";
 export { ExportDialog } from "./export_dialog";
 export { ImportDialog } from "./import_dialog";
+export { ExpiryQuestion } from "../editor/expiry_question";

@@ -59,6 +59,9 @@ function Steps({ steps }: { steps: readonly Step[] }) {
   );
 }
 
+/** An undo never brings back a value with a TTL. */
+const canBeUndone = (steps: readonly Step[]) => !steps.some((step) => isWritten(step) && step.current?.expire);
+
 function Preview({ plan: { steps, refusal, needs_command }, transactions, command }: { plan: Plan; transactions: number; command: string }) {
   return (
     <>
@@ -66,8 +69,8 @@ function Preview({ plan: { steps, refusal, needs_command }, transactions, comman
       {needs_command && <pre class="restore-command">{command}</pre>}
       {!refusal && transactions === 0 && <p role="status">{steps.length > 0 ? "There is nothing to write." : "There is no difference."}</p>}
       {steps.length > 0 && <Steps steps={steps} />}
-      {!steps.every(isWritten) && <p class="note">Locks, leases and values with a TTL are left out: they aren't revived, changed or deleted.</p>}
-      {!refusal && transactions === 1 && <p class="note">This is one transaction, which you can undo. If one of these values changes first, nothing is written.</p>}
+      {!steps.every(isWritten) && <p class="note">Locks, leases and other temporary values are left out: they aren't revived, changed or deleted.</p>}
+      {!refusal && transactions === 1 && <p class="note">This is one transaction{canBeUndone(steps) && ", which you can undo"}. If one of these values changes first, nothing is written.</p>}
       {!refusal && transactions > 1 && (
         <p class="warn">
           This takes {count(transactions)} transactions. Other clients can see a part of it meanwhile. It stops if one of these values changes.
@@ -114,7 +117,7 @@ function RestoreDialog({ title, verb, command, to_finish, is_confirmed, plan: re
       const state = writer.written > 0 ? ` Changed ${count(writer.written)} of ${counted(total, "value")}. ${to_finish}` : none;
       throw new Error(problemText(error) + state);
     });
-    tell(doneText(verb, writer, (plan?.steps.length ?? 0) - total), writer.indexes);
+    tell(doneText(verb, writer, (plan?.steps.length ?? 0) - total), canBeUndone(batches.flat()) ? writer.indexes : []);
     onClose();
   };
   const result = is_tried ? task.result : null;

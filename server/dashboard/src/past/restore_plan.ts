@@ -57,9 +57,21 @@ function isRestored({ current, wanted }: Step): boolean {
   return isSame(current?.value ?? null, wanted) && current?.expire === undefined;
 }
 
+const ends = (value?: Expiry | null) => value?.expire !== undefined || value?.lease !== undefined;
+
+/** A lock is created with its TTL. A TTL on a value that was permanent is an override, unless it was deleted in between. */
+export function isOverride(before: Expiry | null | undefined, now: Expiry | null | undefined): boolean {
+  return Boolean(before) && !ends(before) && now?.expire !== undefined && now.lease === undefined;
+}
+
+/** Whether it only creates, renews or ends a temporary value, such as a lock. */
+export function isTemporaryChange(change: PastChange): boolean {
+  return (change.type === "deleted" || ends(change)) && (change.type === "created" || ends(change.previous));
+}
+
 /** Why the history alone rules out taking this change back; empty: it doesn't. */
 export function omissionOfChange(change: PastChange): string {
-  return change.expired ? "expired" : omissionOf(change.name, change.previous ?? null, change.type === "deleted" || change.expiryChanged ? null : change);
+  return change.expired ? "expired" : omissionOf(change.name, change.previous ?? null, change.type === "deleted" || change.expiryChanged || isOverride(change.previous, change) ? null : change);
 }
 
 /**
@@ -74,9 +86,9 @@ export function undoSteps(changes: readonly PastChange[], currents: ReadonlyMap<
     const omission = omissionOfChange(change);
     if (omission) return [{ name, current: written, wanted, omission }];
     const current = currents.get(name) ?? null;
-    if (change.expiryChanged) {
+    if (change.expiryChanged || isOverride(previous, change)) {
       // The value also comes back if this TTL has ended it.
-      return [{ name, current, wanted, omission: "", is_newer: current ? current.index !== change.valueIndex : deleted_again.has(name) }];
+      return [{ name, current, wanted, omission: "", is_newer: current ? current.index !== (change.valueIndex ?? change.index) : deleted_again.has(name) }];
     }
     if (isSame(written?.value ?? null, wanted)) return [];
     if (current?.index !== written?.index || deleted_again.has(name)) return [{ name, current, wanted, omission: "", is_newer: true }];
@@ -85,13 +97,12 @@ export function undoSteps(changes: readonly PastChange[], currents: ReadonlyMap<
   });
 }
 
-/** Both maps have all values of the folder. */
-export function revertSteps(past: ReadonlyMap<string, Stored>, currents: ReadonlyMap<string, Stored>): Step[] {
-  const ends = (value: Stored | null) => value?.expire !== undefined || value?.lease !== undefined;
+/** Both maps have all values of the folder. `overridden` has the names with an override. */
+export function revertSteps(past: ReadonlyMap<string, Stored>, currents: ReadonlyMap<string, Stored>, overridden?: ReadonlySet<string>): Step[] {
   return [...new Set([...past.keys(), ...currents.keys()])].sort().flatMap((name) => {
     const [before, current] = [past.get(name) ?? null, currents.get(name) ?? null];
     // The same index means that the value has at most got a TTL, which the revert takes back.
-    const omission = omissionOf(name, before, !ends(before) && current?.index === before?.index ? null : current);
+    const omission = omissionOf(name, before, overridden?.has(name) || (!ends(before) && current?.index === before?.index) ? null : current);
     const step = { name, current, wanted: before?.value ?? null, omission };
     return isSame(current?.value ?? null, step.wanted) && ends(before) === ends(current) ? [] : [step];
   });

@@ -1,6 +1,6 @@
 // The requests of an undo or a revert: it reads what differs, and later writes what the preview showed.
-import { CairnError, hasStatus } from "cairn-client/error";
-import type { Operation } from "cairn-client/requests";
+import { CairnError, hasStatus, isMissing } from "cairn-client/error";
+import { namePath, withQuery, type Operation } from "cairn-client/requests";
 import { visibleName } from "../base/bytes";
 import { cairn } from "../connection/connection";
 import { session } from "../connection/session";
@@ -8,7 +8,7 @@ import { commonFolder } from "../events/timeline";
 import { operations_max, readNames } from "../folders/transactions";
 import { readFirstNames, sortedNames } from "../leases/reading";
 import { held_bytes_max, held_values_max, readChanges, type LogEntry } from "./reading";
-import { deletedNames, hiddenRefusal, omissionOfChange, planOf, revertSteps, too_large, undoSteps, type Plan, type Step, type Stored } from "./restore_plan";
+import { deletedNames, hiddenRefusal, isOverride, isTemporaryChange, omissionOfChange, planOf, revertSteps, too_large, undoSteps, type Plan, type Step, type Stored } from "./restore_plan";
 
 const names_at_once = 4 * operations_max;
 // With more names than this, one search of their folder covers them all.
@@ -43,7 +43,7 @@ async function readCurrents(names: readonly string[], signal: AbortSignal): Prom
   return currents;
 }
 
-/** Those of the names that a client has changed after the index. Null: their folder has too many changes to search. */
+/** Those of the names that a client has changed after the index, other than for a later lock. Null: their folder has too many changes to search. */
 async function readChangedSince(names: readonly string[], since: number, signal: AbortSignal): Promise<Set<string> | null> {
   const wanted = new Set(names);
   const changed = new Set<string>();
@@ -53,7 +53,10 @@ async function readChangedSince(names: readonly string[], since: number, signal:
     do {
       if ((pages += 1) > search_pages_max) return null;
       const page = await readChanges({ prefix, since }, { limit: 1000, keys_only: "true", after }, signal);
-      for (const { name, expired } of page.changes) if (!expired && wanted.has(name)) changed.add(name);
+      for (const change of page.changes) {
+        const is_lock = isTemporaryChange(change) && (change.previous?.index ?? Infinity) > since;
+        if (!change.expired && !is_lock && wanted.has(change.name)) changed.add(change.name);
+      }
       after = page.next;
     } while (after !== undefined);
   }
@@ -82,15 +85,31 @@ export async function planUndo({ index, changes, hidden, is_whole }: LogEntry, s
   const currents = is_whole && (await readCurrents(names, signal));
   if (!currents) return too_large;
   // A missing value has no index that would show a later write.
-  const missing = changes.filter((change) => (change.type === "deleted" || change.expiryChanged) && !omissionOfChange(change) && !currents.has(change.name));
+  const missing = changes.filter((change) => (change.type === "deleted" || isOverride(change.previous, change)) && !omissionOfChange(change) && !currents.has(change.name));
   const deleted_again = await readChangedSince(missing.map(({ name }) => name), index, signal);
   return deleted_again ? completePlan(undoSteps(changes, currents, deleted_again), signal) : too_large;
+}
+
+async function readOverridden(past: Map<string, Stored>, currents: Map<string, Stored>, signal: AbortSignal): Promise<Set<string>> {
+  const names = new Set<string>();
+  for (const [name, before] of past) {
+    if (!isOverride(before, currents.get(name))) continue;
+    const path = withQuery(namePath("/v1/values/", name), { details: "true" });
+    try {
+      const { create_index } = (await cairn.request({ method: "GET", path }, { signal })) as { create_index: number };
+      if (create_index <= before.index) names.add(name);
+    } catch (error) {
+      if (!isMissing(error)) throw error;
+      currents.delete(name); // it has just expired
+    }
+  }
+  return names;
 }
 
 export async function planRevert(prefix: string, index: number, signal: AbortSignal): Promise<Plan> {
   const past = await readFolder(prefix, index, signal);
   const currents = past && (await readFolder(prefix, undefined, signal));
-  return past && currents ? completePlan(revertSteps(past, currents), signal) : too_large;
+  return past && currents ? completePlan(revertSteps(past, currents, await readOverridden(past, currents, signal)), signal) : too_large;
 }
 
 function changedText(name: string, others = 0): string {

@@ -1,0 +1,32 @@
+// Passes a command's connection to each `cairn` that runs under it, in one variable. The usual
+// variables can't do that: they lack the token's file, and other programs read them too.
+//
+// For the main thread, before others start.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "server/client/session/connection.h"
+#include "server/client/session/contexts.h"
+#include "server/settings/environment.h"
+
+namespace cairn::client {
+
+inline constexpr const char* parent_variable = "CAIRN_PARENT";
+
+struct Parent {
+    std::string context_name;      // empty: none
+    std::string ignored_variable;  // see Connection
+    Context settings;
+    // What is left of the environment without the variables that the parent has already weighed.
+    server::Environment variables;
+};
+
+// Changes the environment of this process. The variable holds no secret.
+void pass_on_connection(const Connection& connection);
+
+// Returns none if no `cairn` has started this one.
+std::optional<Parent> find_parent(const server::Environment& environment);
+
+}  // namespace cairn::client

@@ -1,0 +1,47 @@
+"""A TTL on a permanent value is an override, which is taken back. A lock is left alone."""
+import pathlib
+
+from cluster_backups import cairn
+from stores import eventually
+
+
+def test_a_permanent_version_comes_back_as_permanent(make_cluster, directory):
+    cluster = make_cluster(1)
+    client = cluster.leader().client()
+    index = client.put("app/log", "info").json["index"]
+    for ttl, line in (("1h", f"history app/log --restore {index}"), ("1h", "undo --last"),
+                      ("1h", f"revert app/ --to {index}"), ("1h", f"revert app/log --to {index}"), ("10ms", "undo --last")):
+        cairn(cluster, "set", "app/log", "debug", "--ttl", ttl)
+        eventually(lambda ttl=ttl: ttl == "1h" or client.get("app/log").status == 404, "the override expires")
+        cairn(cluster, "lock", "app/lock", "--", "/bin/true")
+        cairn(cluster, *line.split())
+        found = client.get("app/log").json
+        assert found["value"] == "info" and "expire" not in found, line
+    cairn(cluster, "set", "app/log", "debug", "--ttl", "1h")
+    pathlib.Path(directory, "log").write_text("debug")
+    assert "keeps the TTL" in cairn(cluster, "sync", directory, "app/").stderr
+
+
+def test_a_lock_with_the_name_of_a_deleted_value(make_cluster):
+    cluster = make_cluster(3)
+    client = cluster.followers()[0].client()
+    index = client.put("app/job", "same").json["index"]
+    first, retry = (client.request("DELETE", "/v1/values/app/job", headers={"Idempotency-Key": "k"}).json for _ in "12")
+    assert first == retry
+    cairn(cluster, "set", "app/job", "same", "--ttl", "1h")
+    assert "left out" in cairn(cluster, "revert", "app/", "--to", str(index)).stdout
+    cairn(cluster, "undo", str(retry["deleted_index"]), status=4)
+    cairn(cluster, "delete", "app/job")
+    cairn(cluster, "undo", str(retry["deleted_index"]))
+    assert client.get("app/job").json.keys() == {"name", "value", "index"}
+
+
+def test_undo_last_takes_no_override_for_a_lock(make_cluster):
+    cluster = make_cluster(1)
+    for last in ("set log trace --ttl 1h", "delete log"):
+        for line in ("set log info", "set log debug --ttl 1h", f"set other {last[0]}", last):
+            cairn(cluster, *line.split())
+        assert "left out log" in cairn(cluster, "undo", "--last", status=1).stdout
+    for line in ("set lock me --ttl 1h", "set other wrong", "delete lock", "undo --last"):
+        cairn(cluster, *line.split())
+    assert cluster.leader().client().get("other").json["value"] == "d"
