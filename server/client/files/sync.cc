@@ -153,8 +153,9 @@ void hide_ignored_by_git(const FolderOptions& options, const FolderFiles& files,
 }
 
 // The line of a change says that it keeps its TTL. This is for the values without such a line.
-void warn_of_ttls(const std::string& prefix, const FolderFiles& files, const StoredValues& values,
-                  bool is_json) {
+// Returns false if printing has failed.
+bool print_kept_ttls(const std::string& prefix, const FolderFiles& files,
+                     const StoredValues& values, bool is_json) {
     std::set<std::string> expiring;
     for (const auto& [rest, value] : values) {
         if (value.expires && value.lease.empty() && files.contains(rest) &&
@@ -162,10 +163,15 @@ void warn_of_ttls(const std::string& prefix, const FolderFiles& files, const Sto
             expiring.insert(prefix + rest);
         }
     }
-    if (!expiring.empty()) {
-        complain("warning: sync keeps the TTL of " + listed_paths(expiring) +
-                 "; to make a value permanent, write it with cairn set");
+    if (expiring.empty()) {
+        return true;
     }
+    const std::string text = "sync keeps the TTL of " + listed_paths(expiring) +
+                             "; to make a value permanent, write it with cairn set";
+    if (is_json) {
+        complain(text);
+    }
+    return is_json || print(text + "\n");
 }
 
 }  // namespace
@@ -206,7 +212,6 @@ int sync_folder(const FolderOptions& options, const PlanOptions& writing, Sessio
     }
     SyncPlan plan = SyncPlanner(options, files, values).plan();
     hide_ignored_by_git(options, files, plan);
-    warn_of_ttls(options.prefix, files, values, session.json);
     const auto operation_at = [&](std::size_t position) {
         const auto& [change, stored, keeps_expiry] = plan.steps[position];
         return planned_operation(options.prefix + change->rest, stored, change->after,
@@ -215,7 +220,8 @@ int sync_folder(const FolderOptions& options, const PlanOptions& writing, Sessio
     PlanWriter writer(writing, session, {plan.steps.size(), operation_at},
                       "run the command again for the rest");
     if (!writer.announce() ||
-        !print_changes(session, options.prefix, options.prefix, plan.changes, !writing.keys_only)) {
+        !print_changes(session, options.prefix, options.prefix, plan.changes, !writing.keys_only) ||
+        !print_kept_ttls(options.prefix, files, values, session.json)) {
         return exit_refused;
     }
     int status = options.dry_run ? writer.rehearse() : writer.write();

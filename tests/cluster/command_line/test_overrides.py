@@ -19,7 +19,7 @@ def test_a_permanent_version_comes_back_as_permanent(make_cluster, directory):
         assert found["value"] == "info" and "expire" not in found, line
     cairn(cluster, "set", "app/log", "debug", "--ttl", "1h")
     pathlib.Path(directory, "log").write_text("debug")
-    assert "keeps the TTL" in cairn(cluster, "sync", directory, "app/").stderr
+    assert "keeps the TTL" in cairn(cluster, "sync", directory, "app/").stdout
 
 
 def test_a_lock_with_the_name_of_a_deleted_value(make_cluster):
