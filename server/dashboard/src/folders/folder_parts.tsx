@@ -81,7 +81,7 @@ export interface FolderDialogProps {
   onClose(): void;
 }
 
-type Dialogs = typeof import("./dialogs");
+type Dialogs = Omit<typeof import("./dialogs"), "ExpiryQuestion">;
 
 /** Items for the menu of a list, and the dialog that one of them has opened. */
 export function useFolderActions(prefix: string): { items: MenuItem[]; dialog: ComponentChildren } {
