@@ -27,7 +27,7 @@ struct PeerProbe {
     std::string failure = {};  // why there is no reply
 };
 
-// What is at the address of --join.
+// The result of asking the address of --join for its cluster.
 struct JoinStatus {
     enum class Kind : std::uint8_t {
         nothing,   // no connection, a proxy without backends, or a node that is no member either

@@ -19,7 +19,7 @@ struct Parent {
     std::string context_name;      // empty: none
     std::string ignored_variable;  // see Connection
     Context settings;
-    // What is left of the environment without the variables that the parent has already weighed.
+    // This omits the variables that the parent has already applied or overruled.
     server::Environment variables;
 };
 
