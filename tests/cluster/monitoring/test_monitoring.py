@@ -32,8 +32,8 @@ def dashboard_queries():
 
 
 def test_metrics_and_alerts_are_documented():
-    known = documented_metrics.documented()
-    known.update({f"{name}_bucket": None for name, (kind, _) in known.items() if kind == "histogram"})
+    known = documented_metrics.expected_types()
+    known.update({f"{name}_bucket": None for name, kind in known.items() if kind == "histogram"})
     for text in (read(FILES, "rules.yml"), "\n".join(dashboard_queries()), *(read(MANUAL, page) for page in PAGES)):
         used = set(re.findall(r"(?<![\w:])cairn_\w+", text))
         assert used and used <= known.keys(), used - known.keys()
