@@ -36,7 +36,7 @@ metadata:
 spec:
   serviceName: cairn-nodes
   replicas: 3
-  # The number of a pod is the id of its node, which is never used again. See server/docs/kubernetes-manifests.md before you change it.
+  # The number of a pod is the id of its node, which is never used again. See README.md before you change it.
   ordinals: {start: 1}
   # Nodes are ready only when a majority runs.
   podManagementPolicy: Parallel

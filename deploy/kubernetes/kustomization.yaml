@@ -1,4 +1,4 @@
-# kubectl apply -k deploy/kubernetes; server/docs/kubernetes-manifests.md says what to prepare.
+# kubectl apply -k deploy/kubernetes; README.md says what to prepare.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [cairn.yaml]

@@ -97,7 +97,7 @@ class Engine:
 
 
 def test_certificates_have_every_name_that_the_manifests_allow(directory):
-    (command,) = re.findall(r"cairn (certs certs cairn-.*)", manual.read("kubernetes-manifests.md"))
+    (command,) = re.findall(r"cairn (certs certs cairn-.*)", manual.read(manual.MANIFESTS))
     subprocess.run(["bash", "-c", f'"$0" {command}', harness.binary], cwd=directory, check=True)
     for number in (1, 9):
         pod = environment_of_pod(number)

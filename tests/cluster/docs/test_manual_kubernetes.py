@@ -254,9 +254,9 @@ def test_single_pod_is_repaired_and_grows(directory):
 
 
 @harness.nightly("kubernetes")
-@manual.covers("kubernetes-manifests.md")
+@manual.covers(manual.MANIFESTS)
 def test_manifests_and_their_move_to_the_chart(directory):
-    page = "kubernetes-manifests.md"
+    page = manual.MANIFESTS
     with kube_cluster.running(directory) as kubernetes:
         (kubernetes.home / "bin" / "cairn").symlink_to(harness.binary)
         kubernetes.follow(f"{page}#Set up a cluster")

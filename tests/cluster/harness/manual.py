@@ -28,7 +28,8 @@ from client import wait_until
 ROOT = harness.ROOT
 MANUAL = os.path.join(ROOT, "server", "docs")
 README, NPM_README = "../../README.md", "../client/javascript/README.md"
-PAGES = [README, NPM_README, *sorted(glob.glob("**/*.md", root_dir=MANUAL, recursive=True))]
+MANIFESTS = "../../deploy/kubernetes/README.md"
+PAGES = [README, NPM_README, MANIFESTS, *sorted(glob.glob("**/*.md", root_dir=MANUAL, recursive=True))]
 PIECE = re.compile(r"^#+ (?P<heading>[^\n]+)$|^(?: *<!-- not run: (?P<reason>[^\n]+) -->\n)?"
                    r"(?P<indent> *)```(?P<language>\w*)\n(?P<text>.*?)^(?P=indent)```$", re.MULTILINE | re.DOTALL)
 ENDLESS = re.compile(r"^(curl -N|cairn watch|cairn serve|exec) ", re.MULTILINE)
