@@ -192,7 +192,7 @@ def restore_on_new_machines(lab, moment, state):
     wait_for(lambda: sum(name.endswith(".backup") for name in bucket_files(lab) - before) >= len(STORES),
              "the bucket has every store of the new cluster")
     lab.run(TOOLS, f"cairn verify {BACKUPS}")
-    lab.reader.run(f"cairn store restore undeleted cairn.backup --from tenant-2 --to {moment}")
+    lab.reader.run(f"cairn store restore undeleted $BACKUP --from tenant-2 --to {moment}")
     assert Admin(lab).state()["undeleted"][1] == state["tenant-2"][1]
 
 
