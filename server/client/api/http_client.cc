@@ -82,6 +82,7 @@ bool take_piece(std::string_view piece, Asking& asking) {
 template <class Stream>
 Task read_body(Stream& stream, beast::flat_buffer& buffer, Parser& parser, Asking& asking) {
     std::array<char, 16384> piece;
+    buffer.reserve(4 * piece.size());  // otherwise Beast reads only 512 bytes at a time
     while (!parser.is_done()) {
         parser.get().body().data = piece.data();
         parser.get().body().size = piece.size();
