@@ -393,7 +393,7 @@ void encode_output(const Output& output, server::v1::CommandOutput& message) {
 }
 
 std::optional<Output> decode_output(const server::v1::CommandOutput& message) {
-    if (message.status() > static_cast<std::uint32_t>(Status::frozen) ||
+    if (message.status() > static_cast<std::uint32_t>(Status::suspended) ||
         message.kind() > static_cast<std::uint32_t>(Output::Kind::etcd)) {
         return std::nullopt;
     }

@@ -215,7 +215,7 @@ std::size_t work_of_entry(const StateMachine& machine, std::int64_t stamp_ns,
                        machine.kept().outcomes().size() +
                        (machine.history_bytes() + machine.kept().bytes()) / sizeof(PastValue);
     }
-    if (counter.has_overdue && !is_etcd_command(command)) {
+    if (counter.has_overdue && !machine.is_suspended() && !is_etcd_command(command)) {
         counter.add_expiry(machine.expiring_per_entry() + more_expiring, now_ns);
     }
     return counter.work;

@@ -6,10 +6,20 @@
 
 namespace cairn::fsm {
 
+namespace {
+
+// Backups have an earlier format, in which these values of fenced_index stand for a suspension. No
+// reservation has so low an index, so earlier releases can read and replay such a backup.
+constexpr Index fence_of_suspended = 1;
+constexpr Index fence_of_moved = 2;
+
+}  // namespace
+
 Output Freeze::run(const server::v1::FreezeCommand& command, std::uint64_t values,
                    const TokenTable& tokens) {
-    if (!command.has_freeze()) {
-        fenced_index = std::max(fenced_index, command.fence());
+    if (!command.has_freeze() && !command.has_set_suspension()) {
+        fenced_index =
+            std::max(fenced_index, command.fence() > fence_of_moved ? command.fence() : 0);
         successor = successor == command.thaw() && successor != deletion ? 0 : successor;
         return {};
     }
@@ -20,11 +30,38 @@ Output Freeze::run(const server::v1::FreezeCommand& command, std::uint64_t value
         return {.status = successor == command.freeze() ? Status::ok : Status::frozen};
     }
     if ((command.only_if_empty() && values > 0) ||
+        (command.has_expected_suspension() &&
+         Suspension::decode(command.expected_suspension()) != suspension) ||
         (command.has_tokens_digest() && command.tokens_digest() != digest_of_tokens(tokens))) {
         return {.status = Status::conflict, .index = values};
     }
-    successor = command.freeze();
+    if (command.has_set_suspension()) {
+        suspension = Suspension::decode(command.set_suspension());
+    } else {
+        successor = command.freeze();
+    }
     return {};
+}
+
+void Freeze::encode(Version version, server::v1::SnapshotFields& fields) const {
+    fields.set_successor(version >= freeze_version ? successor : 0);
+    fields.set_fenced_index(version >= freeze_version ? fenced_index : 0);
+    fields.clear_suspension();
+    if (version >= suspension_version && suspension != Suspension()) {
+        suspension.encode(*fields.mutable_suspension());
+    } else if (version >= freeze_version && suspension.is_suspended) {
+        fields.set_fenced_index(suspension.is_for_move() ? fence_of_moved : fence_of_suspended);
+    }
+}
+
+Freeze Freeze::decode(const server::v1::SnapshotFields& fields) {
+    const Index fence = fields.fenced_index();
+    if (fence == fence_of_suspended || fence == fence_of_moved) {
+        const auto stage =
+            fence == fence_of_moved ? StoreMove::Stage::left : StoreMove::Stage::none;
+        return {.successor = fields.successor(), .suspension = {true, {stage}}};
+    }
+    return {fields.successor(), fence, Suspension::decode(fields.suspension())};
 }
 
 // Ids come from hashes of secrets that the nodes draw, so their sum is as good as a hash.

@@ -82,13 +82,20 @@ Output single_write_output(const Write& write, Write::Outcome outcome,
     return output;
 }
 
-bool is_refused_by(const Freeze& freeze, const server::v1::Command& command) {
+Status check_freeze(const Freeze& freeze, const server::v1::Command& command) {
     const Index reservation = command.tokens().reservation();
     const bool is_from_client = command.has_value() || command.has_tokens() ||
                                 command.has_transaction() || command.has_etcd() ||
                                 command.has_forget();
-    return (freeze.is_frozen() && is_from_client) ||
-           (reservation != 0 && reservation <= freeze.fenced_index);
+    if ((freeze.is_frozen() && is_from_client) ||
+        (reservation != 0 && reservation <= freeze.fenced_index)) {
+        return Status::frozen;
+    }
+    // An operator may want to lock a client out before resuming. The copy of a move would miss
+    // that.
+    const bool is_allowed = command.tokens().revoke() != 0 && !freeze.suspension.is_for_move();
+    return freeze.suspension.is_suspended && is_from_client && !is_allowed ? Status::suspended
+                                                                           : Status::ok;
 }
 
 }  // namespace
@@ -96,8 +103,8 @@ bool is_refused_by(const Freeze& freeze, const server::v1::Command& command) {
 Output StateMachine::Interpreter::run(std::string_view bytes, bool is_awaited) {
     // Protobuf's parser would add two thirds to the time of this most common command.
     const std::optional<PlainSet> set = read_plain_set(bytes);
-    if (set && !machine_.freeze_.is_frozen() && is_storable_name(set->name, machine_.version_) &&
-        set->value.size() <= value_bytes_max) {
+    if (set && !machine_.freeze_.is_frozen() && !machine_.is_suspended() &&
+        is_storable_name(set->name, machine_.version_) && set->value.size() <= value_bytes_max) {
         set_sender(set->sender, {});
         return run(
             single_write(Output::Kind::set,
@@ -110,8 +117,8 @@ Output StateMachine::Interpreter::run(std::string_view bytes, bool is_awaited) {
         !command.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
         return invalid;
     }
-    if (is_refused_by(machine_.freeze_, command)) {
-        return {.status = Status::frozen};
+    if (const Status status = check_freeze(machine_.freeze_, command); status != Status::ok) {
+        return {.status = status};
     }
     set_sender(command.sender(), command.administrator());
     machine_.is_cluster_full_ = command.is_cluster_full();
@@ -264,10 +271,15 @@ Output StateMachine::Interpreter::run(const server::v1::StoreCommand& command) {
 }
 
 Output StateMachine::Interpreter::run(const server::v1::FreezeCommand& command) {
-    if (machine_.version_ < freeze_version) {
+    if (machine_.version_ < (command.has_set_suspension() ? suspension_version : freeze_version)) {
         return {.status = Status::invalid};
     }
+    const bool was_suspended = machine_.is_suspended();
     Output output = machine_.freeze_.run(command, machine_.size(), *machine_.tokens_);
+    if (was_suspended && !machine_.is_suspended()) {
+        machine_.restart_leases(stamp_ns_);
+        machine_.time_ns_ = stamp_ns_;
+    }
     if (output.status == Status::ok) {
         machine_.side_effects_ = SideEffects::command;
     }

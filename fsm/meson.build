@@ -31,6 +31,7 @@ fsm_sources = files(
   'state_machine.cc',
   'stored.cc',
   'stored_values.cc',
+  'suspension.cc',
   'text.cc',
   'token_command.cc',
   'tokens.cc',

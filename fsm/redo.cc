@@ -28,7 +28,8 @@ std::string Redo::side_effects_of(const StateMachine& machine, std::string_view 
 
 Version Redo::version_of(const server::v1::Command& command) {
     Version version = std::max({fsm::version_of(command.store()), command.version().version(),
-                                command.has_freeze() ? freeze_version : 0});
+                                command.has_freeze() ? freeze_version : 0,
+                                command.freeze().has_set_suspension() ? suspension_version : 0});
     for (const server::v1::Token& token : command.tokens().create()) {
         version = std::max(version, version_of_grants(decode_token(token)));
     }
@@ -42,9 +43,14 @@ void Redo::require(Version version) {
     }
 }
 
-bool Redo::run(const std::string& command) {
+bool Redo::run(std::string command) {
     if (server::v1::Command parsed; parsed.ParseFromString(command)) {
         require(version_of(parsed));
+        // The condition has held, but the full backup may lack the details that it names.
+        if (parsed.freeze().has_expected_suspension()) {
+            parsed.mutable_freeze()->clear_expected_suspension();
+            command = parsed.SerializeAsString();
+        }
     }
     return StateMachine::Interpreter(machine_, machine_.time_ns_, caused_).run(command).status ==
            Status::ok;
@@ -112,7 +118,7 @@ bool Redo::begin_entry(Index index, std::int64_t utc_ns) {
     position_ = 0;
     machine_.applied_index_ = index;
     machine_.time_ns_ = std::max(machine_.time_ns_, time_ns);
-    machine_.expire_tokens();
+    machine_.expire_tokens(machine_.time_ns_);
     return true;
 }
 

@@ -38,7 +38,7 @@ class Redo {
     bool begin_entry(Index index, std::int64_t utc_ns);
     bool end_entry();
     bool carry_out(const Event& event);
-    bool run(const std::string& command);
+    bool run(std::string command);
     void require(Version version);
 
     StateMachine& machine_;

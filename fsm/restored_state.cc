@@ -43,7 +43,7 @@ void StateMachine::set_store_name(std::string name) {
 void StateMachine::remove_stores(const std::function<bool(const StoreEntry&)>& is_lost) {
     auto remaining = std::make_shared<Catalog>(*catalog_);
     remaining->end_changes();
-    freeze_ = {};
+    freeze_ = {.suspension = freeze_.suspension};
     for (const auto& [id, store] : catalog_->stores()) {
         if (store.is_published() && is_lost(store)) {
             remaining->remove(id);

@@ -162,9 +162,7 @@ void SnapshotLoader::on_fields() {
     machine_.revision_ = fields_.revision();
     machine_.compact_index_ = fields_.compact_index();
     machine_.forgotten_index_ = fields_.forgotten_index();
-    if (header_.version >= freeze_version) {
-        machine_.freeze_ = {fields_.successor(), fields_.fenced_index()};
-    }
+    machine_.freeze_ = Freeze::decode(fields_);
     if (!is_index(fields_.revision()) || fields_.compact_index() > fields_.revision() ||
         fields_.forgotten_index() > header_.applied_index ||
         snapshot::fields_of(machine_) != record_) {

@@ -35,10 +35,9 @@ bool SnapshotDowngrade::rewrite_head(std::string_view piece) {
     if (!head || !catalog || !fields.ParseFromString(std::string(head->fields))) {
         return false;
     }
-    if (wanted_ < freeze_version) {
-        fields.clear_successor();
-        fields.clear_fenced_index();
-    }
+    const Freeze freeze = Freeze::decode(fields);
+    version_ = std::max(version_, freeze.suspension.is_suspended ? freeze_version : 0);
+    freeze.encode(version_, fields);
     header_ = head->header;
     header_.version = version_;
     result_ = {.body_offset = head->bytes};

@@ -26,7 +26,8 @@ class SnapshotDowngrade {
         std::string tail;
     };
 
-    // `version` is at least stores_version. The result has a later one if a token needs that.
+    // `version` is at least stores_version. The result has a later one if a token or a suspension
+    // needs that.
     explicit SnapshotDowngrade(Version version) : wanted_(version), version_(version) {}
 
     // Takes the next `piece_bytes` of the original from offset() on, or all that it has left.

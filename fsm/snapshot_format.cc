@@ -123,8 +123,7 @@ std::string fields_of(const StateMachine& machine) {
     fields.set_revision(machine.revision());
     fields.set_compact_index(machine.compact_index());
     fields.set_forgotten_index(machine.forgotten_index());
-    fields.set_successor(machine.freeze().successor);
-    fields.set_fenced_index(machine.freeze().fenced_index);
+    machine.freeze().encode(machine.version(), fields);
     return fields_record(fields);
 }
 

@@ -46,7 +46,9 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
     side_effects_ = SideEffects::none;
     renewed_.clear();
     stamp_ns = std::max(time_ns_, stamp_ns);
-    const bool expires = version_ < etcd_version || !is_etcd_command(command) || deadlines_.empty();
+    const bool expires =
+        deadlines_.empty() ||
+        (!is_suspended() && (version_ < etcd_version || !is_etcd_command(command)));
     time_ns_ = expires ? stamp_ns : std::clamp(deadlines_.begin()->at_ns - 1, time_ns_, stamp_ns);
 
     const std::size_t first_event = events.size();
@@ -55,7 +57,7 @@ Output StateMachine::apply(Index index, std::int64_t stamp_ns, std::string_view 
     if (expires) {
         expire_overdue(expiring, events);
     }
-    expire_tokens();
+    expire_tokens(is_suspended() ? stamp_ns : time_ns_);
     kept_.expire(time_ns_, pinned_outcomes(), expiry_limits(version_).outcomes);
     Output output;
     if (!command.empty()) {
@@ -111,7 +113,7 @@ void StateMachine::prefetch(std::span<const std::string_view> commands) const {
 }
 
 void StateMachine::reduce_backlog(std::size_t count, std::vector<Event>& events) {
-    if (version_ >= short_turns_version) {
+    if (version_ >= short_turns_version && !is_suspended()) {
         expire_overdue(count, events);
     }
 }
@@ -127,13 +129,13 @@ void StateMachine::expire_overdue(std::size_t count, std::vector<Event>& events)
     }
 }
 
-void StateMachine::expire_tokens() {
+void StateMachine::expire_tokens(std::int64_t now_ns) {
     const std::int64_t deadline_ns = tokens_->next_deadline_ns();
-    if (deadline_ns == 0 || deadline_ns > time_ns_) {
+    if (deadline_ns == 0 || deadline_ns > now_ns) {
         return;
     }
     auto remaining = std::make_shared<TokenTable>(*tokens_);
-    remaining->expire(time_ns_);
+    remaining->expire(now_ns);
     tokens_ = std::move(remaining);
 }
 
@@ -162,6 +164,7 @@ StateMachine StateMachine::drop() {
     bytes_ = old.bytes_;
     tokens_ = old.tokens_;
     catalog_ = old.catalog_;
+    freeze_ = old.freeze_;
     early_revocations_ = old.early_revocations_;
     limits_ = old.limits_;
     version_ = old.version_;
@@ -179,7 +182,6 @@ StateMachine StateMachine::lend() {
     is_lent_ = true;
     dropped_ = lent.totals();
     history_bytes_ = lent.history_bytes_;
-    freeze_ = lent.freeze_;
     write_times_ = lent.write_times_;
     return lent;
 }
@@ -483,7 +485,8 @@ std::optional<Value> StateMachine::get(std::string_view name) const {
 }
 
 std::int64_t StateMachine::next_deadline_ns() const {
-    const std::int64_t value_ns = deadlines_.empty() ? 0 : deadlines_.begin()->at_ns;
+    const std::int64_t value_ns =
+        deadlines_.empty() || is_suspended() ? 0 : deadlines_.begin()->at_ns;
     const std::int64_t token_ns = tokens_->next_deadline_ns();
     return value_ns == 0 || token_ns == 0 ? value_ns + token_ns : std::min(value_ns, token_ns);
 }

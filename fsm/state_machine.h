@@ -10,7 +10,7 @@
 // (expiry_limits). The rest can't be read any more; it expires at the next entries, or as soon as a
 // command names it. A command that can't be parsed or breaks a limit (fsm/text.h, fsm/types.h) is
 // applied as Status::invalid. A command of the etcd API expires no value (etcd/commands.h): at its
-// entry, time stops before the next deadline.
+// entry, time stops before the next deadline. So it does in a suspended store.
 //
 // The output of a command with an idempotency key is kept for a while (fsm/idempotency.h), except
 // Status::invalid. Another command with that key gets the same output, or
@@ -197,6 +197,7 @@ class StateMachine {
     const SharedCatalog& catalog() const { return catalog_; }
     const std::string& store_name() const { return catalog_->own_name(); }
     const Freeze& freeze() const { return freeze_; }
+    bool is_suspended() const { return freeze_.suspension.is_suspended; }
     const WriteTimes& write_times() const { return write_times_; }
     // Administrators' tokens that were revoked before version 7, as far as this node has seen it.
     // Not replicated until the leader raises the version.
@@ -207,6 +208,7 @@ class StateMachine {
     void raise_to_latest_version();
     void add_ancestor(std::uint64_t founding_id);
     void set_tokens(TokenTable tokens);
+    void set_suspension(Suspension suspension) { freeze_.suspension = std::move(suspension); }
     // Does nothing before cluster version 18.
     void set_store_name(std::string name);
     // Ends the changes of the catalog that were under way, also a freeze, and removes the stores
@@ -286,7 +288,7 @@ class StateMachine {
     void expire_overdue(std::size_t count, std::vector<Event>& events);
     // Does nothing before version 6.
     void reduce_backlog(std::size_t count, std::vector<Event>& events);
-    void expire_tokens();
+    void expire_tokens(std::int64_t now_ns);
     void set_limits(const Limits& limits);
     void evict(const Limits& sizes);
     // Null if there is none, or it is overdue.

@@ -48,7 +48,8 @@ constexpr std::int64_t ttl_ns_max = std::int64_t{36'525} * 86'400 * 1'000'000'00
 //  19  configurations count the nodes that rejoined, and removed ids can return
 //  20  the catalog has the members' client addresses; larger etcd transactions (etcd/txn.h)
 //  21  the first that rises only after --upgrade-delay (server/node/upgrade_keeper.h); a node
-//      records deleted stores in its identity; configurations list the retired disks
+//      records deleted stores in its identity; configurations list the retired disks; stores can be
+//      suspended and moved (suspension.h)
 using Version = std::uint32_t;
 constexpr Version latest_version = 21;
 constexpr Version tokens_version = 4;
@@ -73,6 +74,7 @@ constexpr Version client_addresses_version = 20;
 constexpr Version large_txn_version = 20;
 constexpr Version tombstones_version = 21;
 constexpr Version retired_disks_version = 21;
+constexpr Version suspension_version = 21;
 // The versions up to this one rise as soon as all members support them.
 constexpr Version last_undelayed_version = 20;
 // The format of backups, unless a client asks for another. It stays behind latest_version, so that
@@ -160,6 +162,7 @@ enum class Status : std::uint8_t {
     store_full = 8,            // the data would grow beyond Limits::data_bytes_max
     grant_full = 9,            // or beyond the max_bytes of a grant of the sender's token
     frozen = 10,               // the store takes no writes now (freeze.h)
+    suspended = 11,            // an operator has suspended the store (freeze.h)
 };
 
 // Why a request of the etcd API isn't carried out. The numbers are sent between nodes.

@@ -167,6 +167,7 @@ groups:
       - alert: CairnStoreNearQuota
         expr: |
           max by (job, store) (cairn_store_data_bytes{store!="default"} / cairn_store_data_limit_bytes
+            unless cairn_store_suspended == 1
             or (cairn_fullest_quota_ratio unless cairn_stores)) >= 0.8
         for: 1m
         labels: {severity: warning}

@@ -24,6 +24,8 @@ client_sources = files(
   'backup/rclone.cc',
   'backup/retention.cc',
   'backup/store_follower.cc',
+  'backup/store_image.cc',
+  'backup/store_move.cc',
   'backup/store_restore.cc',
   'backup/upload_plan.cc',
   'files/exclude_checks.cc',

@@ -24,7 +24,8 @@ void downgrade_deletion(const fsm::TokenTable& tokens, fsm::Index index,
     }
 }
 
-// Clears a command whose effect a restore discards or sets anyway.
+// Clears a command whose effect a restore discards or sets anyway. An older release has no
+// suspensions, and a newer one replays them from the original command.
 void downgrade_command(fsm::Version version, const fsm::TokenTable& tokens, fsm::Index index,
                        server::v1::Command& command) {
     const server::v1::StoreCommand& store = command.store();

@@ -145,7 +145,9 @@ Procedure<AskedPointer<Write>> CatalogClient::write(fsm::StoreId store,
     v1::Command whole;
     *whole.mutable_freeze() = command;
     return write(store,
-                 Write{.command = whole.SerializeAsString(), .needed_version = fsm::freeze_version},
+                 Write{.command = whole.SerializeAsString(),
+                       .needed_version = command.has_set_suspension() ? fsm::suspension_version
+                                                                      : fsm::freeze_version},
                  deadline_ns);
 }
 
@@ -190,9 +192,9 @@ Procedure<bool> CatalogClient::freeze(StoreChange& change, fsm::StoreId store,
              fmt::format("The store \"{}\" has {} value{}; to delete it anyway, add ?force=true.",
                          change.name, output.index, output.index == 1 ? "" : "s")});
     }
-    co_return change.refuse(
-        {StoreOutcome::Refusal::changed,
-         "The store's tokens have changed during the restore; nothing was replaced, try again."});
+    co_return change.refuse({StoreOutcome::Refusal::changed,
+                             "The store's tokens have changed during the restore, or it was "
+                             "suspended or resumed; nothing was replaced, try again."});
 }
 
 Procedure<bool> CatalogClient::reserve(StoreChange& change, fsm::Reservation reservation,

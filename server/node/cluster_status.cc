@@ -33,6 +33,7 @@ ClusterStatus NodeHost::cluster_status(const Replica& store) const {
     if (const fsm::StoreEntry* const entry = metadata_.catalog()->find(store.id())) {
         status.store = entry->name;
     }
+    status.is_suspended = store.state_machine().is_suspended();
     status.now_utc_ns = node_.clock.utc_ns();
     status.backup_age = metadata_.backup_age(store.id(), status.now_utc_ns);
     status.founding_id = store.lineage().founding_id();
@@ -181,6 +182,9 @@ std::string NodeHost::why_not_ready(const Replica& store, Failure failure) const
     }
     if (disk_.is_stalled() || node_.storage.is_full()) {
         return disk_.is_stalled() ? "The disk is stalled." : "The disk is full.";
+    }
+    if (store.state_machine().is_suspended()) {
+        return "The store is suspended.";
     }
     if (store.tokens().visible()) {
         return {};

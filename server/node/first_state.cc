@@ -58,6 +58,9 @@ void FirstState::prepare(const Plan& plan) {
     state_.apply(state_.applied_index() + 1, state_.time_ns(), command, expired);
     state_.remove_stores([](const fsm::StoreEntry& /*store*/) { return true; });
     state_.set_store_name(plan.name);
+    if (plan.suspension) {
+        state_.set_suspension(*plan.suspension);
+    }
     const std::int64_t now_ns = state_.time_ns();
     state_.set_tokens(
         plan.tokens ? plan.tokens->for_store(state_.applied_index(), now_ns, plan.tokens_time_ns)

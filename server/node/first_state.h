@@ -24,6 +24,7 @@ class FirstState {
         std::int64_t tokens_time_ns = 0;  // the log time of the state that has them
         bool is_name_used = false;        // clients may hold indexes of an earlier store
         std::string name = {};
+        std::optional<fsm::Suspension> suspension = fsm::Suspension();  // nullopt: the backup's
     };
 
     // These return whether they need another step. A failure sets refusal() or error().

@@ -102,6 +102,9 @@ class NodeHost final : public raft::TransportReceiver {
     void start(const AskedPointer<ListStores>& asked) {
         catalog_.serve(asked, admin_.run(*asked), Failure::draining);
     }
+    void start(const AskedPointer<GetStore>& asked) {
+        catalog_.serve(asked, admin_.run(*asked), Failure::draining);
+    }
     void start(const AskedPointer<ChangeStore>& asked) {
         catalog_.serve(asked, admin_.run(*asked), Failure::interrupted);
     }

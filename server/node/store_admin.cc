@@ -4,6 +4,8 @@
 #include <map>
 #include <numeric>
 
+#include <spdlog/spdlog.h>
+
 #include "server/base/duration.h"
 
 namespace cairn::server {
@@ -77,6 +79,30 @@ Procedure<bool> StoreAdmin::run(Asked<ListStores>& asked) {
     co_return true;
 }
 
+Procedure<bool> StoreAdmin::run(Asked<GetStore>& asked) {
+    StoreChange read{asked, asked.answer, asked.query.name};
+    if (!read.check(
+            co_await node_.catalog.read_barrier(ClusterMetadata::group(), asked.deadline_ns))) {
+        co_return false;
+    }
+    const auto stores = node_.metadata.published();
+    const auto found = std::ranges::find(stores, read.name, &fsm::StoreEntry::name);
+    if (found == stores.end()) {
+        co_return read.refuse(missing_store(read.name));
+    }
+    co_return co_await read_status(read, (*found)->id);
+}
+
+Procedure<bool> StoreAdmin::read_status(StoreChange& change, fsm::StoreId store) {
+    const Failure failure = co_await node_.catalog.read_barrier(store, change.request.deadline_ns);
+    const fsm::StoreEntry* const entry = node_.metadata.find(store);
+    if (entry == nullptr) {
+        co_return change.check(Failure::dropped, std::string(store_is_frozen));
+    }
+    change.outcome.store = node_.health.status_of(*entry);
+    co_return change.check(failure);
+}
+
 Procedure<bool> StoreAdmin::run(Asked<ChangeStore>& asked) {
     const ChangeStore& query = asked.query;
     StoreChange change{asked, asked.answer, query.name, query.sender};
@@ -91,6 +117,9 @@ Procedure<bool> StoreAdmin::run(Asked<ChangeStore>& asked) {
     if (found == nullptr) {
         co_return change.refuse(missing_store(query.name));
     }
+    if (query.suspends.has_value() || query.move) {
+        co_return co_await change_suspension(change, found->id, query);
+    }
     fsm::StoreEntry store = *found;
     v1::StoreCommand update;
     update.mutable_update()->set_id(store.id);
@@ -100,6 +129,41 @@ Procedure<bool> StoreAdmin::run(Asked<ChangeStore>& asked) {
                                                 : node_.catalog.commit(change, update));
     asked.answer.store = node_.health.status_of(store);
     co_return is_done;
+}
+
+Procedure<bool> StoreAdmin::change_suspension(StoreChange& change, fsm::StoreId store,
+                                              const ChangeStore& query) {
+    if (!co_await read_status(change, store)) {
+        co_return false;
+    }
+    const fsm::Suspension current = change.outcome.store.suspension;
+    const std::optional<fsm::Suspension> next =
+        query.move ? current.after(*query.move) : current.with_suspended(query.suspends == true);
+    if (!next) {
+        co_return change.refuse({StoreOutcome::Refusal::changed,
+                                 "The store has been resumed, restored or moved meanwhile, so this "
+                                 "move can't continue."});
+    }
+    if (next == current) {
+        co_return true;
+    }
+    v1::FreezeCommand command;
+    current.encode(*command.mutable_expected_suspension());
+    next->encode(*command.mutable_set_suspension());
+    const AskedPointer<Write> done =
+        co_await node_.catalog.write(store, command, change.request.deadline_ns);
+    if (!change.check(done->failure, done->error)) {
+        co_return false;
+    }
+    if (done->answer.output.status != fsm::Status::ok) {
+        co_return change.check(Failure::dropped, std::string(store_is_frozen));
+    }
+    spdlog::info(
+        "store {}: {}{}", change.name, next->is_suspended ? "suspended" : "resumed",
+        query.move ? fmt::format("; its move is at the stage {}", query.move->stage_name()) : "");
+    change.outcome.store.suspension = *next;
+    change.outcome.may_serve_elsewhere = !query.move && current.may_serve_elsewhere();
+    co_return true;
 }
 
 // The freeze decides. Only a forced deletion goes on without it, since the store may be broken.

@@ -1,5 +1,5 @@
-// Lists, changes and deletes stores. It also ends the freezes and reservations that a node has left
-// behind.
+// Lists, changes, suspends and deletes stores. It also ends the freezes and reservations that a
+// node has left behind.
 //
 // Owned by the node, on the Raft thread. The procedures are for CatalogClient::serve().
 #pragma once
@@ -16,11 +16,16 @@ class StoreAdmin {
 
     Procedure<bool> run(Asked<ConfirmTokens>& asked);
     Procedure<bool> run(Asked<ListStores>& asked);
+    Procedure<bool> run(Asked<GetStore>& asked);
     Procedure<bool> run(Asked<ChangeStore>& asked);
     // With each heartbeat.
     void tick();
 
  private:
+    // Sets the outcome's store to its linearizable status.
+    Procedure<bool> read_status(StoreChange& change, fsm::StoreId store);
+    Procedure<bool> change_suspension(StoreChange& change, fsm::StoreId store,
+                                      const ChangeStore& query);
     Procedure<bool> remove(StoreChange& change, fsm::StoreId store, bool is_forced);
     // For a store that was created before cluster version 18.
     Procedure<> record_name(fsm::StoreId store, std::string name);

@@ -27,8 +27,8 @@ Procedure<bool> StoreCreator::create(Creation& creation) {
         co_await load_backup(creation) &&
         // All members open the store, without a state. Clients don't see it.
         co_await enter_in_catalog(creation) &&
-        // They are the backup's, those of the store that it replaces, or none.
-        co_await choose_tokens(creation) &&
+        // It takes the tokens and the suspension of the store that it replaces, if any.
+        co_await choose_access(creation) &&
         // The snapshot names the members. Only this node has it, so only it can be elected.
         co_await write_first_snapshot(creation) &&
         // The others get the snapshot like any new member.
@@ -55,7 +55,8 @@ Procedure<bool> StoreCreator::run(Asked<CreateStore>& asked) {
         creation->upload_bytes = uploads_.bytes_of(query.upload);
         creation->upload_path = uploads_.take(query.upload).value_or("");
     }
-    const bool is_created = co_await create(*creation);
+    const bool is_created = co_await (query.dry_run_bytes ? dry_run(*creation, *query.dry_run_bytes)
+                                                          : create(*creation));
     if (!creation->upload_path.empty()) {
         uploads_.remove(creation->upload_path);
     }
@@ -63,6 +64,21 @@ Procedure<bool> StoreCreator::run(Asked<CreateStore>& asked) {
     runner_.run([first = std::move(creation->first)] { *first = {}; }, [] {});
     creations_.erase(creation);
     co_return is_created;
+}
+
+Procedure<bool> StoreCreator::dry_run(Creation& creation, std::uint64_t data_bytes) {
+    if (!co_await check_request(creation)) {
+        co_return false;
+    }
+    if (const std::uint64_t bytes_max = data_bytes_max(creation); data_bytes > bytes_max) {
+        co_return creation.refuse(
+            {StoreRefusal::no_room,
+             fmt::format("The store needs {}, but only {} is free. Delete values, or raise the "
+                         "memory or --max-data-bytes of every voter.",
+                         byte_size_text(data_bytes), byte_size_text(bytes_max))});
+    }
+    creation.outcome = {.store = {.name = creation.name}, .is_dry_run = true};
+    co_return fits_disks(creation, 2 * data_bytes);
 }
 
 // ---- the steps
@@ -80,6 +96,11 @@ Procedure<bool> StoreCreator::check_request(Creation& creation) {
     const fsm::StoreEntry* const existing = catalog.find(query.name);
     if (existing != nullptr && !query.replaces) {
         co_return creation.refuse(existing_store(query.name));
+    }
+    if (query.move && node_.metadata.version() < fsm::suspension_version) {
+        co_return creation.check(Failure::unsupported,
+                                 "Moving a store is not available yet. Upgrade all members, and "
+                                 "run cairn upgrade finish.");
     }
     if (!node_.metadata.core().configuration().may_campaign(node_.metadata.self())) {
         co_return creation.refuse(
@@ -118,13 +139,11 @@ Procedure<bool> StoreCreator::load_backup(Creation& creation) {
     if (creation.upload_path.empty()) {
         co_return true;
     }
-    const std::uint64_t limit = node_.metadata.limits().data_bytes_max;
-    const std::uint64_t bytes_max =
-        std::min(limit - std::min(limit, state_.used.data_bytes),
-                 node_.metadata.limits_of(creation.entry).data_bytes_max);
+    const std::uint64_t bytes_max = data_bytes_max(creation);
     const auto load = [&files = options_.disk.directory->files(), path = creation.upload_path,
                        bytes_max](FirstState& first) { return first.load(files, path, bytes_max); };
-    co_return co_await run_steps(creation, load) && fits_disks(creation) &&
+    co_return co_await run_steps(creation, load) &&
+        fits_disks(creation, creation.upload_bytes + creation.first->state().usage().bytes) &&
         (!creation.query.keeps_tokens || may_keep(creation, *creation.first->state().tokens()));
 }
 
@@ -149,10 +168,13 @@ Procedure<bool> StoreCreator::enter_in_catalog(Creation& creation) {
     });
 }
 
-Procedure<bool> StoreCreator::choose_tokens(Creation& creation) {
+Procedure<bool> StoreCreator::choose_access(Creation& creation) {
     const fsm::StoreId replaced = creation.entry.replaces;
     creation.plan.tokens =
         creation.query.keeps_tokens ? nullptr : std::make_shared<const fsm::TokenTable>();
+    if (creation.query.move) {
+        creation.plan.suspension = {true, *creation.query.move};
+    }
     if (replaced == 0) {
         co_return true;
     }
@@ -162,12 +184,21 @@ Procedure<bool> StoreCreator::choose_tokens(Creation& creation) {
         co_return creation.refuse(refusal_of(fsm::Status::not_found, creation.name));
     }
     creation.replaces_lost = failure != Failure::none && node_.health.is_lost(replaced);
-    if (failure == Failure::none && creation.plan.tokens) {
-        const fsm::StateMachine& state = node_.stores.replica_of(replaced)->state_machine();
+    if (failure != Failure::none) {
+        if (node_.metadata.version() >= fsm::suspension_version) {
+            creation.plan.suspension.reset();  // only the backup can still say whether it was moved
+        }
+        co_return creation.replaces_lost || creation.check(failure);
+    }
+    const fsm::StateMachine& state = node_.stores.replica_of(replaced)->state_machine();
+    if (creation.plan.tokens) {
         creation.plan.tokens = state.tokens();
         creation.plan.tokens_time_ns = state.time_ns();
     }
-    co_return creation.replaces_lost || creation.check(failure);
+    creation.replaced_suspension = state.freeze().suspension;
+    // A move that is under way has copied other data.
+    creation.plan.suspension.emplace(creation.replaced_suspension).move.id = 0;
+    co_return true;
 }
 
 Procedure<bool> StoreCreator::write_first_snapshot(Creation& creation) {
@@ -244,6 +275,9 @@ Procedure<bool> StoreCreator::freeze_replaced(Creation& creation) {
     }
     v1::FreezeCommand freeze;
     freeze.set_freeze(creation.entry.id);
+    if (node_.metadata.version() >= fsm::suspension_version) {
+        creation.replaced_suspension.encode(*freeze.mutable_expected_suspension());
+    }
     if (creation.plan.tokens) {
         freeze.set_tokens_digest(fsm::digest_of_tokens(*creation.plan.tokens));
     }
@@ -321,10 +355,14 @@ Procedure<bool> StoreCreator::run_steps(Creation& creation, std::function<bool(F
     co_return !first->refusal() || creation.refuse(*first->refusal());
 }
 
+std::uint64_t StoreCreator::data_bytes_max(const Creation& creation) const {
+    const std::uint64_t limit = node_.metadata.limits().data_bytes_max;
+    return std::min(limit - std::min(limit, state_.used.data_bytes),
+                    node_.metadata.limits_of(creation.entry).data_bytes_max);
+}
+
 // Each member needs space for the first snapshot, and keeps a reserve for the next one.
-bool StoreCreator::fits_disks(Creation& creation) const {
-    const std::uint64_t needed_bytes =
-        creation.upload_bytes + creation.first->state().usage().bytes;
+bool StoreCreator::fits_disks(Creation& creation, std::uint64_t needed_bytes) const {
     for (const raft::NodeId member : node_.metadata.core().configuration().members()) {
         const LinkProbe::Link* const link = links_.link(member);
         const bool is_heard = link != nullptr && LinkProbe::hears(*link, node_.procedures.now_ns());

@@ -49,6 +49,7 @@ class StoreCreator {
         FirstState::Plan plan = {};
         bool replaces_lost = false;   // StoreHealth::is_lost(), so the old tokens are unknown
         Semaphore::Permit turn = {};  // of a restore
+        fsm::Suspension replaced_suspension = {};
     };
 
     // The steps, in their order.
@@ -57,7 +58,7 @@ class StoreCreator {
     Procedure<bool> wait_for_turn(Creation& creation);
     Procedure<bool> load_backup(Creation& creation);
     Procedure<bool> enter_in_catalog(Creation& creation);
-    Procedure<bool> choose_tokens(Creation& creation);
+    Procedure<bool> choose_access(Creation& creation);
     Procedure<bool> write_first_snapshot(Creation& creation);
     Procedure<bool> reach_majority(Creation& creation);
     Procedure<bool> reserve_tokens(Creation& creation);
@@ -69,7 +70,9 @@ class StoreCreator {
     Procedure<bool> wait(Creation& creation, std::function<bool()> condition);
     Procedure<bool> run_steps(Creation& creation, std::function<bool(FirstState&)> step);
 
-    bool fits_disks(Creation& creation) const;
+    Procedure<bool> dry_run(Creation& creation, std::uint64_t data_bytes);
+    std::uint64_t data_bytes_max(const Creation& creation) const;
+    bool fits_disks(Creation& creation, std::uint64_t needed_bytes) const;
     bool may_keep(Creation& creation, const fsm::TokenTable& tokens) const;
     std::optional<raft::Configuration> first_configuration() const;
     bool is_abandoned(const fsm::StoreEntry& entry) const;

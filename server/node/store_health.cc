@@ -115,7 +115,8 @@ std::uint64_t StoreHealth::free_bytes(const Replica& replica) const {
 
 StoreStatus StoreHealth::status_of(const fsm::StoreEntry& store) const {
     StoreStatus status{.name = store.name,
-                       .backup_age = metadata_.backup_age(store.id, clock_.utc_ns())};
+                       .backup_age = metadata_.backup_age(store.id, clock_.utc_ns()),
+                       .has_quota = store.max_bytes != 0};
     if (const std::uint64_t limit =
             store.max_bytes != 0 ? store.max_bytes : metadata_.limits().data_bytes_max;
         limit != fsm::Limits::none) {
@@ -128,6 +129,7 @@ StoreStatus StoreHealth::status_of(const fsm::StoreEntry& store) const {
         const auto watched = watched_.find(store.id);
         status.leader = replica->core().leader_id();
         status.usage = replica->state_machine().usage();
+        status.suspension = replica->state_machine().freeze().suspension;
         status.short_history_ns = replica->disk_history().status().short_ns;
         status.is_full = watched != watched_.end() && now_ns_ < watched->second.full_until_ns &&
                          free_bytes(*replica) <= watched->second.free_bytes;

@@ -114,8 +114,10 @@ void StoreSet::take_turn(HostedStore& store) {
     if (replica != nullptr) {
         replica->turn();
     }
-    has_changed_ = has_changed_ || replica == nullptr ||
-                   (store.visible && store.visible->tokens != replica->tokens().visible());
+    has_changed_ =
+        has_changed_ || replica == nullptr ||
+        (store.visible && (store.visible->tokens != replica->tokens().visible() ||
+                           store.visible->is_suspended != replica->state_machine().is_suspended()));
 }
 
 // ---- the disk

@@ -10,8 +10,7 @@ namespace {
 struct MeasuredStore {
     StoreStatus status;
     const Replica* replica;  // null: this node hasn't opened the store
-    bool has_quota;
-    bool is_damaged;  // on this node
+    bool is_damaged;         // on this node
 };
 
 std::vector<MeasuredStore> measure_stores(const NodeHost& node, std::optional<fsm::StoreId> only) {
@@ -23,8 +22,7 @@ std::vector<MeasuredStore> measure_stores(const NodeHost& node, std::optional<fs
         if (only.value_or(store.id) == store.id) {
             StoreStatus status = node.health().status_of(store);
             const bool is_damaged = std::ranges::count(status.damaged_on, self) > 0;
-            measured.push_back(
-                {std::move(status), stores.replica_of(store.id), store.max_bytes != 0, is_damaged});
+            measured.push_back({std::move(status), stores.replica_of(store.id), is_damaged});
         }
     }
     return measured;
@@ -38,6 +36,8 @@ void add_metrics_of_store(const MeasuredStore& store, MetricsBuilder& out) {
     out.add(store.is_damaged, labels);
     out.gauge("cairn_store_full", "1 if the store refuses writes for lack of space, otherwise 0.");
     out.add(store.status.is_full, labels);
+    out.gauge("cairn_store_suspended", "1 if the store is suspended, otherwise 0.");
+    out.add(store.status.suspension.is_suspended, labels);
     if (store.replica == nullptr) {
         return;
     }
@@ -105,7 +105,8 @@ void add_store_summary(const NodeHost& node, MetricsBuilder& out) {
     add_backup_summary(stores, out);
     double ratio = 0;
     for (const MeasuredStore& store : stores) {
-        if (store.has_quota && store.status.max_bytes) {
+        if (store.status.has_quota && store.status.max_bytes &&
+            !store.status.suspension.is_suspended) {
             ratio = std::max(ratio, static_cast<double>(store.status.usage.bytes) /
                                         static_cast<double>(*store.status.max_bytes));
         }

@@ -91,6 +91,11 @@ Problem failure_problem(Failure failure, std::string_view error) {
             return invalid(std::string(error));
         case Failure::too_old:
             return {Cause::too_old, std::string(error)};
+        case Failure::suspended:
+            return passing(Cause::unavailable,
+                           "The store is suspended. Ask an administrator to resume it, or whether "
+                           "it has moved to another cluster.",
+                           Reason::store_suspended);
         case Failure::timeout:
         case Failure::none:
             break;

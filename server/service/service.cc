@@ -97,6 +97,8 @@ Task Service::sweep(std::shared_ptr<Service> self) {
                 caller.refresh(service.view_.tokens);
                 return !caller.is_admitted();  // then conclude() refuses it
             });
+            service.end_polls(Failure::suspended,
+                              [](Caller& caller) { return caller.store().is_suspended; });
         }
         service.sweep_timer_.expires_at(std::min(sweep_at, now + service.hubs_.beat_interval()));
         co_await service.sweep_timer_.async_wait(as_value);

@@ -7,11 +7,16 @@
 namespace cairn::server {
 namespace {
 
-Claim claim_on_store(const std::string& name) {
-    return {.who = Claim::Who::cluster,
-            .is_change = true,
-            .name = name,
-            .store = fsm::default_store_id};
+// `operation` is for the audit log, where the route alone would mislead.
+Claim claim_on_store(const std::string& name, std::string_view operation) {
+    Claim claim{.who = Claim::Who::cluster,
+                .is_change = true,
+                .name = name,
+                .store = fsm::default_store_id};
+    if (!operation.empty()) {
+        claim.operations.push_back({operation, name});
+    }
+    return claim;
 }
 
 Problem invalid_store_name() {
@@ -66,6 +71,19 @@ Claim claim_of(const ListStores& /*call*/) {
     return {.who = Claim::Who::cluster, .is_continuation = true, .store = fsm::default_store_id};
 }
 
+Result<GetStore> query_of(GetStore& call, const Terms& /*terms*/) {
+    return fsm::is_store_name(call.name) ? Result<GetStore>(call) : invalid_store_name();
+}
+
+Claim claim_of(const GetStore& /*call*/) {
+    return claim_of(ListStores());
+}
+
+Result<StoreStatus> result_of(const GetStore& /*call*/, StoreOutcome& answer,
+                              const Context& /*context*/) {
+    return store_of(answer);
+}
+
 Result<ListStores> query_of(ListPositions& call, const Terms& /*terms*/) {
     return ListStores{call.read};
 }
@@ -112,7 +130,9 @@ Result<CreateStore> query_of(CreateStore& call, const Terms& /*terms*/) {
 }
 
 Claim claim_of(const CreateStore& call) {
-    return claim_on_store(call.name);
+    return claim_on_store(call.name, call.dry_run_bytes ? "dry_run"
+                                     : call.move        ? call.move->stage_name()
+                                                        : "");
 }
 
 Result<StoreOutcome> result_of(const CreateStore& call, StoreOutcome& answer,
@@ -125,7 +145,7 @@ Result<StoreOutcome> result_of(const CreateStore& call, StoreOutcome& answer,
 }
 
 int success_status(const StoreOutcome& created) {
-    return created.is_replaced ? 200 : 201;
+    return created.is_replaced || created.is_dry_run ? 200 : 201;
 }
 
 Result<ChangeStore> query_of(ChangeStore& call, const Terms& /*terms*/) {
@@ -135,20 +155,25 @@ Result<ChangeStore> query_of(ChangeStore& call, const Terms& /*terms*/) {
     if (call.name == fsm::default_store_name) {
         return Problem{
             Cause::conflict,
-            call.remove
-                ? "The store \"default\" can't be deleted."
+            call.remove ? "The store \"default\" can't be deleted."
+            : call.suspends.has_value() || call.move
+                ? "The store \"default\" can't be suspended or moved."
                 : "The store \"default\" has no quota of its own; its limit is --max-data-bytes."};
     }
     return call;
 }
 
 Claim claim_of(const ChangeStore& call) {
-    return claim_on_store(call.name);
+    if (call.suspends.has_value()) {
+        return claim_on_store(call.name, *call.suspends ? "suspend" : "resume");
+    }
+    return claim_on_store(call.name, call.move ? call.move->stage_name() : "");
 }
 
-Result<StoreStatus> result_of(const ChangeStore& /*call*/, StoreOutcome& answer,
-                              const Context& /*context*/) {
-    return store_of(answer);
+Result<StoreChanged> result_of(const ChangeStore& /*call*/, StoreOutcome& answer,
+                               const Context& /*context*/) {
+    const Result<StoreStatus> store = store_of(answer);
+    return store ? Result<StoreChanged>(StoreChanged{std::move(answer)}) : store.error();
 }
 
 Result<UploadPiece> query_of(UploadPiece& call, const Terms& /*terms*/) {

@@ -9,6 +9,10 @@ namespace cairn::server {
 
 Claim claim_of(const ListStores& call);
 
+Result<GetStore> query_of(GetStore& call, const Terms& terms);
+Claim claim_of(const GetStore& call);
+Result<StoreStatus> result_of(const GetStore& call, StoreOutcome& answer, const Context& context);
+
 // The list of stores, for a backup of all of them.
 struct ListPositions : ListStores {};
 
@@ -30,10 +34,12 @@ Claim claim_of(const CreateStore& call);
 Result<StoreOutcome> result_of(const CreateStore& call, StoreOutcome& answer,
                                const Context& context);
 
+struct StoreChanged : StoreOutcome {};
+
 Result<ChangeStore> query_of(ChangeStore& call, const Terms& terms);
 Claim claim_of(const ChangeStore& call);
-Result<StoreStatus> result_of(const ChangeStore& call, StoreOutcome& answer,
-                              const Context& context);
+Result<StoreChanged> result_of(const ChangeStore& call, StoreOutcome& answer,
+                               const Context& context);
 
 Result<UploadPiece> query_of(UploadPiece& call, const Terms& terms);
 Claim claim_of(const UploadPiece& call);

@@ -324,6 +324,8 @@ void Subscription::check_access() {
     if (!caller_->allows(fsm::Access::read, request_.name) &&
         (state_ != State::failed || failure_ != Failure::none)) {
         end(State::failed, Failure::none);
+    } else if (state_ == State::open && caller_->store().is_suspended) {
+        end(State::failed, Failure::suspended);
     }
 }
 

@@ -42,8 +42,9 @@ enum class Failure : std::uint8_t {
     conflict,     // this change of the membership isn't possible, or not now
     not_member,
     disk_error,
-    too_old,  // the history doesn't have that moment
-    invalid,  // the request can't use that moment
+    too_old,    // the history doesn't have that moment
+    invalid,    // the request can't use that moment
+    suspended,  // the store serves no clients (fsm/suspension.h)
 };
 
 // Of those that a write can have in the log's queue, and that other nodes can report.
@@ -220,15 +221,17 @@ struct EndStreams {
     fsm::StoreId store = fsm::default_store_id;
 };
 
-using AnyRequest = std::variant<
-    AskedPointer<Write>, AskedPointer<Get>, AskedPointer<List>, AskedPointer<ListVersions>,
-    AskedPointer<GetUsage>, AskedPointer<ConfirmTokens>, AskedPointer<GetStatus>,
-    AskedPointer<GetMetrics>, AskedPointer<TransferLeadership>, AskedPointer<ChangeMember>,
-    AskedPointer<FinishUpgrade>, AskedPointer<TakeSnapshot>, AskedPointer<CreateBackup>,
-    AskedPointer<ReadPiece>, AskedPointer<ReadRanges>, AskedPointer<GetLease>,
-    AskedPointer<ListLeases>, AskedPointer<ListChanges>, AskedPointer<ReadHistory>,
-    AskedPointer<ListStores>, AskedPointer<CreateStore>, AskedPointer<ChangeStore>,
-    AskedPointer<UploadPiece>, std::shared_ptr<StreamOpen>, EndWait, EndStreams>;
+using AnyRequest =
+    std::variant<AskedPointer<Write>, AskedPointer<Get>, AskedPointer<List>,
+                 AskedPointer<ListVersions>, AskedPointer<GetUsage>, AskedPointer<ConfirmTokens>,
+                 AskedPointer<GetStatus>, AskedPointer<GetMetrics>,
+                 AskedPointer<TransferLeadership>, AskedPointer<ChangeMember>,
+                 AskedPointer<FinishUpgrade>, AskedPointer<TakeSnapshot>,
+                 AskedPointer<CreateBackup>, AskedPointer<ReadPiece>, AskedPointer<ReadRanges>,
+                 AskedPointer<GetLease>, AskedPointer<ListLeases>, AskedPointer<ListChanges>,
+                 AskedPointer<ReadHistory>, AskedPointer<ListStores>, AskedPointer<GetStore>,
+                 AskedPointer<CreateStore>, AskedPointer<ChangeStore>, AskedPointer<UploadPiece>,
+                 std::shared_ptr<StreamOpen>, EndWait, EndStreams>;
 
 // Returns the request if it reads or writes a store's values, and isn't a long poll or a stream.
 // Otherwise returns null.

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "fsm/suspension.h"
 #include "server/store/queries.h"
 
 namespace cairn::server {
@@ -29,6 +30,8 @@ struct StoreStatus {
     std::optional<std::int64_t> short_history_ns = {};  // history::ArchiveStatus::short_ns
     BackupAge backup_age = {};
     std::optional<StorePosition> position = {};  // only if a linearizable list has confirmed it
+    fsm::Suspension suspension = {};
+    bool has_quota = false;
 };
 
 struct ListStores {
@@ -55,7 +58,16 @@ struct StoreOutcome {
     std::string text = {};  // of a refusal, for people
     StoreStatus store = {};
     bool is_replaced = false;
-    bool has_lost_tokens = false;  // the replaced store was too damaged to pass its tokens on
+    bool has_lost_tokens = false;      // the replaced store was too damaged to pass its tokens on
+    bool may_serve_elsewhere = false;  // the request has resumed one side of a move
+    bool is_dry_run = false;
+};
+
+// Unlike the list, it fails unless the store's leader confirms the result.
+struct GetStore {
+    std::string name;
+
+    using Answer = StoreOutcome;
 };
 
 struct CreateStore {
@@ -65,17 +77,22 @@ struct CreateStore {
     bool replaces = false;                        // a store with this name, and takes its tokens
     bool keeps_tokens = false;                    // takes those of the backup instead
     fsm::TokenId sender = 0;
+    std::optional<fsm::StoreMove> move = {};  // the store is its copy, and begins suspended
+    // Changes nothing, and only checks whether a store of this size could be restored.
+    std::optional<std::uint64_t> dry_run_bytes = {};
 
     using Answer = StoreOutcome;
 };
 
-// Sets the quota of a store, or deletes it.
+// Sets the quota of a store, unless it has one of `remove`, `suspends` and `move`.
 struct ChangeStore {
     std::string name;
     std::uint64_t max_bytes = 0;  // 0: no quota
     bool remove = false;
     bool force = false;  // removes it also if it has values
     fsm::TokenId sender = 0;
+    std::optional<bool> suspends = {};        // false: resumes
+    std::optional<fsm::StoreMove> move = {};  // the next step
 
     using Answer = StoreOutcome;
 };

@@ -183,7 +183,8 @@ struct UpgradeStatus {
 
 struct ClusterStatus {
     std::uint64_t cluster_id = 0;
-    std::string store;              // that the rest is about; empty: the default one
+    std::string store;  // that the rest is about; empty: the default one
+    bool is_suspended = false;
     std::uint64_t founding_id = 0;  // 0: not known yet
     std::uint64_t node = 0;         // the answering node
     std::string state;              // its Raft role

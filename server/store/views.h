@@ -46,7 +46,8 @@ std::shared_ptr<const T> unowned(const T& object) {
 struct VisibleStore {
     std::string name;
     std::shared_ptr<const StoreView> view;
-    fsm::SharedTokens tokens;  // null: not known yet
+    fsm::SharedTokens tokens;   // null: not known yet
+    bool is_suspended = false;  // only for ending streams; the replica refuses requests
 };
 
 // The stores and their tokens. It never changes once it is shared.

@@ -187,6 +187,10 @@ void describe_store_command(const v1::StoreCommand& command, Json& json) {
 }
 
 void describe_freeze_command(const v1::FreezeCommand& command, Json& json) {
+    if (command.has_set_suspension()) {
+        json["does"] = command.set_suspension().is_suspended() ? "suspend" : "resume";
+        return;
+    }
     json["does"] = command.has_freeze() ? "freeze" : command.has_thaw() ? "thaw" : "fence";
     if (command.has_fence()) {
         json["reservation"] = command.fence();

@@ -192,6 +192,7 @@ std::string restore_backup(raft::FileSystem& files, const std::string& directory
     backup.state.raise_to_latest_version();
     backup.state.add_ancestor(backup.meta.configuration.founding_id);
     backup.state.set_store_name("");
+    backup.state.set_suspension({});
     // A store's tokens lack the cluster's administrators, and must not gain their rights.
     if (backup.state.tokens()->is_of_store()) {
         backup.state.remove_tokens();
@@ -221,6 +222,9 @@ std::string restore_backup(raft::FileSystem& files, const std::string& directory
         const ProgressLine progress("writing store", beginnings.size(), stores.size());
         store.state.remove_stores(
             [](const fsm::StoreEntry& /*store*/) { return true; });  // thaws it
+        if (store.state.is_suspended()) {
+            store.state.raise_to_latest_version();
+        }
         store.state.forget_history();
         std::string error = write_first_snapshot(
             files, raft::snapshot_directory_of(store_directory_of(directory, store_id)),

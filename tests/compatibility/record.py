@@ -156,6 +156,12 @@ def write_to_stores(cluster, directory):
     tenant.write("after the snapshot", "in the log")
     restored = stores.create(cluster, "restored").with_token()
     assert stores.restore(stores.admin(cluster), "restored", backup, replace=True).status == 200
+    moved = stores.create(cluster, "moved")
+    for stage in ("leaving", "left"):  # the first ends up in the snapshot, and the second in the log
+        for node in cluster.nodes:
+            moved.take_snapshot(node)
+        step = {"stage": stage, "id": "1" * 16, "cluster": "2" * 16, "endpoint": "other:8080"}
+        assert stores.admin(cluster).request("PATCH", "/v1/stores/moved", {"move": step}).status == 200
     return tenant, restored
 
 

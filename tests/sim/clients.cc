@@ -350,6 +350,7 @@ void Clients::on_answer(Client& client, const server::Asked<server::Write>& writ
         case Failure::disk_error:
         case Failure::invalid:
         case Failure::too_old:
+        case Failure::suspended:
             require(false, "a write failed with ", static_cast<int>(write.failure));
     }
     if (client.keyed) {

@@ -45,6 +45,7 @@ checker::Outcome outcome_of_status(int status) {
         case fsm::Status::store_full:
         case fsm::Status::grant_full:
         case fsm::Status::frozen:
+        case fsm::Status::suspended:
             break;
     }
     return checker::Outcome::not_applied;

@@ -79,6 +79,7 @@ class MachineNode : public Backend {
     static void carry_out(Asked<FinishUpgrade>& /*asked*/) {}
     static void carry_out(Asked<ListStores>& /*asked*/) {}
     static void carry_out(Asked<CreateStore>& /*asked*/) {}
+    static void carry_out(Asked<GetStore>& /*asked*/) {}
     static void carry_out(Asked<ChangeStore>& /*asked*/) {}
     static void carry_out(Asked<UploadPiece>& /*asked*/) {}
     static void carry_out(Asked<GetMetrics>& get);

@@ -108,6 +108,7 @@ std::string first_text(const Output& output) {
         case Status::unauthorized:
         case Status::forbidden:
         case Status::frozen:
+        case Status::suspended:
             return "refused";
         case Status::store_full:
             return "store full";

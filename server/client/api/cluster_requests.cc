@@ -1,7 +1,9 @@
 #include "server/client/api/cluster_requests.h"
 
+#include <cstdlib>
 #include <utility>
 
+#include "server/base/printable.h"
 #include "server/client/api/call.h"
 #include "server/client/api/reason.h"
 
@@ -18,11 +20,23 @@ void explain_store_failure(Asked& asked) {
     }
 }
 
+Json move_json(const fsm::StoreMove& move) {
+    return {{"stage", move.stage_name()},
+            {"id", server::hexadecimal(move.id)},
+            {"cluster", server::hexadecimal(move.other_cluster)},
+            {"endpoint", move.other_endpoint}};
+}
+
+std::uint64_t hexadecimal_of(const Json& object, const char* key) {
+    return std::strtoull(string_of(object, key).c_str(), nullptr, 16);
+}
+
 }  // namespace
 
 bool ClusterView::read(const Json& json) {
     node = number_of(json, "node");
     store = string_of(json, "store");
+    founding_id = hexadecimal_of(json, "founding_id");
     all = json;
     return node != 0 && member_of(json, "members").is_array();
 }
@@ -145,17 +159,40 @@ void ListStores::explain(Asked& asked) const {
     explain_store_failure(asked);
 }
 
-bool ChangedStore::read(const Json& json) {
+bool StoreInfo::read(const Json& json) {
     name = string_of(json, "name");
     values = number_of(json, "values");
     has_lost_tokens = json.contains("tokens_lost");
+    bytes = number_of(json, "bytes");
+    quota_bytes = member_of(json, "has_quota") == true ? number_of(json, "max_bytes") : 0;
+    may_serve_elsewhere = json.contains("may_serve_elsewhere");
+    const Json& move = member_of(json, "move");
+    suspension = {
+        json.contains("suspended"),
+        {fsm::StoreMove::stage_named(string_of(move, "stage")), hexadecimal_of(move, "id"),
+         hexadecimal_of(move, "cluster"), string_of(move, "endpoint")}};
     return !name.empty();
+}
+
+HttpQuestion GetStore::http() const {
+    return {.target = "/v1/stores/" + name};
+}
+
+void GetStore::explain(Asked& asked) const {
+    asked.reply.status == 405 ? mark_too_old(asked, "suspend or move stores")
+                              : explain_store_failure(asked);
 }
 
 HttpQuestion CreateStore::http() const {
     Json body{{"name", name}};
     if (max_bytes != 0) {
         body["max_bytes"] = max_bytes;
+    }
+    if (move) {
+        body["move"] = move_json(*move);
+    }
+    if (dry_run_bytes) {
+        body["dry_run_bytes"] = *dry_run_bytes;
     }
     if (!upload.empty()) {
         body["upload"] = upload;
@@ -170,12 +207,21 @@ void CreateStore::explain(Asked& asked) const {
 }
 
 HttpQuestion UpdateStore::http() const {
-    return json_request("PATCH", "/v1/stores/" + name,
-                        {{"max_bytes", max_bytes == 0 ? Json() : Json(max_bytes)}});
+    Json body;
+    if (move) {
+        body["move"] = move_json(*move);
+    } else if (suspends.has_value()) {
+        body["suspended"] = *suspends;
+    } else {
+        body["max_bytes"] = max_bytes == 0 ? Json() : Json(max_bytes);
+    }
+    return json_request("PATCH", "/v1/stores/" + name, body);
 }
 
 void UpdateStore::explain(Asked& asked) const {
-    explain_store_failure(asked);
+    problem_reason(asked.reply) == Reason::unknown_member
+        ? mark_too_old(asked, "suspend or move stores")
+        : explain_store_failure(asked);
 }
 
 HttpQuestion DeleteStore::http() const {

@@ -3,17 +3,21 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "fsm/suspension.h"
+#include "fsm/types.h"
 #include "server/client/api/encoding.h"
 #include "server/client/api/endpoints.h"
 #include "server/client/api/json.h"
 namespace cairn::client {
 
 struct ClusterView {
-    std::uint64_t node = 0;  // that has responded
-    std::string store;       // empty: the default one
+    std::uint64_t node = 0;         // that has responded
+    std::string store;              // empty: the default one
+    std::uint64_t founding_id = 0;  // 0: the node doesn't know it yet
     Json all;
 
     bool read(const Json& json);
@@ -147,22 +151,37 @@ struct ListStores {
     void explain(Asked& asked) const;
 };
 
-struct ChangedStore {
+struct StoreInfo {
     std::string name;
     std::uint64_t values = 0;
+    std::uint64_t bytes = 0;
+    std::uint64_t quota_bytes = 0;  // only from GetStore; 0: it has none
+    fsm::Suspension suspension;
     bool has_lost_tokens = false;
+    bool may_serve_elsewhere = false;  // the request has resumed one side of a move
 
     bool read(const Json& json);
 };
 
+struct GetStore {
+    using Result = StoreInfo;
+    static constexpr Repeat repeat = Repeat::harmless;
+    std::string name;
+
+    server::HttpQuestion http() const;
+    void explain(Asked& asked) const;
+};
+
 struct CreateStore {
-    using Result = ChangedStore;
+    using Result = StoreInfo;
     static constexpr Repeat repeat = Repeat::unsafe;
     std::string name;
     std::uint64_t max_bytes = 0;  // 0: no quota
-    std::string upload;           // the id of a backup to restore, which the next two need
+    std::string upload = {};      // the id of a backup to restore, which the next two need
     bool replace = false;
     bool keep_tokens = false;
+    std::optional<fsm::StoreMove> move = {};
+    std::optional<std::uint64_t> dry_run_bytes = {};
 
     server::HttpQuestion http() const;
     void explain(Asked& asked) const;
@@ -170,17 +189,20 @@ struct CreateStore {
 
 // It needs no idempotency key: a second time, it changes nothing more.
 struct UpdateStore {
-    using Result = ChangedStore;
+    using Result = StoreInfo;
     static constexpr Repeat repeat = Repeat::keyed;
     std::string name;
     std::uint64_t max_bytes = 0;  // 0: no quota
+    // With one of these, the quota stays as it is.
+    std::optional<bool> suspends = {};
+    std::optional<fsm::StoreMove> move = {};
 
     server::HttpQuestion http() const;
     void explain(Asked& asked) const;
 };
 
 struct DeleteStore {
-    using Result = ChangedStore;
+    using Result = StoreInfo;
     static constexpr Repeat repeat = Repeat::unsafe;
     std::string name;
     bool force = false;
@@ -207,6 +229,7 @@ struct ConfirmBackups {
 // The response is streamed, so this is for download_backup() instead of call().
 struct GetBackup {
     Consistency consistency;
+    fsm::Version version_max = fsm::default_backup_version;
 
     server::HttpQuestion http() const;
 };

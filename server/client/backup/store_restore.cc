@@ -4,7 +4,6 @@
 #include <chrono>
 #include <cstdint>
 #include <cstdio>
-#include <iostream>
 #include <memory>
 #include <optional>
 #include <string>
@@ -110,16 +109,16 @@ std::optional<PlainBackup> read_plain_backup(const StoreRestoreOptions& options,
 }
 
 // Returns the request that failed, if any.
-std::optional<Asked> upload_backup(const PlainBackup& backup, const std::string& id,
-                                   Endpoints& node) {
+std::optional<Asked> upload_backup(raft::File& file, std::uint64_t file_bytes,
+                                   const std::string& id, Endpoints& node) {
     constexpr std::uint64_t piece_bytes_min = 256;
     const bool shows_progress = ::isatty(STDERR_FILENO) != 0;
     std::uint64_t piece_bytes = std::uint64_t{512} << 10U;
     server::HttpQuestion question{.method = "PUT",
                                   .headers = {{"Content-Type", "application/octet-stream"}}};
-    for (std::uint64_t offset = 0; offset < backup.bytes;) {
-        const std::uint64_t bytes = std::min(piece_bytes, backup.bytes - offset);
-        if (const auto read = backup.file->read_at(offset, bytes, question.body); !read) {
+    for (std::uint64_t offset = 0; offset < file_bytes;) {
+        const std::uint64_t bytes = std::min(piece_bytes, file_bytes - offset);
+        if (const auto read = file.read_at(offset, bytes, question.body); !read) {
             return Asked{.verdict = {.exit_status = exit_refused,
                                      .reason = "can't read the backup: " + read.error().message()}};
         }
@@ -133,18 +132,18 @@ std::optional<Asked> upload_backup(const PlainBackup& backup, const std::string&
             return asked;
         }
         if (shows_progress && offset >> 20U != 0) {
-            std::fputs(fmt::format("\r{} MiB{}", offset >> 20U, offset == backup.bytes ? "\n" : "")
-                           .c_str(),
-                       stderr);
+            std::fputs(
+                fmt::format("\r{} MiB{}", offset >> 20U, offset == file_bytes ? "\n" : "").c_str(),
+                stderr);
         }
     }
     return std::nullopt;
 }
 
-Response<ChangedStore> restore_on_node(CreateStore request, const PlainBackup& backup,
-                                       Endpoints node) {
+Response<StoreInfo> restore_on_node(CreateStore request, raft::File& file, std::uint64_t bytes,
+                                    Endpoints node) {
     request.upload = server::hexadecimal(server::random_number());
-    if (std::optional<Asked> failed = upload_backup(backup, request.upload, node)) {
+    if (std::optional<Asked> failed = upload_backup(file, bytes, request.upload, node)) {
         if (problem_reason(failed->reply) == Reason::wrong_state) {
             failed->verdict.reason +=
                 " All parts of a backup must reach the same node; name one with --endpoint.";
@@ -173,23 +172,15 @@ int check_origin(const StoreRestoreOptions& options, const server::BackupOrigin&
     }
     complain(fmt::format("warning: the backup has {}, but replaces the store {} of cluster {}",
                          origin.text(), options.request.name, server::printable(cluster_id)));
-    if (::isatty(STDIN_FILENO) == 0 || ::isatty(STDERR_FILENO) == 0) {
-        return exit_done;
-    }
-    std::fputs("Replace it? [y/N] ", stderr);
-    std::string reply;
-    if (std::getline(std::cin, reply) && (reply == "y" || reply == "Y" || reply == "yes")) {
-        return exit_done;
-    }
-    complain("nothing was changed");
-    return exit_refused;
+    return confirm_at_terminal("Replace it?") ? exit_done : exit_refused;
 }
 
-std::string restored_text(const Response<ChangedStore>& store) {
-    return fmt::format("{} store {} with {} value{}{}\n",
+std::string restored_text(const Response<StoreInfo>& store) {
+    return fmt::format("{} store {} with {} value{}{}{}\n",
                        store.asked.reply.status == 201 ? "restored" : "replaced",
                        server::printable(store->name), store->values, store->values == 1 ? "" : "s",
-                       store->has_lost_tokens ? "; its tokens were lost, so create new ones" : "");
+                       store->has_lost_tokens ? "; its tokens were lost, so create new ones" : "",
+                       store->suspension.is_suspended ? "; it stays suspended" : "");
 }
 
 }  // namespace
@@ -219,12 +210,18 @@ int restore_store(const StoreRestoreOptions& options, Session& session) {
             return status;
         }
     }
+    const auto store = restore_from_file(request, *backup->file, backup->bytes, endpoints);
+    return report_response(session, store.asked, restored_text(store));
+}
+
+Response<StoreInfo> restore_from_file(const CreateStore& request, raft::File& file,
+                                      std::uint64_t bytes, Endpoints& endpoints) {
     for (std::size_t tried = 1;; ++tried) {
-        auto store = restore_on_node(request, *backup, endpoints.only_current());
+        auto store = restore_on_node(request, file, bytes, endpoints.only_current());
         endpoints.begin();
         if (!store.asked.verdict.again || tried == endpoints.size() ||
             !endpoints.next(store.asked)) {
-            return report_response(session, store.asked, restored_text(store));
+            return store;
         }
     }
 }

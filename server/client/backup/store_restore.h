@@ -4,7 +4,9 @@
 #include <optional>
 #include <string>
 
+#include "raft/disk/file_system.h"
 #include "server/base/endpoint.h"
+#include "server/client/api/call.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/session/session.h"
 namespace cairn::client {
@@ -20,5 +22,9 @@ struct StoreRestoreOptions {
 
 // Returns the exit status.
 int restore_store(const StoreRestoreOptions& options, Session& session);
+
+// Uploads the first `bytes` of the file for the request. Tries each node at most once.
+Response<StoreInfo> restore_from_file(const CreateStore& request, raft::File& file,
+                                      std::uint64_t bytes, Endpoints& endpoints);
 
 }  // namespace cairn::client

@@ -41,6 +41,7 @@ void ClusterCommand::prepare(CLI::App& app, const server::Environment& environme
         decode_name(app);
     }
     check(app);
+    read_environment(environment);
     if (is_curl_ && !curl_request()) {
         throw CLI::ValidationError("--curl", "can't show a command that sends several requests");
     }

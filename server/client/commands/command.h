@@ -39,8 +39,9 @@ class ClusterCommand : public Command {
  protected:
     virtual Traits traits() const { return {}; }
     virtual void add_flags(CLI::App& /*app*/) {}
-    // Runs after parsing. Throws CLI::ValidationError.
+    // These two run after parsing, and throw CLI::ValidationError.
     virtual void check(const CLI::App& /*app*/) {}
+    virtual void read_environment(const server::Environment& /*environment*/) {}
     // With a context, a command that writes first says where.
     virtual bool writes() const { return false; }
     virtual std::string written_store(Session& session) const;

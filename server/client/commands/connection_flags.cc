@@ -258,4 +258,13 @@ std::string resolve_connection(CLI::App& command, const server::Environment& env
     return check_ignored_variable(connection, writes);
 }
 
+Connection connection_of_context(const std::string& name, const server::Environment& environment) {
+    Connection connection;
+    CLI::App command;
+    add_connection_flags(command, connection, false);
+    command.parse(std::vector<std::string>{"--context=" + name});
+    resolve_connection(command, environment, connection);
+    return connection;
+}
+
 }  // namespace cairn::client

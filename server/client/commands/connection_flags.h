@@ -18,4 +18,8 @@ void add_connection_flags(CLI::App& command, Connection& connection, bool choose
 std::string resolve_connection(CLI::App& command, const server::Environment& environment,
                                Connection& connection, bool writes = false);
 
+// The connection of a second cluster, which no flag or variable changes. It chooses no store.
+// Throws CLI::ValidationError.
+Connection connection_of_context(const std::string& name, const server::Environment& environment);
+
 }  // namespace cairn::client

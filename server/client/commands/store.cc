@@ -1,4 +1,4 @@
-// `cairn store create`, `list`, `update`, `delete` and `restore`.
+// The subcommands of `cairn store`.
 #include <cstdint>
 
 #include "server/base/byte_size.h"
@@ -6,8 +6,10 @@
 #include "server/base/parse_result.h"
 #include "server/client/api/cluster_requests.h"
 #include "server/client/api/reason.h"
+#include "server/client/backup/store_move.h"
 #include "server/client/backup/store_restore.h"
 #include "server/client/commands/command.h"
+#include "server/client/commands/connection_flags.h"
 #include "server/client/terminal/cluster_text.h"
 #include "server/client/terminal/output.h"
 #include "server/client/terminal/text.h"
@@ -97,6 +99,100 @@ class UpdateStoreCommand final : public StoreCommand {
     UpdateStore request_;
 };
 
+class SuspendStoreCommand final : public StoreCommand {
+    void add_flags(CLI::App& app) override { add_store_name(app, request_.name); }
+
+    std::optional<CurlRequest> curl_request() const override {
+        return CurlRequest{request_.http()};
+    }
+
+    int run(Session& session) override {
+        const auto store = call(session.endpoints, request_);
+        return report_response(session, store.asked, "suspended store " + request_.name + "\n");
+    }
+
+    UpdateStore request_{.name = {}, .suspends = true};
+};
+
+class ResumeStoreCommand final : public StoreCommand {
+    void add_flags(CLI::App& app) override { add_store_name(app, request_.name); }
+
+    std::optional<CurlRequest> curl_request() const override {
+        return CurlRequest{request_.http()};
+    }
+
+    int run(Session& session) override {
+        const auto before = call(session.endpoints, GetStore{request_.name});
+        if (!before) {
+            return fail(session, before.asked);
+        }
+        const fsm::Suspension& suspension = before->suspension;
+        if (suspension.may_serve_elsewhere()) {
+            warn_of_move(suspension.move);
+            if (!confirm_at_terminal("Resume it here?")) {
+                return exit_refused;
+            }
+        }
+        const auto store = call(session.endpoints, request_);
+        if (store && suspension.move.stage == fsm::StoreMove::Stage::leaving) {
+            store->may_serve_elsewhere
+                ? warn_of_move(suspension.move)
+                : complain("its move is cancelled; if " + other_cluster_text(suspension.move) +
+                           " has a copy, delete that");
+        }
+        return report_response(session, store.asked, "resumed store " + request_.name + "\n");
+    }
+
+    void warn_of_move(const fsm::StoreMove& move) const {
+        complain("warning: the store " + request_.name +
+                 (move.stage == fsm::StoreMove::Stage::arriving
+                      ? " is the copy of an unfinished move from "
+                      : " was moved to ") +
+                 other_cluster_text(move) +
+                 ". If it serves there too, the two get different writes, and a lock can be held "
+                 "on both");
+    }
+
+    UpdateStore request_{.name = {}, .suspends = false};
+};
+
+class MoveStoreCommand final : public StoreCommand {
+    Traits traits() const override {
+        return {.chooses_store = false,
+                .timeout = std::chrono::seconds(30),
+                .timeout_help = "Time for each request, including retries\n[default 30s]"};
+    }
+
+    void add_flags(CLI::App& app) override {
+        add_store_name(app, name_);
+        add_option(app, "--to-context", "CONTEXT", context_, parse_context_name,
+                   "Context of the cluster that gets the store, with the token of "
+                   "an\nadministrator; see cairn context")
+            .required();
+    }
+
+    void read_environment(const server::Environment& environment) override {
+        target_ = connection_of_context(context_, environment);
+    }
+
+    int run(Session& session) override {
+        server::ParseResult<server::HttpAccess> access = target_.access();
+        if (!access) {
+            complain("--to-context: " + access.error().text);
+            return exit_usage;
+        }
+        target_.timeout = connection().timeout;
+        target_.has_timeout = connection().has_timeout;
+        Session target{
+            target_, {target_.endpoints, target_.timeout, *std::move(access)}, session.json};
+        return move_store(name_, session, target);
+    }
+
+    std::string name_;
+    std::string context_;
+    Connection target_;
+};
+
 class DeleteStoreCommand final : public StoreCommand {
     void add_flags(CLI::App& app) override {
         add_store_name(app, request_.name);
@@ -172,11 +268,14 @@ class RestoreStoreCommand final : public StoreCommand {
 }  // namespace
 
 void add_store_commands(CommandSet& commands) {
-    CLI::App& store =
-        commands.add_parent("Cluster", "store", "Create, list, change, delete or restore stores");
+    CLI::App& store = commands.add_parent("Cluster", "store",
+                                          "Create, list, change, move, delete or restore stores");
     commands.add<CreateStoreCommand>(store, "create", "Create an empty store");
     commands.add<ListStoresCommand>(store, "list", "List the stores with their leaders and sizes");
     commands.add<UpdateStoreCommand>(store, "update", "Change the quota of a store");
+    commands.add<SuspendStoreCommand>(store, "suspend", "Stop serving the clients of a store");
+    commands.add<ResumeStoreCommand>(store, "resume", "Serve a suspended store again");
+    commands.add<MoveStoreCommand>(store, "move", "Move a store to another cluster");
     commands.add<DeleteStoreCommand>(store, "delete", "Delete a store with its values and tokens");
     commands.add<RestoreStoreCommand>(store, "restore", "Create or replace a store from a backup");
 }

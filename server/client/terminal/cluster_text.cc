@@ -197,6 +197,18 @@ std::uint64_t free_bytes(const Json& usage) {
     return max_bytes == 0 ? UINT64_MAX : max_bytes - std::min(max_bytes, number_of(usage, "bytes"));
 }
 
+std::string store_state_text(const Json& store) {
+    const Json& move = member_of(store, "move");
+    const std::string stage = string_of(move, "stage");
+    const std::string other =
+        string_of(move, "endpoint").empty() ? "another cluster" : shown(move, "endpoint");
+    return !store.contains("suspended") ? "serving"
+           : stage == "leaving"         ? "suspended, moving to " + other
+           : stage == "left"            ? "suspended, moved to " + other
+           : stage == "arriving"        ? "suspended, moving here from " + other
+                                        : "suspended";
+}
+
 std::string store_problems_text(const Json& cluster) {
     const Json total = total_usage(cluster);
     std::string text = capacity_text(
@@ -214,7 +226,8 @@ std::string store_problems_text(const Json& cluster) {
         text += member_of(store, "full") == true && free_bytes(total) < free_bytes(store)
                     ? fmt::format("problem  The {} refuses writes, because the cluster is full.\n",
                                   subject)
-                    : capacity_text(subject, store);
+                : store.contains("suspended") ? ""
+                                              : capacity_text(subject, store);
         if (store.contains("short_history_seconds")) {
             const auto seconds = static_cast<std::int64_t>(std::clamp<std::uint64_t>(
                 number_of(store, "short_history_seconds"), 1, UINT32_MAX));
@@ -268,10 +281,19 @@ std::string members_text(const Json& cluster) {
 
 std::string stores_text(const Json& stores) {
     Rows rows{{"NAME", "LEADER", "VALUES", "SIZE"}};
+    const bool has_suspended = std::any_of(stores.begin(), stores.end(), [](const Json& store) {
+        return store.contains("suspended");
+    });
+    if (has_suspended) {
+        rows.back().emplace_back("STATE");
+    }
     for (const Json& store : stores) {
         rows.push_back({shown(store, "name"),
                         number_of(store, "leader") == 0 ? "none" : shown(store, "leader"),
                         shown(store, "values"), use_text(store)});
+        if (has_suspended) {
+            rows.back().push_back(store_state_text(store));
+        }
     }
     return table(rows);
 }

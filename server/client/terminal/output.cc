@@ -6,6 +6,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <iostream>
 #include <optional>
 #include <utility>
 
@@ -187,6 +188,19 @@ Exit read_value(const std::string& path, std::size_t bytes_max, std::string& val
     }
     value = *std::move(bytes);
     return exit_done;
+}
+
+bool confirm_at_terminal(std::string_view question) {
+    if (::isatty(STDIN_FILENO) == 0 || ::isatty(STDERR_FILENO) == 0) {
+        return true;
+    }
+    std::cerr << question << " [y/N] ";
+    std::string reply;
+    if (std::getline(std::cin, reply) && (reply == "y" || reply == "Y" || reply == "yes")) {
+        return true;
+    }
+    complain("nothing was changed");
+    return false;
 }
 
 }  // namespace cairn::client

@@ -61,4 +61,7 @@ server::ParseResult<std::string> read_file(const std::string& path, std::size_t 
 // After an error, which it prints, it returns exit_usage, or exit_refused for too large an input.
 Exit read_value(const std::string& path, std::size_t bytes_max, std::string& value);
 
+// Asks a yes-or-no question, and reports a refusal. Without a terminal, it returns true.
+bool confirm_at_terminal(std::string_view question);
+
 }  // namespace cairn::client

@@ -67,7 +67,8 @@ bool is_temporary(const Problem& problem) {
     const bool can_pass = problem.cause == Cause::unavailable || problem.cause == Cause::timeout ||
                           problem.cause == Cause::overloaded ||
                           problem.cause == Cause::too_old;  // the history ended during a long read
-    return can_pass && problem.failure != Failure::draining;
+    return can_pass && problem.failure != Failure::draining &&
+           problem.failure != Failure::suspended;
 }
 
 Task RetryPause::wait(Executor executor) {

@@ -86,6 +86,9 @@ Json cluster_json(const ClusterStatus& status) {
     if (!status.store.empty()) {
         json["store"] = status.store;
     }
+    if (status.is_suspended) {
+        json["suspended"] = true;
+    }
     if (status.founding_id != 0) {
         json["founding_id"] = hexadecimal(status.founding_id);
     }

@@ -27,6 +27,16 @@ nlohmann::ordered_json store_json(const StoreStatus& store) {
     if (!store.damaged_on.empty()) {
         json["damaged_on"] = store.damaged_on;
     }
+    if (store.suspension.is_suspended) {
+        json["suspended"] = true;
+    }
+    if (const fsm::StoreMove& move = store.suspension.move;
+        move.stage != fsm::StoreMove::Stage::none) {
+        json["move"] = {{"stage", move.stage_name()},
+                        {"id", hexadecimal(move.id)},
+                        {"cluster", hexadecimal(move.other_cluster)},
+                        {"endpoint", move.other_endpoint}};
+    }
     if (store.is_full) {
         json["full"] = true;
     }
@@ -42,6 +52,24 @@ std::uint64_t hexadecimal_id_of(std::string_view text) {
     const bool is_whole = std::from_chars(text.data(), text.data() + text.size(), id, 16).ptr ==
                           text.data() + text.size();
     return is_whole && text.size() == 16 ? id : 0;
+}
+
+// Returns an empty string if the object has no such text.
+std::string text_member_of(const nlohmann::json& object, const char* key) {
+    return object.contains(key) && object[key].is_string() ? object[key].get<std::string>() : "";
+}
+
+// Returns nullopt if the body has no valid one.
+std::optional<fsm::StoreMove> move_in(const nlohmann::json& body) {
+    const nlohmann::json json = body.value("move", nlohmann::json());
+    const fsm::StoreMove move{fsm::StoreMove::stage_named(text_member_of(json, "stage")),
+                              hexadecimal_id_of(text_member_of(json, "id")),
+                              hexadecimal_id_of(text_member_of(json, "cluster")),
+                              text_member_of(json, "endpoint")};
+    const bool is_valid = json.size() == 4 && move.stage != fsm::StoreMove::Stage::none &&
+                          move.id != 0 && move.other_cluster != 0 && !move.other_endpoint.empty() &&
+                          move.other_endpoint.size() <= fsm::StoreMove::endpoint_bytes_max;
+    return is_valid ? std::optional(move) : std::nullopt;
 }
 
 // An object with no other members than these.
@@ -65,7 +93,17 @@ Result<nlohmann::json> parse_store_body(const ApiRequest& request,
             return invalid("\"max_bytes\" must be a whole number from 1 to " +
                            std::to_string(byte_size_max) + ", or null for no quota.");
         }
-        if ((key == "replace" || key == "keep_tokens") && !value.is_boolean()) {
+        if (key == "dry_run_bytes" && !is_size && value != 0) {
+            return invalid("\"dry_run_bytes\" must be a whole number up to " +
+                           std::to_string(byte_size_max) + ".");
+        }
+        if (key == "move" && !move_in(json)) {
+            return invalid(
+                "\"move\" needs a valid stage, id, cluster and endpoint; cairn store move sets "
+                "them.");
+        }
+        if ((key == "replace" || key == "keep_tokens" || key == "suspended") &&
+            !value.is_boolean()) {
             return invalid(shown(key) + " must be true or false.");
         }
     }
@@ -90,6 +128,16 @@ HttpResponse render_store_list(const ApiRequest& /*request*/,
                 age.seconds ? nlohmann::ordered_json(*age.seconds) : nlohmann::ordered_json();
         }
     }
+    return HttpResponse(json.dump());
+}
+
+Result<GetStore> parse_store_get(const ApiRequest& request) {
+    return GetStore{request.name};
+}
+
+HttpResponse render_store(const ApiRequest& /*request*/, const StoreStatus& store) {
+    nlohmann::ordered_json json = store_json(store);
+    json["has_quota"] = store.has_quota;
     return HttpResponse(json.dump());
 }
 
@@ -139,19 +187,28 @@ HttpResponse render_confirmation(const ApiRequest& /*request*/, int count) {
 }
 
 Result<CreateStore> parse_new_store(const ApiRequest& request) {
-    const Result<nlohmann::json> json =
-        parse_store_body(request, {"name", "max_bytes", "upload", "replace", "keep_tokens"});
+    const Result<nlohmann::json> json = parse_store_body(
+        request,
+        {"name", "max_bytes", "upload", "replace", "keep_tokens", "move", "dry_run_bytes"});
     if (!json) {
         return json.error();
     }
-    const auto text_of = [&json](const char* key) {
-        return json->contains(key) && json->at(key).is_string() ? json->at(key).get<std::string>()
-                                                                : "";
-    };
-    CreateStore call{.name = text_of("name"),
-                     .upload = hexadecimal_id_of(text_of("upload")),
+    CreateStore call{.name = text_member_of(*json, "name"),
+                     .upload = hexadecimal_id_of(text_member_of(*json, "upload")),
                      .replaces = json->value("replace", false),
-                     .keeps_tokens = json->value("keep_tokens", false)};
+                     .keeps_tokens = json->value("keep_tokens", false),
+                     .move = move_in(*json)};
+    if (call.move && (call.move->stage != fsm::StoreMove::Stage::arriving || call.replaces)) {
+        return invalid(
+            "The \"move\" of a new store must be at the stage \"arriving\", and can't replace a "
+            "store.");
+    }
+    if (json->contains("dry_run_bytes")) {
+        if (call.upload != 0) {
+            return invalid("A dry run takes no \"upload\".");
+        }
+        call.dry_run_bytes = json->at("dry_run_bytes").get<std::uint64_t>();
+    }
     if (call.upload == 0 && (json->contains("upload") || call.replaces || call.keeps_tokens)) {
         return invalid(
             "\"upload\" must be the id of an upload, 16 hexadecimal digits; \"replace\" and "
@@ -177,19 +234,30 @@ Result<ChangeStore> parse_store_change(const ApiRequest& request) {
     if (request.http.method == "DELETE") {
         return ChangeStore{.name = request.name, .remove = true, .force = request.parameters.force};
     }
-    const Result<nlohmann::json> json = parse_store_body(request, {"max_bytes"});
-    if (!json || json->empty()) {
-        return json ? invalid("The body must be {\"max_bytes\":N}, or have null for no quota.")
+    const Result<nlohmann::json> json =
+        parse_store_body(request, {"max_bytes", "suspended", "move"});
+    if (!json || json->size() != 1) {
+        return json ? invalid(
+                          "The body must be {\"max_bytes\":N}, or have null for no quota. To "
+                          "suspend or resume the store, send only \"suspended\".")
                     : json.error();
     }
-    return ChangeStore{.name = request.name, .max_bytes = quota_of(json->at("max_bytes"))};
+    if (json->contains("suspended")) {
+        return ChangeStore{.name = request.name, .suspends = json->at("suspended").get<bool>()};
+    }
+    return json->contains("move")
+               ? ChangeStore{.name = request.name, .move = move_in(*json)}
+               : ChangeStore{.name = request.name, .max_bytes = quota_of(json->at("max_bytes"))};
 }
 
-HttpResponse render_store_change(const ApiRequest& request, const StoreStatus& store) {
-    return HttpResponse((request.http.method == "DELETE"
-                             ? nlohmann::ordered_json{{"name", store.name}}
-                             : store_json(store))
-                            .dump());
+HttpResponse render_store_change(const ApiRequest& request, const StoreChanged& changed) {
+    nlohmann::ordered_json json = request.http.method == "DELETE"
+                                      ? nlohmann::ordered_json{{"name", changed.store.name}}
+                                      : store_json(changed.store);
+    if (changed.may_serve_elsewhere) {
+        json["may_serve_elsewhere"] = true;
+    }
+    return HttpResponse(json.dump());
 }
 
 Result<UploadPiece> parse_upload(const ApiRequest& request) {
@@ -218,6 +286,8 @@ std::span<const Route> store_routes() {
          .inputs = Input::timeout | Input::body,
          .handle = serve_call<parse_new_store, render_new_store>,
          .watches_client = true},
+        {"/v1/stores/{name}", "GET, HEAD", Input::timeout,
+         serve_call<parse_store_get, render_store>},
         {"/v1/stores/{name}", "PATCH", Input::timeout | Input::body, change},
         {"/v1/stores/{name}", "DELETE", Input::timeout | Input::force, change},
         {"/v1/cluster/backup/stores", "GET, HEAD", Input::timeout,

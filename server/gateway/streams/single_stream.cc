@@ -32,6 +32,8 @@ std::optional<CloseReason> SingleStream::end_reason() const {
     }
     std::string text = subscription_->failure() == Failure::no_leader
                            ? "this node has no leader; reconnect to another"
+                       : subscription_->failure() == Failure::suspended
+                           ? "the store is suspended; reconnect later"
                            : "this node can't continue the stream; reconnect";
     if (subscription_->cursor()) {
         text += " with cursor=" + subscription_->cursor()->format();

@@ -324,6 +324,9 @@ void ReadService::serve(std::int64_t now_ns) {
             // Its successor may have taken writes already.
             with_request(read, [](const auto& request) { request->error = store_is_frozen; });
             fail(read, Failure::dropped);
+        } else if (state_machine_.is_suspended() &&
+                   !asks<ConfirmTokens, GetStatus, CreateBackup, ReadHistory>(read)) {
+            fail(read, Failure::suspended);
         } else if (may_be_long && looked_at_ >= looked_at_max) {
             queue_for_next_turn(std::move(read));
         } else {

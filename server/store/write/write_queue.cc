@@ -34,6 +34,7 @@ v1::ForwardReply::Outcome outcome_of(Failure failure) {
         case Failure::disk_error:
         case Failure::invalid:
         case Failure::too_old:
+        case Failure::suspended:
             break;
     }
     return v1::ForwardReply::UNKNOWN;
@@ -473,7 +474,8 @@ void WriteQueue::finish(Pending& write, Failure failure, const fsm::Output* outp
         }
         write.asked->served.index = index;
         answered_index_ = std::max(answered_index_, index);
-        answer(write.asked, failure);
+        const bool is_suspended = output != nullptr && output->status == fsm::Status::suspended;
+        answer(write.asked, is_suspended ? Failure::suspended : failure);
     }
 }
 

@@ -92,6 +92,7 @@ def requests(cluster, name):
         "confirmBackups": (b'{"ages_ms":{}}', as_json, ""),
         "revokeToken": (None, {}, "0123456789abcdef"),
         "createStore": (b'{"name":"default"}', as_json, ""), "updateStore": (b'{"max_bytes":1000}', as_json, "default"),
+        "getStore": (None, {}, "default"),
         "deleteStore": (None, {}, "default"), "uploadPiece": (b"x", {}, "0123456789abcdef?offset=1"),
     }
 

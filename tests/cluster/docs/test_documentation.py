@@ -14,7 +14,8 @@ import cluster as harness
 import manual
 from manual_pages import GUIDES, REFERENCE, install_client
 
-STORES = [f"stores.md#{heading}" for heading in ("Create and use a store", "Back up and restore a store", "Delete a store")]
+STORES = [f"stores.md#{heading}" for heading in ("Create and use a store", "Back up and restore a store",
+                                                 "Suspend a store", "Delete a store")]
 LOCAL = "examples.md#On your machine"
 QUICK_START_TOOLS = ("bash", "awk", "curl")  # Debian always has the first two, and deploy/up installs curl
 

@@ -16,7 +16,7 @@ class StandIn:
                 self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
                 respond(self)
 
-            do_PUT = do_POST = do_DELETE = do_GET
+            do_PUT = do_PATCH = do_POST = do_DELETE = do_GET
 
         self._server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self.port = self._server.server_port

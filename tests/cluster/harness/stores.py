@@ -197,7 +197,8 @@ class Certified:
 
     def __init__(self, make_cluster, directory, size, names):
         self.certs = os.path.join(directory, "certs")
-        for arguments in (["127.0.0.1"], *(["--client", name] for name in names)):
+        wanted = (["127.0.0.1"], *(["--client", name] for name in names))
+        for arguments in () if os.path.exists(self.certs) else wanted:  # a second cluster shares them
             made = run("certs", self.certs, *arguments)
             assert made.returncode == 0, made
         self.ca = f"{self.certs}/ca.crt"

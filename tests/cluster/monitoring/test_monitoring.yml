@@ -169,6 +169,14 @@ tests:
         exp_samples:
           - {labels: '{alertname="CairnNodeBehind"}', value: 1}
           - {labels: '{alertname="CairnLeaderUnstable"}', value: 1}
+  - name: a suspended store can't grow
+    interval: 15s
+    input_series:
+      - {series: 'cairn_store_data_bytes{job="cairn", instance="a", store="red"}', values: "95x20"}
+      - {series: 'cairn_store_data_limit_bytes{job="cairn", instance="a", store="red"}', values: "100x20"}
+      - {series: 'cairn_store_suspended{job="cairn", instance="a", store="red"}', values: "1x20"}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="CairnStoreNearQuota"}', eval_time: 5m, exp_samples: []}
   - name: the token isn't an administrator's
     interval: 15s
     input_series:

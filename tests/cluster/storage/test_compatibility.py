@@ -85,6 +85,8 @@ def check_stores(cluster, version):
         known = json.load(file)
     client = stores.admin(cluster)
     found = stores.listed(client)
+    if int(version) >= 21:
+        assert found["moved"]["suspended"] and found.pop("moved")["move"]["stage"] == "left", found
     assert set(found) == {"default", "empty", *known} and found["tenant"]["max_bytes"] == 2000, found
     for name, store in known.items():
         assert stores.Store(cluster, name, store["token"]).contents() == store["values"]

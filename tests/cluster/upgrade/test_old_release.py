@@ -8,7 +8,7 @@ import cluster as harness
 import kube_cluster
 import kube_release
 import stores
-from cluster_backups import cairn, following, new_store, restore
+from cluster_backups import cairn, following, new_store, restore, wait_saved
 from old_release import cluster_version_of
 from recordings import VERSIONS, values_of
 from stores import Store, eventually, expect
@@ -155,6 +155,23 @@ def test_an_old_continuous_backup_goes_on(make_cluster, directory):
 
 
 test_an_old_continuous_backup_goes_on.deadline_seconds = 300
+
+
+@harness.with_old_release
+def test_an_old_client_backs_up_suspended_stores(make_cluster, directory):
+    old, cluster, path = old_program(18), make_cluster(1), pathlib.Path(directory, "backup")
+    cluster.wait_for_transactions()
+    made = {name: new_store(cluster, name) for name in ("early", "late", "resumed")}
+    for name in ("early", "resumed"):
+        cairn(cluster, "store", "suspend", name)
+    with following(cluster, path, "--all-stores", program=old):
+        wait_saved(cluster)
+        cairn(cluster, "store", "suspend", "late")
+        cairn(cluster, "store", "resume", "resumed")
+        made["resumed"].write("later", "x")
+    cairn(cluster, "verify", path, program=old)
+    copy = restore(make_cluster, cluster, path)
+    assert [Store(copy, name).client().get("name").status for name in made] == [503, 503, 200]
 
 
 @harness.with_old_release

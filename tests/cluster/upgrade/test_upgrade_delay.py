@@ -47,6 +47,8 @@ def test_an_operator_finishes_the_upgrade(make_cluster):
     assert 23 * 3600 < datetime.datetime.fromisoformat(until).timestamp() - time.time() <= 24 * 3600, until
     shown = cairn(cluster, "status").stdout
     assert f"from cluster version {OLD} to {NEW}; you can go back until" in shown and "cairn upgrade finish" in shown, shown
+    stores.create(cluster, "shop")
+    expect(first.client().request("PATCH", "/v1/stores/shop", {"suspended": True}), 503, "cluster_too_old")
 
     newer = make_cluster(1).nodes[0].client().request("GET", "/v1/cluster/backup", headers={"Cairn-Max-Version": str(NEW)})
     file = pathlib.Path(cluster.directory, "newer")

@@ -24,6 +24,12 @@ struct FreezeRig : Teams {
         (command.mutable_freeze()->*set_field)(id);
         return apply(command.SerializeAsString()).status;
     }
+    Status suspend(const Suspension& suspension) {
+        Command command;
+        *command.mutable_freeze() = conditions;
+        suspension.encode(*command.mutable_freeze()->mutable_set_suspension());
+        return apply(command.SerializeAsString()).status;
+    }
     Status revoke(TokenId id, Index reservation = 0) {
         Command command;
         command.mutable_tokens()->set_revoke(id);
@@ -33,6 +39,47 @@ struct FreezeRig : Teams {
 
     FreezeCommand conditions;
 };
+
+TEST_CASE("suspension: only a revocation passes, and not during a move") {
+    FreezeRig rig;
+    const Suspension leaving{true, {StoreMove::Stage::leaving, 7, 8, "other:8080"}};
+    REQUIRE(rig.suspend(leaving) == Status::ok);
+    rig.reload();
+    CHECK(rig.machine.freeze().suspension == leaving);
+    CHECK(rig.revoke(heavy) == Status::suspended);
+    rig.suspend({true});
+    CHECK(rig.revoke(heavy) == Status::ok);
+    CHECK(rig.set(light, "a", 1).status == Status::suspended);
+    CHECK(rig.run(light, Operations().put("a", 1), "key") == Status::suspended);
+    rig.suspend({});
+    CHECK(rig.run(light, Operations().put("a", 1), "key") == Status::ok);
+}
+
+TEST_CASE("suspension: tokens expire meanwhile, and values only afterwards") {
+    FreezeRig rig;
+    Token brief = token_of(9, {{"", Access::backup}});
+    brief.deadline_ns = 20 * second_ns;
+    REQUIRE(rig.create(brief) == Status::ok);
+    rig.set(light, "a", 1);
+    REQUIRE(rig.run(light, Operations().touch("a", 10)) == Status::ok);
+    rig.suspend({true});
+    rig.now_ns += 30 * second_ns;
+    rig.apply({});
+    CHECK(rig.machine.get("a").has_value());
+    CHECK(rig.machine.tokens()->find(9) == nullptr);
+    CHECK(rig.machine.next_deadline_ns() == 0);
+    rig.suspend({});
+    rig.reload();
+    CHECK_FALSE(rig.machine.get("a").has_value());
+}
+
+TEST_CASE("suspension: a decision that was made for another state fails") {
+    FreezeRig rig;
+    Suspension().encode(*rig.conditions.mutable_expected_suspension());
+    REQUIRE(rig.suspend({true}) == Status::ok);
+    CHECK(rig.suspend({}) == Status::conflict);
+    CHECK(rig.change(&FreezeCommand::set_freeze, 20) == Status::conflict);
+}
 
 TEST_CASE("freeze: a store takes no write until the thaw for its successor") {
     FreezeRig rig;

@@ -1,0 +1,356 @@
+#include "server/client/backup/store_move.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
+
+#include "server/base/byte_size.h"
+#include "server/base/printable.h"
+#include "server/base/random_number.h"
+#include "server/client/api/reason.h"
+#include "server/client/backup/store_image.h"
+#include "server/client/backup/store_restore.h"
+#include "server/client/terminal/output.h"
+#include "server/client/terminal/text.h"
+
+namespace cairn::client {
+namespace {
+
+// A function that returns false has reported why, and has set the exit status.
+class StoreMover {
+ public:
+    StoreMover(std::string name, Session& source, Session& target)
+        : name_(std::move(name)), source_{source, "the source"}, target_{target, "the target"} {}
+
+    int run() {
+        const bool is_moved =
+            read_side(source_) && read_side(target_) && check_sides() &&
+            (source_.store.suspension.is_for_move() ||
+             (check_target() && check_tokens() && take_step(source_, Stage::leaving))) &&
+            (source_.stage() == Stage::left || (copy() && take_step(source_, Stage::left))) &&
+            (target_.stage() == Stage::arrived || take_step(target_, Stage::arrived));
+        if (is_moved) {
+            return printed(summary());
+        }
+        complain(whereabouts());
+        return exit_status_;
+    }
+
+ private:
+    using Stage = fsm::StoreMove::Stage;
+
+    struct Side {
+        Session& session;
+        const char* label;
+        ClusterView cluster = {};
+        bool is_known = false;  // whether `store` is current
+        StoreInfo store = {};   // its name is empty if this side has none
+
+        bool has_store() const { return !store.name.empty(); }
+        const fsm::StoreMove& move() const { return store.suspension.move; }
+        Stage stage() const { return move().stage; }
+    };
+
+    bool refuse(const std::string& reason) {
+        complain(reason);
+        exit_status_ = exit_refused;
+        return false;
+    }
+
+    bool check(const Side& side, const Asked& asked) {
+        if (asked.verdict.exit_status != exit_done) {
+            const std::string node =
+                asked.reply.failure.empty() ? "" : asked.endpoint.text() + ": ";
+            exit_status_ = fail(side.session, asked,
+                                fmt::format("{}: {}{}", side.label, node, asked.verdict.reason));
+        }
+        return asked.verdict.exit_status == exit_done;
+    }
+
+    void show_progress(const std::string& text) const {
+        if (!source_.session.json) {
+            print(text + "\n");
+        }
+    }
+
+    std::string command_text(const Side& side, const char* verb, const char* flags = "") const {
+        return fmt::format("cairn store {} {}{}{}", verb, name_, flags,
+                           side.session.connection.words);
+    }
+
+    // Only the cluster's administrators may read a store's status, so this checks the rights too.
+    bool read_side(Side& side) {
+        const auto store = call(side.session.endpoints, GetStore{name_});
+        side.is_known = store || store.status() == exit_not_found;
+        side.store = store.result;
+        if (!store && (&side == &source_ || !side.is_known)) {
+            return check(side, store.asked);
+        }
+        const auto cluster = call(side.session.endpoints, GetCluster());
+        side.cluster = cluster.result;
+        return check(side, cluster.asked);
+    }
+
+    bool has_copy() const { return target_.move().id == move_id_; }
+
+    bool check_sides() {
+        if (name_ == fsm::default_store_name) {
+            return refuse(
+                "the store default can't be suspended or moved; to copy it, use cairn backup and "
+                "cairn store restore");
+        }
+        if (source_.cluster.founding_id == target_.cluster.founding_id) {
+            return refuse("--to-context names the cluster that has the store; choose another");
+        }
+        if (source_.store.suspension.is_for_move()) {
+            if (source_.stage() == Stage::arriving || source_.move().id == 0 ||
+                source_.move().other_cluster != target_.cluster.founding_id) {
+                can_continue_ = false;
+                return refuse(fmt::format(
+                    "the store belongs to another move, with {}. Unless it serves there, run this "
+                    "first: {}",
+                    other_cluster_text(source_.move()), command_text(source_, "resume")));
+            }
+            move_id_ = source_.move().id;
+            show_progress("continuing the move of store " + name_);
+        }
+        if (source_.stage() == Stage::left && !has_copy()) {
+            can_continue_ = false;
+            return refuse(
+                "the store was moved, but its copy has since been deleted, restored or moved on");
+        }
+        return check_name();
+    }
+
+    bool check_name() {
+        if (!target_.has_store() || has_copy()) {
+            return true;
+        }
+        return refuse(target_.store.suspension.may_serve_elsewhere()
+                          ? fmt::format("the target still has a suspended store {} from an earlier "
+                                        "move. If you no longer need it, delete it: {}",
+                                        name_, command_text(target_, "delete", " --force"))
+                          : fmt::format("the target already has another store named {}", name_));
+    }
+
+    bool check_target() {
+        show_progress("checking the target");
+        const auto version_of = [](const Side& side) {
+            return number_of(side.cluster.all, "cluster_version");
+        };
+        const auto needed = std::max<std::uint64_t>(version_of(source_), fsm::suspension_version);
+        for (const Side* const side : {&source_, &target_}) {
+            if (version_of(*side) < needed) {
+                return refuse(
+                    fmt::format("{} needs cluster version {}; upgrade its members, and run cairn "
+                                "upgrade finish",
+                                side->label, needed));
+            }
+        }
+        if (const std::string error = check_temporary_space(source_.store.bytes); !error.empty()) {
+            return refuse(error);
+        }
+        const CreateStore dry_run{.name = name_, .dry_run_bytes = source_.store.bytes};
+        return check(target_,
+                     call(target_.session.endpoints, dry_run, {.is_harmless = true}).asked);
+    }
+
+    // Adds a description of each token and certificate of the store to `credentials`.
+    bool list_credentials(const Side& side, const std::string& store,
+                          std::set<std::string>& credentials) {
+        Endpoints endpoints = side.session.endpoints;
+        endpoints.client().choose_store(store);
+        const auto list = call(endpoints, ListTokens());
+        for (const Json& token : list->tokens) {
+            credentials.insert("the token " + string_of(token, "id"));
+            if (token.contains("certificate")) {
+                credentials.insert("the certificate " + string_of(token, "certificate"));
+            }
+        }
+        return problem_reason(list.asked.reply) == Reason::no_such_store || check(side, list.asked);
+    }
+
+    // The restore checks the same again, under a reservation.
+    bool check_tokens() {
+        std::set<std::string> own;
+        std::set<std::string> source_administrators;
+        std::set<std::string> taken;
+        const std::string cluster(fsm::default_store_name);
+        if (!list_credentials(source_, name_, own) ||
+            !list_credentials(source_, cluster, source_administrators) ||
+            !list_credentials(target_, cluster, taken)) {
+            return false;
+        }
+        if (taken.empty() && !source_administrators.empty()) {
+            return refuse(
+                "the target has no tokens, so anybody could use the store there; create a token "
+                "for its administrator first");
+        }
+        if (own.empty()) {
+            return true;
+        }
+        const auto list = call(target_.session.endpoints, ListStores());
+        for (const Json& store : list->stores) {
+            taken.clear();
+            if (!list_credentials(target_, string_of(store, "name"), taken)) {
+                return false;
+            }
+            const auto shared =
+                std::ranges::find_if(own, [&](const auto& each) { return taken.contains(each); });
+            if (shared != own.end()) {
+                return refuse(server::printable(
+                    fmt::format("the target's store {} already has {}; revoke it on one side",
+                                string_of(store, "name"), *shared)));
+            }
+        }
+        return check(target_, list.asked);
+    }
+
+    fsm::StoreMove step_of(const Side& side, Stage stage) const {
+        const Side& other = &side == &source_ ? target_ : source_;
+        return {stage, move_id_, other.cluster.founding_id,
+                other.session.connection.endpoints.front().text()};
+    }
+
+    bool take_step(Side& side, Stage stage) {
+        if (stage != Stage::left) {
+            show_progress(stage == Stage::leaving ? "suspending the source" : "resuming the copy");
+        }
+        const auto store =
+            call(side.session.endpoints, UpdateStore{.name = name_, .move = step_of(side, stage)});
+        if (!check(side, store.asked)) {
+            side.is_known = !store.asked.verdict.unknown;
+            if (!store.asked.verdict.again) {  // somebody else has changed the store
+                read_side(side);
+            }
+            return false;
+        }
+        side.store.suspension = store->suspension;
+        return true;
+    }
+
+    bool copy() {
+        // An operator has resumed the copy by hand, so it may rightly differ by now.
+        if (target_.stage() == Stage::arrived) {
+            return true;
+        }
+        show_progress("downloading about " + server::byte_size_text(source_.store.bytes));
+        Response<StoreImage> original = download_image(name_, source_.session);
+        if (!check(source_, original.asked) || (!has_copy() && !restore(original.result))) {
+            return false;
+        }
+        original->file.reset();
+        show_progress("comparing the copy");
+        const Response<StoreImage> restored = download_image(name_, target_.session);
+        if (!check(target_, restored.asked)) {
+            return false;
+        }
+        if (restored->digest != original->digest) {
+            return refuse("the copy differs from the source; delete it: " +
+                          command_text(target_, "delete", " --force"));
+        }
+        // The quota comes last, because a restore refuses a store that is above it.
+        const UpdateStore quota{.name = name_, .max_bytes = source_.store.quota_bytes};
+        return quota.max_bytes == 0 || check(target_, call(target_.session.endpoints, quota).asked);
+    }
+
+    bool restore(const StoreImage& image) {
+        show_progress("restoring it on the target");
+        const CreateStore request{
+            .name = name_, .keep_tokens = true, .move = step_of(target_, Stage::arriving)};
+        const auto store =
+            restore_from_file(request, *image.file, image.file_bytes, target_.session.endpoints);
+        // A lost response, or the request of a killed run, may have created the copy all the same.
+        if (!read_side(target_) || !check_name()) {
+            return false;
+        }
+        return has_copy() || (check(target_, store.asked) && refuse("the copy has been deleted"));
+    }
+
+    // Says which side has the store after a failure.
+    std::string whereabouts() const {
+        const std::string again =
+            can_continue_ ? "; run this command again to finish the move" : "";
+        if (!source_.is_known && move_id_ == source_.move().id) {
+            return "the source still has the store, suspended, and the target doesn't serve it "
+                   "yet" +
+                   again;
+        }
+        if (!source_.is_known) {
+            return source_.has_store()
+                       ? "the source still has the store, which may be suspended" + again
+                       : "nothing was changed; cairn store list on each side shows which one "
+                         "serves the store";
+        }
+        if (!source_.has_store()) {
+            return "nothing was changed; the source doesn't have the store";
+        }
+        if (!can_continue_) {
+            return "nothing was changed; the store stays suspended on the source";
+        }
+        if (source_.stage() == Stage::left) {
+            return "the target has the store, but may not serve it yet, and the source stays "
+                   "suspended" +
+                   again;
+        }
+        if (source_.stage() == Stage::leaving) {
+            return "the source still has the store, suspended" + again +
+                   ", or cancel it: " + command_text(source_, "resume");
+        }
+        return source_.store.suspension.is_suspended
+                   ? "the source still has the store, suspended"
+                   : "the source still has the store, and serves it";
+    }
+
+    std::string summary() const {
+        std::vector<std::string> endpoints;
+        for (const server::Endpoint& endpoint : target_.session.connection.endpoints) {
+            endpoints.push_back(endpoint.text());
+        }
+        const std::uint64_t values = target_.store.values;
+        if (source_.session.json) {
+            return json_line(
+                Json{{"name", name_}, {"values", values}, {"endpoints", endpoints}}.dump());
+        }
+        return fmt::format(
+            "moved store {} with {} value{} to the context {}\n"
+            "Point its clients and backups to {}, and restart them.\n"
+            "Clients of the etcd API need the --etcd addresses of these nodes.\n"
+            "The store's own tokens stay valid. With TLS, the clients and the target must trust "
+            "each other's CA.\n"
+            "The source stays suspended. When all clients work, delete it:\n    {}\n",
+            name_, values, values == 1 ? "" : "s", target_.session.connection.context,
+            fmt::join(endpoints, ","), command_text(source_, "delete", " --force"));
+    }
+
+    const std::string name_;
+    Side source_;
+    Side target_;
+    std::uint64_t move_id_ = server::random_number() | 1U;
+    bool can_continue_ = true;  // false: running the command again doesn't help
+    int exit_status_ = exit_refused;
+};
+
+}  // namespace
+
+int move_store(const std::string& name, Session& source, Session& target) {
+    // Switching to the target's context must not turn a printed deletion against the target.
+    if (source.connection.context.empty() &&
+        source.connection.words.find(" --endpoint ") == std::string::npos) {
+        source.connection.words += " --endpoint " + source.connection.endpoints.front().text();
+    }
+    return StoreMover(name, source, target).run();
+}
+
+std::string other_cluster_text(const fsm::StoreMove& move) {
+    return move.other_endpoint.empty() ? "another cluster"
+                                       : "the cluster at " + server::printable(move.other_endpoint);
+}
+
+}  // namespace cairn::client

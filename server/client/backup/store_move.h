@@ -1,0 +1,18 @@
+// `cairn store move`, with the steps of fsm/suspension.h. It keeps no state of its own: the two
+// clusters say where to continue. For the main thread; blocks.
+#pragma once
+
+#include <string>
+
+#include "fsm/suspension.h"
+#include "server/client/session/session.h"
+
+namespace cairn::client {
+
+// Returns the exit status. Neither session chooses a store.
+int move_store(const std::string& name, Session& source, Session& target);
+
+// Names the other side of a move, for messages.
+std::string other_cluster_text(const fsm::StoreMove& move);
+
+}  // namespace cairn::client
