@@ -4,7 +4,6 @@ import type { Version } from "cairn-client/client";
 import { getRequest } from "cairn-client/requests";
 import { toBytes, type Bytes, type Value } from "cairn-client/values";
 import { sizeText, visibleName } from "../base/bytes";
-import { Conflict } from "./conflict";
 import { serverNow } from "../connection/clock";
 import { connection } from "../connection/connection";
 import { copyAndTell } from "../parts/copy";
@@ -30,7 +29,8 @@ import { downloadValue } from "./value_file";
 import { ValueForm } from "./value_form";
 import { changeText, Timeline, useVersions, type Versions } from "./value_history";
 
-const ExpiryQuestion = lazyView(async () => (await import("../folders/dialogs")).ExpiryQuestion);
+const Conflict = lazyView(async () => (await import("./dialogs")).Conflict);
+const ExpiryQuestion = lazyView(async () => (await import("./dialogs")).ExpiryQuestion);
 
 /** Asks before what is typed is lost: by leaving for another place, or by closing. */
 function useDraftGuard(edit: ValueEdit) {

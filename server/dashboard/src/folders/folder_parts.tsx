@@ -81,7 +81,7 @@ export interface FolderDialogProps {
   onClose(): void;
 }
 
-type Dialogs = Omit<typeof import("./dialogs"), "ExpiryQuestion">;
+type Dialogs = typeof import("./dialogs");
 
 /** Items for the menu of a list, and the dialog that one of them has opened. */
 export function useFolderActions(prefix: string): { items: MenuItem[]; dialog: ComponentChildren } {

@@ -31,6 +31,7 @@ const StoresView = lazyView(async () => (await import("./admin_views")).StoresVi
 /** Loads the rest of the page while the node that served it is still up. A part that fails says so when it is used. */
 async function preloadParts(): Promise<void> {
   const loaders = [
+    () => import("../editor/dialogs"),
     () => import("../past/views"),
     () => import("./admin_views"),
     () => import("../leases/locks_view"),

@@ -1,0 +1,3 @@
+// The editor rarely needs these dialogs, so they aren't part of the first load.
+export { Conflict } from "./conflict";
+export { ExpiryQuestion } from "./expiry_question";
