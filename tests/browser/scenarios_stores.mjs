@@ -1,7 +1,7 @@
 // Stores in the JavaScript client and in the dashboard.
 import { connect } from "cairn-client";
 import { checkAccess, choose, equal, good, is_long_run, open, panel, quickScenario, row, scenario, startCluster, toast, until, watchCopies } from "./harness.mjs";
-import { same } from "./units.mjs";
+import { load, same } from "./units.mjs";
 
 /** Each store has the value "of-NAME". */
 async function addStores(cluster, names) {
@@ -172,4 +172,123 @@ scenario("the dashboard shows a token of one of several stores only its own", as
   await page.getByRole("row", { name: /^of-blog blog / }).getByRole("link").click();
   await row(page, "of-blog").waitFor();
   await close();
+});
+
+function sendJson(client, method, path, body) {
+  return client.request({ method, path, headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) });
+}
+
+const suspendShop = (admin, suspended) => sendJson(admin, "PATCH", "/v1/stores/shop", { suspended });
+const moveStep = (stage, endpoint) => ({ stage, id: "0123456789abcdef", cluster: "fedcba9876543210", endpoint });
+
+async function checkNoAlarm(page) {
+  same(await page.locator(".incident:not(.waiting), .warn, .trouble, .bad:not(:empty), .dot.broken").allTextContents(), [], "alarms");
+  const text = await page.locator("body").innerText();
+  good(!/not ready|unreachable|no quorum|no response|not respond|disconnected/i.test(text), text);
+}
+
+scenario("client in Node.js: a suspended store refuses calls, and its watches continue after a resume", async () => {
+  const { admin, inStore } = await addStores(await startCluster(1), ["shop"]);
+  const shop = inStore("shop");
+  const reasons = new Set();
+  const watch = shop.watch("of-shop", { onConnection: (error) => void reasons.add(error?.reason) });
+  await watch.next();
+  const move = moveStep("leaving", "https://b.example");
+  await sendJson(admin, "PATCH", "/v1/stores/shop", { move });
+  const [, listed] = await admin.listStores();
+  same([listed.suspended, listed.move], [true, move], "the list");
+  const next = watch.next();
+  const calls = [shop.get("a", { timeout: "2s" }), shop.set("a", "1", { timeout: "2s" })];
+  same(await Promise.all(calls.map(failure)), ["store_suspended", "store_suspended"], "a read and a write");
+  await until("the watch reports the reason", () => reasons.has("store_suspended"));
+  await suspendShop(admin, false);
+  await shop.set("of-shop", "resumed");
+  equal((await next).value.value, "resumed", "the next update");
+  await watch.return();
+});
+
+scenario("the dashboard shows a suspended store without an alarm, keeps a draft, and recovers", async (browser) => {
+  const cluster = await startCluster(3, true);
+  const { admin, inStore } = await addStores(cluster, ["shop"]);
+  const { page, close } = await open(browser, cluster, "#/values?store=shop&name=of-shop", { bypassCSP: true });
+  const notice = page.getByText("The store shop is suspended");
+  await signIn(page, cluster.token);
+  await page.locator("textarea").fill("draft");
+  await suspendShop(admin, true);
+  await notice.waitFor();
+  await checkNoAlarm(page);
+  await suspendShop(admin, false);
+  await inStore("shop").set("later", "x");
+  await row(page, "later").waitFor();
+  await notice.waitFor({ state: "detached" });
+  await page.keyboard.press("Control+s");
+  await until("the draft is saved", async () => (await inStore("shop").get("of-shop")).value === "draft");
+
+  await admin.updateStore("shop", { maxBytes: 430 });
+  await suspendShop(admin, true);
+  await page.getByText("This view returns when the store is resumed.").waitFor();
+  await page.reload();
+  await page.getByText("cairn store resume shop").waitFor();
+  await checkAccess(page, "a suspended store");
+  for (const [view, text] of [["Cluster", /^Leads/], ["Stores", /^suspended$/]]) {
+    await page.getByRole("link", { name: view }).click();
+    await page.getByText(text).waitFor();
+    await checkNoAlarm(page);
+  }
+  await page.getByRole("button", { name: "Store shop", exact: true }).click();
+  await page.getByRole("link", { name: "shop suspended" }).waitFor();
+  await page.keyboard.press("Escape");
+  await page.getByRole("link", { name: "default" }).click();
+  await row(page, "of-default").waitFor();
+  await close();
+});
+
+scenario("the dashboard shows where a suspended store moves", async (browser) => {
+  const cluster = await startCluster(1);
+  const { admin } = await addStores(cluster, ["blog", "shop"]);
+  const endpoint = "https://cairn-0.cairn.eu-central.b.example:8080";
+  for (const [name, move] of [["blog", moveStep("leaving", endpoint)], ["shop", moveStep("leaving", endpoint)], ["shop", moveStep("left", endpoint)]]) {
+    await sendJson(admin, "PATCH", `/v1/stores/${name}`, { move });
+  }
+  const upload = "0123456789abcdef";
+  const body = await (await fetch(`${cluster.base}/v1/cluster/backup?store=blog`)).arrayBuffer();
+  await fetch(`${cluster.base}/v1/uploads/${upload}?offset=0`, { method: "PUT", body });
+  await sendJson(admin, "POST", "/v1/stores", { name: "wiki", upload, keep_tokens: true, move: moveStep("arriving", endpoint) });
+  const { page, close } = await open(browser, cluster, "#/stores?store=shop", { bypassCSP: true, viewport: { width: 390, height: 800 } });
+  await page.getByText(`The store shop is suspended: moved to ${endpoint}`).waitFor();
+  await page.getByRole("link", { name: "wiki" }).waitFor();
+  const states = [`moving to ${endpoint}`, `moved to ${endpoint}`, `moving here from ${endpoint}`];
+  same(await page.locator(".stores .badge").allTextContents(), states, "the states");
+  await checkNoAlarm(page);
+  await checkAccess(page, "moving stores");
+  await close();
+  // Only a restore leaves the endpoint empty.
+  const { suspensionText } = await load("stores/all_stores.ts");
+  const texts = ["left", "arrived"].map((stage) => suspensionText({ suspended: true, move: moveStep(stage, "") }));
+  same(texts, ["moved to another cluster", "suspended"], "other states");
+});
+
+scenario("a tenant of a suspended store learns why, and gets in after a resume", async (browser) => {
+  const cluster = await startCluster(1, true);
+  const { admin, inStore } = await addStores(cluster, ["shop"]);
+  const token = await createToken(inStore("shop"), "reader", [{ access: "read", prefix: "of-" }]);
+  const { page, close } = await open(browser, cluster);
+  // The first time it has only the token, and the second time only the session's cookie.
+  for (const enter of [() => signIn(page, token), () => page.reload()]) {
+    await suspendShop(admin, true);
+    await enter();
+    await page.getByText("The store shop is suspended").waitFor();
+    await checkNoAlarm(page);
+    await suspendShop(admin, false);
+    await page.getByTitle("Signed in as reader").waitFor();
+    await row(page, "shop").waitFor();
+  }
+  await close();
+});
+
+scenario("a suspended store hides no fault of a node", async () => {
+  const { isNodeReady } = await load("connection/api.ts");
+  const cluster = { ready: false, suspended: true, leader: 1, not_ready_reason: "The store is suspended." };
+  const faults = [{}, { leader: 0 }, { not_ready_reason: "The disk is stalled." }];
+  same(faults.map((fault) => isNodeReady({ ...cluster, ...fault })), [true, false, false], "ready");
 });

@@ -21,6 +21,6 @@ export type { FailedCondition } from "./error.js";
 export type { ElectOptions, Held, LockOptions, Work } from "./lock.js";
 export type { CallOptions, ConnectOptions } from "./nodes.js";
 export type { Consistency, Operation, Request, SetOptions } from "./requests.js";
-export type { StoreInfo, StoreSettings } from "./stores.js";
+export type { StoreInfo, StoreMove, StoreSettings } from "./stores.js";
 export type { Change, StreamOptions, Update } from "./stream.js";
 export type { Bytes, Expiry, Value } from "./values.js";

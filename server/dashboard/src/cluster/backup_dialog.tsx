@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { withToken } from "cairn-client/attempt";
 import { inStore } from "cairn-client/requests";
-import type { Cluster } from "../connection/api";
+import { isNodeReady, type Cluster } from "../connection/api";
 import { sizeText } from "../base/bytes";
 import { useFrozen, type Common } from "./cluster_actions";
 import { cairn, connection } from "../connection/connection";
@@ -28,7 +28,7 @@ export function BackupDialog({ base, cluster, onClose }: Common) {
   const openLink = async () => {
     // A refusal would otherwise be a file, or stand where this page was.
     const answer = (await cairn.request({ method: "GET", path: "/v1/cluster" })) as Cluster;
-    if (!answer.ready) throw new Error(`Node ${answer.node} is not ready. Try again when it is.`);
+    if (!isNodeReady(answer)) throw new Error(`Node ${answer.node} is not ready. Try again when it is.`);
     clickLink(connection.get().base + inStore(path, store));
     return "The download has started.";
   };

@@ -250,7 +250,7 @@ const full_within_bytes = 1024;
 
 function findFullStore({ cluster }: Told): Incident[] {
   const { bytes = 0, maxBytes } = storeUsage(cluster) ?? {};
-  if (!maxBytes || bytes < nearly_full_share * maxBytes) return [];
+  if (cluster.suspended || !maxBytes || bytes < nearly_full_share * maxBytes) return [];
   const is_full = maxBytes - bytes < full_within_bytes;
   return [
     {

@@ -71,7 +71,7 @@ function useSurvey(): Survey | null {
       const now = stampNow();
       const total = storeUsage(connection.get().cluster);
       const is_due = !last || (now.at_ms - last.at_ms >= pause_min_ms && isOutdated(last, now) && mayRefresh());
-      if (is_busy || !is_due || !total || !canCount()) return;
+      if (is_busy || !is_due || !total || !canCount() || connection.get().cluster?.suspended) return;
       is_busy = true;
       const next = await survey(readable, total, abort.signal);
       is_busy = false;
@@ -162,8 +162,8 @@ export function StoragePanel({ cluster, is_old }: { cluster: Cluster; is_old: bo
         <h2>Storage</h2>
         <p class="note">{is_old ? "–" : `${size} · ${counted(values, "value")}`}</p>
       </div>
-      {!is_old && maxBytes && <Meter share={bytes / maxBytes} of_limit />}
-      {!is_old && found && <Fillers found={found} />}
+      {!is_old && maxBytes && <Meter share={bytes / maxBytes} of_limit={!cluster.suspended} />}
+      {!is_old && !cluster.suspended && found && <Fillers found={found} />}
     </div>
   );
 }

@@ -38,6 +38,8 @@ export interface Cluster {
   last_index: number;
   ready: boolean;
   not_ready_reason?: string;
+  /** The store serves no clients. */
+  suspended?: boolean;
   leader_since?: string;
   started_at?: string;
   /** Older nodes don't say. */
@@ -53,6 +55,11 @@ export interface Cluster {
   /** Ids of former members, which aren't used again. */
   removed: number[];
   [other: string]: unknown;
+}
+
+/** No node reports `ready` for a suspended store. It gives the suspension as the reason only if nothing else is wrong. */
+export function isNodeReady({ ready, suspended, leader, not_ready_reason }: Cluster): boolean {
+  return ready || (suspended === true && leader !== 0 && (not_ready_reason?.includes("suspended") ?? true));
 }
 
 /** An access token as the list has it, without its secret. */

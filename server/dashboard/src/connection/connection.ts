@@ -8,7 +8,7 @@ import { connect } from "cairn-client/client";
 import { CairnError, errorOf, hasReason, hasStatus } from "cairn-client/error";
 import { Nodes } from "cairn-client/nodes";
 import { inStore, withQuery } from "cairn-client/requests";
-import { memberBase, type Cluster } from "./api";
+import { isNodeReady, memberBase, type Cluster } from "./api";
 import { noteServerTime } from "./clock";
 import { isSilent } from "./members";
 import { fetchThere, openSocket, watchPolicy } from "./reach";
@@ -142,7 +142,8 @@ async function readCluster(answer: Promise<Response>): Promise<Cluster> {
   // This saves a request for the list. Browsers show the header only for the page's own node, which is asked first.
   if (!connection.get().has_stores && /cairn-store/i.test(response.headers.get("Vary") ?? "")) connection.update({ has_stores: true });
   if (!response.ok) throw await errorOf(response);
-  return (await response.json()) as Cluster;
+  const cluster = (await response.json()) as Cluster;
+  return { ...cluster, ready: isNodeReady(cluster) };
 }
 
 interface Answer {

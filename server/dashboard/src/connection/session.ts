@@ -131,7 +131,10 @@ export async function signIn(token?: string): Promise<void> {
   }
   const known = (response.status === 503 || response.status === 504) && token && (await clusterFor(token));
   if (known) {
-    return begin({ token, name: "", grants: [{ access: "admin" }], store: known.store, since_ms: Date.now(), provisional: true });
+    begin({ token, name: "", grants: [{ access: "admin" }], store: known.store, since_ms: Date.now(), provisional: true });
+    // The views need the token's real grants soon after the store is resumed.
+    if (known.suspended) renew_at_ms = 0;
+    return;
   }
   if (!response.ok) throw await errorOf(response);
   const next = { ...(parseJson(await response.text()) as Session), since_ms: Date.now() };

@@ -150,6 +150,7 @@ interface NoteProps {
 
 export function FeedNote({ state, pace, children }: NoteProps) {
   const { cluster, status: connected } = useStore(connection);
+  if (connected === "connected" && cluster?.suspended) return <p class="note" role="status">Suspended</p>;
   // A list that has no stream open doesn't notice it.
   const status = connected === "lost" && state.status !== "forbidden" ? "broken" : state.status;
   // Then lists are what this node has itself.

@@ -20,6 +20,7 @@ import { Toast } from "../parts/toast";
 import { ValuesView } from "../values/values_view";
 import { reloadPage } from "./reload";
 import { startStorePolling } from "../stores/all_stores";
+import { SuspendedNotice } from "./suspended_notice";
 
 const LocksView = lazyView(async () => (await import("../leases/locks_view")).LocksView);
 const EventsView = lazyView(async () => (await import("../past/views")).EventsView);
@@ -64,7 +65,7 @@ function useTheme(): [string, () => void] {
 
 /** A node is ready when it has caught up with a leader that reaches a majority. */
 function readyText(cluster: Cluster | null): string {
-  if (cluster?.ready) return "ready";
+  if (cluster?.ready) return cluster.suspended ? "store suspended" : "ready";
   return cluster?.leader ? "not ready" : "no leader";
 }
 
@@ -140,8 +141,9 @@ function Content({ here }: { here: Place }) {
   const { cluster, status, lacks_store } = useStore(connection);
   // A view outlives its store for as long as it has unsaved text or an open dialog.
   const is_shown = useRef(false);
-  is_shown.current = !lacks_store || here.view === "stores" || (is_shown.current && isBusy());
-  if (!is_shown.current) return <MissingStore />;
+  const is_suspended = cluster?.suspended && here.view !== "cluster" && here.view !== "clients";
+  is_shown.current = !(lacks_store || is_suspended) || here.view === "stores" || (is_shown.current && isBusy());
+  if (!is_shown.current) return lacks_store ? <MissingStore /> : <p class="empty">This view returns when the store is resumed.</p>;
   // Before a node has answered nobody knows whether it wants a token.
   return !cluster && status !== "lost" ? <p class="empty">Loading…</p> : <Views {...here} />;
 }
@@ -210,6 +212,7 @@ export function App() {
         </button>
       </header>
       {(here.view !== "cluster" || must_sign_in) && !state.lacks_store && <IncidentLine />}
+      <SuspendedNotice />
       <RenewalNotice />
       <MissingStoreNotice />
       <ReloadNotice />

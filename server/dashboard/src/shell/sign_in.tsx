@@ -1,6 +1,6 @@
 // Signing in with an access token, who is signed in, and signing out.
 import { useState } from "preact/hooks";
-import { CairnError } from "cairn-client/error";
+import { CairnError, hasReason } from "cairn-client/error";
 import { memberBase, problemText } from "../connection/api";
 import { visibleName } from "../base/bytes";
 import { connection } from "../connection/connection";
@@ -145,6 +145,8 @@ export function RenewalNotice() {
   const { status, session: last, failure } = useStore(session);
   const { cluster } = useStore(connection);
   if (!failure || (status !== "active" && status !== "stranded")) return null;
+  // No other node would renew the session either. SuspendedNotice explains why.
+  if (hasReason(failure, "store_suspended")) return null;
   const others = (cluster?.members ?? [])
     .flatMap(({ http }) => (http ? [memberBase(http)] : []))
     .filter((base) => base !== location.origin);

@@ -16,6 +16,14 @@ interface Ages {
 
 export type ListedStore = StoreInfo & Ages;
 
+/** Such as "suspended" or "moved to HOST"; empty if the store serves clients. */
+export function suspensionText({ suspended, move }: StoreInfo): string {
+  if (!suspended) return "";
+  if (!move || move.stage === "arrived") return "suspended";
+  const direction = { leaving: "moving to", left: "moved to", arriving: "moving here from" }[move.stage];
+  return `${direction} ${move.endpoint || "another cluster"}`;
+}
+
 export interface StoreList {
   stores: ListedStore[];
   /** 0: nothing is loaded yet. */
@@ -51,11 +59,13 @@ export async function loadStores(): Promise<void> {
 
 /** Follows the polls of the cluster, so a hidden page reads nothing. Returns the function that stops it. */
 export function startStorePolling(): () => void {
+  let was_suspended: boolean | undefined;
   return connection.subscribe(() => {
-    const { status, has_stores } = connection.get();
+    const { status, has_stores, cluster } = connection.get();
     const { grants = null, store } = session.get().session ?? {};
     if (status !== "connected" || !has_stores || store || !mayAdminister(grants)) return;
     const interval_ms = Math.min(interval_ms_max, Math.max(interval_ms_min, all_stores.get().stores.length * interval_ms_per_store));
-    if (Date.now() - requested_at_ms >= interval_ms) void loadStores();
+    if (Date.now() - requested_at_ms >= interval_ms || cluster?.suspended !== was_suspended) void loadStores();
+    was_suspended = cluster?.suspended;
   });
 }

@@ -18,14 +18,14 @@ export function StoreChooser({ view, onChosen }: { view: View; onChosen(): void 
     >
       <StoreSearch text={search} focused onChange={setSearch} />
       <ul aria-label="Stores">
-        {shown.map(({ name, values }) => (
+        {shown.map(({ name, values, suspended }) => (
           <li key={name}>
             <a
               href={formatPlace({ view }, name)}
               aria-current={name === (chosen_store ?? "default")}
               onClick={onChosen}
             >
-              <span class="cut">{name}</span> <small>{counted(values, "value")}</small>
+              <span class="cut">{name}</span> <small>{suspended ? "suspended" : counted(values, "value")}</small>
             </a>
           </li>
         ))}

@@ -10,7 +10,7 @@ import { Sign } from "../parts/sign";
 import { formatPlace, useCreateRequest } from "../shell/place";
 import { CreateStoreDialog, DeleteStoreDialog, QuotaDialog } from "./store_dialogs";
 import { matchingStores, StoreSearch, useStores } from "./store_list";
-import { loadStores, type ListedStore } from "./all_stores";
+import { loadStores, suspensionText, type ListedStore } from "./all_stores";
 import { troublesOf, usedShare } from "./troubles";
 
 type Asked = { what: "create" } | { what: "quota" | "delete"; store: ListedStore };
@@ -42,6 +42,7 @@ function Row({ store, onAsk }: { store: ListedStore; onAsk(asked: Asked): void }
     <tr>
       <th scope="row">
         <a href={formatPlace({ view: "values" }, name)}>{name}</a>
+        {store.suspended && <span class="badge suspension">{suspensionText(store)}</span>}
         {troublesOf(store).map(({ label, severity }) => (
           <span key={label} class={severity === "outage" ? "badge bad" : "badge warn"}>{label}</span>
         ))}
@@ -53,7 +54,7 @@ function Row({ store, onAsk }: { store: ListedStore; onAsk(asked: Asked): void }
       <td data-label="Used">
         {maxBytes && (
           <>
-            {percentText(bytes / maxBytes)} <Meter share={bytes / maxBytes} of_limit />
+            {percentText(bytes / maxBytes)} <Meter share={bytes / maxBytes} of_limit={!store.suspended} />
           </>
         )}
       </td>

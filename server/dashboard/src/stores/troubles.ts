@@ -42,7 +42,7 @@ const troubles: Trouble[] = [
     label: "full",
     severity: "outage",
     effect: "Writes were refused for lack of space. Reads and deletes still work.",
-    applies: ({ full }) => full === true,
+    applies: ({ full, suspended }) => full === true && !suspended,
     step: spaceStep,
   },
   {
@@ -56,7 +56,7 @@ const troubles: Trouble[] = [
     label: "nearly full",
     severity: "warning",
     effect: `Values take at least ${percentText(nearly_full_share)} of the limit. At the limit, writes that add data fail.`,
-    applies: (store) => !store.full && usedShare(store) >= nearly_full_share,
+    applies: (store) => !store.full && !store.suspended && usedShare(store) >= nearly_full_share,
     step: spaceStep,
   },
   {
