@@ -166,3 +166,27 @@ scenario("values: Ctrl+K loses no key, however slowly the page is drawn", async 
   equal(await page.getByRole("combobox").inputValue(), "port", "what was typed");
   await close();
 });
+
+scenario("values: Ctrl+K puts the focus in the value that it opens", async (browser) => {
+  const cluster = await startCluster(1);
+  for (const name of ["app/first", "web/second"]) await put(cluster.base, name, "text");
+  const png = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg==";
+  await put(cluster.base, "logo.png", undefined, { value_base64: png });
+  const { page, close } = await open(browser, cluster);
+  const find = async (name) => {
+    await page.getByRole("button", { name: "Find anything" }).click();
+    await page.keyboard.type(name);
+    await page.getByRole("option", { name }).waitFor();
+    await page.keyboard.press("Enter");
+  };
+  // From another view, from another value, and with the value already open.
+  for (const name of ["app/first", "web/second", "web/second"]) {
+    await find(name);
+    await panel(page, name).locator("textarea:focus").waitFor();
+  }
+  await page.keyboard.type("draft");
+  await find("logo.png");
+  await page.getByRole("button", { name: "Discard" }).click();
+  await panel(page, "logo.png").locator(":focus").waitFor();
+  await close();
+});

@@ -26,6 +26,7 @@ import { tell } from "../parts/toast";
 import { ValueEdit } from "./value_edit";
 import { useValueFeed } from "./value_feed";
 import { downloadValue } from "./value_file";
+import { useValueFocus } from "./value_focus";
 import { ValueForm } from "./value_form";
 import { changeText, Timeline, useVersions, type Versions } from "./value_history";
 
@@ -207,9 +208,7 @@ interface OpenProps {
 
 function OpenValue({ name, version: wanted, takes_focus, live, failure }: OpenProps & { live: Value | null; failure: string }) {
   const edit = useMemo(() => new ValueEdit(name, live), []);
-  useEffect(() => {
-    if (takes_focus) document.querySelector<HTMLElement>(".side-panel textarea")?.focus();
-  }, []);
+  useValueFocus(name, takes_focus);
   const { basis, busy, clash } = useStore(edit.state);
   const { base } = useStore(connection);
   const { close, question } = useDraftGuard(edit);

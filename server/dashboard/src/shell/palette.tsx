@@ -14,6 +14,7 @@ import { useStore } from "../base/store";
 import { containsWords, nodeSearch, search_limit_text } from "../values/value_rows";
 import { all_stores, loadStores } from "../stores/all_stores";
 import { last_change, undoLastChange } from "../parts/toast";
+import { focusValue } from "../editor/value_focus";
 
 const names_max = 10;
 const page_names = 50;
@@ -75,7 +76,7 @@ function showNode(id: number): void {
 }
 
 function showName(name: string): void {
-  goTo({ view: "values", prefix: name.slice(0, name.lastIndexOf("/") + 1), search: "", name, version: null });
+  goTo({ view: "values", prefix: name.slice(0, name.lastIndexOf("/") + 1), search: "", name, version: null }, () => focusValue(name));
 }
 
 function storeItem({ name }: { name: string }): PaletteItem {

@@ -159,10 +159,13 @@ function show(next: Place, how: "pushState" | "replaceState", state: unknown): v
   place.set(next);
 }
 
-/** A change with a `view` leads to its present. */
-export function goTo(change: Partial<Place>): void {
+/** A change with a `view` leads to its present. `onArrived` isn't called if the person stays to keep a draft. */
+export function goTo(change: Partial<Place>, onArrived?: () => void): void {
   const next = { ...place.get(), ...(change.view ? present : {}), ...change };
-  leave(isLeft(next), () => show(next, "pushState", null));
+  leave(isLeft(next), () => {
+    show(next, "pushState", null);
+    onArrived?.();
+  });
 }
 
 /** Narrows the list without adding a step to the browser's history. */

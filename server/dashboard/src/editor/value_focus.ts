@@ -1,0 +1,23 @@
+// Moves the keyboard focus into a value, which may still be loading.
+import { useEffect } from "preact/hooks";
+import { Store, useStore } from "../base/store";
+
+const requested_name = new Store<string | null>(null);
+
+export function focusValue(name: string): void {
+  requested_name.set(name);
+}
+
+/** For the panel of a loaded value. With `takes_focus`, it gets the focus when it opens, even without focusValue(). */
+export function useValueFocus(name: string, takes_focus: boolean): void {
+  const requested = useStore(requested_name);
+  useEffect(() => {
+    if (takes_focus) document.querySelector<HTMLElement>(".side-panel textarea")?.focus();
+  }, []);
+  useEffect(() => {
+    if (requested !== name) return;
+    requested_name.set(null);
+    // An image has no text field.
+    (document.querySelector<HTMLElement>(".side-panel textarea") ?? document.querySelector<HTMLElement>(".side-panel button"))?.focus();
+  }, [requested]);
+}
