@@ -24,6 +24,7 @@ import {
 import { elect, lock, type ElectOptions, type LockOptions, type Work } from "./lock.js";
 import { isMissing } from "./error.js";
 import { Nodes, type CallOptions, type ConnectOptions } from "./nodes.js";
+import type { StreamOptions } from "./opening.js";
 import {
   call_rules,
   changes_rules,
@@ -41,6 +42,7 @@ import {
   set_rules,
   store_rules,
   watch_rules,
+  type DeleteOptions,
 } from "./options.js";
 import {
   deleteRequest,
@@ -56,7 +58,7 @@ import {
   type SetOptions,
 } from "./requests.js";
 import { createStoreRequest, deleteStoreRequest, storeOf, updateStoreRequest, type StoreInfo, type StoreSettings } from "./stores.js";
-import { changeOf, follow, Watched, type Change, type StreamOptions, type Update } from "./stream.js";
+import { changeOf, follow, Watched, type Change, type Update } from "./stream.js";
 import { decodeValue, expiryOf, type Bytes, type Expiry, type JsonBytes, type Value } from "./values.js";
 
 export interface ReadOptions extends CallOptions {
@@ -66,11 +68,6 @@ export interface ReadOptions extends CallOptions {
 export interface GetOptions extends ReadOptions {
   /** Reads the state of an earlier moment. Fails with status 410 if the history doesn't reach back to it. */
   at?: Moment;
-}
-
-export interface DeleteOptions extends CallOptions {
-  /** Fails with status 412 unless the value still has this index. */
-  index?: number;
 }
 
 export interface WatchOptions extends StreamOptions {

@@ -5,7 +5,6 @@ export type { TokenSource } from "./attempt.js";
 export type { ChangeFilter, Moment, PastChange } from "./changes.js";
 export type {
   Client,
-  DeleteOptions,
   GetOptions,
   Grant,
   History,
@@ -20,7 +19,9 @@ export type {
 export type { FailedCondition } from "./error.js";
 export type { ElectOptions, Held, LockOptions, Work } from "./lock.js";
 export type { CallOptions, ConnectOptions } from "./nodes.js";
+export type { StreamOptions } from "./opening.js";
+export type { DeleteOptions } from "./options.js";
 export type { Consistency, Operation, Request, SetOptions } from "./requests.js";
 export type { StoreInfo, StoreMove, StoreSettings } from "./stores.js";
-export type { Change, StreamOptions, Update } from "./stream.js";
+export type { Change, Update } from "./stream.js";
 export type { Bytes, Expiry, Value } from "./values.js";

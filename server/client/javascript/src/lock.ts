@@ -1,10 +1,21 @@
 // Locks and leader election, with the same rules and defaults as `cairn lock` and `cairn elect`.
 import { pause } from "./attempt.js";
-import type { Client } from "./client.js";
 import { CairnError, hasStatus, maySucceedLater } from "./error.js";
 import type { CallOptions } from "./nodes.js";
+import type { DeleteOptions } from "./options.js";
+import type { SetOptions } from "./requests.js";
+import type { Update } from "./stream.js";
 import { isTlsFault } from "./unreachable.js";
-import { parseDuration } from "./values.js";
+import { parseDuration, type Bytes, type Value } from "./values.js";
+
+/** The methods of the client that locks use. */
+interface Client {
+  get(name: string, options: CallOptions): Promise<Value | null>;
+  set(name: string, value: Bytes, options: SetOptions & CallOptions): Promise<{ index: number }>;
+  renew(name: string, ttl: string, index: number, options: CallOptions): Promise<void>;
+  delete(name: string, options: DeleteOptions): Promise<Value | null>;
+  watch(name: string, options: CallOptions): AsyncIterable<Update>;
+}
 
 export interface Held {
   /** Send it with every request to what the lock protects. That must reject an index lower than the highest it has seen. */

@@ -3,10 +3,20 @@
 import { ArgumentError } from "./arguments.js";
 import { Attempt, pause } from "./attempt.js";
 import { CairnError, hasStatus, maySucceedLater } from "./error.js";
-import { spreadPause, type Nodes } from "./nodes.js";
-import type { StreamOptions } from "./stream.js";
+import { spreadPause, type CallOptions, type Nodes } from "./nodes.js";
 import { textsFrom, type Asked } from "./transport.js";
 import { isTlsFault, unreachable } from "./unreachable.js";
+
+/** `timeout` limits the wait for one node as it does in a call. The stream itself has no limit. */
+export interface StreamOptions extends CallOptions {
+  /** Follows all names that start with the given one. */
+  prefix?: boolean;
+  /**
+   * Called with null when a node sends the stream, and with the reason whenever it has to be opened again. That waits for
+   * the promise if one is returned.
+   */
+  onConnection?(failure: unknown): void | Promise<void>;
+}
 
 /** Its owner must end `attempt`. */
 export interface OpenStream {

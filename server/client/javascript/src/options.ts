@@ -20,9 +20,14 @@ import {
   oneOf,
   type Rule,
 } from "./arguments.js";
-import type { DeleteOptions } from "./client.js";
+import type { CallOptions } from "./nodes.js";
 import type { Operation, Request, SetOptions } from "./requests.js";
 import type { Value } from "./values.js";
+
+export interface DeleteOptions extends CallOptions {
+  /** Fails with status 412 unless the value still has this index. */
+  index?: number;
+}
 
 export const connect_rules = {
   token: either(a_string, a_function),

@@ -1,21 +1,10 @@
 // Streams that continue on another node, after the last cursor, when theirs fails.
 import { parseJson } from "./names.js";
-import { attemptTime, type CallOptions, type Nodes } from "./nodes.js";
-import { endedByNode, openStream, type OpenStream } from "./opening.js";
+import { attemptTime, type Nodes } from "./nodes.js";
+import { endedByNode, openStream, type OpenStream, type StreamOptions } from "./opening.js";
 import type { StreamKind, StreamMessage } from "./requests.js";
 import { heartbeat_ms, silence_ms_max } from "./transport.js";
 import { decodeValue, expiryOf, type Bytes, type Expiry } from "./values.js";
-
-/** `timeout` limits the wait for one node as it does in a call. The stream itself has no limit. */
-export interface StreamOptions extends CallOptions {
-  /** Follows all names that start with the given one. */
-  prefix?: boolean;
-  /**
-   * Called with null when a node sends the stream, and with the reason whenever it has to be opened again. That waits for
-   * the promise if one is returned.
-   */
-  onConnection?(failure: unknown): void | Promise<void>;
-}
 
 /**
  * How long a node may be silent: three heartbeats. On a slow network, one large message can take longer, and a WebSocket

@@ -2,7 +2,8 @@
 import { useEffect } from "preact/hooks";
 import { pause } from "cairn-client/attempt";
 import { hasStatus } from "cairn-client/error";
-import type { Change, StreamOptions } from "cairn-client/stream";
+import type { StreamOptions } from "cairn-client/opening";
+import type { Change } from "cairn-client/stream";
 import { problemText, type Cluster } from "./api";
 import { cairn, connection } from "./connection";
 import { mayRead } from "./rights";
